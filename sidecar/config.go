@@ -63,6 +63,8 @@ type SessionConfig struct {
 	UncertainAfter time.Duration `config:"uncertain_after"`
 	KillGrace      time.Duration `config:"kill_grace"`
 	Margin         time.Duration `config:"margin"`
+	// Grace is how long after the hard deadline the paused command of `forgeyard run` may still continue.
+	Grace time.Duration `config:"grace"`
 }
 
 // LocalConfig is the local API, which controllers call.
@@ -150,6 +152,9 @@ func (c Config) Validate() error {
 		p.Addf("data_dir", "must name a private directory")
 	}
 	p.Add("session", c.sessionBudget().Validate())
+	if c.Session.Grace < 0 || c.Session.Grace > lease.MaxGrace {
+		p.Addf("session.grace", "%s: must be 0 to %s", c.Session.Grace, lease.MaxGrace)
+	}
 	if c.SettleTimeout <= 0 {
 		p.Addf("settle_timeout", "%s: must be above 0", c.SettleTimeout)
 	}

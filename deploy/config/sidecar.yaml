@@ -24,6 +24,9 @@ session:
   uncertain_after: 9s
   kill_grace: 3s
   margin: 1s
+  # While the authority is away, `forgeyard run` pauses its command. The command may
+  # still continue this long after the hard deadline. Default 0: it is ended.
+  grace: 2m
 
 settle_timeout: 30s
 

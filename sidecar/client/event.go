@@ -35,7 +35,18 @@ type Event struct {
 	SupersededBy string           // the newer holder that replaces this one; finish and release
 	EndsAt       boottime.Instant // the lease ends then, even if it is renewed; zero: no such limit
 	EndsWhy      string           // when known
+
+	// GraceUntil is how long paused work may wait for a confirmation; zero: not beyond Deadline. See
+	// [Hold.SupervisePausable].
+	GraceUntil     boottime.Instant
+	uncertainSince int64 // opaque
 }
+
+// PauseID names the period of uncertainty for [Hold.ReportPaused]. It is zero if there is nothing to report.
+func (e Event) PauseID() int64 { return e.uncertainSince }
+
+// finalDeadline returns when the hold ends without another event.
+func (e Event) finalDeadline() boottime.Instant { return max(e.Deadline, e.GraceUntil) }
 
 // eventFromProto converts one event of the sidecar, without those of other scopes.
 func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
@@ -49,6 +60,9 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 		e.KillAt = earlierOfReadings(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
 		e.Deadline = earlierOfReadings(now.Add(m.GetDeadlineIn().AsDuration()), m.GetDeadlineAtBoottime())
 		e.UncertainAt = e.Deadline.Add(m.GetUncertainIn().AsDuration() - m.GetDeadlineIn().AsDuration())
+	}
+	if m.GetGrace() != nil {
+		e.GraceUntil, e.uncertainSince = e.Deadline.Add(m.GetGrace().AsDuration()), m.GetUncertainSince()
 	}
 	if m.GetEndsIn() != nil {
 		e.EndsAt = now.Add(m.GetEndsIn().AsDuration())
@@ -67,6 +81,9 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 func (e Event) describeExpiry(now boottime.Instant) string {
 	if now.Before(e.UncertainAt) {
 		return "its time is over: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
+	}
+	if e.GraceUntil != 0 {
+		return "the grace of the paused command passed without a confirmation"
 	}
 	if e.Reason == ownership.SiteWaits {
 		return "the hard deadline passed without a confirmation: " + e.Detail
@@ -96,6 +113,7 @@ func (e Event) mergeWorst(o Event) Event {
 	}
 	worst.Unknown = e.Unknown + o.Unknown
 	worst.UncertainAt, worst.KillAt, worst.Deadline = earliestNonZero(e.UncertainAt, o.UncertainAt), earliestNonZero(e.KillAt, o.KillAt), earliestNonZero(e.Deadline, o.Deadline)
+	worst.GraceUntil = min(e.GraceUntil, o.GraceUntil)
 	if worst.EndsAt = earliestNonZero(e.EndsAt, o.EndsAt); worst.EndsAt == o.EndsAt {
 		worst.EndsWhy = o.EndsWhy
 	}

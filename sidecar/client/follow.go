@@ -37,7 +37,7 @@ func (h *Hold) followEvents(life context.Context, stream eventStream, onEvent fu
 	guard := newDeadlineGuard(h)
 	defer guard.stop()
 	notify := func(e Event) {
-		guard.setDeadline(e.Deadline)
+		guard.setDeadline(e.finalDeadline())
 		if onEvent != nil {
 			onEvent(e)
 		}

@@ -46,7 +46,7 @@ func (g *deadlineGuard) enforceDeadline() {
 		now := g.h.c.clock.Boot()
 		if deadline != 0 && !now.Before(deadline) {
 			latest := g.h.Current()
-			if deadline = latest.Deadline; !now.Before(deadline) { // else a renewal was read just now
+			if deadline = latest.finalDeadline(); !now.Before(deadline) { // else a renewal was read just now
 				g.h.endHold(ownership.Expired, latest.describeExpiry(now), nil)
 				deadline = 0
 			}

@@ -171,6 +171,24 @@ func (h *Hold) Supervise(ctx context.Context, what string) error {
 	return h.sendWork(ctx, &pb.WorkRequest{Work: what, Supervised: true})
 }
 
+// SupervisePausable is Supervise for a caller that pauses these processes from Event.UncertainAt on, until
+// the hold is owned again, and calls ReportPaused. With session.grace, the hold and its context then last
+// until Event.GraceUntil. The caller must end work that it has not paused by Event.Deadline, and must
+// not act under the hold itself.
+func (h *Hold) SupervisePausable(ctx context.Context, what string) error {
+	return h.sendWork(ctx, &pb.WorkRequest{Work: what, Supervised: true, Pausable: true})
+}
+
+// ReportPaused tells the sidecar that all supervised processes are paused, and stay so until the hold is
+// owned again. id is Event.PauseID of the latest event. Call it again for each new id that is not zero.
+// Errors: as for Work.
+func (h *Hold) ReportPaused(ctx context.Context, id int64) error {
+	if id == 0 { // the request would say that the work has ended
+		return nil
+	}
+	return h.sendWork(ctx, &pb.WorkRequest{PausedFor: id})
+}
+
 func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 	h.mu.Lock()
 	r.HoldKey = h.last.GetHoldKey()

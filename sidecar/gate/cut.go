@@ -46,10 +46,11 @@ func (e *holdCallbacks) add(key ownership.Key, f func()) (cancel func()) {
 	}
 }
 
-func (e *holdCallbacks) runAllOnce(key ownership.Key) {
+// runAll runs the functions of a hold. If that is final, later ones run as soon as they are added.
+func (e *holdCallbacks) runAll(key ownership.Key, final bool) {
 	e.mu.Lock()
 	s := e.getOrCreateLocked(key)
-	s.done = true
+	s.done = s.done || final
 	fs := s.funcs
 	s.funcs = map[int]func(){}
 	e.mu.Unlock()
@@ -85,7 +86,16 @@ func (g *Gate) OnCut(key ownership.Key, f func()) (cancel func()) { return g.cut
 
 // Cut ends everything of the hold, for good. It returns when every registered
 // function has run.
-func (g *Gate) Cut(key ownership.Key) { g.cuts.runAllOnce(key) }
+func (g *Gate) Cut(key ownership.Key) {
+	g.cuts.runAll(key, true)
+	g.finalCuts.runAll(key, true)
+}
+
+// Suspend runs what OnCut has registered so far. The hold may be owned again later.
+func (g *Gate) Suspend(key ownership.Key) { g.cuts.runAll(key, false) }
+
+// OnFinalCut is OnCut for what outlasts Suspend, such as a listener.
+func (g *Gate) OnFinalCut(key ownership.Key, f func()) { g.finalCuts.add(key, f) }
 
 // OnRelease is OnCut for open-ended calls, such as a console. f asks the call to end when the
 // holder releases the hold. A call that does not end is cut later.
@@ -95,7 +105,7 @@ func (g *Gate) OnRelease(key ownership.Key, f func()) (cancel func()) {
 
 // HangUp runs what OnRelease registered. Call it after Releasing was published:
 // nothing is admitted any more.
-func (g *Gate) HangUp(key ownership.Key) { g.releases.runAllOnce(key) }
+func (g *Gate) HangUp(key ownership.Key) { g.releases.runAll(key, true) }
 
 // OnForget registers f to run when the gate forgets the hold. For a lost hold that is long after
 // the cut. f must not block. It never runs for a hold that is forgotten already.

@@ -20,7 +20,7 @@ type Gate struct {
 	mu      sync.Mutex
 	idle    map[ownership.Key][]chan struct{}
 
-	cuts, releases, forgets holdCallbacks
+	cuts, finalCuts, releases, forgets holdCallbacks
 }
 
 // New returns a gate without holds: nothing is admitted.
@@ -28,7 +28,7 @@ func New(c clock.Clock) *Gate {
 	g := &Gate{
 		clock: c, idle: map[ownership.Key][]chan struct{}{},
 		cuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, releases: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
-		forgets: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
+		forgets: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, finalCuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
 	}
 	g.Trust(node.Trust{})
 	return g

@@ -34,6 +34,7 @@ func (g *Gate) Forget(key ownership.Key) {
 		h.(*hold).entry.Store(nil)
 	}
 	g.cuts.forget(key)
+	g.finalCuts.forget(key)
 	g.releases.forget(key)
 	g.forgets.runAndForget(key)
 }

@@ -15,6 +15,11 @@ func (k *Keeper) applyGateWork(w *node.Work) {
 	for _, key := range w.Cut {
 		g.Cut(key)
 	}
+	if g, ok := g.(suspender); ok {
+		for _, key := range w.Suspend {
+			g.Suspend(key)
+		}
+	}
 	for _, key := range w.Drain {
 		k.drainHold(key)
 	}

@@ -36,6 +36,10 @@ type Pipeline interface {
 	Send(ctx context.Context, c node.Command, done func(lease.Answer, error))
 }
 
+// suspender is a Gate that can cut the connections of a hold that may continue. Without it they end by
+// their own timers, at the same deadline.
+type suspender interface{ Suspend(ownership.Key) }
+
 // Gate is what the keeper closes.
 type Gate interface {
 	Publish(...node.Entry)

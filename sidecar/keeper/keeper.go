@@ -30,6 +30,7 @@ type Config struct {
 	Budget        lease.Budget // LockDelay is the authority's, received at registration
 	SettleTimeout time.Duration
 	FetchPause    time.Duration // as in node.Config
+	Grace         time.Duration // the same
 	Cache         *cache.Cache
 	LockFile      lease.LockFile
 	Gate          Gate
@@ -98,6 +99,7 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 	left.Running = k.findRunningCallers(left.Holds)
 	core, work := node.New(cfg.nodeConfig(fresh), left, k.readStepTime())
 	k.core = core
+	k.status.Store(new(core.Status())) // the first reports are logged with it
 	cfg.Effects.Retell(work.Retell)
 	k.ended.recordEnds(&work)
 	first := work.Write
@@ -114,7 +116,7 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 func (cfg *Config) nodeConfig(nonce string) node.Config {
 	c := node.Config{
 		Node: cfg.Node, BootID: cfg.BootID, LockFile: cfg.LockFile, Nonce: nonce, Budget: cfg.Budget, SettleTimeout: cfg.SettleTimeout,
-		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(),
+		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(), Grace: cfg.Grace,
 	}
 	rand.Read(c.Seed[:]) // never fails
 	if cfg.Cleaner != nil {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"sync"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -85,3 +86,8 @@ func (k *Keeper) Abandon(key ownership.Key) { k.postEvent(node.Abandon{Hold: key
 // Silence reports that the work of a caller (Binding.Work) has stopped completely. If its hold was lost, the
 // end counts as applied from then on (DESIGN 3, Session 7).
 func (k *Keeper) Silence(key ownership.Key) { k.postEvent(node.Silent{Hold: key}) }
+
+// ReportPaused reports that the work of a caller is paused, as node.Paused does.
+func (k *Keeper) ReportPaused(key ownership.Key, period boottime.Instant) {
+	k.postEvent(node.Paused{Hold: key, For: period})
+}

@@ -73,6 +73,10 @@ type Binding struct {
 	// the children that it had before.
 	Supervised bool   `json:"supervised,omitempty"`
 	Spared     string `json:"spared,omitempty"`
+	// Pausable says that the process pauses these descendants while the hold is not confirmed. Ancestors
+	// names the processes above it, in the form of Spared: "pid@start", between spaces.
+	Pausable  bool   `json:"pausable,omitempty"`
+	Ancestors string `json:"ancestors,omitempty"`
 }
 
 // Ending holds the options of Release.

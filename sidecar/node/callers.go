@@ -24,8 +24,12 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 		return
 	}
 	n.timers.cancel(r.holds[0], callerTimeout, callerRecheck)
+	wasPausable := r.Binding.Pausable
 	r.Binding = e.Binding
 	for _, h := range r.holds {
+		if wasPausable != e.Binding.Pausable {
+			n.suspension.onPausableChanged(h)
+		}
 		if h.stage >= storing && h.stage <= silencing {
 			n.records.putHold(h)
 			n.work.Write.Sync = true // its work waits for this
@@ -86,6 +90,9 @@ func (n *callers) handleAbandon(named *hold) {
 func (n *callers) endHold(h *hold, why ownership.Reason) {
 	if h.stage == gone {
 		return
+	}
+	if h.isSuspended() {
+		n.losses.expireHold(h)
 	}
 	if why == ownership.CallerGone {
 		n.holds.cutInFlight(h)

@@ -17,6 +17,7 @@
 //	heartbeat.go, trust.go      the session is renewed, and relied on for a time
 //	sets.go, versions.go        the holds follow the authority's set
 //	losses.go                   a lease counts as lost
+//	suspension.go               a hold with paused work outlasts its hard deadline
 //	sites.go                    what callers are told of other sites, and of a site that waits
 //	releases.go, quiescence.go  a lease is released when nothing acts under it
 //	records.go, restart.go      what is on disk before what is sent, and what the next process makes of it
@@ -73,6 +74,8 @@
 //     budget. An uncertain hold cuts nothing
 //     (TestI5_FC20_ABlackHoleIsBlockedAndCutWithinTheBudget,
 //     TestFC26_UncertainKillsNothingAndRecovers).
+//   - A hold with paused work is suspended at its hard deadline. It continues only on a set
+//     that lists its lease and has the same history token (the stories "grace-*" of e2e/sim).
 //   - After a restart, holds are uncertain until the authority confirms them
 //     (TestARestartIsUncertainUntilTheSetConfirms).
 //   - A restart does not give away the scope of a run that is paused, while processes that it

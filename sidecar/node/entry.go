@@ -1,6 +1,8 @@
 package node
 
 import (
+	"cmp"
+	"math"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -15,6 +17,9 @@ type Trust struct {
 	KillGrace   time.Duration
 	Doubt       ownership.Reason // why the session is uncertain; empty: it is not
 	Detail      string           // of the doubt
+
+	Grace time.Duration    // after the deadline, for paused work; zero: the authority cannot resume it
+	Since boottime.Instant // the doubt began; zero: there is none, or no grace is configured
 }
 
 // Entry is a hold as the gate stores it.
@@ -22,6 +27,8 @@ type Entry struct {
 	Term    ownership.Term
 	Renewed bool             // its instants are those of the Trust, not those of Term
 	Limit   boottime.Instant // its latest deadline; zero: none
+
+	Pausable bool // its caller pauses its work while it is not confirmed
 }
 
 // Under returns the term of the hold under the trust of its session.
@@ -38,5 +45,17 @@ func (e *Entry) Under(trust *Trust) ownership.Term {
 	if t.State == ownership.Owned && trust.Doubt != ownership.NoReason {
 		t.State, t.Reason, t.Detail = ownership.Uncertain, trust.Doubt, trust.Detail
 	}
+	if e.Pausable {
+		t.GraceUntil, t.UncertainSince = e.graceEnd(trust), trust.Since
+	}
 	return t
+}
+
+// graceEnd returns when a suspended hold would be lost, or zero if it is lost at its deadline.
+func (e *Entry) graceEnd(trust *Trust) boottime.Instant {
+	end := min(trust.Deadline.Add(trust.Grace), cmp.Or(e.Limit, math.MaxInt64))
+	if end <= trust.Deadline {
+		return 0
+	}
+	return end
 }

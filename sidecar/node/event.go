@@ -40,6 +40,12 @@ type (
 	Abandon struct{ Hold ownership.Key }
 	// Silent says that the caller's work (Binding.Work) has stopped completely.
 	Silent struct{ Hold ownership.Key }
+	// Paused says that all of the caller's work (Binding.Pausable) is paused, and stays so until the hold is
+	// owned again. For is UncertainSince of the last term that the caller has read.
+	Paused struct {
+		Hold ownership.Key
+		For  boottime.Instant
+	}
 )
 
 // Events from the authority and from the connection.
@@ -139,6 +145,9 @@ func (e Release) apply(n *Node) {
 }
 func (e Abandon) apply(n *Node) { n.withHold(e.Hold, n.callers.handleAbandon) }
 func (e Silent) apply(n *Node)  { n.withHold(e.Hold, n.quiescence.onCallerConfirmedStop) }
+func (e Paused) apply(n *Node) {
+	n.withHold(e.Hold, func(h *hold) { n.suspension.onWorkPaused(h, e.For) })
+}
 
 func (e Registered) apply(n *Node)    { n.session.handleRegistered(e) }
 func (e NotRegistered) apply(n *Node) { n.session.handleNotRegistered(e.Answer) }

@@ -31,9 +31,10 @@ type grant struct {
 	limitedBy   string           // when known
 	reliance    reliance
 	options     LeaseOptions
-	live        bool // it needs no claim
-	shared      bool // the lease was another hold's before
-	fromRestart bool // the lease is from the previous process
+	live        bool   // it needs no claim
+	shared      bool   // the lease was another hold's before
+	fromRestart bool   // the lease is from the previous process
+	suspendedAs string // the process of its caller, while the hold is suspended
 }
 
 // reliance says whether the node relies on a lease.
@@ -82,7 +83,9 @@ func (h *hold) isFinal() bool {
 
 func (h *hold) leaseRef() LeaseRef { return RefOf(h.term) }
 
-func (h *hold) gateEntry() Entry { return Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit} }
+func (h *hold) gateEntry() Entry {
+	return Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit, Pausable: h.isPausable()}
+}
 
 // holdsForKey lists the holds that the key of h stands for. The key of the first hold stands for
 // the whole request, and so does any key while the request waits.

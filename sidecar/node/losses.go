@@ -18,6 +18,7 @@ const dataLossHint = "its database may have failed over or been restored"
 func (n *losses) markLost(h *hold, t reliance, why ownership.Reason, detail string) {
 	n.holds.freezeDeadlines(h)
 	h.reliance = t
+	defer n.suspension.onHoldLost(h, why)
 	n.limits.untrackHold(h)
 	n.holds.cutInFlight(h)
 	n.resetHooks.interruptHook(h)
@@ -27,10 +28,11 @@ func (n *losses) markLost(h *hold, t reliance, why ownership.Reason, detail stri
 	}
 }
 
-// expireAllHolds loses every lease at the hard deadline of the session.
+// expireAllHolds loses every lease at the hard deadline of the session, unless its hold is suspended.
 func (n *losses) expireAllHolds() {
+	n.suspension.suspendPausedHolds()
 	for _, h := range n.holds.oldestFirst() {
-		if h.isRenewed() {
+		if h.isRenewed() && !h.isSuspended() {
 			n.expireHold(h)
 		}
 	}

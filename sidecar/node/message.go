@@ -47,6 +47,7 @@ type Set struct {
 	Ended     []Ended
 	Owed      []lease.Lease // of this node, ended uncleanly and not settled
 	Waiting   []Standing    // requests of the session that wait, and those asked for that the authority knows
+	History   string        // opaque; the same in two sets if the store has lost no data between them. Empty: not known
 }
 
 // SetLease is one lease with the remainder of its own limit; negative: none.
@@ -114,6 +115,7 @@ type Registration struct {
 	Resume      string
 	ResumeNonce string
 	Receipts    []Receipt
+	Grace       time.Duration
 }
 
 // MalformedError says that the authority has rejected a request as invalid.

@@ -29,6 +29,7 @@ type Config struct {
 	Journal       string                 // names the journal: only the same one knows every effect of a lease
 	JournalBefore bool                   // the journal is older than its name
 	Resets        func(scope.Scope) bool // whether a scope has a reset hook; nil: none has
+	Grace         time.Duration          // for which a hold with paused work outlasts its hard deadline
 }
 
 // Node is the state of one process of a sidecar. It is not safe for concurrent use.
@@ -55,6 +56,7 @@ type Node struct {
 	limits      limits
 	callers     callers
 	losses      losses
+	suspension  suspension
 	quiescence  quiescence
 	releases    releases
 	resetHooks  resetHooks
@@ -83,6 +85,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}
 	n.losses = losses{Node: n}
+	n.suspension = suspension{Node: n, byProcess: map[string]holdSet{}}
 	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
 	n.releases = releases{Node: n}
 	n.resetHooks = resetHooks{Node: n, due: holdSet{}}

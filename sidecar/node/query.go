@@ -43,7 +43,7 @@ func (n *Node) Status() Status {
 // false until the first Write is done, and after Close.
 func (n *Node) Registration() (Registration, bool) {
 	s := &n.session
-	r := Registration{Nonce: s.nonce, BootID: n.cfg.BootID, LockFile: n.cfg.LockFile, TTL: n.cfg.Budget.TTL}
+	r := Registration{Nonce: s.nonce, BootID: n.cfg.BootID, LockFile: n.cfg.LockFile, TTL: n.cfg.Budget.TTL, Grace: n.cfg.Grace}
 	if s.id == "" {
 		r.Resume, r.ResumeNonce = s.record.ID, s.record.Nonce
 	}

@@ -83,6 +83,9 @@ func (n *quiescence) awaitWorkEnd(h *hold) {
 	if len(h.request.workers) > 0 {
 		t.Deadline = max(t.Deadline, n.previousMaxDeadline)
 	}
+	if h.isSuspended() { // its kill begins only now
+		t.Deadline = n.now.Boot
+	}
 	n.timers.set(h, workTimeout, max(t.Deadline.Add(slack), h.graceUntil))
 }
 

@@ -19,10 +19,11 @@ type request struct {
 	Request
 	holds        []*hold
 	startedAt    boottime.Instant
-	storedDigest string          // what it asks for; empty: it has no command id, or an earlier release has stored it
-	enclosing    []ownership.Key // the holds in which it is known to be nested
-	workers      []Binding       // after a restart: what its caller had started, until all of that has exited
-	missedTurn   bool            // its caller has left a grant unclaimed (FC-15)
+	storedDigest string           // what it asks for; empty: it has no command id, or an earlier release has stored it
+	enclosing    []ownership.Key  // the holds in which it is known to be nested
+	workers      []Binding        // after a restart: what its caller had started, until all of that has exited
+	missedTurn   bool             // its caller has left a grant unclaimed (FC-15)
+	pausedFor    boottime.Instant // the period of uncertainty for which its caller has paused its work
 	attempt
 }
 

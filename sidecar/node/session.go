@@ -109,7 +109,7 @@ func (n *session) handleRegistered(r Registered) {
 	record := SessionRecord{ID: r.Session, Nonce: n.nonce, BootID: n.cfg.BootID, TTL: budget.TTL, Margin: budget.Margin, AuthorityID: r.AuthorityID}
 	record.ConfirmedAt = r.SentAt
 	if r.Resumed { // that does not extend it
-		record.ConfirmedAt = n.latestRecord().ConfirmedAt
+		record.ConfirmedAt, record.History = n.latestRecord().ConfirmedAt, n.suspension.history
 	}
 	n.attempts++
 	n.joining, n.lockDelay = &record, max(n.lockDelay, r.LockDelay)
@@ -145,6 +145,7 @@ func (n *session) onSessionStored(attempt uint64, err error) {
 func (n *session) latestRecord() SessionRecord {
 	record := n.record
 	record.ConfirmedAt = max(record.ConfirmedAt, n.trust.confirmed)
+	record.History = n.suspension.history
 	return record
 }
 
@@ -199,7 +200,7 @@ func (n *session) endSession(why ownership.Reason, detail string) {
 	n.records.addChanges(DeleteSession{})
 	n.losses.orphanAllHolds(why, detail)
 	for _, part := range []interface{ onSessionEnded() }{
-		&n.heartbeat, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.strays, &n.accounts, &n.results,
+		&n.heartbeat, &n.suspension, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.strays, &n.accounts, &n.results,
 	} {
 		part.onSessionEnded()
 	}

@@ -105,6 +105,7 @@ func (n *sets) handleFetchReply(r *Reply) {
 // Session 7). A set that the node's own changes have overtaken may list what was released since.
 func (n *sets) applySet(fetch Message, set *Set) {
 	n.reconcileHolds(fetch, set)
+	n.suspension.compareHistory(set)
 	n.results.onGeneration(set.Version.Generation)
 	n.accounts.updateOwed(set.Owed)
 	n.strays.retryFailedReleases(set)

@@ -25,6 +25,7 @@ type bench struct {
 	now  node.Moment
 
 	version      lease.SetVersion
+	history      string // token of its sets
 	keys         uint64
 	diskErr      error
 	stored       node.Stored
@@ -148,7 +149,7 @@ func (b *bench) beat() lease.SetVersion {
 }
 
 func (b *bench) set(leases ...lease.Lease) {
-	set := node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL}
+	set := node.Set{Version: b.version, Remaining: b.cfg.Budget.TTL, History: b.history}
 	for _, l := range leases {
 		set.Leases = append(set.Leases, node.SetLease{Lease: l, OwnRemaining: -1})
 	}

@@ -71,7 +71,8 @@ type SessionRecord struct {
 	TTL         time.Duration    `json:"ttl"`
 	Margin      time.Duration    `json:"margin,omitempty"` // that its lock delay was checked with; 0: of an earlier release
 	AuthorityID string           `json:"authority_id"`
-	ConfirmedAt boottime.Instant `json:"confirmed_at"` // sending of the last heartbeat that was answered
+	ConfirmedAt boottime.Instant `json:"confirmed_at"`      // sending of the last heartbeat that was answered
+	History     string           `json:"history,omitempty"` // token of the last applied set, if a grace is configured
 }
 
 // HoldRecord is one hold as it survives a restart of the sidecar.

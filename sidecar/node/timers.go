@@ -19,6 +19,8 @@ const (
 	fetchTimeout
 	pollEndedLeases
 	sendDeferred
+	checkPaused
+	endGrace
 
 	// Of a request, which its first hold stands for.
 	waitTimeout
@@ -63,6 +65,10 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 		n.endedLeases.poll()
 	case sendDeferred:
 		n.session.flushDeferred()
+	case checkPaused:
+		n.suspension.loseUnpausedHolds()
+	case endGrace:
+		n.suspension.loseAllHolds(graceOver)
 	case waitTimeout:
 		n.requests.onWaitTimeout(h.request)
 	case retryAcquire:

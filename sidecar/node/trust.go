@@ -1,6 +1,7 @@
 package node
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -23,10 +24,11 @@ type confirmation struct {
 	sentAt    boottime.Instant
 	remaining time.Duration
 	version   lease.SetVersion
+	isSet     bool
 }
 
 func newConfirmation(m Message, v lease.SetVersion, remaining time.Duration) confirmation {
-	return confirmation{message: m.Number, sentAt: m.SentAt, remaining: remaining, version: v}
+	return confirmation{message: m.Number, sentAt: m.SentAt, remaining: remaining, version: v, isSet: m.Fetch != nil}
 }
 
 // ttlStart returns the instant from which a confirmation gives a whole ttl.
@@ -52,6 +54,10 @@ func (n *trust) extendTrust(p confirmation) {
 	if p.message <= n.jumpedAt {
 		return
 	}
+	if n.suspension.isActive() && !p.isSet { // only a set has the history token
+		n.sets.requestFetch()
+		return
+	}
 	next, from := n.Trust, n.ttlStart(p)
 	n.confirmed = max(n.confirmed, from)
 	next.Deadline = max(next.Deadline, from.Add(n.cfg.Budget.HardDeadline()))
@@ -60,6 +66,7 @@ func (n *trust) extendTrust(p confirmation) {
 		next.Doubt, next.Detail = ownership.NoReason, ""
 	}
 	n.setTrust(next)
+	n.suspension.onTrustExtended()
 	n.claims.openConfirmedHolds()
 	n.resetHooks.startDueHooks()
 }
@@ -80,7 +87,7 @@ func (n *trust) expireIfDue() {
 	}
 }
 
-// onTrustTimeout makes the session uncertain, and loses its leases at the hard deadline.
+// onTrustTimeout makes the session uncertain, and loses or suspends its holds at the hard deadline.
 func (n *trust) onTrustTimeout() {
 	if n.hasPassed(n.Deadline) {
 		n.losses.expireAllHolds()
@@ -108,9 +115,18 @@ func (n *trust) onSessionEnded() {
 	n.setTrust(Trust{Doubt: ownership.AuthorityUnreachable})
 }
 
+// uncertainSince returns when the doubt of the next trust began.
+func (n *trust) uncertainSince(next Trust) boottime.Instant {
+	if next.Doubt == ownership.NoReason || n.cfg.Grace == 0 {
+		return 0
+	}
+	return cmp.Or(n.Since, n.now.Boot)
+}
+
 // setTrust publishes the next trust, and wakes the node when time changes it.
 func (n *trust) setTrust(next Trust) {
 	next.KillGrace = n.cfg.Budget.KillGrace
+	next.Grace, next.Since = n.suspension.usableGrace(), n.uncertainSince(next)
 	before, wasCertain := n.Trust, n.isCertain()
 	if n.Trust = next; next != before {
 		n.work.Trust = new(next)

@@ -14,6 +14,7 @@ type Work struct {
 	Publish []Entry         // holds that have changed
 	Trust   *Trust          // nil: unchanged. Otherwise callers need Node.Renewal
 	Cut     []ownership.Key // end everything in flight, for good
+	Suspend []ownership.Key // end everything in flight; the hold may be owned again
 	Drain   []ownership.Key // ask open-ended calls to end; answered by Drained
 	Forget  []ownership.Key
 
@@ -101,6 +102,7 @@ type What string
 const (
 	HoldChanged      What = "hold"
 	HoldRestored     What = "hold restored"
+	HoldSuspended    What = "hold suspended at its hard deadline"
 	ClockJumped      What = "clock event"
 	HeartbeatRenewed What = "heartbeat renewed"
 	HeartbeatRefused What = "heartbeat refused"

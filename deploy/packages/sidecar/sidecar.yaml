@@ -10,6 +10,9 @@ authority:
   ca_file: /etc/forgeyard/ca.pem
   join_token_file: /etc/forgeyard/join.token
 
+session:
+  grace: 2m   # commands are paused, not killed, while the authority is away
+
 data_dir: /var/lib/forgeyard-sidecar
 local:
   socket: /run/forgeyard-sidecar/local.sock

@@ -2,6 +2,7 @@ package localapi
 
 import (
 	"context"
+	"strings"
 	"sync"
 
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -40,4 +41,13 @@ func (p Peer) listAncestry() []node.Binding {
 		pid, latest = int(parent), started
 	}
 	return out
+}
+
+// formatAncestors returns node.Binding.Ancestors for the result of listAncestry.
+func formatAncestors(ancestry []node.Binding) string {
+	var ids []string
+	for _, process := range ancestry[min(1, len(ancestry)):] {
+		ids = append(ids, formatProcessID(process))
+	}
+	return strings.Join(ids, " ")
 }

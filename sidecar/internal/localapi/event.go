@@ -51,6 +51,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		for _, slot := range t.Grant.Slots.List() {
 			e.Slots = append(e.Slots, int32(slot))
 		}
+		if t.GraceUntil != 0 {
+			e.Grace, e.UncertainSince = durationpb.New(t.GraceUntil.Sub(t.Deadline)), int64(t.UncertainSince)
+		}
 		if t.EndsAt != 0 {
 			e.EndsIn, e.EndsWhy = remainingDuration(t.EndsAt, now), t.EndsWhy
 		}

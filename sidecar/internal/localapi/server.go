@@ -17,6 +17,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/door"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -41,6 +42,7 @@ type Keeper interface {
 	Settle(ctx context.Context, key ownership.Key) (node.Notice, error)
 	Claim(ctx context.Context, key ownership.Key) error
 	Silence(key ownership.Key)
+	ReportPaused(key ownership.Key, period boottime.Instant)
 	Abandon(key ownership.Key)
 	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error
 	Watch(ctx context.Context, key ownership.Key) (<-chan node.Notice, error)

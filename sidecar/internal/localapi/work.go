@@ -6,6 +6,7 @@ import (
 	"unicode/utf8"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -16,6 +17,10 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return nil, toStatus(err)
+	}
+	if period := r.GetPausedFor(); period != 0 {
+		v.s.cfg.Keeper.ReportPaused(key, boottime.Instant(period))
+		return &pb.WorkResponse{}, nil
 	}
 	if held.Binding.Detach > 0 {
 		return nil, toStatus(&inputError{"hold_key", "", "must be of a hold that ends with its caller; this one is bound to a time"})
@@ -39,6 +44,10 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	case !b.Supervised: // a late retry must not spare the command
 		b = withSupervision(b)
 	}
+	b.Ancestors = ""
+	if b.Pausable = b.Supervised && r.GetPausable(); b.Pausable {
+		b.Ancestors = formatAncestors(ancestryFromContext(ctx))
+	}
 	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
 		return nil, toStatus(err)
 	}
@@ -54,6 +63,7 @@ func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 	}
 	if b.PID == before.PID && b.StartTime == before.StartTime { // another process has other children
 		b.Supervised, b.Spared = before.Supervised, before.Spared
+		b.Pausable, b.Ancestors = before.Pausable, before.Ancestors
 	}
 	return b
 }

@@ -36,6 +36,7 @@ type Machine struct {
 	}
 
 	Budget        lease.Budget
+	Grace         time.Duration
 	SettleTimeout time.Duration
 	Cleaner       keeper.Cleaner // as in Options
 	Patience      time.Duration  // as in Options
@@ -67,7 +68,7 @@ func Open(t T, m Machine) *Parts {
 	p.Journal, err = journal.Open(journal.Config{Path: filepath.Join(m.Dir, "journal.db"), Clock: m.Clock, Log: m.Log})
 	require.NoError(t, err)
 	p.Keeper, err = keeper.New(keeper.Config{
-		Node: m.Node, BootID: boot, Budget: m.Budget, SettleTimeout: m.SettleTimeout, Cache: p.cache, LockFile: lockFile, Gate: p.Gate, Effects: p.Journal,
+		Node: m.Node, BootID: boot, Budget: m.Budget, Grace: m.Grace, SettleTimeout: m.SettleTimeout, Cache: p.cache, LockFile: lockFile, Gate: p.Gate, Effects: p.Journal,
 		Clock: m.Clock, Log: m.Log, Registerer: prometheus.NewRegistry(), Alive: localapi.Alive, Children: localapi.Children, Kill: localapi.KillCommand, Cleaner: m.Cleaner,
 	}, rand.Text())
 	require.NoError(t, err)

@@ -27,6 +27,7 @@ import (
 // Options configure a Sidecar and its Authority. The zero value works.
 type Options struct {
 	Budget lease.Budget // zero: Lasting
+	Grace  time.Duration
 	// OnUncleanEnd is the policy of every scope; empty: the default of its kind.
 	OnUncleanEnd lease.OnUncleanEnd
 	PassFor      time.Duration  // the same for pass_for, and for the max_hold that it requires
@@ -109,7 +110,7 @@ func (s *Sidecar) Run() {
 	log, system := zaptest.NewLogger(t), clock.System()
 	s.Parts = Open(t, Machine{
 		Node: thisNode, Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
-		Budget: s.opts.Budget, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
+		Budget: s.opts.Budget, Grace: s.opts.Grace, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
 	})
 	k := s.Keeper
 	raw, err := forward.New(forward.Config{

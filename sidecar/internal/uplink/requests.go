@@ -52,6 +52,9 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 		ResumeSession: r.Resume, ResumeNonce: r.ResumeNonce, Software: u.cfg.Software,
 		CommandId: clock.ULID(u.cfg.Clock), Abilities: ability.List(), OneJob: u.cfg.OneJob,
 	}
+	if r.Grace > 0 {
+		msg.Grace = durationpb.New(r.Grace)
+	}
 	msg.ProtocolMin, msg.ProtocolMax = u.protocolRange()
 	for _, have := range r.Receipts {
 		msg.Receipts = append(msg.Receipts, &pb.Receipt{Scope: have.Scope, Epoch: uint64(have.Epoch), Seal: have.Seal})

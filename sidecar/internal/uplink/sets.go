@@ -34,7 +34,7 @@ func (u *Uplink) FetchSet(ctx context.Context, session, nonce string, known, req
 
 // fromSet never treats another response as an empty set: an empty set ends every hold.
 func fromSet(m *pb.LeaseSet) (node.Set, error) {
-	set := node.Set{Version: wire.FromVersion(m.GetVersion()), Remaining: m.GetRemaining().AsDuration()}
+	set := node.Set{Version: wire.FromVersion(m.GetVersion()), Remaining: m.GetRemaining().AsDuration(), History: m.GetHistory()}
 	if lease.Code(m.GetCode()) == lease.Rejected {
 		set.Refused, set.Detail = lease.Reason(m.GetReason()), m.GetDetail()
 		return set, nil

@@ -55,6 +55,7 @@ func Connect(ctx context.Context, to *inmemory.Replica, p Peer, r node.Registrat
 func toRegistration(commandID string, r node.Registration) inmemory.Registration {
 	out := inmemory.Registration{
 		CommandID: commandID, Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL, Resume: r.Resume, ResumeNonce: r.ResumeNonce,
+		Grace: r.Grace,
 	}
 	for _, have := range r.Receipts {
 		out.Receipts = append(out.Receipts, inmemory.Receipt(have))

@@ -24,7 +24,7 @@ func (c *Conn) FetchSet(ctx context.Context, session, nonce string, known, reque
 		return node.Set{}, toNodeError(err)
 	}
 	set := node.Set{
-		Refused: got.Refused, Detail: got.Detail, Version: got.Version, Remaining: got.Remaining,
+		Refused: got.Refused, Detail: got.Detail, Version: got.Version, Remaining: got.Remaining, History: got.History,
 		Leases:  mapSlice(got.Leases, func(l lease.Lease) node.SetLease { return toSetLease(l, got.Now) }),
 		Owed:    mapSlice(got.Owed, roundTripLease),
 		Waiting: mapSlice(got.Waiters, func(w waitqueue.Waiter) node.Standing { return toQueuePosition(inmemory.Place{Waiter: w}) }),

@@ -285,6 +285,12 @@ func (g *Group) Thaw() {
 	g.Signal(syscall.SIGCONT)
 }
 
+func (g *Group) isFrozenBySignals() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.frozen
+}
+
 func (g *Group) setFrozen(frozen bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -306,6 +312,9 @@ func (g *Group) Kill() (names string) {
 	}
 	left := g.RemainingPIDs()
 	names = g.formatProcessNames(left)
+	if g.isFrozenBySignals() { // children first: the kernel continues a stopped process group whose parent dies
+		slices.Reverse(left)
+	}
 	for _, pid := range left {
 		_ = unix.Kill(pid, syscall.SIGKILL) // it may have ended in between
 	}

@@ -31,12 +31,17 @@ type Timeline struct {
 	terminating bool             // the watcher has told the command to end, which cannot be taken back
 	killNow     bool             // the hold has ended, or nobody waits for what is left
 	exited      boottime.Instant // end of the command itself, which may have left processes behind; zero: it runs
+	pause       gracePause
 }
 
 // dueActions names what must happen to the command at one moment.
 type dueActions struct{ freeze, term, kill bool }
 
 func (t Timeline) actionsDueAt(now boottime.Instant) dueActions {
+	if t.pause.isActive() {
+		kill := t.mustKillNow() || t.exited != 0 || hasPassed(t.pauseEnd(), now)
+		return dueActions{freeze: true, term: kill, kill: kill}
+	}
 	kill := t.mustKillNow() || hasPassed(t.sigkillTime(), now)
 	term := kill || t.terminating || hasPassed(t.sigtermTime(), now)
 	return dueActions{freeze: t.Freeze && !t.leaving && !term && t.exited == 0 && !t.isHoldConfirmed(now), term: term, kill: kill}
@@ -45,6 +50,9 @@ func (t Timeline) actionsDueAt(now boottime.Instant) dueActions {
 // timeUntilNextAction is how long actionsDueAt stays the same, or the time to the next round of
 // TERM.
 func (t Timeline) timeUntilNextAction(now boottime.Instant) time.Duration {
+	if t.pause.isActive() {
+		return max(min(t.pause.checkInterval(), t.pauseEnd().Sub(now)), time.Millisecond)
+	}
 	due, wake := t.actionsDueAt(now), earliest(now.Add(maxSleep), t.sigkillTime())
 	if due.term {
 		wake = earliest(wake, now.Add(termRepeatInterval))
@@ -52,6 +60,9 @@ func (t Timeline) timeUntilNextAction(now boottime.Instant) time.Duration {
 		wake = earliest(wake, t.sigtermTime())
 	}
 	if t.Freeze && !due.term && !due.freeze && t.isHoldConfirmed(now) {
+		wake = earliest(wake, t.Hold.UncertainAt)
+	}
+	if t.Hold.GraceUntil != 0 && now.Before(t.Hold.UncertainAt) {
 		wake = earliest(wake, t.Hold.UncertainAt)
 	}
 	return max(wake.Sub(now), time.Millisecond)

@@ -55,6 +55,8 @@ func (w *Watcher) holdLossError() error {
 		}
 	case cause != nil:
 		return cause
+	case w.Timeline.pause.isActive():
+		lost.Reason, lost.Detail = string(ownership.Expired), "the paused command was killed without a confirmation"
 	default: // this clock was the first to notice
 		lost.Reason, lost.Detail = string(ownership.Expired), "the hard deadline passed without a confirmation"
 		if last.Reason == ownership.SiteWaits {

@@ -28,6 +28,8 @@ type Holding struct {
 	Events <-chan client.Event
 	Ctx    context.Context // ends when the command must end; the cause says why
 	Ended  <-chan struct{} // nothing is held any more
+	// ReportPaused is client.Hold.ReportPaused without blocking. If it is nil, the command has no grace.
+	ReportPaused func(id int64)
 }
 
 // Watcher watches the command of `forgeyard run`, `effect` or `once`, until none of its processes
@@ -86,7 +88,7 @@ func (w *Watcher) Watch() {
 }
 
 // noteKillBySidecar counts a command as killed with its hold if KILL has ended it, and the hard
-// deadline has passed. The sidecar does that while this process is paused.
+// deadline has passed. The sidecar does that while this process is paused, and when a suspended hold is lost.
 func (w *Watcher) noteKillBySidecar() {
 	if w.Timeline.exited == 0 && w.Group.Code() == ExitOfSignal+int(syscall.SIGKILL) && hasPassed(w.Timeline.Hold.Deadline, w.Clock.Boot()) {
 		w.Lost, w.Killed = true, true
@@ -98,7 +100,7 @@ func (w *Watcher) noteKillBySidecar() {
 func (w *Watcher) UpdateHold(e client.Event) {
 	if last := w.Timeline.Hold; e.Deadline == 0 {
 		e.UncertainAt, e.KillAt, e.Deadline = last.UncertainAt, last.KillAt, last.Deadline
-		e.EndsAt, e.EndsWhy = last.EndsAt, last.EndsWhy
+		e.EndsAt, e.EndsWhy, e.GraceUntil = last.EndsAt, last.EndsWhy, last.GraceUntil
 	}
 	w.Timeline.Hold = e
 }
@@ -133,6 +135,9 @@ func (w *Watcher) forwardSignal(s syscall.Signal) {
 		w.Timeline.killNow = true
 		return
 	}
+	if ends && w.Timeline.pause.isActive() {
+		w.onStopSignalWhilePaused()
+	}
 	w.Group.Forward(s)
 	if ends {
 		w.Asked, w.Timeline.leaving = cmp.Or(w.Asked, why), true
@@ -148,18 +153,20 @@ func DescribeStopSignal(s os.Signal) (why string, ends bool) {
 // applyDueActions freezes, terminates or kills the command. It reports whether no process is left.
 func (w *Watcher) applyDueActions() (gone bool) {
 	now := w.Clock.Boot()
+	w.updateGracePause(now)
 	due := w.Timeline.actionsDueAt(now)
 	if due.kill {
 		w.Lost = w.Timeline.exited == 0
 		select {
 		case <-w.Group.Exited():
+			w.noteKillBySidecar()
 		default:
 			w.Killed = true
 		}
 		w.killAllProcesses(now)
 		return true
 	}
-	if !w.Termed && w.Timeline.exited == 0 && hasPassed(w.Timeline.sigtermTime(), now) {
+	if !w.Termed && !w.Timeline.pause.isActive() && w.Timeline.exited == 0 && hasPassed(w.Timeline.sigtermTime(), now) {
 		w.warnOfTermination(now)
 	}
 	if due.term {
@@ -235,6 +242,8 @@ func (w *Watcher) killAllProcesses(now boottime.Instant) {
 
 func (w *Watcher) killReason(now boottime.Instant) string {
 	switch {
+	case w.Timeline.pause.cancelled:
+		return "a second signal asks to end the paused command"
 	case w.Timeline.exited == 0 || hasPassed(w.Timeline.Hold.Deadline, now) || w.Hold.Ctx != nil && w.Hold.Ctx.Err() != nil:
 		return "the lease of " + w.Hold.Scopes + " has ended"
 	case w.Timeline.killNow:

@@ -61,6 +61,9 @@ When the sidecar cannot confirm the lease, it sends no new request to a provider
 command gets TERM --kill-grace before the hard deadline, and KILL at the deadline. When a
 newer run replaces this one, the command gets TERM at once.
 
+If the sidecar has a session.grace, the command is paused instead. It continues if the lease
+is confirmed within the grace, and otherwise gets KILL without TERM.
+
 Processes that the command leaves behind get TERM after a second, then KILL after
 --kill-grace. When ` + "`forgeyard run`" + ` itself is killed, all processes of the command are killed
 too, and the outcome of the command is unknown. It is also unknown when a signal other than

@@ -145,6 +145,9 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
+	w.Hold.ReportPaused = func(id int64) {
+		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
+	}
 	w.Watch()
 	r.drainNetwork(h)
 	r.killed = w.Killed
@@ -158,7 +161,7 @@ func (r *scopeRun) registerCommand(h *client.Hold, signals <-chan os.Signal) err
 	ctx, cancelWait := context.WithCancel(h.Context())
 	defer cancelWait()
 	named := make(chan error, 1)
-	go func() { named <- h.Supervise(ctx, commandName(r.args[0])) }()
+	go func() { named <- h.SupervisePausable(ctx, commandName(r.args[0])) }()
 	select {
 	case <-signals:
 		return errInterrupted

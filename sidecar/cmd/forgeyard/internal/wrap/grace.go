@@ -1,0 +1,104 @@
+//go:build linux
+
+package wrap
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+)
+
+const (
+	// freezeTimeout is the least time that a command gets to become paused, if the hard deadline allows it.
+	freezeTimeout = time.Second
+	// The intervals between two checks of a command that is being paused, and of one that is.
+	freezingCheckInterval, frozenCheckInterval = 10 * time.Millisecond, 500 * time.Millisecond
+)
+
+// gracePause is the pause of a command that may outlast the hard deadline of its hold (DESIGN 4.9).
+type gracePause struct {
+	since boottime.Instant // of the last attempt to pause the command; zero: there is no such pause
+	seen  bool             // that attempt has paused every process
+	// The command has been seen paused. The sidecar relies on that, so only a confirmation resumes it.
+	committed bool
+	reported  int64 // the last id that the sidecar got
+	cancelled bool  // by a second signal
+}
+
+func (p gracePause) isActive() bool { return p.since != 0 }
+
+func (p gracePause) checkInterval() time.Duration {
+	if p.seen {
+		return frozenCheckInterval
+	}
+	return freezingCheckInterval
+}
+
+// isGracePauseDue reports whether the command has to be paused, or to stay so.
+func (t Timeline) isGracePauseDue(now boottime.Instant) bool {
+	switch {
+	case t.isHoldConfirmed(now):
+		return false
+	case t.pause.committed:
+		return true
+	case t.Hold.GraceUntil == 0 || t.leaving || t.terminating || t.exited != 0 || t.mustKillNow():
+		return false
+	case t.pause.isActive():
+		return !hasPassed(t.pauseEnd(), now)
+	}
+	return hasPassed(t.Hold.UncertainAt, now)
+}
+
+// pauseEnd returns the end of the grace, or until when the command may take to become paused. This
+// process can wake up after the hard deadline, if the run around it has paused it.
+func (t Timeline) pauseEnd() boottime.Instant {
+	if t.pause.seen {
+		return max(t.Hold.Deadline, t.Hold.GraceUntil)
+	}
+	end := max(t.sigtermTime(), t.pause.since.Add(freezeTimeout))
+	if t.pause.since.Before(t.Hold.Deadline) {
+		return min(end, t.Hold.Deadline)
+	}
+	return end
+}
+
+// updateGracePause pauses the command, checks that it stays paused, and reports that to the sidecar.
+// It never resumes the command: that is left to applyDueActions, which kills first.
+func (w *Watcher) updateGracePause(now boottime.Instant) {
+	p := &w.Timeline.pause
+	if w.Hold.ReportPaused == nil || !w.Timeline.isGracePauseDue(now) {
+		if p.isActive() && hasPassed(w.Timeline.pauseEnd(), now) && !w.Timeline.isHoldConfirmed(now) {
+			w.say("the command cannot be paused, so it gets no grace")
+		}
+		*p = gracePause{}
+		return
+	}
+	w.setCommandFrozen(true)
+	frozen := w.Group.IsFrozen()
+	if !p.isActive() || p.seen && !frozen {
+		p.since = now
+	}
+	if p.seen = frozen; !frozen {
+		w.Group.Freeze()
+		return
+	}
+	if !p.committed {
+		p.committed = true
+		w.say("the command is killed unless %s is confirmed within %s", w.Hold.Scopes, max(w.Timeline.pauseEnd().Sub(now), 0).Round(time.Second))
+	}
+	if id := w.Timeline.Hold.PauseID(); id != p.reported {
+		p.reported = id
+		w.Hold.ReportPaused(id)
+	}
+}
+
+// onStopSignalWhilePaused kills the command at the second signal. It may not run to handle the first.
+func (w *Watcher) onStopSignalWhilePaused() {
+	switch t := &w.Timeline; {
+	case !t.pause.committed:
+	case t.leaving:
+		t.killNow, t.pause.cancelled = true, true
+	default:
+		w.say("the paused command gets the signal when %s is confirmed; a second signal kills it now", w.Hold.Scopes)
+	}
+}

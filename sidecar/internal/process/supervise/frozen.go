@@ -1,0 +1,70 @@
+package supervise
+
+import (
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+)
+
+// IsFrozen reports whether Freeze has taken effect on every process of the command. It has not while
+// one is in a system call that cannot be interrupted, has left the cgroup, or, without a cgroup, belongs
+// to another user or was continued by a signal.
+func (g *Group) IsFrozen() bool {
+	if g.cgroup != nil {
+		return g.cgroup.isFrozen() && g.cgroup.containsAll(g.RemainingPIDs())
+	}
+	pids := g.commandPIDs()
+	mayRun := func(pid int) bool { return !areThreadsInState(pid, stoppedStates+deadStates) }
+	// A process may have forked just before it stopped.
+	return len(pids) > 0 && !slices.ContainsFunc(pids, mayRun) && slices.Equal(pids, g.commandPIDs())
+}
+
+// commandPIDs is RemainingPIDs without the inner supervisor.
+func (g *Group) commandPIDs() []int {
+	return slices.DeleteFunc(g.RemainingPIDs(), func(pid int) bool { return g.inner && pid == g.pid })
+}
+
+// States of a thread in proc_pid_stat(5).
+const (
+	stoppedStates = "Tt"
+	deadStates    = "ZX"
+)
+
+// areThreadsInState reports whether each thread of a process has one of these states, or is gone.
+func areThreadsInState(pid int, states string) bool {
+	for _, thread := range listProcIDs(fmt.Sprintf("/proc/%d/task", pid)) {
+		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/stat", pid, thread))
+		if err != nil {
+			continue // it has ended
+		}
+		text := string(stat)
+		if fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]); len(fields) == 0 || !strings.Contains(states, fields[0]) {
+			return false
+		}
+	}
+	return true
+}
+
+func (c *cgroup) isFrozen() bool {
+	events, err := os.ReadFile(c.filePath("cgroup.events"))
+	return err == nil && strings.Contains(string(events), "frozen 1")
+}
+
+// containsAll reports whether each of these processes is in the group or below, or has ended.
+func (c *cgroup) containsAll(pids []int) bool {
+	members := map[string]bool{}
+	_ = filepath.WalkDir(c.dir, func(path string, e fs.DirEntry, err error) error { // what cannot be read has no members
+		if err == nil && e.Name() == "cgroup.procs" {
+			list, _ := os.ReadFile(path)
+			for pid := range strings.FieldsSeq(string(list)) {
+				members[pid] = true
+			}
+		}
+		return nil
+	})
+	return !slices.ContainsFunc(pids, func(pid int) bool { return !members[strconv.Itoa(pid)] && !areThreadsInState(pid, deadStates) })
+}

@@ -1,0 +1,183 @@
+package node
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// pauseReportTimeout is how long callers may take to report their pause to a sidecar that was down, or
+// paused itself, at the hard deadline.
+const pauseReportTimeout = 2 * time.Second
+
+// Why a suspended hold is lost.
+const (
+	graceOver  = "not confirmed by the authority within session.grace"
+	historyGap = "the authority cannot rule out that the scope was granted while the command was paused: " + dataLossHint
+)
+
+// suspension keeps holds with paused work beyond the hard deadline of the session (DESIGN 4.9).
+//
+// A suspended hold stays open and renewed, under a trust whose deadline has passed, so its gate admits
+// nothing. Only a set extends that trust, after it has ended the holds that may not continue.
+type suspension struct {
+	*Node
+	history   string             // token of the last applied set
+	byProcess map[string]holdSet // the suspended holds, by the process of their caller
+}
+
+func (h *hold) isPausable() bool {
+	b := &h.request.Binding
+	return b.Pausable && b.Work != "" && h.stage.isHeld()
+}
+
+func (h *hold) isSuspended() bool { return h.suspendedAs != "" }
+
+// processChain returns the process of b and its ancestors, the nearest first.
+func (b *Binding) processChain() []string {
+	return append([]string{fmt.Sprintf("%d@%d", b.PID, b.StartTime)}, strings.Fields(b.Ancestors)...)
+}
+
+func (n *suspension) isActive() bool { return len(n.byProcess) > 0 }
+
+// usableGrace is zero with an authority that sends no token.
+func (n *suspension) usableGrace() time.Duration {
+	if n.history == "" {
+		return 0
+	}
+	return n.cfg.Grace
+}
+
+func (n *suspension) suspendedHolds() []*hold {
+	all := holdSet{}
+	for _, holds := range n.byProcess {
+		maps.Copy(all, holds)
+	}
+	return all.oldestFirst()
+}
+
+// onWorkPaused ignores a report for an earlier period of uncertainty: the work has continued since.
+func (n *suspension) onWorkPaused(h *hold, period boottime.Instant) {
+	if period == n.trust.Since {
+		h.request.pausedFor = period
+	}
+}
+
+func (n *suspension) onPausableChanged(h *hold) {
+	if n.holds.markChanged(h); h.isSuspended() {
+		n.losses.expireHold(h)
+	}
+}
+
+// suspendPausedHolds cuts the connections of the holds that outlast the hard deadline.
+func (n *suspension) suspendPausedHolds() {
+	if n.usableGrace() == 0 || n.isActive() {
+		return
+	}
+	missedDeadline := n.trust.isCertain() || n.trust.Since >= n.trust.Deadline // no caller could report
+	isPaused := n.newPauseCheck()
+	for _, h := range n.holds.oldestFirst() {
+		if !h.isRenewed() || n.holds.currentTerm(h).GraceUntil == 0 || h.activity != working || !missedDeadline && !isPaused(h) {
+			continue
+		}
+		h.suspendedAs = h.request.Binding.processChain()[0]
+		addToSet(n.byProcess, h.suspendedAs, h)
+		n.work.Suspend = append(n.work.Suspend, h.term.Key)
+		n.addReport(Report{What: HoldSuspended, Lease: h.leaseRef()})
+	}
+	if !n.isActive() {
+		return
+	}
+	n.timers.set(nil, endGrace, n.trust.Deadline.Add(n.cfg.Grace))
+	if missedDeadline {
+		n.timers.set(nil, checkPaused, n.fromNow(pauseReportTimeout))
+	}
+}
+
+// newPauseCheck returns a function that reports whether the work of a hold is paused. A nested caller
+// cannot report that if it is paused itself, as a part of the work around it.
+func (n *suspension) newPauseCheck() func(*hold) bool {
+	spared := map[string][]string{} // by each process that has reported
+	for _, h := range n.holds.byKey {
+		if r := h.request; r.pausedFor != 0 && r.pausedFor == n.trust.Since && h.isPausable() {
+			spared[r.Binding.processChain()[0]] = strings.Fields(r.Binding.Spared)
+		}
+	}
+	return func(h *hold) bool {
+		chain := h.request.Binding.processChain()
+		for i, process := range chain {
+			if except, reported := spared[process]; reported && (i == 0 && h.request.pausedFor == n.trust.Since || i > 0 && !slices.Contains(except, chain[i-1])) {
+				return true
+			}
+		}
+		return false
+	}
+}
+
+func (n *suspension) loseUnpausedHolds() {
+	isPaused := n.newPauseCheck()
+	for _, h := range n.suspendedHolds() {
+		if h.isSuspended() && !isPaused(h) {
+			n.losses.expireHold(h)
+		}
+	}
+}
+
+func (n *suspension) loseAllHolds(detail string) {
+	for _, h := range n.suspendedHolds() {
+		if h.isSuspended() {
+			n.losses.markLost(h, lapsed, ownership.Expired, detail)
+		}
+	}
+}
+
+// onHoldLost also loses the suspended holds of the same caller, and of the callers around it. Each of
+// them would resume the processes of h together with its own.
+func (n *suspension) onHoldLost(h *hold, why ownership.Reason) {
+	if !h.isSuspended() {
+		return
+	}
+	n.removeHold(h)
+	for _, process := range h.request.Binding.processChain() {
+		for _, other := range n.byProcess[process].oldestFirst() {
+			if other.isSuspended() {
+				n.losses.markLost(other, lapsed, why, "a part of the paused command has lost "+h.term.Scope.String())
+			}
+		}
+	}
+}
+
+func (n *suspension) removeHold(h *hold) {
+	removeFromSet(n.byProcess, h.suspendedAs, h)
+	if h.suspendedAs = ""; !n.isActive() {
+		n.timers.cancel(nil, checkPaused, endGrace)
+	}
+}
+
+// compareHistory loses the suspended holds if the store may have lost data since their last
+// confirmation: it may have forgotten a successor.
+func (n *suspension) compareHistory(set *Set) {
+	if n.cfg.Grace == 0 || set.History == n.history || set.Version.Before(n.versions.Applied) {
+		return
+	}
+	n.loseAllHolds(historyGap)
+	n.history = set.History
+	n.trust.setTrust(n.trust.Trust)
+}
+
+// onTrustExtended resumes the suspended holds once the hard deadline lies ahead again.
+func (n *suspension) onTrustExtended() {
+	if !n.isActive() || n.hasPassed(n.trust.Deadline) {
+		return
+	}
+	for _, h := range n.suspendedHolds() {
+		n.removeHold(h)
+	}
+}
+
+func (n *suspension) onSessionEnded() { n.history = "" }
