@@ -28,6 +28,7 @@ type Session struct {
 	UncertainAfter time.Duration `yaml:"uncertain_after"`
 	KillGrace      time.Duration `yaml:"kill_grace"`
 	Margin         time.Duration `yaml:"margin"`
+	Grace          time.Duration `yaml:"grace,omitempty"` // earlier releases reject the key
 }
 
 // Provider is one upstream of a sidecar's proxy.

@@ -29,6 +29,7 @@ type authority struct {
 	intern  func(answer) *answer
 
 	issued   epoch.Epoch // the highest ever
+	granted  epoch.Epoch // the last that a lease had
 	accepted epoch.Epoch // a person has accepted what leases up to this one have left
 	restored bool
 	decision decision // of the present move
@@ -45,6 +46,7 @@ type decision struct {
 // records is what the judge sees of the authority.
 type records struct {
 	held     []epoch.Epoch // the leases that have not ended
+	issued   epoch.Epoch   // of the last grant, also if a restore has lost it
 	accepted epoch.Epoch
 	restored bool
 }
@@ -84,7 +86,12 @@ func (a *authority) Apply(m Move) decision {
 	case Dump:
 		a.dump = new(a.db.Snapshot())
 	case Restore:
-		a.restore()
+		a.restore(memory.Dump)
+	case RestoreUnmarked:
+		a.restore(memory.FileCopy)
+		a.outside = memory.Outside{}
+		a.clocks.uptime += time.Microsecond
+		a.start(a.cfg.MaxTTL)
 	}
 	d := a.decision
 	a.decision = decision{}
@@ -93,7 +100,7 @@ func (a *authority) Apply(m Move) decision {
 
 // View implements memo.Program.
 func (a *authority) View() records {
-	r := records{accepted: a.accepted, restored: a.restored}
+	r := records{issued: a.granted, accepted: a.accepted, restored: a.restored}
 	for _, l := range a.leases(store.LeaseFilter{}) {
 		r.held = append(r.held, l.Epoch)
 	}
@@ -137,11 +144,11 @@ func (a *authority) force(accept bool) {
 	}
 }
 
-func (a *authority) restore() {
+func (a *authority) restore(how memory.Method) {
 	if a.dump == nil {
 		return
 	}
-	a.db.Restore(*a.dump, memory.Dump)
+	a.db.Restore(*a.dump, how)
 	a.restored = true
 	if len(a.leases(store.LeaseFilter{Ended: true})) == 0 { // I6 is not promised for a scope that the dump lacks (DESIGN 5.8)
 		a.accepted = a.issued
@@ -159,7 +166,7 @@ func (a *authority) checkEpochs(c memory.Commit) {
 		if l.Epoch <= a.issued {
 			a.fail(fmt.Errorf("epoch %d is issued after %d (I2)", l.Epoch, a.issued))
 		}
-		a.decision.granted, a.issued = l.Epoch, max(a.issued, l.Epoch)
+		a.decision.granted, a.granted, a.issued = l.Epoch, l.Epoch, max(a.issued, l.Epoch)
 	}
 	for _, s := range c.Scopes {
 		a.issued = max(a.issued, s.Epoch)

@@ -4,6 +4,7 @@ import (
 	"math"
 	"slices"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -18,6 +19,7 @@ type calls struct {
 	post    func(node.Event)
 	trust   node.Trust
 	holds   []*hold
+	pauses  bool // each caller has a command, and pauses it while its hold is uncertain
 }
 
 // hold is what the core has published, with its call.
@@ -25,6 +27,8 @@ type hold struct {
 	node.Entry
 	running  bool
 	draining bool // the core waits for the end of the call
+	command  bool // the caller has named its command
+	reported boottime.Instant
 }
 
 func (h *hold) mayEnd() bool { return h.running && h.draining }
@@ -45,7 +49,7 @@ func (c *calls) do(w *node.Work) {
 	if w.Trust != nil {
 		c.trust = *w.Trust
 	}
-	for _, key := range w.Cut {
+	for _, key := range slices.Concat(w.Cut, w.Suspend) {
 		c.find(key).running = false
 	}
 	for _, key := range w.Drain {
@@ -54,6 +58,23 @@ func (c *calls) do(w *node.Work) {
 	c.holds = slices.DeleteFunc(c.holds, func(h *hold) bool { return slices.Contains(w.Forget, h.Term.Key) })
 	for _, h := range c.holds {
 		c.review(h)
+		c.reviewCommand(h)
+	}
+}
+
+// reviewCommand names the command of a hold, and reports its pause or its end. It runs while the gate admits calls.
+func (c *calls) reviewCommand(h *hold) {
+	switch t := h.Under(&c.trust); {
+	case !c.pauses:
+	case t.State == ownership.Owned && !h.command:
+		h.command = true
+		c.post(node.Attach{Hold: t.Key, Binding: node.Binding{PID: 1, Work: "deploy", Pausable: true}})
+	case t.State == ownership.Lost && h.command:
+		h.command = false
+		c.post(node.Silent{Hold: t.Key})
+	case t.UncertainSince != 0 && t.UncertainSince != h.reported:
+		h.reported = t.UncertainSince
+		c.post(node.Paused{Hold: t.Key, For: h.reported})
 	}
 }
 

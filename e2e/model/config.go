@@ -34,6 +34,7 @@ type Node struct {
 	Budget lease.Budget
 	Drift  float64       // of its clocks: 0.04 is 4 % fast
 	Wait   time.Duration // of its callers in the queue
+	Grace  time.Duration // with one, its callers have a command, and pause it
 }
 
 // Off names guards that the world defeats by lying to the product. A search must then fail.
@@ -45,6 +46,7 @@ type Off struct {
 	LockFile  bool // all machines have the same lock file (FC-99)
 	LockDelay bool // the authority names its lock delay, and does not wait for it
 	Unclean   bool // the authority has a policy that frees a reconciling scope (I6)
+	History   bool // every set has the same history token
 }
 
 // falsify changes an answer on its way.
@@ -54,6 +56,9 @@ func (o Off) falsify(k Kind, a *answer) {
 	}
 	if o.Deltas && a.reply.Answer.Code == lease.AlreadyEnded {
 		a.reply.Answer.Code = lease.Done
+	}
+	if o.History && k == Fetch {
+		a.reply.Set.History = "same"
 	}
 	for i := range a.reply.Set.Leases {
 		if l := &a.reply.Set.Leases[i]; o.Sets && l.State == lease.Draining {

@@ -6,7 +6,7 @@
 //
 //   - At most one hold lets effects pass, new ones or ones that were admitted before (I1, I5).
 //   - No gate is open under a lease that has ended, unless the database was restored.
-//   - The scope is not granted while any gate is open (I5).
+//   - The scope is not granted while any gate is open, and no gate opens after a later grant (I5).
 //   - The epoch of a grant is above every earlier one, also after a restore (I2).
 //   - Neither lease.Validate nor a constraint of the store refuses what a question changes.
 //   - A reconciling scope is not granted over a call without an outcome, until a person has
@@ -31,5 +31,5 @@
 // Not guaranteed: anything beyond the printed bounds, or progress. Timers and sweeps run only when
 // time passes, in whole ticks. A question is one step of the authority. Hints without a grant are not
 // delivered: the move [Doubt] causes a fetch at any time instead. Several scopes or replicas, failed
-// writes, supervised commands and reset hooks are left to e2e/sim, and goroutines to e2e/suites/chaos.
+// writes, the kill of commands and reset hooks are left to e2e/sim, and goroutines to e2e/suites/chaos.
 package model

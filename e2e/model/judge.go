@@ -53,6 +53,9 @@ func (w *World) checkGates() error {
 	open, stored := 0, &w.authority.View
 	for i := range w.cfg.Nodes {
 		for _, e := range w.machines[i].View.uses {
+			if e < stored.issued {
+				return fmt.Errorf("node %d uses epoch %d after the grant of epoch %d (I5)", i, e, stored.issued)
+			}
 			if open++; !stored.restored && !slices.Contains(stored.held, e) {
 				return fmt.Errorf("node %d uses epoch %d, which has ended (I5)", i, e)
 			}

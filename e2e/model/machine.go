@@ -96,7 +96,7 @@ func (m *machine) start() {
 	cfg := node.Config{
 		Node: m.Name, Budget: m.Budget, SettleTimeout: m.Budget.TTL, Journal: fmt.Sprint("journal-", m.index),
 		BootID: fmt.Sprint("boot-", m.boots), LockFile: lease.LockFile{Device: 1, Inode: uint64(m.index)},
-		Nonce: fmt.Sprintf("nonce-%d-%d", m.index, m.starts), Seed: [32]byte{byte(m.index), byte(m.starts)},
+		Nonce: fmt.Sprintf("nonce-%d-%d", m.index, m.starts), Seed: [32]byte{byte(m.index), byte(m.starts)}, Grace: m.Grace,
 	}
 	if m.off.LockFile {
 		cfg.LockFile.Inode = 0

@@ -24,6 +24,7 @@ const (
 	Raise // By is its new max_ttl; zero: the same
 	Dump
 	Restore
+	RestoreUnmarked
 
 	// On a node.
 	Ask
@@ -41,28 +42,29 @@ const (
 )
 
 var verbTexts = [...]string{
-	Pass:      "time passes",
-	Deliver:   "arrives",
-	Repeat:    "arrives, and may again",
-	Lose:      "is lost",
-	Force:     "a person forces a release",
-	Accept:    "a person forces a release and accepts what is left",
-	StepStore: "the store's clock is stepped",
-	Raise:     "the authority restarts",
-	Dump:      "the database is dumped",
-	Restore:   "the dump is restored",
-	Ask:       "has a caller that asks for the scope",
-	Leave:     "has a caller that releases",
-	EndCall:   "finishes the call of a released hold",
-	Doubt:     "wants its set",
-	Restart:   "is killed and started",
-	Reboot:    "reboots",
-	Stop:      "is stopped and started",
-	Copy:      "starts on a copy of the directory of node 0",
-	Freeze:    "runs no timer until its next event",
-	StepWall:  "has a clock event",
-	SlowDisk:  "has a slow disk from now on",
-	Write:     "finishes a write",
+	Pass:            "time passes",
+	Deliver:         "arrives",
+	Repeat:          "arrives, and may again",
+	Lose:            "is lost",
+	Force:           "a person forces a release",
+	Accept:          "a person forces a release and accepts what is left",
+	StepStore:       "the store's clock is stepped",
+	Raise:           "the authority restarts",
+	Dump:            "the database is dumped",
+	Restore:         "the dump is restored",
+	RestoreUnmarked: "a file copy is restored, and the authority starts without its restore marker",
+	Ask:             "has a caller that asks for the scope",
+	Leave:           "has a caller that releases",
+	EndCall:         "finishes the call of a released hold",
+	Doubt:           "wants its set",
+	Restart:         "is killed and started",
+	Reboot:          "reboots",
+	Stop:            "is stopped and started",
+	Copy:            "starts on a copy of the directory of node 0",
+	Freeze:          "runs no timer until its next event",
+	StepWall:        "has a clock event",
+	SlowDisk:        "has a slow disk from now on",
+	Write:           "finishes a write",
 }
 
 // Move is one step of a world.

@@ -16,7 +16,7 @@ type process struct {
 
 func startProcess(m *machine, cfg node.Config) *process {
 	p := &process{machine: m}
-	p.calls = calls{clocks: &m.clocks, journal: &m.journal, post: p.post}
+	p.calls = calls{clocks: &m.clocks, journal: &m.journal, post: p.post, pauses: m.Grace > 0}
 	p.uplink = uplink{machine: m, post: p.post}
 	var first node.Work
 	p.core, first = node.New(cfg, m.cache.Clone().Stored, m.clocks.readTime())

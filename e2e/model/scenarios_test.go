@@ -88,6 +88,10 @@ var scenarios = []scenario{
 		bounds: within(5, kinds{{Register, Fetch, Release, Close}, {Acquire}}, ticks(1), leave, crash),
 	},
 	{
+		name: "suspended hold", states: 4_400, from: suspended, shape: pausing, off: Off{History: true},
+		bounds: within(5, kinds{{Register, Beat, Fetch}, {Acquire}}, ticks(1), once(Restore.Move(), RestoreUnmarked.Move(), Raise.Move(), Force.Move())),
+	},
+	{
 		name: "slow clock", states: 3_000, from: owned, shape: slowClock, off: Off{LockDelay: true},
 		bounds: within(3, kinds{{Beat}, {Beat, Acquire}}, UpTo(4, Pass.By(30100*time.Millisecond))),
 	},

@@ -27,6 +27,7 @@ func small() Config {
 
 func reconciling(c *Config) { c.Rule.OnUncleanEnd = lease.ReconcileAfter }
 func twins(c *Config)       { c.Nodes[1].Name = c.Nodes[0].Name }
+func pausing(c *Config)     { c.Nodes[0].Grace = time.Minute }
 func queueing(c *Config)    { c.Nodes[1].Wait = time.Minute }
 
 // slowClock makes node 0 count a ttl of a minute for longer than its margin covers.
@@ -101,6 +102,16 @@ func owned(s *script) *script { return idle(s).own(0).do(Ask.On(1)) }
 
 // dumped is owned, with a dump from before the grant.
 func dumped(s *script) *script { return idle(s).do(Dump.Move()).own(0).do(Ask.On(1)) }
+
+// suspended: the command of node 0 is paused beyond the expiry of its lease, which a dump has. A heartbeat
+// of node 0 and the acquire of node 1 are on their way.
+func suspended(s *script) *script {
+	idle(s).own(0).do(Dump.Move())
+	for range 3 {
+		s.do(Pass.By(tick)).settle(1)
+	}
+	return s.do(Ask.On(1))
+}
 
 // copied: node 1 starts on a copy of the directory of the owner.
 func copied(s *script) *script { return s.start(0).own(0).do(Copy.On(1)) }

@@ -17,5 +17,7 @@
 // features_test.go has the guards where two features meet. All of them run in the short form, and drawn
 // histories alone must find the main ones.
 //
+// grace_test.go has the guards of suspended holds. All of them run in the short form.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

@@ -47,6 +47,9 @@ func Sites(seed uint64) story.Story {
 	}
 	a.pipelines()
 	a.useActions()
+	if seed >= firstSitesWithGrace {
+		a.useGrace()
+	}
 	a.lines = a.lines.Until(settled + SiteLength)
 	a.add(settled+SiteLength, story.WayBack{Domain: "*"})
 	if a.OneIn(5) {

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -65,6 +66,9 @@ func (j *Job) killCommand(gone func()) {
 	}
 	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
 		j.host.notes.Say("the command of %s is killed", j)
+		if j.pause.active && j.command.under != nil && j.host.clocks.passed(j.pause.deadline) {
+			j.host.notes.Count(story.PausedKilled)
+		}
 		j.command.under = nil
 		gone()
 	})
@@ -72,7 +76,11 @@ func (j *Job) killCommand(gone func()) {
 
 // commandCounts reports whether I5 is promised for the command. A job that is paused cannot kill its
 // command at the last deadline that its sidecar has named. The sidecar does, if it can, and has not ended or been paused too.
+// A paused command does nothing.
 func (j *Job) commandCounts() bool {
+	if j.pause.active {
+		return false
+	}
 	sidecar := j.command.stream.process
 	return !j.host.clocks.passed(j.command.limit) || !j.plan.Unkillable && !sidecar.Dead() && sidecar.pausedUntil < j.command.startedAt
 }

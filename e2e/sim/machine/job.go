@@ -52,13 +52,15 @@ type Job struct {
 	todo     int // calls
 	calling  bool
 	command  command
+	pause    pause
 }
 
 // Run starts a job. related is the job that it runs inside or after, or nil.
 func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: cmp.Or(plan.Pipeline, plan.Job), todo: plan.Calls}
 	j.startedAt = m.agenda.Now()
-	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.giveUp}
+	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.onDeadline}
+	j.pause.due = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.updatePause}
 	switch {
 	case m.kernel.Dead() || len(plan.Scopes) == 0 && plan.Key == "":
 		j.conclude(Refused)
@@ -147,6 +149,7 @@ func (j *Job) hear(from *stream, n news) {
 	if j.news = n; n.deadline != 0 && (j.State != Waiting || n.owned) {
 		j.deadline.set(n.deadline)
 	}
+	j.updatePause()
 	switch {
 	case j.State == Done && !n.given:
 	case j.State == Done && n.unstored:

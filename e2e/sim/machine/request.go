@@ -45,6 +45,7 @@ func (j *Job) request() node.Start {
 
 func (j *Job) binding(work string) node.Binding {
 	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != "" && !j.plan.Unkillable}
+	b.Pausable = work != "" && j.host.settings.Grace > 0
 	if j.plan.Bound || work != "" {
 		b.PID = j.pid
 	}

@@ -25,7 +25,7 @@ func (j *Job) beginWork() {
 // work does the next thing under the holds: it starts the command, makes a call, or releases.
 func (j *Job) work() {
 	switch {
-	case j.State != Working || j.calling:
+	case j.State != Working || j.calling || j.pause.active:
 	case j.plan.Command && !j.plan.Bound && j.command.stream == nil:
 		j.announceCommand()
 	case j.superseded && !j.plan.Stubborn, j.todo <= 0 && len(j.Awaited()) == 0:
@@ -49,7 +49,7 @@ func (j *Job) call(s *stream) {
 
 // sent counts a call whose first byte has left.
 func (j *Job) sent() {
-	if j.todo--; j.todo == 0 && j.plan.Early && j.State == Working {
+	if j.todo--; j.todo == 0 && j.plan.Early && j.State == Working && !j.pause.active {
 		j.finish()
 	}
 }
@@ -65,7 +65,9 @@ func (j *Job) rest() {
 // Term asks the job to end in order.
 func (j *Job) Term() {
 	j.actor.After(0, func() {
-		if !j.Ended() && len(j.keys) > 0 {
+		if j.pause.active {
+			j.pause.termPending = true
+		} else if !j.Ended() && len(j.keys) > 0 {
 			j.finish()
 		}
 	})

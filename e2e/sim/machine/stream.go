@@ -91,8 +91,9 @@ type news struct {
 	keys       []ownership.Key
 	leases     []leaseToken
 	deadline   boottime.Instant // the earliest; zero: none
-	request    string           // its name in the queue
-	offered    string           // leases that wait for a claim
+	grace      graceNews
+	request    string // its name in the queue
+	offered    string // leases that wait for a claim
 	owned      bool
 	superseded bool
 	over       bool // any of its holds
@@ -114,6 +115,7 @@ func newsOf(n *node.Notice) news {
 	for i := range n.More {
 		out.add(&n.More[i])
 	}
+	out.grace = graceNewsOf(n)
 	return out
 }
 

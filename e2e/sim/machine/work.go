@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -56,6 +57,10 @@ func (p *process) doGate(w *node.Work) {
 	}
 	for _, key := range w.Cut {
 		p.gate.Cut(key)
+	}
+	for _, key := range w.Suspend {
+		p.notes.Count(story.HoldSuspended)
+		p.gate.Suspend(key)
 	}
 	p.draining = append(p.draining, w.Drain...)
 	p.reportDrained()

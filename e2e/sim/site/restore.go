@@ -59,12 +59,14 @@ func (s *Site) restore(v story.Restore) {
 	s.notes.Struck(v)
 	s.putBack(db.dump.Snapshot, how, db.dump.at)
 	db.dump.at = s.agenda.Now()
-	if v.MaxTTL == 0 && !v.Forget {
+	if v.MaxTTL == 0 && !v.Forget && !v.Unmarked {
 		return
 	}
 	s.timing.MaxTTL = cmp.Or(v.MaxTTL, s.timing.MaxTTL)
 	for _, r := range s.replicas {
-		r.crash(0)
+		if r.crash(0); v.Unmarked {
+			r.disk = &disk{domains: r.disk.domains}
+		}
 	}
 	if v.Forget {
 		s.forget()

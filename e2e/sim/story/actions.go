@@ -46,6 +46,10 @@ const (
 	LeaseShared      = "lease shared"
 	NestedAwaited    = "nested job awaited"
 	QuotaRejected    = "quota rejected"
+	CommandPaused    = "command paused"
+	HoldSuspended    = "hold suspended"
+	CommandResumed   = "suspended, resumed"
+	PausedKilled     = "suspended, killed"
 )
 
 func actionVerbs() []Verb {
@@ -56,5 +60,6 @@ func actionVerbs() []Verb {
 func Actions() []string {
 	return append(Names(actionVerbs()),
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, Lifted, ReservationUsed,
-		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, QuotaRejected)
+		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, QuotaRejected,
+		CommandPaused, HoldSuspended, CommandResumed, PausedKilled)
 }

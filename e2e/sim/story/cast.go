@@ -38,6 +38,7 @@ type (
 		FetchCost time.Duration
 		Claims    bool          // as with the first release: it claims every grant, and finds those of a queue in its set
 		Jitter    time.Duration // each message and each write takes up to this much longer
+		Grace     time.Duration // session.grace; its jobs with a command pause that
 	}
 	// Run starts a job that acquires scopes, calls a provider under them, and releases them. With
 	// Key it has no scopes, and executes one request for the time Each, as `forgeyard once` does.

@@ -151,6 +151,7 @@ type (
 		Failover  bool          // the copy is a promoted standby, with a new timeline
 		MaxTTL    time.Duration // all replicas start again with this setting; zero: they continue
 		Forget    bool          // all replicas start again, without their restore marker of the domains
+		Unmarked  bool          // all replicas start again, without their restore marker
 		// Machines puts the disks of the replicas back too. It happens only if the other site has heard
 		// of a change of the domains since the dump, because nothing else can show it.
 		Machines bool

@@ -3,5 +3,5 @@
 // of the tests.
 //
 // It holds tests only: rolling restart, a stalled replica, Postgres away for
-// longer than leases live, and the herd that comes back (FC-07, FC-41).
+// longer than leases live, commands that are paused meanwhile, and the herd that comes back (FC-07, FC-41).
 package replicas

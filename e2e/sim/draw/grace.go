@@ -1,0 +1,31 @@
+package draw
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// The first seeds whose nodes have a grace, with one site and with two. Package mutants relies on the
+// histories of lower seeds.
+const firstWithGrace, firstSitesWithGrace = 650, 120
+
+// useGrace gives most nodes a grace and more jobs a command, and cuts some of these off while they work.
+func (a *author) useGrace() {
+	for i, line := range a.lines {
+		switch v := line.Do.(type) {
+		case story.Node:
+			v.Grace = oneOf(a, 0, 10*time.Second, 40*time.Second, 2*time.Minute, 2*time.Minute)
+			a.lines[i].Do = v
+		case story.Run:
+			if v.Key != "" || v.Bound || !a.OneIn(2) {
+				continue
+			}
+			if v.Command = true; a.OneIn(3) && line.At < a.busy {
+				v.Calls, v.Rest = max(v.Calls, 3), v.Rest+5*time.Second+a.UpTo(5*time.Second)
+				a.add(min(line.At+a.UpTo(5*time.Second), a.busy), story.Partition{Node: v.On, For: 10*time.Second + a.span(), Answers: a.OneIn(3)})
+			}
+			a.lines[i].Do = v
+		}
+	}
+}

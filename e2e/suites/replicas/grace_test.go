@@ -1,0 +1,164 @@
+package replicas_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/relay"
+	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/sidecar"
+)
+
+// graceSession is the default session with LONG=1, and else one that expires sooner.
+func graceSession() sidecar.SessionConfig {
+	s := sidecar.DefaultConfig().Session
+	if os.Getenv("LONG") == "" {
+		s = steady()
+		s.UncertainAfter, s.Interval = 2500*time.Millisecond, 500*time.Millisecond // a stalled machine still has time to pause
+	}
+	s.Grace = 2 * time.Minute
+	return s
+}
+
+// withAndWithoutCgroup passes the command line that `forgeyard run` has to be started by.
+func withAndWithoutCgroup(t *testing.T, test func(t *testing.T, prefix []string)) {
+	t.Parallel()
+	t.Run("cgroup", func(t *testing.T) {
+		t.Parallel()
+		exectest.NeedCgroups(t)
+		test(t, nil)
+	})
+	t.Run("signals", func(t *testing.T) {
+		t.Parallel()
+		if !exectest.HasCgroups(t) {
+			test(t, nil)
+			return
+		}
+		if os.Getuid() != 0 {
+			t.Skip("needs root to hide cgroups")
+		}
+		test(t, []string{"unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$0" "$@"`})
+	})
+}
+
+// tickingJob is a run whose command appends its epoch to a file, until another file exists.
+type tickingJob struct {
+	*cluster.Process
+	t           *testing.T
+	ticks, stop string
+}
+
+func (s *site) startGraceSidecar(node string, addresses ...string) *cluster.Sidecar {
+	s.t.Helper()
+	side, err := cluster.StartSidecar(s.t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{Node: node, Session: cluster.Session(graceSession()), Addresses: addresses})
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { side.Kill() })
+	return side
+}
+
+// startTickingJob returns after the first tick. The command would also note a TERM.
+func (s *site) startTickingJob(name string, at *cluster.Sidecar, prefix []string) *tickingJob {
+	s.t.Helper()
+	j := &tickingJob{t: s.t, ticks: filepath.Join(s.dir, name+".ticks"), stop: filepath.Join(s.dir, name+".stop")}
+	args := slices.Concat(prefix, []string{
+		filepath.Join(s.opts.Bin, "forgeyard"), "run", "--socket", at.Socket, "--scope", "acme/environment:prod", "--wait", "2m", "--verbose", "--",
+		"sh", "-c", `trap 'echo TERM >>"$0"' TERM; until [ -e "$1" ]; do echo "$FORGEYARD_EPOCH" >>"$0"; sleep 0.02; done`, j.ticks, j.stop,
+	})
+	var err error
+	j.Process, err = cluster.Start(cluster.Command{Name: name, Path: args[0], Args: args[1:], Dir: s.dir})
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { j.Kill() })
+	eventually(s.t, 2*time.Minute, name+" has started", func() bool { return len(j.readTicks()) > 0 })
+	return j
+}
+
+func (j *tickingJob) readTicks() []string {
+	text, _ := os.ReadFile(j.ticks) // it does not exist before the first tick
+	return strings.Fields(string(text))
+}
+
+// awaitPause returns the number of ticks of the paused command.
+func (j *tickingJob) awaitPause() int {
+	j.t.Helper()
+	eventually(j.t, time.Minute, "the command is paused", func() bool { return strings.Contains(j.Tail(), "the command is killed unless") })
+	return len(j.readTicks())
+}
+
+func (j *tickingJob) awaitExitCode() int {
+	j.t.Helper()
+	select {
+	case <-j.Gone():
+	case <-time.After(time.Minute):
+		require.FailNow(j.t, "the run has not ended", j.Tail())
+	}
+	j.t.Logf("%s printed:\n%s", j.Name, j.Tail())
+	if j.Err() == nil {
+		return 0
+	}
+	var exit *exec.ExitError
+	require.ErrorAs(j.t, j.Err(), &exit)
+	return exit.ExitCode()
+}
+
+func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
+	withAndWithoutCgroup(t, func(t *testing.T, prefix []string) {
+		s := newSite(t)
+		job := s.startTickingJob("job", s.startGraceSidecar("node-a", s.addresses()...), prefix)
+		outage := graceSession().TTL + 2*lockDelay
+		if os.Getenv("LONG") != "" {
+			outage = 90 * time.Second
+		}
+
+		for _, a := range s.replicas {
+			require.NoError(t, a.Kill())
+		}
+		began := time.Now()
+		paused := job.awaitPause()
+		elapse(t, outage-time.Since(began))
+		require.Len(t, job.readTicks(), paused, "the command has run without a lease")
+		down := time.Since(began)
+		for _, a := range s.replicas {
+			require.NoError(t, a.Restart(t.Context()))
+		}
+		took := eventually(t, time.Minute, "the command continues", func() bool { return len(job.readTicks()) > paused })
+
+		require.NoError(t, os.WriteFile(job.stop, nil, 0o600))
+		require.Zero(t, job.awaitExitCode())
+		epochs := slices.Compact(job.readTicks())
+		require.Len(t, epochs, 1, "one epoch, and no TERM")
+		var stored string
+		s.query(`SELECT string_agg(epoch || ' ' || end_reason, ',') FROM lease`, &stored)
+		require.Equal(t, epochs[0]+" released", stored)
+		t.Logf("all replicas were down for %s; the command continued %s after their start under epoch %s, and ended with 0",
+			down.Round(time.Second), took.Round(10*time.Millisecond), epochs[0])
+	})
+}
+
+func TestI5_APausedCommandNeverRunsAfterItsSuccessor(t *testing.T) {
+	withAndWithoutCgroup(t, func(t *testing.T, prefix []string) {
+		s := newSite(t)
+		link, err := relay.New(s.replicas[0].Nodes)
+		require.NoError(t, err)
+		t.Cleanup(link.Close)
+		first := s.startTickingJob("first", s.startGraceSidecar("node-a", link.Addr), prefix)
+
+		link.Refuse()
+		paused := first.awaitPause()
+		second := s.startTickingJob("second", s.startGraceSidecar("node-b", s.addresses()...), prefix)
+		require.NoError(t, os.WriteFile(second.stop, nil, 0o600))
+		require.Zero(t, second.awaitExitCode())
+		require.NotContains(t, first.Tail(), "KILL", "it still waits for the authority")
+		link.Heal()
+
+		require.Equal(t, 115, first.awaitExitCode())
+		require.Len(t, first.readTicks(), paused, "the command has run after its pause")
+	})
+}
