@@ -44,17 +44,17 @@ func (e *Engine) followHistoryChange(ctx context.Context, why *dataLossError, wi
 	})
 }
 
-// advanceRecovery checks this replica in, and ends the recovery if it can.
+// advanceRecovery checks this replica in, and ends the recovery if it can. A check-in or a replay that the
+// database keeps rejecting makes it a data loss in the end.
 func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error) {
 	m := e.members
-	if e.sealLog(r) || recovery.OwesCheckIn(m.cfg, r) {
-		if r, err = e.checkIn(ctx, r); err != nil {
-			return err
-		}
+	if e.sealLog(r); recovery.OwesCheckIn(m.cfg, r) {
+		r, err = e.checkIn(ctx, r)
 	}
-	p := recovery.Judge(m.cfg, r, m.waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep()))
+	waited := m.waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep())
+	p := recovery.Judge(m.cfg, r, waited)
 	if p.Complete {
-		if err = e.replayLost(ctx, r, p.Lost); errors.Is(err, recovery.ErrGap) {
+		if err = e.replayLost(ctx, r, p.Lost); errors.Is(err, recovery.ErrGap) || err != nil && waited >= m.cfg.Live {
 			p.Failure = err.Error()
 		}
 	}
@@ -70,24 +70,24 @@ func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error
 	return e.registerReplica(ctx, inc, storeclock.NoCause)
 }
 
-// sealLog ends what this replica tells in its generation. It reports whether that is new.
-func (e *Engine) sealLog(r store.Roster) bool {
+// sealLog ends what this replica tells in its generation.
+func (e *Engine) sealLog(r store.Roster) {
 	m, now := e.members, e.opts.Clock.Boot()
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.sealedAt != 0 {
-		return false
+		return
 	}
 	m.sealedAt, m.waited = now, stopwatch{}
 	m.log.Abandon(now)
 	e.opts.Log.Warn("the database has failed over: no request is served until the replicas have checked in",
 		zap.String("timeline", r.Identity.Timeline), zap.String("was", r.Registered.Timeline))
-	return true
 }
 
-// checkIn stores what this replica knows, and returns the roster with it.
+// checkIn stores what this replica knows, and returns the roster with it. After an error it returns seen.
 func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, error) {
-	m, domains := e.members, e.domains.Last().Domains
+	m, after := e.members, seen
+	lostDomains := e.domains.Last().Domains != seen.Domains || e.domains.Stale(seen.Generation)
 	var unplanned error
 	err := m.store.ChangeRoster(ctx, func(r store.Roster) (changed []store.ReplicaRow) {
 		if r.Identity != seen.Identity || r.Generation != seen.Generation {
@@ -96,13 +96,13 @@ func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, 
 		}
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		seen, changed, unplanned = recovery.Witness{Peers: &m.peers, Log: &m.log, Domains: domains, Now: e.opts.Clock.Boot()}.CheckIn(m.cfg, r)
+		after, changed, unplanned = recovery.Witness{Peers: &m.peers, Log: &m.log, LostDomains: lostDomains, Now: e.opts.Clock.Boot()}.CheckIn(m.cfg, r)
 		return changed
 	})
 	if err != nil {
 		return seen, fmt.Errorf("check in after a failover: %w", err)
 	}
-	return seen, unplanned
+	return after, unplanned
 }
 
 // replayLost writes what the database has lost. It does nothing twice.

@@ -1,6 +1,7 @@
 package engine_test
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -215,6 +216,14 @@ func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) 
 			c.pass(12 * time.Second)
 			return c.db.Snapshot()
 		}},
+		"the database rejects the replay": {prepare: func(c *cluster, first, second *member) memory.Snapshot {
+			first.hook, second.hook = rejectDuringFailover(c, "Transact"), rejectDuringFailover(c, "Transact")
+			return c.db.Snapshot()
+		}},
+		"the database rejects the check-ins": {prepare: func(c *cluster, first, second *member) memory.Snapshot {
+			first.hook, second.hook = rejectDuringFailover(c, "ChangeRoster"), rejectDuringFailover(c, "ChangeRoster")
+			return c.db.Snapshot()
+		}},
 		"a second failover comes during the recovery": {prepare: func(c *cluster, first, _ *member) memory.Snapshot {
 			c.db.Restore(c.db.Snapshot(), memory.Failover)
 			require.ErrorIs(c.t, first.Renew(c.t.Context()), engine.ErrRecovering)
@@ -229,6 +238,15 @@ func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) 
 			serving := c.sweeping[0].Engine
 			require.Equal(t, tc.recovered, acquire(t, serving, register(t, serving, "node-c"), environment(t, "prod")).Code == lease.Acquired)
 		})
+	}
+}
+
+func rejectDuringFailover(c *cluster, call string) memory.Hook {
+	return func(p memory.Point) error {
+		if p.Call == call && p.Step == memory.StepBegin && recovery.IsFailover(c.roster()) {
+			return errors.New("rejected")
+		}
+		return nil
 	}
 }
 

@@ -46,10 +46,10 @@ func HasMembers(r store.Roster) bool {
 
 // Witness is what a replica knows when it checks in. It must tell nothing of its generation afterwards.
 type Witness struct {
-	Peers   *Peers
-	Log     *Log
-	Domains string // the version that it has read last
-	Now     boottime.Instant
+	Peers       *Peers
+	Log         *Log
+	LostDomains bool // it has seen a state of the domains that the database may lack
+	Now         boottime.Instant
 }
 
 // OwesCheckIn reports whether the recovery waits for this replica.
@@ -69,7 +69,7 @@ func (w Witness) CheckIn(c Config, r store.Roster) (after store.Roster, changed 
 	switch in.Lost, complete = w.Log.listAfter(own.Commits); {
 	case !complete:
 		in.Problem = fmt.Sprintf("the database lacks more than the last %s or %d rows that replica %s has logged", MaxAge, MaxRows, c.Replica)
-	case w.Domains != r.Domains || r.Domains != "" && in.Short:
+	case w.LostDomains || r.Domains != "" && in.Short:
 		in.Problem = "the database of a site has lost commits"
 	}
 	if in.Problem != "" {
