@@ -17,7 +17,8 @@ import (
 // dump is a copy of the database.
 type dump struct {
 	memory.Snapshot
-	at time.Duration // when it was taken, or last put back
+	takenAt time.Duration
+	at      time.Duration // the same, or when it was last put back
 
 	disks     []disk
 	changedAt time.Duration // of the first later change that the other site records; zero: there is none
@@ -27,7 +28,7 @@ type dump struct {
 const heardWithin = 10 * time.Second
 
 func (s *Site) dump() {
-	d := &dump{Snapshot: s.database.Snapshot(), at: s.agenda.Now()}
+	d := &dump{Snapshot: s.database.Snapshot(), takenAt: s.agenda.Now(), at: s.agenda.Now()}
 	for _, r := range s.replicas {
 		d.disks = append(d.disks, r.disk.clone())
 	}
@@ -57,7 +58,7 @@ func (s *Site) restore(v story.Restore) {
 	}
 	how := s.method(v)
 	s.notes.Struck(v)
-	s.putBack(db.dump.Snapshot, how, db.dump.at)
+	s.putBack(db.dump.Snapshot, how, db.dump.takenAt)
 	db.dump.at = s.agenda.Now()
 	if v.MaxTTL == 0 && !v.Forget && !v.Unmarked {
 		return
