@@ -56,7 +56,7 @@ func core() []mutant {
 		{"a hook starts only under a certain session (I5)", "sidecar/node/resethooks.go", "if !n.trust.isCertain() {", "if false {", story("hook-after-a-lost-lease")},
 		{"no hook starts under a lost lease (I5)", "sidecar/node/resethooks.go", "if !h.isRenewed() {", "if false {", story("hook-after-a-lost-lease")},
 		{"a loss is not applied while the hook runs (FC-90)", "sidecar/node/resethooks.go", "n.quiescence.pinAppliedVersion(h)", "", story("hook-and-forced-release")},
-		{"a refused report of a failed hook is no end in order (FC-82)", "sidecar/node/resethooks.go", "c.KeepFor = lease.CallerGone, true,", "c.KeepFor = c.Why, true,", story("failed-hook-and-wrong-clock")},
+		{"a refused report of a failed hook is no end in order (FC-82)", "sidecar/node/resethooks.go", "c.KeepFor = lease.CallerGone, true,", "c.KeepFor = c.Why, true,", story("failed-hook-and-refused-report")},
 		{"an interrupted hook is no reset (FC-82)", "sidecar/node/resethooks.go", "h.endReason, h.ending = lease.CallerGone, Ending{Succeeded: h.ending.Succeeded}", "", story("frozen-sidecar-with-hook")},
 		{"a killed command has an unknown outcome (I6)", "sidecar/node/quiescence.go", "n.recordKilledWork(h)", "", story("killed-command-and-crash")},
 		{"a paused run is waited for until the deadline that it was told", "sidecar/node/quiescence.go", "t.Deadline = max(t.Deadline, n.previousMaxDeadline)", "", story("paused-run-and-restart")},

@@ -46,6 +46,9 @@ func (u *uplink) send(q *question) {
 		u.leaveUnless(c, func() bool { return !u.awaits(q) })
 	}
 	c.toReplica(func(ctx context.Context) func() {
+		if q.Command != nil && q.Command.Result != nil {
+			return u.serveResult(ctx, q, c.conn)
+		}
 		reply, taken := q.put(ctx, c.conn)
 		u.narrateReply("is served", reply)
 		if u.network.holdsBack(q.Message) {
@@ -53,6 +56,19 @@ func (u *uplink) send(q *question) {
 		}
 		return func() { u.answered(q, reply, taken) }
 	})
+}
+
+// serveResult puts the result of a lease to the replica, late if the network holds it back.
+func (u *uplink) serveResult(ctx context.Context, q *question, conn *nodetest.Conn) func() {
+	if u.network.holdsBack(q.Message) {
+		u.agenda.Sleep(u.network.delayBy)
+	}
+	reply := &node.Reply{To: q.Message, Err: &node.MalformedError{Detail: "this authority is too old"}}
+	if !u.settings.NoResults {
+		reply, _ = q.put(ctx, conn)
+	}
+	u.narrateReply("is served", reply)
+	return func() { u.answered(q, reply, false) }
 }
 
 // put asks the replica. taken says that it has stored the effects.

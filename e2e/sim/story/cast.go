@@ -37,6 +37,7 @@ type (
 		TTL       time.Duration // zero: 15s
 		FetchCost time.Duration
 		Claims    bool          // as with the first release: it claims every grant, and finds those of a queue in its set
+		NoResults bool          // as with an authority of an earlier release: the results of its leases are refused
 		Jitter    time.Duration // each message and each write takes up to this much longer
 		Grace     time.Duration // session.grace; its jobs with a command pause that
 	}

@@ -14,7 +14,7 @@ type (
 		Node string
 		For  time.Duration
 		By   time.Duration
-		Only []string // instead every answer to these: heartbeat, fetch, acquire, claim, release, account
+		Only []string // instead every answer to these: heartbeat, fetch, acquire, claim, release, account; with result, the message itself
 	}
 	// Repeat delivers each question to the authority a second time.
 	Repeat struct {
