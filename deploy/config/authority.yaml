@@ -83,6 +83,7 @@ policy:
     #   on_unclean_end: reconcile
     #   confirm: per-effect   # one round trip more for each effect
     #   confine: required     # only for `forgeyard run --confine`
+    #   check: allowed        # `forgeyard run --check` may reopen it
   # How operations treat their idempotency keys.
   # operations:
   #   - match: acme/release.*

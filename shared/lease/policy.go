@@ -73,6 +73,8 @@ type Policy struct {
 	ConfirmEach bool `json:"confirm_each"`
 	// ConfinedOnly refuses work whose job is not confined to its sidecar.
 	ConfinedOnly bool `json:"confined_only,omitempty"`
+	// AllowCheck lets `forgeyard run --check` reopen the scope.
+	AllowCheck bool `json:"allow_check,omitempty"`
 
 	Capacity         int           `json:"capacity"`           // units of requirement capacity, else zero: see Slots
 	Mode             Mode          `json:"mode"`               // of a request that names none

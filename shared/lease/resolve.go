@@ -47,6 +47,9 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 		ch = ch.merge(f.endOperatorLease(p, c, &l, by))
 		return ch, Answer{Code: AlreadyEnded, Lease: &l, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}
 	}
+	if c.Scope.State == Quarantined && r.Actor == "" { // since the grant
+		return ch, Answer{Code: Rejected, Reason: ScopeQuarantined, Detail: c.Scope.Reason, Epoch: c.Scope.Epoch}
+	}
 	found, refused := f.recordResolutions(c, r, by)
 	if refused != nil {
 		return ch, *refused

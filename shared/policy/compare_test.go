@@ -41,7 +41,7 @@ func TestCompareFindsWhatRulesSayAndNotHowTheyAreWritten(t *testing.T) {
 
 func TestCompareKnowsEveryKeyOfARule(t *testing.T) {
 	t.Parallel()
-	words := map[string]string{"confirm": string(policy.PerEffect), "reservations": string(policy.Hard), "confine": string(policy.ConfineRequired)}
+	words := map[string]string{"confirm": string(policy.PerEffect), "reservations": string(policy.Hard), "confine": string(policy.ConfineRequired), "check": string(policy.CheckAllowed)}
 	for field := range reflect.TypeFor[policy.Rule]().Fields() {
 		key, rule := field.Tag.Get("config"), policy.Rule{Match: "*"}
 		if key == "match" || key == "why" || key == "max_parallel" {

@@ -31,6 +31,7 @@ func (r Rule) findProblems() []Problem {
 	r.checkSecondOperator(&out)
 	checkOneOf(&out, "on_unclean_end", r.OnUncleanEnd, lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter)
 	checkOneOf(&out, "confine", r.Confine, ConfineRequired, ConfineOptional)
+	checkOneOf(&out, "check", r.Check, CheckAllowed, CheckForbidden)
 	checkOneOf(&out, "confirm", r.Confirm, PerEffect)
 	out.addUnless(r.Confirm == "" || r.OnUncleanEnd == lease.ReconcileAfter,
 		"confirm", "%q: needs on_unclean_end: %s beside it, not %q", r.Confirm, lease.ReconcileAfter, r.OnUncleanEnd)

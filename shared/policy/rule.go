@@ -24,6 +24,7 @@ type Rule struct {
 	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`
 	Confirm      Confirm            `config:"confirm"`
 	Confine      Confine            `config:"confine" json:",omitempty"`
+	Check        Check              `config:"check" json:",omitempty"`
 
 	Mode             lease.Mode     `config:"mode"`
 	Supersedable     *bool          `config:"supersedable"`
@@ -59,6 +60,15 @@ const (
 	ConfineOptional Confine = "optional" // the default; it unsets what an earlier rule has set
 )
 
+// Check says whether `forgeyard run --check` may reopen a blocked scope.
+type Check string
+
+// The two choices.
+const (
+	CheckAllowed   Check = "allowed"
+	CheckForbidden Check = "forbidden" // the default; it unsets what an earlier rule has set
+)
+
 // Reservations says what a reservation does to leases.
 type Reservations string
 
@@ -92,6 +102,9 @@ func (r Rule) applyTo(f *Found) {
 	setIfNonZero(f, "second_person_within", &p.SecondPersonWithin, r.SecondPersonWithin)
 	if r.Confine != "" {
 		setIfNonNil(f, "confine", &p.ConfinedOnly, new(r.Confine == ConfineRequired))
+	}
+	if r.Check != "" {
+		setIfNonNil(f, "check", &p.AllowCheck, new(r.Check == CheckAllowed))
 	}
 	if r.Reservations != "" {
 		hard := r.Reservations == Hard

@@ -48,7 +48,17 @@ func (f Found) Values(k scope.Kind) []Value {
 	if from, set := f.From["confine"]; set {
 		out = append(out, Value{Key: "confine", Text: string(confineValue(p)), From: from})
 	}
+	if from, set := f.From["check"]; set {
+		out = append(out, Value{Key: "check", Text: string(checkValue(p)), From: from})
+	}
 	return append(out, f.secondOperatorValues(k)...)
+}
+
+func checkValue(p lease.Policy) Check {
+	if p.AllowCheck {
+		return CheckAllowed
+	}
+	return CheckForbidden
 }
 
 func confineValue(p lease.Policy) Confine {

@@ -82,6 +82,7 @@ type Evidence struct {
 	Unsettled []lease.Lease
 	Effects   []lease.Evidence // open and unknown ones first
 	Complete  bool             // every node has reported all the effects that it left
+	MayCheck  bool             // the check of a job may reopen the scope
 }
 
 // Beat is a heartbeat with what changed among the effects of this node.

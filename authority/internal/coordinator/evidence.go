@@ -41,6 +41,7 @@ type Left struct {
 	Unsettled []lease.Lease
 	Effects   []lease.Evidence // open and unknown ones of Unsettled first
 	Silent    []string         // nodes that have not reported what they left since a data loss
+	MayCheck  bool             // the check of a job may reopen the scope
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -64,6 +65,7 @@ func (c *Core) Left(ctx context.Context, view store.ScopeView) (Left, error) {
 	if l.Silent, err = c.SilentNodes(ctx, l.Record); err != nil {
 		return Left{}, err
 	}
+	l.MayCheck = c.Facts(c.cfg.Engine.StoreNow()).MayCheck(c.cfg.Policies.Find(l.Record.Scope).Policy, l.Record, l.Unsettled, len(l.Silent) > 0)
 	return l, nil
 }
 

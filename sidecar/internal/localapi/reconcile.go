@@ -44,7 +44,7 @@ func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.Evid
 }
 
 func toEvidence(e node.Evidence) *pb.Evidence {
-	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete}
+	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete, MayCheck: e.MayCheck}
 	if e.Holder != nil {
 		out.Holder = wire.ToLease(*e.Holder, time.Time{})
 	}

@@ -1323,13 +1323,16 @@ func (x *Resolution) GetSeen() string {
 
 // Evidence is what the former holders of a scope left behind.
 type Evidence struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scope         *ClosedState           `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                                // The state of the scope.
-	Holder        *Lease                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                              // The present lease, for example that of the person who reconciles the scope.
-	Unsettled     []*Lease               `protobuf:"bytes,3,rep,name=unsettled,proto3" json:"unsettled,omitempty"`                        // The leases that have ended uncleanly.
-	Effects       []*ReportedEffect      `protobuf:"bytes,4,rep,name=effects,proto3" json:"effects,omitempty"`                            // Their effects, those without an outcome first.
-	Complete      bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`                         // True if every node has reported all that it left behind.
-	SilentNodes   []string               `protobuf:"bytes,6,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // The nodes that have not reported since a failover or a restore.
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Scope       *ClosedState           `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`                                // The state of the scope.
+	Holder      *Lease                 `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"`                              // The present lease, for example that of the person who reconciles the scope.
+	Unsettled   []*Lease               `protobuf:"bytes,3,rep,name=unsettled,proto3" json:"unsettled,omitempty"`                        // The leases that have ended uncleanly.
+	Effects     []*ReportedEffect      `protobuf:"bytes,4,rep,name=effects,proto3" json:"effects,omitempty"`                            // Their effects, those without an outcome first.
+	Complete    bool                   `protobuf:"varint,5,opt,name=complete,proto3" json:"complete,omitempty"`                         // True if every node has reported all that it left behind.
+	SilentNodes []string               `protobuf:"bytes,6,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // The nodes that have not reported since a failover or a restore.
+	// True if the check of a job may reopen the scope: its policy allows that, it is blocked, and no
+	// node may still act.
+	MayCheck      bool `protobuf:"varint,7,opt,name=may_check,json=mayCheck,proto3" json:"may_check,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1404,6 +1407,13 @@ func (x *Evidence) GetSilentNodes() []string {
 		return x.SilentNodes
 	}
 	return nil
+}
+
+func (x *Evidence) GetMayCheck() bool {
+	if x != nil {
+		return x.MayCheck
+	}
+	return false
 }
 
 // ClosedState is the stored state of a scope.
@@ -1828,14 +1838,15 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
 	"\aoutcome\x18\x02 \x01(\tR\aoutcome\x12\x12\n" +
-	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xc2\x02\n" +
+	"\x04seen\x18\x03 \x01(\tR\x04seen\"\xdf\x02\n" +
 	"\bEvidence\x12;\n" +
 	"\x05scope\x18\x01 \x01(\v2%.forgeyard.concurrency.v1.ClosedStateR\x05scope\x127\n" +
 	"\x06holder\x18\x02 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06holder\x12=\n" +
 	"\tunsettled\x18\x03 \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\tunsettled\x12B\n" +
 	"\aeffects\x18\x04 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12!\n" +
-	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\"\xc2\x01\n" +
+	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\x12\x1b\n" +
+	"\tmay_check\x18\a \x01(\bR\bmayCheck\"\xc2\x01\n" +
 	"\vClosedState\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +

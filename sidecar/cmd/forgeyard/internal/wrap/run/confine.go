@@ -37,9 +37,9 @@ func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
 }
 
 // startSupervised starts the command, with --confine in a network namespace.
-func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr) (*supervise.Group, error) {
+func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if !r.needsNamespace() {
-		return wrap.StartSupervised(r.args, env, keep)
+		return wrap.StartSupervised(r.args, env, keep, options...)
 	}
 	var own []string
 	for _, p := range parts {
@@ -54,7 +54,7 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 		return nil, fmt.Errorf("--confine: %w", err)
 	}
 	defer r.network.Serve()
-	return wrap.StartSupervised(r.args, env, keep, wrap.InNetwork(r.network))
+	return wrap.StartSupervised(r.args, env, keep, append(options, wrap.InNetwork(r.network))...)
 }
 
 // drainNetwork keeps the release from overtaking what a confined command has sent.

@@ -45,6 +45,7 @@ type runFlags struct {
 	killGrace  cli.Period
 	freeze     bool
 	confine    bool
+	check      string
 	statusFile string
 	verbose    bool
 }
@@ -100,6 +101,7 @@ func (f *runFlags) addCommandFlags(set *pflag.FlagSet) {
 	set.Var(&f.killGrace, "kill-grace", "time between TERM and KILL (default: kill_grace of the sidecar)")
 	set.BoolVar(&f.freeze, "freeze-on-uncertain", false, "pause the command while the lease cannot be confirmed")
 	set.BoolVar(&f.confine, "confine", false, "give the command a network in which only the sidecar answers")
+	set.StringVar(&f.check, "check", "", "shell `command` that gets the evidence of a blocked scope as JSON; exit code 0 reopens the scope, if its policy allows that")
 	set.StringVar(&f.statusFile, "status-file", "", "`file` to write lease, epoch and outcome to, as JSON")
 	set.BoolVarP(&f.verbose, "verbose", "v", false, "report the epoch and the cgroup of the command on standard error")
 }

@@ -61,7 +61,7 @@ func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, sig
 			*at, r.request, r.status.Request = *next, first.withRemainingWait(began, r.clock.Boot()), ""
 		}
 		retries = true
-		hold, err = r.acquireOrInterrupt(ctx, at.Client, signals, at.events)
+		hold, err = r.acquireOrCheck(ctx, at, signals)
 		return err
 	})
 	return hold, err

@@ -27,6 +27,7 @@ type scopeRequest struct {
 	scopes  []scope.Scope // the first stands for all
 	wait    time.Duration
 	lineage string
+	holder  lease.Holder
 	options []client.Option
 }
 
@@ -54,6 +55,7 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 	if err != nil {
 		return a, err
 	}
+	a.holder = holder
 	if a.lineage, err = f.chooseLineage(outer); err != nil {
 		return a, err
 	}

@@ -45,17 +45,18 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app     *cli.App
-	flags   runFlags
-	request scopeRequest
-	args    []string
-	clock   clock.Clock
-	secrets redact.Process
-	network *confine.Network // of the command; nil without a namespace of its own
-	status  Status
-	parent  string // secret: the key of the hold in which the run is nested; empty: none
-	killed  bool   // the command, because the hold had ended
-	unkept  error  // why the release has made no keep, if the sidecar has said so
+	app      *cli.App
+	flags    runFlags
+	request  scopeRequest
+	args     []string
+	clock    clock.Clock
+	secrets  redact.Process
+	network  *confine.Network // of the command; nil without a namespace of its own
+	status   Status
+	parent   string // secret: the key of the hold in which the run is nested; empty: none
+	killed   bool   // the command, because the hold had ended
+	mayCheck bool   // --check runs if a scope is blocked
+	unkept   error  // why the release has made no keep, if the sidecar has said so
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -268,11 +269,11 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 	}
 }
 
-func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, line *sharedDialer, signals <-chan os.Signal) (*supervise.Group, error) {
+func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, line *sharedDialer, signals <-chan os.Signal, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if err := r.registerCommand(h, signals); err != nil {
 		return nil, err
 	}
-	group, err := r.startSupervised(parts, r.buildCommandEnv(h, parts), line.sharedFD())
+	group, err := r.startSupervised(parts, r.buildCommandEnv(h, parts), line.sharedFD(), options...)
 	if err != nil {
 		return nil, err
 	}

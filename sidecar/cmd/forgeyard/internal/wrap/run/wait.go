@@ -8,6 +8,7 @@ import (
 	"os"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
@@ -35,7 +36,7 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 	}()
 	p := r.newProgress()
 	defer func() { p.finishOutput(err == nil) }()
-	interrupted := false
+	interrupted, parked := false, false
 	for {
 		select {
 		case <-signals:
@@ -46,11 +47,18 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 				r.status.Request = id
 				r.writeStatusOrWarn()
 			}
+			if r.mayCheck && r.flags.patient && e.Place.ParkedFor == lease.ScopeBlocked {
+				parked = true
+				cancelWait()
+			}
 			p.handleEvent(e)
 		case <-p.timer.C():
 			p.handleTick()
 		case a := <-answers:
 			if !interrupted && !takePendingSignal(signals) {
+				if parked && a.err != nil {
+					return nil, errParked
+				}
 				return a.hold, a.err
 			}
 			if a.err == nil {
