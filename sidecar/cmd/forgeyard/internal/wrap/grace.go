@@ -17,8 +17,9 @@ const (
 
 // gracePause is the pause of a command that may outlast the hard deadline of its hold (DESIGN 4.9).
 type gracePause struct {
-	since boottime.Instant // of the last attempt to pause the command; zero: there is no such pause
-	seen  bool             // that attempt has paused every process
+	since     boottime.Instant // of the last attempt to pause the command; zero: there is no such pause
+	seen      bool             // that attempt has paused every process
+	checkedAt boottime.Instant
 	// The command has been seen paused. The sidecar relies on that, so only a confirmation resumes it.
 	committed bool
 	reported  int64 // the last id that the sidecar got
@@ -66,6 +67,10 @@ func (t Timeline) pauseEnd() boottime.Instant {
 // It never resumes the command: that is left to applyDueActions, which kills first.
 func (w *Watcher) updateGracePause(now boottime.Instant) {
 	p := &w.Timeline.pause
+	if p.isActive() && !p.seen && now.Sub(p.checkedAt) > freezeTimeout { // this process was paused during its attempt
+		p.since = now
+	}
+	p.checkedAt = now
 	if w.Hold.ReportPaused == nil || !w.Timeline.isGracePauseDue(now) {
 		if p.isActive() && hasPassed(w.Timeline.pauseEnd(), now) && !w.Timeline.isHoldConfirmed(now) {
 			w.say("the command cannot be paused, so it gets no grace")
