@@ -10,7 +10,7 @@ import (
 // histories of lower seeds.
 const firstWithGrace, firstSitesWithGrace = 650, 120
 
-// useGrace gives most nodes a grace and more jobs a command, and cuts some of these off while they work.
+// useGrace gives most nodes a grace and more jobs a command, and cuts some of these off or ends their leases.
 func (a *author) useGrace() {
 	for i, line := range a.lines {
 		switch v := line.Do.(type) {
@@ -21,9 +21,13 @@ func (a *author) useGrace() {
 			if v.Key != "" || v.Bound || !a.OneIn(2) {
 				continue
 			}
+			v.TidiesFor = a.UpTo(oneOf(a, time.Second, 5*time.Second))
 			if v.Command = true; a.OneIn(3) && line.At < a.busy {
 				v.Calls, v.Rest = max(v.Calls, 3), v.Rest+5*time.Second+a.UpTo(5*time.Second)
 				a.add(min(line.At+a.UpTo(5*time.Second), a.busy), story.Partition{Node: v.On, For: 10*time.Second + a.span(), Answers: a.OneIn(3)})
+			} else if len(v.Scopes) > 0 && a.OneIn(3) {
+				v.Rest += 2 * time.Second
+				a.add(min(line.At+a.UpTo(3*time.Second), a.busy), story.ForceRelease{Scope: v.Scopes[0]})
 			}
 			a.lines[i].Do = v
 		}

@@ -20,6 +20,7 @@ type command struct {
 	names     []string       // of its effects: the ids of those leases
 	limit     boottime.Instant
 	startedAt time.Duration
+	tidies    bool // it has got TERM
 }
 
 // announceCommand names the work to the sidecar, and starts the command when that is stored.
@@ -56,6 +57,25 @@ func (j *Job) endCommand() {
 		g.Answered(j.command.names[i])
 	}
 	j.command.under = nil
+}
+
+// terminateCommand lets the command of a lease that has ended early tidy up, for its kill grace and until
+// the last deadline. It reports false if the command has to be killed at once.
+func (j *Job) terminateCommand() bool {
+	clocks := &j.host.clocks
+	if j.plan.TidiesFor == 0 || j.State != Working || j.command.under == nil || j.pause.active || clocks.passed(j.deadline.at) {
+		return false
+	}
+	j.command.tidies = true
+	j.conclude(Lost)
+	j.deadline.set(min(j.deadline.at, clocks.Boot().Add(j.host.budget().KillGrace)))
+	j.actor.After(j.plan.TidiesFor, func() {
+		j.host.notes.Count(story.CommandTidied)
+		j.endCommand()
+		j.callSidecar(func(s *stream) { s.step(node.Release{Hold: s.key}) })
+		j.actor.After(10*time.Millisecond, j.giveUp)
+	})
+	return true
 }
 
 // killCommand calls gone when nothing of the command is left.

@@ -142,7 +142,7 @@ func (j *Job) callSidecar(do func(*stream)) {
 }
 
 func (j *Job) hear(from *stream, n news) {
-	if from != j.stream {
+	if from != j.stream || j.command.tidies || n.endedEarly && j.terminateCommand() {
 		return
 	}
 	claimed := j.offered

@@ -99,6 +99,7 @@ type news struct {
 	over       bool // any of its holds
 	given      bool // all of them
 	unstored   bool // the keeper acknowledges its success only after the write
+	endedEarly bool // by the authority
 	elsewhere  bool // another site owns a scope
 }
 
@@ -132,6 +133,7 @@ func (n *news) add(t *ownership.Term) {
 	}
 	n.owned = n.owned && t.State == ownership.Owned
 	n.superseded = n.superseded || t.SupersededBy != ""
+	n.endedEarly = n.endedEarly || t.State == ownership.Lost && (t.Reason == ownership.Revoked || t.Reason == ownership.SiteUnconfirmed)
 	n.elsewhere = n.elsewhere || t.Reason == ownership.OtherSite
 	n.over = n.over || t.State == ownership.Lost || t.State == ownership.Unowned
 }

@@ -46,6 +46,7 @@ const (
 	LeaseShared      = "lease shared"
 	NestedAwaited    = "nested job awaited"
 	QuotaRejected    = "quota rejected"
+	CommandTidied    = "command tidied up"
 	CommandPaused    = "command paused"
 	HoldSuspended    = "hold suspended"
 	CommandResumed   = "suspended, resumed"
@@ -61,5 +62,5 @@ func Actions() []string {
 	return append(Names(actionVerbs()),
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, QuotaRejected,
-		CommandPaused, HoldSuspended, CommandResumed, PausedKilled)
+		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled)
 }

@@ -62,6 +62,7 @@ type (
 		Stubborn    bool          // it ignores that it is superseded
 		Command     bool          // it runs a command that no proxy sees, as `forgeyard run` does
 		Unkillable  bool          // its sidecar cannot kill that command, as with an earlier release
+		TidiesFor   time.Duration // that command takes to end after TERM, when its lease is ended early; zero: it is killed at once
 		Bound       bool          // its hold is bound to its process, not to a stream
 		Inside      string        // a job on the same node whose leases it shares
 		Awaited     bool          // that job starts it when it works, and waits for its end

@@ -35,7 +35,7 @@ func unknown(e client.Evidence) bool {
 func TestFC12_AMigrationThatAForcedReleaseKillsKeepsTheScopeClosed(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
-	j := w.freezable(w.other, orders, "sleep 1000")
+	j := w.freezable(w.other, orders, "trap '' TERM; sleep 1000")
 	status, err := w.other.Local().Status(t.Context())
 	require.NoError(t, err)
 	w.operate("concurrency", "force-release", orders, "--epoch", strconv.FormatUint(status.GetHolds()[0].GetEpoch(), 10), "--reason", "it hangs")

@@ -18,15 +18,15 @@ func TestFC12_ACommandThatIsKilledWithTheLeaseHasAnUnknownOutcome(t *testing.T) 
 	t.Parallel()
 	const leaves = `(setsid sh -c 'trap "" TERM HUP; echo daemon $$; while :; do sleep 1000; done' &)`
 	for name, c := range map[string]struct {
-		script  string
-		unknown int
+		script, killGrace string
+		unknown           int
 	}{
-		"killed": {leaves + `; sleep 1000`, 1}, "ended by itself": {leaves, 0},
+		"killed": {`trap "" TERM; ` + leaves + `; sleep 1000`, "100ms", 1}, "ended by itself": {leaves, "1h", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := sidecartest.Start(t, slow())
-			p := startRun(t, s.Socket, []string{"--kill-grace", "1h"}, "sh", "-c", c.script)
+			p := startRun(t, s.Socket, []string{"--kill-grace", c.killGrace}, "sh", "-c", c.script)
 			p.hearPID()
 			if c.unknown == 0 {
 				require.Contains(t, p.hear(p.errs), "the command left processes behind")

@@ -36,6 +36,7 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	pid := p.hearPID()
 	t.Cleanup(func() { _ = unix.Kill(pid, unix.SIGKILL) }) // gone, if the test passed
 	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
+	require.Contains(t, p.hear(p.errs), "TERM to the command")
 	require.Regexp(t, `^forgeyard: processes \[.+\] have not ended 5s after KILL; end them by hand if they run as another user. acme/environment:prod is released when they are gone$`, p.hear(p.errs))
 	require.NoError(t, unix.Kill(pid, unix.SIGKILL))
 	code, line := p.end()

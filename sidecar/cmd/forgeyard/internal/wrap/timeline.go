@@ -31,6 +31,7 @@ type Timeline struct {
 	terminating bool             // the watcher has told the command to end, which cannot be taken back
 	killNow     bool             // the hold has ended, or nobody waits for what is left
 	exited      boottime.Instant // end of the command itself, which may have left processes behind; zero: it runs
+	endBy       boottime.Instant // the authority has ended the lease early, and the command is killed then; zero: it has not
 	pause       gracePause
 }
 
@@ -74,7 +75,7 @@ func (t Timeline) isHoldConfirmed(now boottime.Instant) bool {
 }
 
 func (t Timeline) mustKillNow() bool {
-	return t.killNow || t.Hold.State == ownership.Lost || t.Hold.State == ownership.Unowned
+	return t.killNow || t.endBy == 0 && (t.Hold.State == ownership.Lost || t.Hold.State == ownership.Unowned)
 }
 
 // sigtermTime is --kill-grace before the hard deadline, but never while the hold is certain. What the
@@ -93,14 +94,19 @@ func (t Timeline) sigtermTime() boottime.Instant {
 }
 
 func (t Timeline) sigkillTime() boottime.Instant {
+	deadline := earliest(t.Hold.Deadline, t.endBy)
 	if t.exited == 0 {
-		return t.Hold.Deadline
+		return deadline
 	}
-	grace := t.Hold.Deadline.Sub(t.Hold.KillAt)
+	return earliest(deadline, t.exited.Add(leftoverGrace+t.killGrace()))
+}
+
+// killGrace returns the time between TERM and KILL.
+func (t Timeline) killGrace() time.Duration {
 	if t.Grace.Given {
-		grace = t.Grace.Time
+		return t.Grace.Time
 	}
-	return earliest(t.Hold.Deadline, t.exited.Add(leftoverGrace+grace))
+	return t.Hold.Deadline.Sub(t.Hold.KillAt)
 }
 
 // hasPassed reports whether an instant has come. Zero never does.

@@ -27,7 +27,7 @@ func (e *UnconfirmedError) Error() string {
 // *client.SupersededError if a newer run replaces this one.
 func (w *Watcher) Verdict() error {
 	over := w.Hold.Ctx.Err() != nil && (w.yields || supersededError(w.Hold.Ctx) == nil) // else it ended before it was told to
-	if w.Lost || over {
+	if w.Lost || over || w.Timeline.endBy != 0 {
 		return w.holdLossError()
 	}
 	if !w.Termed {

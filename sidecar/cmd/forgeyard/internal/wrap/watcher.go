@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Holding is the hold that a wrapped command works under.
@@ -30,6 +31,8 @@ type Holding struct {
 	Ended  <-chan struct{} // nothing is held any more
 	// ReportPaused is client.Hold.ReportPaused without blocking. If it is nil, the command has no grace.
 	ReportPaused func(id int64)
+	// Awaited says that the sidecar confirms an early end of the lease only when the command has ended.
+	Awaited bool
 }
 
 // Watcher watches the command of `forgeyard run`, `effect` or `once`, until none of its processes
@@ -98,6 +101,9 @@ func (w *Watcher) noteKillBySidecar() {
 // UpdateHold takes the latest state of the hold. An event without times keeps the former ones, with
 // their reason.
 func (w *Watcher) UpdateHold(e client.Event) {
+	if e.State == ownership.Lost {
+		w.terminateIfEndedEarly(e.Reason, e.Successor)
+	}
 	if last := w.Timeline.Hold; e.Deadline == 0 {
 		e.UncertainAt, e.KillAt, e.Deadline = last.UncertainAt, last.KillAt, last.Deadline
 		e.EndsAt, e.EndsWhy, e.GraceUntil = last.EndsAt, last.EndsWhy, last.GraceUntil
@@ -108,6 +114,12 @@ func (w *Watcher) UpdateHold(e client.Event) {
 // handleHoldEnd returns the channel to wait on next. A command that a newer run replaces has until
 // the end of the lease.
 func (w *Watcher) handleHoldEnd() <-chan struct{} {
+	if lost, ok := errors.AsType[*client.LostError](context.Cause(w.Hold.Ctx)); ok {
+		w.terminateIfEndedEarly(ownership.Reason(lost.Reason), lost.Successor)
+	}
+	if w.Timeline.endBy != 0 {
+		return nil
+	}
 	by := supersededError(w.Hold.Ctx)
 	if by == nil || w.yields {
 		w.Timeline.killNow = true
@@ -118,6 +130,18 @@ func (w *Watcher) handleHoldEnd() <-chan struct{} {
 		w.say("%s is superseded by %s: TERM to the command", by.Scope, lease.HolderOf(by.By))
 	}
 	return w.Hold.Ended
+}
+
+// terminateIfEndedEarly gives the command TERM and its kill grace when the authority has ended the lease
+// early. That is safe until the last deadline from before the loss: a node that is cut off acts as long.
+func (w *Watcher) terminateIfEndedEarly(why ownership.Reason, successor *lease.Summary) {
+	t, now := &w.Timeline, w.Clock.Boot()
+	early := successor == nil && (why == ownership.Revoked || why == ownership.SiteUnconfirmed)
+	if !early || !w.Hold.Awaited || t.endBy != 0 || t.mustKillNow() || t.pause.isActive() || t.exited != 0 || !now.Before(t.Hold.Deadline) {
+		return
+	}
+	t.endBy, t.terminating, w.Termed = min(now.Add(t.killGrace()), t.Hold.Deadline), true, true
+	w.say("the authority has ended the lease of %s: TERM to the command, KILL in %s", w.Hold.Scopes, t.endBy.Sub(now).Round(time.Millisecond))
 }
 
 // supersededError returns the error that names the newer holder, or nil if there is none.

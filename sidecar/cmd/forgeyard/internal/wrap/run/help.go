@@ -65,7 +65,7 @@ FORGEYARD_JOB_LOG=plain for a log without such marks.
 When the sidecar cannot confirm the lease, it sends no new request to a provider. With
 --freeze-on-uncertain the command is also paused until the lease is confirmed again. The
 command gets TERM --kill-grace before the hard deadline, and KILL at the deadline. When a
-newer run replaces this one, the command gets TERM at once.
+newer run replaces this one, or the authority ends the lease early, it gets TERM at once.
 
 If the sidecar has a session.grace, the command is paused instead. It continues if the lease
 is confirmed within the grace, and otherwise gets KILL without TERM.

@@ -54,6 +54,7 @@ type scopeRun struct {
 	network  *confine.Network // of the command; nil without a namespace of its own
 	status   Status
 	parent   string // secret: the key of the hold in which the run is nested; empty: none
+	awaited  bool   // the sidecar knows of the command, and waits for its end
 	killed   bool   // the command, because the hold had ended
 	mayCheck bool   // --check runs if a scope is blocked
 	unkept   error  // why the release has made no keep, if the sidecar has said so
@@ -118,7 +119,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	var unconfirmed *wrap.UnconfirmedError
 	var superseded *client.SupersededError
 	if err != nil && !errors.As(err, &unconfirmed) && !errors.As(err, &superseded) {
-		if !r.killed { // else the end of this process tells the sidecar that the outcome is unknown
+		if !r.killed && !isKilledExitCode(group.Code()) { // else the end of this process tells the sidecar that the outcome is unknown
 			r.releaseHold(ctx, hold, signals)
 		}
 		return r.finishLost(err)
@@ -146,6 +147,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
+	w.Hold.Awaited = r.awaited
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
 	}
@@ -167,6 +169,7 @@ func (r *scopeRun) registerCommand(h *client.Hold, signals <-chan os.Signal) err
 	case <-signals:
 		return errInterrupted
 	case err := <-named:
+		r.awaited = err == nil
 		if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
 			// Commands run all the same, as with the first release: else an upgrade would stop all of them.
 			r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.request)
