@@ -53,6 +53,9 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 	for {
 		select {
 		case <-g.Exited():
+			if os.Getppid() != outer { // its death sends HUP to a stopped command, which may end before TERM is read
+				g.Kill()
+			}
 			if g.Interrupted() { // the outer one has to know
 				DieOfInterrupt()
 			}
