@@ -1,0 +1,147 @@
+package failover_test
+
+import (
+	"encoding/json"
+	"net/http"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/promise"
+	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/epoch"
+)
+
+// maxResume separates a recovery from the wait after a data loss, 62.5 s, also on a starved
+// machine. The tests print the time that it took.
+const maxResume = 30 * time.Second
+
+const rounds = 5
+
+// incident makes the standby the primary.
+type incident func(primary, standby *member)
+
+// result is what users saw of an incident.
+type result struct {
+	resumed time.Duration // from the return of the database to the first write under a new grant
+	lost    []string      // running jobs
+	blocked []string      // scopes
+}
+
+func skipUnlessLong(t *testing.T) {
+	t.Helper()
+	if os.Getenv("LONG") == "" {
+		t.Skip("it takes minutes: set LONG=1")
+	}
+	t.Parallel()
+}
+
+func TestASwitchoverLosesNoJob(t *testing.T) {
+	t.Parallel()
+	f := startFleet(t, synchronous, "")
+	f.requireHarmless(f.db.switchOver)
+	f.finishJobs()
+}
+
+func TestRepeatedFailoversLoseNoJob(t *testing.T) {
+	skipUnlessLong(t)
+	for _, mode := range []replication{synchronous, asynchronous} {
+		for _, name := range []string{"switchover", "kill"} {
+			t.Run(name+"/"+string(mode), func(t *testing.T) {
+				t.Parallel()
+				f := startFleet(t, mode, "")
+				fail := f.db.switchOver
+				if name == "kill" {
+					fail = func(primary, standby *member) { f.db.killPrimary(primary, standby) }
+				}
+				for range rounds {
+					f.requireHarmless(fail)
+				}
+				doctor, _ := f.runCommand("concurrency", "doctor") // its exit code tells of the one standby
+				require.Contains(t, string(doctor), "standby")
+				require.NotContains(t, string(doctor), "was uncertain", "no node flaps")
+				f.finishJobs()
+			})
+		}
+	}
+}
+
+func TestAStandbyThatLacksGrantsLosesNoJob(t *testing.T) {
+	skipUnlessLong(t)
+	f := startFleet(t, asynchronous, "")
+	f.requireHarmless(func(primary, standby *member) {
+		f.db.pauseReplication()
+		paused := time.Now()
+		await(t, "ten short jobs have run", func() bool {
+			return len(f.findWrites(func(w write) bool { return w.Path == "/plans/short" && w.at.After(paused) })) >= 10
+		})
+		f.db.killPrimary(primary, standby)
+	})
+	f.finishJobs()
+}
+
+func TestAReplicaThatDiesWithThePrimaryLosesNoJobIfFailoversAreDeclaredLossless(t *testing.T) {
+	skipUnlessLong(t)
+	f := startFleet(t, strict, "lossless")
+	f.requireHarmless(f.killReplicaAndPrimary)
+	f.finishJobs()
+}
+
+// Nobody knows what that replica has granted, so its failover counts as a data loss.
+func TestAReplicaThatDiesWithThePrimaryStopsGrantsOtherwise(t *testing.T) {
+	skipUnlessLong(t)
+	f := startFleet(t, synchronous, "")
+	require.Greater(t, f.observe(f.killReplicaAndPrimary).resumed, time.Minute)
+}
+
+func (f *fleet) killReplicaAndPrimary(primary, standby *member) {
+	f.db.killPrimary(primary, standby, f.replicas[1].Process)
+}
+
+// observe runs an incident, judges the tokens, and prints what users saw.
+func (f *fleet) observe(fail incident) result {
+	primary, standby := f.db.awaitHealthy()
+	var before epoch.Generation
+	for _, w := range f.findWrites(func(write) bool { return true }) {
+		before = max(before, epoch.Epoch(w.Token).Generation())
+	}
+	o := f.db.measureOutage(func() { fail(primary, standby) })
+	var granted []write
+	await(f.t, "grants resume", func() bool {
+		granted = f.findWrites(func(w write) bool { return epoch.Epoch(w.Token).Generation() > before })
+		return len(granted) > 0
+	})
+	r := result{resumed: granted[0].at.Sub(o.until), lost: f.awaitJobs(granted[0].at), blocked: f.listBlockedScopes()}
+	promise.Kept(f.t, provider.Judge(f.guard.Log(), true))
+	f.t.Logf("the database was away for %.1f s; grants resumed %.1f s after it; %d of %d jobs lost; %d scopes blocked; no token fell",
+		o.until.Sub(o.from).Seconds(), r.resumed.Seconds(), len(r.lost), len(f.jobs), len(r.blocked))
+	return r
+}
+
+func (f *fleet) requireHarmless(fail incident) {
+	r := f.observe(fail)
+	require.Empty(f.t, r.lost)
+	require.Empty(f.t, r.blocked)
+	require.Less(f.t, r.resumed, maxResume)
+	require.NoError(f.t, f.runShortJob(f.sidecars[0], "environment:idle-0"))
+	for _, a := range f.replicas {
+		if !hasEnded(a.Process) {
+			_, metrics := sendRequest(f.t, http.MethodGet, "http://"+a.Ops+"/metrics", "")
+			require.Contains(f.t, metrics, "\nforgeyard_time_pauses_total{cause=\"history-cut\"} 0\n", "the alert ForgeyardHistoryCut fires")
+		}
+	}
+}
+
+func (f *fleet) listBlockedScopes() (names []string) {
+	out, err := f.runCommand("concurrency", "blocked", "-o", "json")
+	require.NoError(f.t, err)
+	var list struct{ Scopes *[]struct{ Scope string } }
+	require.NoError(f.t, json.Unmarshal(out, &list))
+	require.NotNil(f.t, list.Scopes, "%s", out)
+	for _, s := range *list.Scopes {
+		names = append(names, s.Scope)
+	}
+	return names
+}

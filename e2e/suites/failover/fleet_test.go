@@ -1,0 +1,209 @@
+package failover_test
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/e2e/provider"
+)
+
+const (
+	runningJobs      = 8 // six of them on environments
+	idleEnvironments = 30
+
+	// A job retries its write, which the sidecar rejects while the hold is uncertain.
+	writeOnce      = `until curl -sf --noproxy '*' -X PUT -d plan "$FORGEYARD_URL_PLANS/plans/$0" >/dev/null; do sleep 0.5; done`
+	writeUntilFile = `until [ -e "$1" ]; do ` + writeOnce + `; sleep 1; done`
+)
+
+// fleet is two replicas and three sidecars with a grace, and their jobs.
+type fleet struct {
+	t        *testing.T
+	opts     cluster.Options
+	db       *database
+	replicas []*cluster.Authority
+	sidecars []*cluster.Sidecar
+	jobs     []*cluster.Process
+	guard    *provider.Provider
+	stop     context.CancelFunc // of the loops of short jobs
+	loops    sync.WaitGroup
+
+	mu       sync.Mutex
+	writes   []write
+	failures []string // of short jobs
+}
+
+// write is one that reached the guard.
+type write struct {
+	provider.Entry
+	at time.Time
+}
+
+// startFleet returns when all jobs write. failover is store.failover; empty: not set.
+func startFleet(t *testing.T, mode replication, failover string) *fleet {
+	t.Helper()
+	db := startDatabase(t, mode)
+	bin, err := programs()
+	require.NoError(t, err)
+	f := &fleet{t: t, db: db, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}, guard: provider.New()}
+	server := httptest.NewServer(http.HandlerFunc(f.serveWrite))
+	t.Cleanup(server.Close)
+	for i := range 2 {
+		f.startReplica(i, failover)
+	}
+	for i := range 3 {
+		f.sidecars = append(f.sidecars, f.startSidecar(fmt.Sprintf("runner-%d", i), server.URL))
+	}
+	dead := f.startSidecar("dead", server.URL)
+	for i := range idleEnvironments {
+		require.NoError(t, f.runShortJob(dead, fmt.Sprintf("environment:idle-%d", i)))
+	}
+	require.NoError(t, dead.Kill())
+	f.startJobs()
+	return f
+}
+
+func (f *fleet) serveWrite(w http.ResponseWriter, r *http.Request) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.guard.ServeHTTP(w, r)
+	for _, e := range f.guard.Log()[len(f.writes):] {
+		f.writes = append(f.writes, write{e, time.Now()})
+	}
+}
+
+// findWrites returns the writes that match, in the order of their arrival.
+func (f *fleet) findWrites(match func(write) bool) []write {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(f.writes), func(w write) bool { return !match(w) })
+}
+
+func (f *fleet) startReplica(number int, failover string) {
+	store := map[string]any{"kind": "postgres", "url": f.db.url(), "memory_path": filepath.Join(f.opts.Dir, fmt.Sprintf("marker-%d.json", number))}
+	if failover != "" {
+		store["failover"] = failover
+	}
+	serving := cluster.Serving{Replica: number, More: map[string]any{"store": store}, Policy: map[string]any{"version": 1, "rules": []any{
+		map[string]any{"match": "acme/environment:*", "why": "deployments", "on_unclean_end": "reconcile"},
+		map[string]any{"match": "acme/workflow-group:*", "why": "builds", "on_unclean_end": "free"},
+	}}}
+	if number > 0 {
+		serving.Of = f.replicas[0]
+	}
+	a, err := cluster.ServeAuthority(f.t.Context(), f.opts, serving)
+	require.NoError(f.t, err)
+	killAtCleanup(f.t, a.Process)
+	f.replicas = append(f.replicas, a)
+}
+
+func (f *fleet) startSidecar(node, guard string) *cluster.Sidecar {
+	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], cluster.SidecarConfig{
+		Node: node, Addresses: []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, Providers: []cluster.Provider{{Name: "plans", URL: guard}},
+		More: map[string]any{"session": sessionSettings()},
+	})
+	require.NoError(f.t, err)
+	killAtCleanup(f.t, s.Process)
+	return s
+}
+
+// sessionSettings has the default times in the long form. The short form runs beside other suites,
+// where a run can need more than the default 5 s to pause its command.
+func sessionSettings() map[string]any {
+	if os.Getenv("LONG") != "" {
+		return map[string]any{"grace": "2m"}
+	}
+	return map[string]any{"grace": "2m", "ttl": "30s", "margin": "4s"}
+}
+
+func (f *fleet) stopFile() string { return filepath.Join(f.opts.Dir, "stop") }
+
+func runArgs(s *cluster.Sidecar, scope string, command ...string) []string {
+	return append([]string{"run", "--socket", s.Socket, "--scope", "acme/" + scope, "--wait", "3m", "--", "sh", "-c"}, command...)
+}
+
+func (f *fleet) startJobs() {
+	f.t.Cleanup(func() { require.NoError(f.t, os.WriteFile(f.stopFile(), nil, 0o600)) })
+	for i := range runningJobs {
+		name, kind := fmt.Sprintf("job-%d", i), "environment:"
+		if i >= 6 {
+			kind = "workflow-group:"
+		}
+		f.jobs = append(f.jobs, startProcess(f.t, cluster.Command{
+			Name: name, Path: filepath.Join(f.opts.Bin, "forgeyard"), Dir: f.opts.Dir,
+			Args: runArgs(f.sidecars[i%len(f.sidecars)], kind+name, writeUntilFile, name, f.stopFile()),
+		}))
+	}
+	var ctx context.Context
+	ctx, f.stop = context.WithCancel(f.t.Context())
+	f.t.Cleanup(f.loops.Wait)
+	for i, scope := range []string{"environment:short", "environment:short", "workflow-group:short"} {
+		f.loops.Go(func() {
+			poll.Until(time.Hour, 500*time.Millisecond, func() bool {
+				if err := f.runShortJob(f.sidecars[i], scope); err != nil {
+					f.mu.Lock()
+					defer f.mu.Unlock()
+					f.failures = append(f.failures, err.Error())
+				}
+				return ctx.Err() != nil
+			})
+		})
+	}
+	require.Empty(f.t, f.awaitJobs(time.Now()))
+}
+
+func (f *fleet) runShortJob(s *cluster.Sidecar, scope string) error {
+	_, err := f.runCommand(runArgs(s, scope, writeOnce, "short")...)
+	return err
+}
+
+// runCommand runs `forgeyard` as the operator of the first replica.
+func (f *fleet) runCommand(args ...string) ([]byte, error) {
+	cmd := exec.CommandContext(f.t.Context(), filepath.Join(f.opts.Bin, "forgeyard"), args...)
+	cmd.Env, cmd.WaitDelay = append(os.Environ(), "FORGEYARD_CONFIG="+f.replicas[0].OperatorConfig), time.Second
+	out, err := cmd.Output()
+	if exit, ok := err.(*exec.ExitError); ok {
+		err = fmt.Errorf("%w: %s", err, exit.Stderr)
+	}
+	return out, err
+}
+
+// awaitJobs waits until each running job has written after that time or has ended, and describes
+// those that have ended.
+func (f *fleet) awaitJobs(since time.Time) (lost []string) {
+	for _, job := range f.jobs {
+		await(f.t, job.Name+" writes or ends", func() bool {
+			return hasEnded(job) || len(f.findWrites(func(w write) bool { return w.Path == "/plans/"+job.Name && w.at.After(since) })) > 0
+		})
+		if hasEnded(job) {
+			lost = append(lost, fmt.Sprintf("%s: %v: %s", job.Name, job.Err(), job.Tail()))
+		}
+	}
+	return lost
+}
+
+// finishJobs lets all jobs end, and requires that each has succeeded.
+func (f *fleet) finishJobs() {
+	f.stop()
+	require.NoError(f.t, os.WriteFile(f.stopFile(), nil, 0o600))
+	for _, job := range f.jobs {
+		await(f.t, job.Name+" ends", func() bool { return hasEnded(job) })
+		require.NoError(f.t, job.Err(), job.Tail())
+	}
+	f.loops.Wait()
+	require.Empty(f.t, f.failures, "short jobs")
+}

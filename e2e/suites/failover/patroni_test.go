@@ -1,0 +1,236 @@
+package failover_test
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/pgtest"
+)
+
+// replication says what a commit waits for.
+type replication string
+
+const (
+	asynchronous replication = "asynchronous"
+	synchronous  replication = "synchronous"        // Patroni stops waiting when no standby is up
+	strict       replication = "synchronous-strict" // it never does
+)
+
+// database is two members of Patroni behind HAProxy.
+type database struct {
+	t       *testing.T
+	dir     string
+	mode    replication
+	port    int // of HAProxy
+	members [2]*member
+}
+
+// member is one Patroni with its Postgres.
+type member struct {
+	name, dir string
+	port, api int
+	patroni   *cluster.Process
+}
+
+func startDatabase(t *testing.T, mode replication) *database {
+	t.Helper()
+	etcd, haproxy := findProgram(t, "etcd"), findProgram(t, "haproxy")
+	findProgram(t, "patroni")
+	d := &database{t: t, dir: shortdir.NewForLogs(t), mode: mode, port: reservePort(t)}
+	require.NoError(t, os.Chmod(d.dir, 0o711))
+
+	clients, peers := loopback(reservePort(t)), "http://"+loopback(reservePort(t))
+	startProcess(t, cluster.Command{Name: "etcd", Path: etcd, Dir: d.dir, Args: []string{
+		"--data-dir", filepath.Join(d.dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
+		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
+	}})
+	await(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
+
+	addresses := []string{"127.0.0.1:5000", loopback(d.port)}
+	for i := range d.members {
+		m := d.configureMember(fmt.Sprintf("db-%d", i+1), clients)
+		d.members[i] = m
+		d.startMember(m)
+		addresses = append(addresses, m.name+":5432 check port 8008", fmt.Sprintf("%s check port %d", loopback(m.port), m.api))
+	}
+	config := filepath.Join(d.dir, "haproxy.cfg")
+	require.NoError(t, os.WriteFile(config, []byte(strings.NewReplacer(addresses...).Replace(string(readDeployFile(t, "haproxy.cfg")))), 0o600))
+	startProcess(t, cluster.Command{Name: "haproxy", Path: haproxy, Dir: d.dir, Args: []string{"-db", "-n", "200", "-f", config}})
+	d.awaitHealthy()
+	return d
+}
+
+func (d *database) configureMember(name, etcd string) *member {
+	t := d.t
+	m := &member{name: name, dir: filepath.Join(d.dir, name), port: reservePort(t), api: reservePort(t)}
+	require.NoError(t, os.Mkdir(m.dir, 0o700))
+	if c := postgresCredential(t); c != nil {
+		require.NoError(t, os.Chown(m.dir, int(c.Uid), int(c.Gid)))
+	}
+	bin, err := pgtest.BinDir()
+	require.NoError(t, err)
+	var settings map[string]any
+	require.NoError(t, yaml.Unmarshal(readDeployFile(t, "patroni.yaml"), &settings))
+	settings["synchronous_mode"], settings["synchronous_mode_strict"] = d.mode != asynchronous, d.mode == strict
+	text, err := yaml.Marshal(map[string]any{
+		"scope": "forgeyard", "name": name, "etcd3": map[string]any{"host": etcd}, "watchdog": map[string]any{"mode": "off"},
+		"restapi": map[string]any{"listen": loopback(m.api), "connect_address": loopback(m.api)},
+		"bootstrap": map[string]any{
+			"dcs": settings, "initdb": []any{"data-checksums", "no-sync", map[string]any{"encoding": "UTF8"}, map[string]any{"locale": "C"}},
+		},
+		"postgresql": map[string]any{
+			"listen": loopback(m.port), "connect_address": loopback(m.port), "data_dir": m.dataDir(), "bin_dir": bin, "pgpass": filepath.Join(m.dir, "pgpass"),
+			"pg_hba":         []string{"local all all trust", "host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"},
+			"authentication": map[string]any{"superuser": map[string]any{"username": "postgres"}, "replication": map[string]any{"username": "replicator"}},
+			"parameters":     map[string]any{"unix_socket_directories": m.dir},
+			"basebackup":     []any{"no-sync", map[string]any{"checkpoint": "fast"}},
+		},
+	})
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(m.dir, "patroni.yaml"), text, 0o644))
+	d.stopPostgresAtExit(m)
+	return m
+}
+
+// stopPostgresAtExit covers a test process that dies too: Patroni detaches its Postgres. A shell
+// waits for the end of a pipe that only this process holds open.
+func (d *database) stopPostgresAtExit(m *member) {
+	const script = `cat >/dev/null; pid=$(head -n1 "$1/postmaster.pid"); while [ "/proc/$pid/cwd" -ef "$1" ]; do kill -QUIT "$pid"; sleep 0.1; done`
+	read, write, err := os.Pipe()
+	require.NoError(d.t, err)
+	defer read.Close()
+	p, err := cluster.Start(cluster.Command{
+		Name: m.name + "-stop", Path: "sh", Args: []string{"-c", script, "stop", m.dataDir()}, Dir: d.dir, Detached: true,
+		Prepare: func(c *exec.Cmd) { c.Stdin, c.SysProcAttr.Credential = read, postgresCredential(d.t) },
+	})
+	require.NoError(d.t, err)
+	d.t.Cleanup(func() {
+		write.Close()
+		<-p.Gone()
+	})
+}
+
+func (d *database) startMember(m *member) {
+	m.patroni = startProcess(d.t, cluster.Command{
+		Name: m.name, Path: findProgram(d.t, "patroni"), Args: []string{"patroni.yaml"}, Dir: d.dir, Env: []string{"HOME=" + m.dir},
+		Prepare: func(c *exec.Cmd) { c.Dir, c.SysProcAttr.Credential = m.dir, postgresCredential(d.t) },
+	})
+}
+
+func (m *member) dataDir() string { return filepath.Join(m.dir, "data") }
+
+// has asks Patroni whether the member has a role: primary, replica or sync.
+func (m *member) has(t *testing.T, role string) bool {
+	return respondsOK(t, "http://"+loopback(m.api)+"/"+role)
+}
+
+func respondsOK(t *testing.T, url string) bool {
+	status, _ := sendRequest(t, http.MethodGet, url, "")
+	return status == http.StatusOK
+}
+
+// sendRequest returns the status 0 if there is no response.
+func sendRequest(t *testing.T, method, url, body string) (status int, text string) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, method, url, strings.NewReader(body))
+	require.NoError(t, err)
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return 0, err.Error()
+	}
+	defer resp.Body.Close()
+	all, _ := io.ReadAll(resp.Body) // a part is enough for a message
+	return resp.StatusCode, string(all)
+}
+
+func (d *database) url() string {
+	return "postgres://postgres@" + loopback(d.port) + "/postgres?sslmode=disable"
+}
+
+// queryInt runs a query through HAProxy, on a new connection.
+func (d *database) queryInt(ctx context.Context, query string) (n int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+	defer cancel()
+	conn, err := pgx.Connect(ctx, d.url())
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close(ctx)
+	err = conn.QueryRow(ctx, query).Scan(&n)
+	return n, err
+}
+
+const streamingSender = `SELECT pid FROM pg_stat_replication WHERE state = 'streaming' AND application_name LIKE 'db-%'`
+
+// awaitHealthy waits until a failover is possible.
+func (d *database) awaitHealthy() (primary, standby *member) {
+	role := "sync"
+	if d.mode == asynchronous {
+		role = "replica"
+	}
+	await(d.t, "Patroni has a primary and a standby", func() bool {
+		if primary, standby = d.members[0], d.members[1]; !primary.has(d.t, "primary") {
+			primary, standby = standby, primary
+		}
+		_, err := d.queryInt(d.t.Context(), streamingSender)
+		return err == nil && primary.has(d.t, "primary") && standby.has(d.t, role)
+	})
+	return primary, standby
+}
+
+// switchOver does what `patronictl switchover` does. Patroni refuses it until it has stored the
+// state of the standby.
+func (d *database) switchOver(primary, standby *member) {
+	await(d.t, "Patroni has switched over", func() bool {
+		status, text := sendRequest(d.t, http.MethodPost, "http://"+loopback(primary.api)+"/switchover", fmt.Sprintf(`{"leader": %q, "candidate": %q}`, primary.name, standby.name))
+		if status != http.StatusOK {
+			d.t.Logf("switchover: %d %s", status, text)
+		}
+		return status == http.StatusOK || standby.has(d.t, "primary")
+	})
+}
+
+// killPrimary kills Patroni and every process of Postgres, as the loss of their machine does. They
+// start again when the standby was promoted.
+func (d *database) killPrimary(primary, standby *member, others ...*cluster.Process) {
+	text, err := os.ReadFile(filepath.Join(primary.dataDir(), "postmaster.pid"))
+	require.NoError(d.t, err)
+	line, _, _ := strings.Cut(string(text), "\n")
+	postmaster := parseInt(d.t, line)
+	require.NoError(d.t, primary.patroni.Kill())
+	require.NoError(d.t, syscall.Kill(postmaster, syscall.SIGSTOP)) // so that it starts no other child
+	for _, pid := range append(listChildren(d.t, postmaster), postmaster) {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // a child may have ended
+	}
+	for _, p := range others { // on the same machine
+		require.NoError(d.t, p.Kill())
+	}
+	await(d.t, "the standby is promoted", func() bool { return standby.has(d.t, "primary") })
+	// Postgres takes a postmaster that nobody has reaped for a running one.
+	require.NoError(d.t, os.Remove(filepath.Join(primary.dataDir(), "postmaster.pid")))
+	require.NoError(d.t, os.Remove(filepath.Join(primary.dir, fmt.Sprintf(".s.PGSQL.%d.lock", primary.port))))
+	d.startMember(primary)
+}
+
+// pauseReplication keeps every later commit from the standby, until the primary is killed.
+func (d *database) pauseReplication() {
+	sender, err := d.queryInt(d.t.Context(), streamingSender)
+	require.NoError(d.t, err)
+	require.NoError(d.t, syscall.Kill(sender, syscall.SIGSTOP))
+}

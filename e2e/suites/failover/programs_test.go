@@ -1,0 +1,140 @@
+package failover_test
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"os"
+	"os/exec"
+	"os/user"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+)
+
+// programs are built once for the test process.
+var programs = sync.OnceValues(func() (string, error) {
+	dir := ""
+	if os.Getenv(cluster.EnvBin) == "" {
+		var err error
+		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+			return "", err
+		}
+	}
+	return cluster.Programs(dir)
+})
+
+// findProgram skips the test if a program of another project is missing, but not in CI.
+func findProgram(t *testing.T, name string) string {
+	t.Helper()
+	for _, candidate := range []string{name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(candidate); err == nil {
+			return path
+		}
+	}
+	if os.Getenv("CI") == "true" {
+		t.Fatalf("%s is missing: run `make deps`", name)
+	}
+	t.Skipf("%s is not installed: `make deps` installs it", name)
+	return ""
+}
+
+// startProcess starts a process that ends with the test.
+func startProcess(t *testing.T, c cluster.Command) *cluster.Process {
+	t.Helper()
+	p, err := cluster.Start(c)
+	require.NoError(t, err)
+	killAtCleanup(t, p)
+	return p
+}
+
+func killAtCleanup(t *testing.T, p *cluster.Process) {
+	t.Cleanup(func() {
+		if !hasEnded(p) {
+			require.NoError(t, p.Kill())
+		}
+	})
+}
+
+func hasEnded(p *cluster.Process) bool {
+	select {
+	case <-p.Gone():
+		return true
+	default:
+		return false
+	}
+}
+
+// await fails the test if done stays false for three minutes.
+func await(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	require.True(t, poll.Until(3*time.Minute, 200*time.Millisecond, done), "timeout while waiting until %s", what)
+}
+
+// reservePort finds a port in the range of package pgtest, and keeps other tests off it in the same
+// way: it binds the UDP port of that number.
+func reservePort(t *testing.T) int {
+	t.Helper()
+	for range 50 {
+		port := 15_000 + rand.N(9_000)
+		kept, err := net.ListenPacket("udp", loopback(port))
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { kept.Close() })
+		if ln, err := net.Listen("tcp", loopback(port)); err == nil {
+			require.NoError(t, ln.Close())
+			return port
+		}
+	}
+	t.Fatal("no free port")
+	return 0
+}
+
+func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+
+// postgresCredential is nil unless the test runs as root, which Postgres refuses.
+func postgresCredential(t *testing.T) *syscall.Credential {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	u, err := user.Lookup("postgres")
+	require.NoError(t, err)
+	return &syscall.Credential{Uid: uint32(parseInt(t, u.Uid)), Gid: uint32(parseInt(t, u.Gid))}
+}
+
+func parseInt(t *testing.T, text string) int {
+	t.Helper()
+	n, err := strconv.Atoi(text)
+	require.NoError(t, err)
+	return n
+}
+
+// listChildren returns the process ids of the children of a process with one thread.
+func listChildren(t *testing.T, pid int) (children []int) {
+	t.Helper()
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/children", pid, pid))
+	require.NoError(t, err)
+	for field := range strings.FieldsSeq(string(text)) {
+		children = append(children, parseInt(t, field))
+	}
+	return children
+}
+
+// readDeployFile returns a file of deploy/postgres.
+func readDeployFile(t *testing.T, name string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join("../../../deploy/postgres", name))
+	require.NoError(t, err)
+	return text
+}
