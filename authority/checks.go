@@ -32,6 +32,7 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 // newDoctor also gives the doctor to the ops port.
 func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier) (*doctor.Doctor, error) {
 	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Log: a.log.Named("doctor")}
+	cfg.Failover = doctor.FailoverSettings{Lossless: a.cfg.Store.Failover == losslessFailover, RestoreMarker: a.cfg.Store.MemoryPath != ""}
 	for _, load := range []func() (staticCert, error){a.cfg.TLS.loadServerCert, a.cfg.TLS.loadLongestValidCA} {
 		l, err := load()
 		if err != nil {

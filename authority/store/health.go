@@ -139,6 +139,7 @@ type Database struct {
 	Settings map[string]string // by the database's own names, in its own words
 
 	Standbys     int           // servers that stream from this one
+	Managed      bool          // a managed service, which may replicate in a way that the server does not show
 	Unvacuumed   []string      // tables for which autovacuum is switched off
 	Transactions []Transaction // of other connections, which keep old row versions alive
 

@@ -173,8 +173,15 @@ groups:
         annotations:
           summary: "A setting of the store lets a crash lose grants."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#a-setting-of-the-database-is-unsuitable
+      - alert: ForgeyardFailoverNotLossless
+        expr: max by (job) (forgeyard_doctor_severity{check="failover"} == 3)
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "store.failover is lossless, but commits wait for no standby."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#a-setting-of-the-database-is-unsuitable
       - alert: ForgeyardDatabaseSetting
-        expr: max by (job, check) (forgeyard_doctor_severity{check=~"standby|vacuum|notifications"} == 1)
+        expr: max by (job, check) (forgeyard_doctor_severity{check=~"standby|failover|vacuum|notifications"} == 1)
         for: 30m
         labels: {severity: warning}
         annotations:

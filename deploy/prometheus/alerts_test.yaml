@@ -258,6 +258,16 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardStoreNotDurable"}', value: 1}]
 
+  - name: ForgeyardFailoverNotLossless
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="failover"}', values: 0 3x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardFailoverNotLossless"}', value: 1}]
+
   - name: ForgeyardDatabaseSetting
     interval: 1m
     input_series:

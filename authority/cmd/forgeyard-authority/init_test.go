@@ -64,6 +64,9 @@ func TestInitMakesAnAuthorityThatServes(t *testing.T) {
 			require.NoError(t, <-done)
 			marker := map[string]string{"sqlite": "outside.db", "postgres": "postgres.json"}[store]
 			require.FileExists(t, filepath.Join(dir, "../lib/memory", marker), "a restored store has to be noticed")
+			written, err := os.ReadFile(filepath.Join(dir, "authority.yaml"))
+			require.NoError(t, err)
+			require.NotContains(t, string(written), "failover:", "only an operator can know that")
 		})
 	}
 }

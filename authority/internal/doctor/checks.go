@@ -35,6 +35,7 @@ func allChecks() []check {
 		{"idempotency-store", "The idempotency store answers in time", checkKeyStore},
 		{"durability", "A commit survives a power loss", requireDatabase(checkDurability)},
 		{"standby", "A commit survives a failover", requireDatabase(checkPostgresStandby)},
+		{"failover", "Jobs outlast a failover", requireDatabase(checkFailover)},
 		{"vacuum", "The database removes old rows", requireDatabase(checkVacuum)},
 		{"disk", "The store has room", requireDatabase(checkDisks)},
 		{"notifications", "Replicas hear each other", checkNotifications},

@@ -79,7 +79,9 @@ func TestUnsuitableSettingsOfPostgresAreFound(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(standby.Stop)
 	b.runChecksUntil("standby", Warning)
-	b.requireFinding("standby", Warning, "synchronous_standby_names is empty")
+	report := b.runChecks()
+	require.Contains(t, resultOf(report, "standby").Findings[0].Evidence, "synchronous_standby_names is empty")
+	require.Equal(t, Warning, resultOf(report, "failover").Severity, "the replica has no restore marker")
 }
 
 // runAdvisedCommand runs the statements in the command of the first finding.

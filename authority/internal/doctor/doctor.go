@@ -23,6 +23,7 @@ type Config struct {
 	Core         *coordinator.Core
 	Timing       replica.Timing
 	Limits       Limits
+	Failover     FailoverSettings
 	Certificates []Certificate
 	Echo         func(context.Context) error // tests whether notifications arrive; nil: the store has none
 	Log          *zap.Logger                 // nil: no log

@@ -25,11 +25,12 @@ func (e plainError) Error() string { return string(e) }
 
 // facts are all that the checks know. Each error belongs to the fields above it.
 type facts struct {
-	limits Limits
-	policy func(scope.Scope) lease.Policy
-	rules  lease.Facts   // at the time of the survey, without an expiry pause
-	grace  time.Duration // after which the sweeper ends a lease that nobody waits for
-	slack  time.Duration // after which the sweeper has certainly done what is due
+	limits   Limits
+	failover FailoverSettings
+	policy   func(scope.Scope) lease.Policy
+	rules    lease.Facts   // at the time of the survey, without an expiry pause
+	grace    time.Duration // after which the sweeper ends a lease that nobody waits for
+	slack    time.Duration // after which the sweeper has certainly done what is due
 
 	history engine.History
 	silent  bool // this replica has committed nothing for longer than its interval

@@ -23,7 +23,7 @@ import (
 // gatherFacts reads the facts. It has at most two calls of the store in progress.
 func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	f := &facts{
-		limits: d.cfg.Limits, grace: d.core.SweepGrace, slack: 3 * d.cfg.Timing.Live(), history: d.core.Engine.History(),
+		limits: d.cfg.Limits, failover: d.cfg.Failover, grace: d.core.SweepGrace, slack: 3 * d.cfg.Timing.Live(), history: d.core.Engine.History(),
 		policy: func(s scope.Scope) lease.Policy { return d.core.Policies.Find(s).Policy },
 	}
 	this := d.localPeer()

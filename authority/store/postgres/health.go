@@ -103,9 +103,10 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 		  WHERE a.datid IS NULL AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal')),
 		ARRAY(SELECT c.relname::text FROM pg_class c, pg_options_to_table(c.reloptions) o
 		  WHERE c.relnamespace = (SELECT relnamespace FROM pg_class WHERE oid = 'incarnation'::regclass)
-		    AND CASE WHEN o.option_name = 'autovacuum_enabled' THEN NOT o.option_value::boolean END ORDER BY 1)`,
+		    AND CASE WHEN o.option_name = 'autovacuum_enabled' THEN NOT o.option_value::boolean END ORDER BY 1),
+		EXISTS (SELECT FROM pg_roles WHERE rolname IN ('rds_superuser', 'cloudsqlsuperuser', 'azure_pg_admin'))`,
 		[]string{"fsync", "full_page_writes", "synchronous_commit", "synchronous_standby_names", "autovacuum", "track_counts"},
-	).Scan(&d.Version, &d.Settings, &d.Standbys, &d.Unvacuumed)
+	).Scan(&d.Version, &d.Settings, &d.Standbys, &d.Unvacuumed, &d.Managed)
 	if err != nil {
 		return d, translateError(err)
 	}

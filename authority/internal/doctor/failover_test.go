@@ -1,0 +1,51 @@
+package doctor
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+func TestTheDoctorNamesEachSettingThatWouldNotOutlastAFailover(t *testing.T) {
+	t.Parallel()
+	declareWith := func(setting, value string) func(*facts) {
+		return func(f *facts) { f.failover.Lossless, f.database.Settings[setting] = true, value }
+	}
+	for name, c := range map[string]struct {
+		change   func(*facts)
+		severity Severity
+		names    string
+	}{
+		"the tested settings":   {func(*facts) {}, OK, ""},
+		"no grace":              {func(f *facts) { f.Sessions[0].Grace = 0 }, Warning, "session.grace"},
+		"no grace, no standby":  {func(f *facts) { f.Sessions[0].Grace, f.database.Standbys = 0, 0 }, OK, ""},
+		"no restore marker":     {func(f *facts) { f.failover.RestoreMarker = false }, Warning, "store.memory_path"},
+		"a short max_ttl":       {func(f *facts) { f.rules.MaxTTL = 30 * time.Second }, Warning, "timing.max_ttl"},
+		"the same, declared":    {func(f *facts) { f.rules.MaxTTL, f.failover.Lossless = 30*time.Second, true }, OK, ""},
+		"declared, no names":    {declareWith("synchronous_standby_names", ""), Critical, "store.failover"},
+		"declared, local":       {declareWith("synchronous_commit", "local"), Critical, "store.failover"},
+		"declared, and managed": {func(f *facts) { declareWith("synchronous_standby_names", "")(f); f.database.Managed = true }, OK, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			now := time.Unix(1e9, 0)
+			f := &facts{
+				failover: FailoverSettings{RestoreMarker: true}, rules: lease.Facts{Now: now, MaxTTL: time.Minute, LockDelay: 2500 * time.Millisecond},
+				database: store.Database{Standbys: 1, Settings: map[string]string{"synchronous_standby_names": "*", "synchronous_commit": "on"}},
+			}
+			f.Sessions = []lease.Session{{TTL: 15 * time.Second, Grace: 2 * time.Minute, ExpiresAt: now.Add(time.Second)}}
+			c.change(f)
+			findings := checkFailover(f).findings
+			if c.severity == OK {
+				require.Empty(t, findings)
+				return
+			}
+			require.Len(t, findings, 1)
+			require.Equal(t, c.severity, findings[0].Severity)
+			require.Contains(t, findings[0].Evidence, c.names)
+		})
+	}
+}
