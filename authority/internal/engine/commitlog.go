@@ -71,7 +71,7 @@ func (m *membership) beginGeneration(g epoch.Generation) {
 
 // errStaleSet says that a set was read before a raise of the generation, or from a store that has lost
 // data. It must not be applied.
-var errStaleSet = fmt.Errorf("%w: the set is of another generation", store.ErrConflict)
+var errStaleSet = fmt.Errorf("%w: the set was read before the generation rose", store.ErrConflict)
 
 // Set is store.Store.Set for a node. It fails unless the set is of the history that this replica knows.
 func (e *Engine) Set(ctx context.Context, session string, known []string) (store.Set, error) {

@@ -12,6 +12,10 @@ import (
 // lose renewals. No replica commits more than that between two of them.
 const Skipped = 1 << 40
 
+// unseenRaises is how many generations a failover with data loss skips. A replica that only the lost
+// part knew may have raised the generation. A site skips none, because a takeover has to outbid it.
+const unseenRaises = 8
+
 // Kept returns how long the start of inc keeps the row of a replica that is not renewed.
 func Kept(inc store.Incarnation) time.Duration { return max(store.IncarnationKept, 10*inc.Live) }
 
@@ -70,7 +74,11 @@ func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, 
 	st.Verified, st.Predecessor = c.doubt == "" && !st.Cut, last.Replica
 	st.Pausing = st.Pausing || st.Cut || st.Doubt != ""
 	if f.Others == 0 || cut {
-		raised, err := epoch.Raise(st.Generation, max(inc.Witness, inc.Used, c.former), st.Now)
+		seen := max(inc.Witness, inc.Used, c.former)
+		if st.Cut && inc.Joins && st.Domains == "" && f.Stored.Timeline != st.Identity.Timeline {
+			seen = max(seen, st.Generation) + unseenRaises
+		}
+		raised, err := epoch.Raise(st.Generation, seen, st.Now)
 		if err != nil {
 			return Decision{}, fmt.Errorf("raise generation: %w", err)
 		}
