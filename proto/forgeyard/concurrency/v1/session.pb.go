@@ -1316,13 +1316,11 @@ func (x *HeartbeatAnswer) GetStoreTime() *timestamppb.Timestamp {
 }
 
 type FetchSet struct {
-	state    protoimpl.MessageState `protogen:"open.v1"`
-	Session  string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
-	Nonce    string                 `protobuf:"bytes,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
-	Known    []string               `protobuf:"bytes,3,rep,name=known,proto3" json:"known,omitempty"`       // lease ids that the sidecar believes it holds
-	Requests []string               `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"` // that the sidecar believes to wait
-	// Suspended holds would continue on this set. The authority first verifies that its store has lost nothing.
-	Resumes       bool `protobuf:"varint,1000,opt,name=resumes,proto3" json:"resumes,omitempty"`
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Session       string                 `protobuf:"bytes,1,opt,name=session,proto3" json:"session,omitempty"`
+	Nonce         string                 `protobuf:"bytes,2,opt,name=nonce,proto3" json:"nonce,omitempty"`
+	Known         []string               `protobuf:"bytes,3,rep,name=known,proto3" json:"known,omitempty"`       // lease ids that the sidecar believes it holds
+	Requests      []string               `protobuf:"bytes,4,rep,name=requests,proto3" json:"requests,omitempty"` // that the sidecar believes to wait
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1383,13 +1381,6 @@ func (x *FetchSet) GetRequests() []string {
 		return x.Requests
 	}
 	return nil
-}
-
-func (x *FetchSet) GetResumes() bool {
-	if x != nil {
-		return x.Resumes
-	}
-	return false
 }
 
 type LeaseSet struct {
@@ -3533,13 +3524,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tremaining\x18\x05 \x01(\v2\x19.google.protobuf.DurationR\tremaining\x12#\n" +
 	"\reffects_taken\x18\x06 \x01(\bR\feffectsTaken\x129\n" +
 	"\n" +
-	"store_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstoreTime\"\x87\x01\n" +
+	"store_time\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\tstoreTime\"l\n" +
 	"\bFetchSet\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12\x14\n" +
 	"\x05known\x18\x03 \x03(\tR\x05known\x12\x1a\n" +
-	"\brequests\x18\x04 \x03(\tR\brequests\x12\x19\n" +
-	"\aresumes\x18\xe8\a \x01(\bR\aresumes\"\xde\x03\n" +
+	"\brequests\x18\x04 \x03(\tR\brequests\"\xde\x03\n" +
 	"\bLeaseSet\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12>\n" +
 	"\aversion\x18\x02 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x127\n" +
