@@ -11,9 +11,9 @@ func recoveryRules() []mutant {
 	return []mutant{
 		{"a recovery raises the generation", "authority/store/enlist/decide.go", "if f.Others == 0 || cut {", "if f.Others == 0 || st.Cut {", engine + " -run=TestFC51_LostCommitsAre"},
 		{"a recovery begins an expiry pause", dir + "register.go", "else if otherTimeline {", "else if otherTimeline && false {", engine + " -run=TestFC51_LostHeartbeats"},
-		{"a recovery waits for every replica", dir + "recovery/checkin.go", `isMember(own) && len(p.Missing) == 0 && problem == ""`, `isMember(own) && problem == ""`, story("failover-with-a-dead-replica")},
+		{"a recovery waits for every replica", dir + "recovery/checkin.go", `isMember(own) && len(p.Missing) == 0 && problem == ""`, `isMember(own) && problem == ""`, decision + "a_replica_is_missing$"},
 		{"a recovery waits for a replica that only the lost part knew", dir + "recovery/membership.go", "case !ok || stored.Joins < known.Joins:", "case ok && stored.Joins < 0:", decision + "only_the_lost"},
-		{"a replica that was away for long completes no recovery", dir + "recovery/membership.go", "away > c.maxAbsence()", "away < 0", story("failover-unseen-newcomer")},
+		{"a replica that was away for long completes no recovery", dir + "recovery/membership.go", "away > c.maxAbsence()", "away < 0", decision + "the_database_was_away_for_long$"},
 		{"a log that is too short completes no recovery", dir + "recovery/log.go", "stored >= l.droppedUpTo", "true", decision + "the_standby_lags"},
 		{"an earlier release completes no recovery", dir + "recovery/membership.go", "if row.Membership == store.Unmanaged && !(", "if false && !(", decision + "an_earlier_release_serves"},
 		{"a check-in counts on its own timeline only", dir + "recovery/checkin.go", "if in.Identity != r.Identity {", "if false {", decision + "a_second_failover"},
