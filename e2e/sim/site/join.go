@@ -23,7 +23,7 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
 		switch {
 		case !founder.Person.introduce(ctx, r.Sites.AddSite):
-		case moving != "" && founder.stored.Covering(domain.Pattern(moving)).Site != s.Name:
+		case moving != "" && founder.canHandOverBeforeJoin(domain.Pattern(moving)):
 			founder.Person.decideDomain(story.Handover{Domain: moving, Offline: true})
 		default:
 			s.Person.callReplica(func(ctx context.Context, r *Replica) {
@@ -34,6 +34,13 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 			})
 		}
 	})
+}
+
+// canHandOverBeforeJoin is false after a data loss: the site then needs a response of the other one, which
+// only the join makes possible.
+func (s *Site) canHandOverBeforeJoin(p domain.Pattern) bool {
+	r := s.stored.Covering(p)
+	return r.Site != s.other.Name && !r.Restored.Has(s.other.Name)
 }
 
 // IsJoining reports whether the join of the two sites has begun, and is not complete.
