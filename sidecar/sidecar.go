@@ -170,8 +170,12 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 	if err != nil {
 		return nil, err
 	}
+	cacheLostAt, err := s.cache.LastDamage()
+	if err != nil {
+		return nil, err
+	}
 	return keeper.New(keeper.Config{
-		Node: s.cfg.Node, BootID: boot, Budget: s.cfg.sessionBudget(), Grace: s.cfg.Session.Grace, SettleTimeout: s.cfg.SettleTimeout, FetchPause: fetchPause, Cache: s.cache,
+		Node: s.cfg.Node, BootID: boot, Budget: s.cfg.sessionBudget(), Grace: s.cfg.Session.Grace, CacheLostAt: cacheLostAt, SettleTimeout: s.cfg.SettleTimeout, FetchPause: fetchPause, Cache: s.cache,
 		LockFile: s.lock.ID(), Gate: s.gate, Effects: s.journal, Clock: s.clock, Log: s.log, Registerer: s.reg, Alive: localapi.Alive, Children: localapi.Children, Kill: localapi.KillCommand, Cleaner: s.resetHooks,
 		Health: s.newRenewalMonitor(), Tracer: s.traces.Tracer(),
 	}, rand.Text())

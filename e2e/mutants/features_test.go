@@ -57,7 +57,7 @@ func drawnGuards() []struct{ guard, tests string } {
 }
 
 func TestEveryMutantWhereFeaturesMeetIsKilled(t *testing.T) {
-	list := slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules())
+	list := slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules(), reclaimRules())
 	known := slices.Concat(list, core(), snapshotRules())
 	var drawn []mutant
 	for _, d := range drawnGuards() {

@@ -40,6 +40,9 @@ const (
 	// LeaseResults: a node repeats the ordinal and the failed reset of a release that came late or was
 	// lost. An older authority has no such command, and goes on without them.
 	LeaseResults Name = "lease-results"
+	// Reclaim: a node keeps its leases through a failover that could not be recovered. An older authority
+	// has no such command, and the leases end.
+	Reclaim Name = "reclaim"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -71,7 +74,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
+	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
 		out = append(out, string(n))
 	}
 	return out
@@ -112,7 +115,8 @@ var neededAbilities = Fields{
 
 	protoPackagePrefix + "HandOverRequest.timeout": HandoverTimeout,
 
-	protoPackagePrefix + "Command.result": LeaseResults,
+	protoPackagePrefix + "Command.result":  LeaseResults,
+	protoPackagePrefix + "Command.reclaim": Reclaim,
 
 	protoPackagePrefix + "ListLeasesRequest.page_token":       Pages,
 	protoPackagePrefix + "ListWaitersRequest.page_token":      Pages,

@@ -27,6 +27,10 @@ const (
 	Resumed      Code = "resumed"
 	Wait         Code = "wait"   // the node's former session has not run out; RetryAfter says when
 	Queued       Code = "queued" // the request waits in the authority; its leases come with the session's set
+
+	// Provisional answers a heartbeat during the recovery from a failover. Nothing was stored, but no lease
+	// ends by time for Remaining. It extends only holds whose deadline has not passed (DESIGN 5.8).
+	Provisional Code = "provisional"
 )
 
 // Reason refines Rejected and Lost in a word that programs can match.

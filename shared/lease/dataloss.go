@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -52,18 +53,29 @@ func (l Lease) isRestored() bool {
 }
 
 // ReopenAfterCut opens a scope that a data loss has closed, without an operator. Call it when every
-// node has reported since the data loss that rec records.
+// node has reported since the data loss that rec records. A reclaimed lease does not keep it closed.
 func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
-	left := len(c.Leases) + len(c.Unsettled) + len(c.Evidence)
-	if c.Scope.State != Blocked || !c.Scope.Forgotten || !c.Scope.ForgottenAt.Equal(rec.ForgottenAt) || left > 0 || p.OnUncleanEnd == CleanAfter {
+	if c.Scope.State != Blocked || !c.Scope.Forgotten || !c.Scope.ForgottenAt.Equal(rec.ForgottenAt) || f.hasFormerHolders(c) || p.OnUncleanEnd == CleanAfter {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
 	if f.mayBeUncheckedSinceTakeover(p, c.Scope, Lease{}) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "nobody has opened its domain since the take-over"}
 	}
 	return ch.merge(f.openScope(c, Authority, "scope-reopened", "every node has reported, and no effect is without an outcome")), Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
+
+// hasFormerHolders reports whether a closed scope has a lease or evidence besides those of reclaimed leases.
+func (f Facts) hasFormerHolders(c Case) bool {
+	reclaimed := map[string]bool{}
+	for _, l := range c.Leases {
+		if l.State != Live || l.Purpose != Work || l.isSessionless() || l.Epoch.Generation() == f.GenerationOf(l.Scope) {
+			return true
+		}
+		reclaimed[l.ID] = true
+	}
+	return len(c.Unsettled) > 0 || slices.ContainsFunc(c.Evidence, func(e Evidence) bool { return !reclaimed[e.Effect.Lease] })
 }
 
 // reportsTimeout is how long after the expiry pause the reports of all nodes are still expected.

@@ -19,8 +19,7 @@ const mayBeLost = "recent freezes may be lost, and so may ordinals that no node 
 func (f Facts) Forget(p Policy, c Case, why string) Change {
 	var ch Change
 	for _, l := range c.Leases {
-		now := c.Apply(ch)
-		ch = ch.merge(f.endOrDrainLease(p, now, l, HistoryWasCut, why))
+		ch = ch.merge(f.forgetLease(p, c.Apply(ch), l, why))
 	}
 	if p.OnUncleanEnd == FreeAfter || c.Scope.Epoch == 0 {
 		return ch
@@ -33,9 +32,24 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", joinDetail(why, mayBeLost)))
 }
 
+// forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on
+// it cannot be reclaimed: one that is to reopen the scope, or one whose effects count as confirmed.
+func (f Facts) forgetLease(p Policy, c Case, l Lease, why string) Change {
+	if f.Failover && l.Purpose == Work && !l.Confirm && !l.isSessionless() && stateRank(l.State) < stateRank(Draining) {
+		return f.startDrain(l, c.Sessions[l.Session], HistoryWasCut, ByFailover, why)
+	}
+	if f.Failover && l.IsReclaimable() {
+		return Change{}
+	}
+	return f.endOrDrainLease(p, c, l, HistoryWasCut, why)
+}
+
 // endOrDrainLease ends a lease early, in any state. One with a session drains first.
 func (f Facts) endOrDrainLease(p Policy, c Case, l Lease, why EndReason, detail string) Change {
 	switch {
+	case l.IsReclaimable():
+		l.EndReason, l.EndedBy, l.EndDetail = why, Authority, detail
+		return Change{Leases: []Lease{l}}
 	case l.State == Draining, l.State == Ended:
 		return Change{}
 	case l.isSessionless():

@@ -127,6 +127,8 @@ type Beat struct {
 	Session string
 	Nonce   string
 	Applied SetVersion
+
+	AcceptsProvisional bool // the sidecar knows the response Provisional
 }
 
 // Heartbeat renews s for another ttl, whether or not it has run out, unless

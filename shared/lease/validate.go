@@ -93,7 +93,7 @@ func validateLeaseTransition(was, is Record, old Lease, known bool, l Lease) err
 	if stateRank(l.State) >= stateRank(Draining) && l.EndReason == "" {
 		return fmt.Errorf("lease: %s: %s without a reason", l.ID, l.State)
 	}
-	if stateRank(l.State) < stateRank(old.State) {
+	if stateRank(l.State) < stateRank(old.State) && !(old.IsReclaimable() && l.State == Live) {
 		return fmt.Errorf("lease: %s: state goes back from %s to %s", l.ID, old.State, l.State)
 	}
 	return nil

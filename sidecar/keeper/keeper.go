@@ -31,6 +31,7 @@ type Config struct {
 	SettleTimeout time.Duration
 	FetchPause    time.Duration // as in node.Config
 	Grace         time.Duration // the same
+	CacheLostAt   time.Time     // the same
 	Cache         *cache.Cache
 	LockFile      lease.LockFile
 	Gate          Gate
@@ -117,6 +118,7 @@ func (cfg *Config) nodeConfig(nonce string) node.Config {
 	c := node.Config{
 		Node: cfg.Node, BootID: cfg.BootID, LockFile: cfg.LockFile, Nonce: nonce, Budget: cfg.Budget, SettleTimeout: cfg.SettleTimeout,
 		FetchCost: fetchCost, FetchPause: cfg.FetchPause, Journal: cfg.Effects.ID(), JournalBefore: cfg.Effects.Before(), Grace: cfg.Grace,
+		CacheLostAt: cfg.CacheLostAt,
 	}
 	rand.Read(c.Seed[:]) // never fails
 	if cfg.Cleaner != nil {

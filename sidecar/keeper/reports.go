@@ -25,7 +25,7 @@ func logLevel(r *node.Report) zapcore.Level {
 	switch r.What {
 	case node.HeartbeatRenewed, node.HeartbeatRefused:
 		return zap.DebugLevel
-	case node.HoldRestored, node.SessionClosed, node.AccountSettled:
+	case node.HoldRestored, node.LeaseReclaimed, node.SessionClosed, node.AccountSettled:
 		return zap.InfoLevel
 	case node.HoldChanged:
 		switch r.Term.State {
@@ -53,7 +53,7 @@ func (k *Keeper) logFields(r *node.Report) []zap.Field {
 		return append(fields, zap.String("reason", r.Detail))
 	case node.HeartbeatFailed:
 		return append(fields, zap.Int("attempt", r.Count), zap.String("error", r.Detail))
-	case node.FetchFailed, node.ClaimFailed, node.ReleaseFailed, node.AccountFailed, node.LearnFailed, node.ResultFailed, node.ResultRefused:
+	case node.FetchFailed, node.ClaimFailed, node.ReleaseFailed, node.AccountFailed, node.LearnFailed, node.ResultFailed, node.ResultRefused, node.ReclaimRefused:
 		return append(fields, zap.String("error", r.Detail))
 	case node.AccountSettled, node.AccountUnknown:
 		return append(fields, zap.String("detail", r.Detail))

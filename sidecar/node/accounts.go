@@ -43,7 +43,13 @@ func (n *accounts) areAllCovered() bool {
 			return false
 		}
 	}
-	return true
+	return !n.hasLostCache()
+}
+
+// hasLostCache reports whether covers that would still count went with a damaged cache. Only the cache
+// knows of a command while it runs.
+func (n *accounts) hasLostCache() bool {
+	return !n.cfg.CacheLostAt.IsZero() && n.now.Wall.Sub(n.cfg.CacheLostAt) < coverRetention
 }
 
 // isLeaseIdle reports whether nothing acts under a lease, and the authority can be asked about it.

@@ -17,6 +17,7 @@ type Command struct {
 	Acquire  *AcquireCommand
 	Cancel   *CancelCommand
 	Claim    *LeaseRef
+	Reclaim  *LeaseRef
 	Release  *ReleaseCommand
 	Cleaned  *CleanedCommand
 	Account  *AccountCommand

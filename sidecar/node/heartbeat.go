@@ -56,7 +56,7 @@ func (n *heartbeat) onSessionStored(attempt uint64, err error) {
 	case err != nil:
 		n.onHeartbeatFailed(err)
 	default:
-		beat := &lease.Beat{Session: n.session.id, Nonce: n.session.nonce, Applied: n.quiescence.reportableVersion()}
+		beat := &lease.Beat{Session: n.session.id, Nonce: n.session.nonce, Applied: n.quiescence.reportableVersion(), AcceptsProvisional: true}
 		n.message = n.session.sendMessage(Message{Beat: beat, Until: n.timers.dueAt(nil, beatTimeout)})
 	}
 }
@@ -80,6 +80,9 @@ func (n *heartbeat) handleHeartbeatReply(r *Reply) {
 	case r.To.Number != n.message:
 	case r.Err != nil:
 		n.onHeartbeatFailed(r.Err)
+	case a.Code == lease.Provisional:
+		n.trust.extendUnbrokenTrust(r.To, a.Remaining)
+		n.onHeartbeatFailed(errors.New(a.Detail)) // the next one soon finds the end of the recovery
 	case a.Code != lease.Renewed:
 		n.addReport(Report{What: HeartbeatRefused})
 		n.session.onSessionRejected(a.Reason, a.Detail)

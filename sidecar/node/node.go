@@ -7,6 +7,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/commandid"
@@ -30,6 +31,7 @@ type Config struct {
 	JournalBefore bool                   // the journal is older than its name
 	Resets        func(scope.Scope) bool // whether a scope has a reset hook; nil: none has
 	Grace         time.Duration          // for which a hold with paused work outlasts its hard deadline
+	CacheLostAt   time.Time              // when a damaged cache was last replaced; zero: never
 }
 
 // Node is the state of one process of a sidecar. It is not safe for concurrent use.
@@ -56,6 +58,7 @@ type Node struct {
 	limits      limits
 	callers     callers
 	losses      losses
+	reclaims    reclaims
 	suspension  suspension
 	quiescence  quiescence
 	releases    releases
@@ -85,6 +88,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}
 	n.losses = losses{Node: n}
+	n.reclaims = reclaims{Node: n, sentIn: map[string]epoch.Generation{}}
 	n.suspension = suspension{Node: n, byProcess: map[string]holdSet{}}
 	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
 	n.releases = releases{Node: n}
@@ -142,6 +146,8 @@ func (n *Node) dispatchReply(r *Reply) {
 		n.queue.handleCancelReply(r)
 	case c.Claim != nil:
 		n.claims.handleClaimReply(r)
+	case c.Reclaim != nil:
+		n.reclaims.handleReclaimReply(r)
 	case c.Release != nil:
 		n.releases.handleReleaseReply(*c.Release, r)
 	case c.Cleaned != nil:

@@ -21,13 +21,15 @@ type Status struct {
 	Uncovered  int // those of them that the journal does not know from their grant on
 	Working    int // holds that have ended, and whose command or reset hook may still act
 	Unrecorded int // results of leases that the authority may lack
+
+	LostCache bool // the record of a command that ran under an earlier lease may be gone
 }
 
 // KnowsWhatIsLeft reports whether the journal has all that the leases from before a data loss have left.
 // Until the session is confirmed, such a lease may not have ended here. And a command is recorded
 // as unknown only when the node stops waiting for it. Results that the store may have lost go first.
 func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
-	return s.Confirmed != 0 && now.Sub(s.Confirmed) < b.UncertainAfter && s.Working == 0 && s.Unrecorded == 0
+	return s.Confirmed != 0 && now.Sub(s.Confirmed) < b.UncertainAfter && s.Working == 0 && s.Unrecorded == 0 && !s.LostCache
 }
 
 // Status returns the state of the session.
@@ -35,7 +37,7 @@ func (n *Node) Status() Status {
 	return Status{
 		Session: n.session.id, Nonce: n.session.nonce, Detail: cmp.Or(n.session.detail, n.records.writeError, n.session.siteWaitReason), Confirmed: n.trust.confirmed,
 		Version: n.versions.Applied, Holds: len(n.holds.byKey), Owed: len(n.accounts.owed), Uncovered: n.accounts.uncovered,
-		Working: len(n.quiescence.active), Unrecorded: len(n.results.unrecorded),
+		Working: len(n.quiescence.active), Unrecorded: len(n.results.unrecorded), LostCache: n.accounts.hasLostCache(),
 	}
 }
 
@@ -44,8 +46,8 @@ func (n *Node) Status() Status {
 func (n *Node) Registration() (Registration, bool) {
 	s := &n.session
 	r := Registration{Nonce: s.nonce, BootID: n.cfg.BootID, LockFile: n.cfg.LockFile, TTL: n.cfg.Budget.TTL, Grace: n.cfg.Grace}
-	if s.id == "" {
-		r.Resume, r.ResumeNonce = s.record.ID, s.record.Nonce
+	if r.Resume = s.record.ID; s.id == "" {
+		r.ResumeNonce = s.record.Nonce
 	}
 	return r, s.phase == running
 }

@@ -200,7 +200,7 @@ func (n *session) endSession(why ownership.Reason, detail string) {
 	n.records.addChanges(DeleteSession{})
 	n.losses.orphanAllHolds(why, detail)
 	for _, part := range []interface{ onSessionEnded() }{
-		&n.heartbeat, &n.suspension, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.strays, &n.accounts, &n.results,
+		&n.heartbeat, &n.reclaims, &n.suspension, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.strays, &n.accounts, &n.results,
 	} {
 		part.onSessionEnded()
 	}

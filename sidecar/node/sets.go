@@ -94,6 +94,8 @@ func (n *sets) handleFetchReply(r *Reply) {
 		n.onFetchFailed(r.Err)
 	case set.Refused != lease.NoReason:
 		n.session.onSessionRejected(set.Refused, set.Detail)
+	case n.reclaims.reclaimLeases(set):
+		n.clearFetch()
 	default:
 		n.clearFetch()
 		n.applySet(r.To, set)

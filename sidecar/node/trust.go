@@ -71,6 +71,20 @@ func (n *trust) extendTrust(p confirmation) {
 	n.resetHooks.startDueHooks()
 }
 
+// isUnbroken reports whether the session has been confirmed without a gap since its holds were last listed
+// in a set. No history of the store can then have granted one of their scopes again.
+func (n *trust) isUnbroken() bool {
+	return !n.hasPassed(n.Deadline) && n.versions.lastFetched != lease.SetVersion{}
+}
+
+// extendUnbrokenTrust applies a provisional renewal. It names no set, so it cannot show what has ended
+// during a gap (DESIGN 5.8).
+func (n *trust) extendUnbrokenTrust(m Message, remaining time.Duration) {
+	if n.isUnbroken() {
+		n.extendTrust(newConfirmation(m, n.versions.Applied, remaining))
+	}
+}
+
 // applyPendingConfirmation applies the confirmation that was ahead of the applied set.
 func (n *trust) applyPendingConfirmation() {
 	if p := n.pending; p != nil && n.versions.Extends(p.version) {

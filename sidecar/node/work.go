@@ -103,6 +103,8 @@ const (
 	HoldChanged      What = "hold"
 	HoldRestored     What = "hold restored"
 	HoldSuspended    What = "hold suspended at its hard deadline"
+	LeaseReclaimed   What = "lease reclaimed after a failover"
+	ReclaimRefused   What = "lease not reclaimed after a failover"
 	ClockJumped      What = "clock event"
 	HeartbeatRenewed What = "heartbeat renewed"
 	HeartbeatRefused What = "heartbeat refused"

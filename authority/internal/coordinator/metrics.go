@@ -153,7 +153,7 @@ func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
 		if answer.Reason == lease.WrongEpoch {
 			m.stale.WithLabelValues(kind, result).Inc()
 		}
-	case decide.VerbAccount, decide.VerbRecordResult, decide.VerbRestoreLease, decide.VerbReconcile, decide.VerbResolve:
+	case decide.VerbAccount, decide.VerbRecordResult, decide.VerbReclaim, decide.VerbRestoreLease, decide.VerbReconcile, decide.VerbResolve:
 		m.reconcile.WithLabelValues(kind, string(a.Verb)+":"+result).Inc()
 	case decide.VerbHandOn:
 		m.acquire.WithLabelValues(kind, "hand-on:"+result, string(a.Holder)).Inc()

@@ -19,6 +19,7 @@ type Reporter struct {
 	Transient  bool      // its node serves one job, and is deleted after its session
 	reportedAt time.Time // when it last reported which of its effects have no outcome
 	closedAt   time.Time // when its node closed this session or a later one with nothing left; zero: it has not
+	deadBefore time.Time // the short data loss whose stored history ended after the expiry of this session; zero: none
 }
 
 // maxAwaitedSilence is how long a node can have been away when the stored history ended, and still be
@@ -37,6 +38,12 @@ func (w Reporter) hasClosedWithNothingLeft(r lease.Record) bool {
 	return !w.closedAt.IsZero() && !w.closedAt.Before(r.ForgottenAt)
 }
 
+// wasDeadBefore reports whether the node was dead before the failover that has closed the scope, and has
+// not come back (DESIGN 5.9).
+func (w Reporter) wasDeadBefore(r lease.Record) bool {
+	return !w.deadBefore.IsZero() && w.deadBefore.Sub(r.ForgottenAt).Abs() < time.Microsecond // stores round times
+}
+
 // AwaitedReporters lists the nodes that must still report what they left in the scope. A restored
 // history can have ended long before the data loss was noticed: its last session shows when.
 func AwaitedReporters(all []Reporter, r lease.Record, longest time.Duration) []Reporter {
@@ -48,7 +55,7 @@ func AwaitedReporters(all []Reporter, r lease.Record, longest time.Duration) []R
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(w Reporter) bool {
 		there := w.End == lease.SessionOpen || (!r.ForgottenAt.IsZero() && !w.EndedAt.Before(r.ForgottenAt))
-		there = there && !w.ExpiresAt.Before(last.Add(-maxAwaitedSilence))
+		there = there && !w.ExpiresAt.Before(last.Add(-maxAwaitedSilence)) && !w.wasDeadBefore(r)
 		return !r.Forgotten || !access.NodeOf(w.Tenants, r.Scope.Tenant()) || !there || w.hasReported(r, longest) || w.hasClosedWithNothingLeft(r)
 	})
 }
@@ -71,11 +78,16 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	if err != nil {
 		return nil, fmt.Errorf("list nodes: %w", err)
 	}
-	of := NodesByKey(known)
+	of, loss := NodesByKey(known), c.cfg.Engine.History().ShortLoss
 	out := make([]Reporter, 0, len(sessions))
 	for _, s := range sessions {
-		if n := of[store.NodeKey(s.Node, s.Tenants)]; n.State != store.NodeRemoved {
-			out = append(out, Reporter{Session: s, Transient: n.Transient(), reportedAt: n.ReportedAt})
+		n := of[store.NodeKey(s.Node, s.Tenants)]
+		w := Reporter{Session: s, Transient: n.Transient(), reportedAt: n.ReportedAt}
+		if s.End == lease.SessionOpen && s.ExpiresAt.Before(loss.StoredUntil) {
+			w.deadBefore = loss.At
+		}
+		if n.State != store.NodeRemoved {
+			out = append(out, w)
 		}
 	}
 	markClosedWithReport(out)

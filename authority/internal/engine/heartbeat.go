@@ -2,6 +2,7 @@ package engine
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"go.uber.org/zap"
@@ -52,7 +53,7 @@ func (e *Engine) renewSessions(batch []*beatCall, wait bool) {
 	if err != nil {
 		e.opts.Log.Warn("heartbeats not renewed", zap.Int("count", len(batch)), zap.Error(err))
 		for _, c := range batch {
-			c.response <- beatResponse{err: err}
+			c.response <- e.respondToFailedBeat(c.beat, err)
 		}
 		return
 	}
@@ -67,6 +68,15 @@ func (e *Engine) renewSessions(batch []*beatCall, wait bool) {
 			c.response <- beatResponse{answer: p.Answer}
 		}
 	}
+}
+
+// respondToFailedBeat renews provisionally during a recovery. ErrRecovering says that the recovery was
+// open after the heartbeat had come. However it ends, every replica begins an expiry pause after that.
+func (e *Engine) respondToFailedBeat(b lease.Beat, err error) beatResponse {
+	if !b.AcceptsProvisional || !errors.Is(err, ErrRecovering) {
+		return beatResponse{err: err}
+	}
+	return beatResponse{answer: lease.Answer{Code: lease.Provisional, Detail: err.Error(), Remaining: e.opts.MaxTTL}}
 }
 
 func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, error) {

@@ -31,6 +31,7 @@ type history struct {
 	steady       clock.Steady
 	longest      time.Duration    // any session can act for so long after its last heartbeat
 	lostAt       time.Time        // History.LostAt
+	shortLoss    ShortLoss        // History.ShortLoss
 	markerFailed bool             // the restore marker does not work
 	stepped      bool             // the store's clock was stepped, and the queues are due by the former one
 	pausing      epoch.Generation // the generation whose pause after a data loss the store still records; 0: none
@@ -51,6 +52,15 @@ type History struct {
 	// LostAt is when the store last lost data, or may have. It is valid for Generation only. Two
 	// generations with an equal LostAt belong to one history without a gap. Never compare it for order.
 	LostAt time.Time
+
+	ShortLoss ShortLoss // the last one that this replica has declared
+}
+
+// ShortLoss is a failover that counts as a data loss only because a replica was missing. The logs of the
+// others show that it has lost minutes at most.
+type ShortLoss struct {
+	At          time.Time // when it was declared
+	StoredUntil time.Time // the stored history ended no earlier; zero: the data loss was of another kind
 }
 
 // History returns what the engine knows of the store's history.
@@ -59,7 +69,7 @@ func (e *Engine) History() History {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
-	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure, LostAt: h.lostAt}
+	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure, LostAt: h.lostAt, ShortLoss: h.shortLoss}
 	if out.Pause > 0 {
 		out.PauseCause = h.cause
 	}

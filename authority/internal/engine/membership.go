@@ -37,6 +37,7 @@ type membership struct {
 	// The lock of a raise guards these.
 	application recovery.Application
 	waited      stopwatch // for the admission, or for the recovery
+	storedUntil time.Time // recovery.Progress.StoredUntil, while that data loss is declared
 }
 
 // newMembership returns nil if the replica takes no part.

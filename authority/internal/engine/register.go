@@ -66,15 +66,21 @@ func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, er
 func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var reason string
 	var leases, scopes int
+	var earlierLossOpen bool
+	known := e.History().Identity
 	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
-		changes, err := decide.Forget(e.buildFacts(l, lease.Pause{Whole: true}), l, e.opts.Policies, why)
+		f := e.buildFacts(l, lease.Pause{Whole: true})
+		f.Failover = inc.Joins && known.System == l.Identity.System && known.Timeline != l.Identity.Timeline && e.domains.Last().Domains == ""
+		changes, err := decide.Forget(f, l, e.opts.Policies, why)
 		reason, leases, scopes = why, leases+len(changes.Leases), scopes+len(changes.Scopes)
+		earlierLossOpen = earlierLossOpen || !l.OpenCut().IsZero()
 		return changes, err
 	}
 	st, err := e.store.Enlist(ctx, inc)
 	if err == nil && st.Cut {
 		e.opts.Log.Error("history of the store was cut: leases drain, reconciling scopes close",
 			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes))
+		e.recordShortLoss(st.Now, earlierLossOpen)
 	}
 	return st, err
 }

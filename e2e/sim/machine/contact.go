@@ -19,7 +19,7 @@ type contact struct {
 // ended at one renewal, and by the next one every message has got a response.
 func (w *watch) trackContact(q *question, r *node.Reply) {
 	switch {
-	case r.Err != nil || r.Answer.Code == lease.Rejected || r.Set.Refused != lease.NoReason:
+	case r.Err != nil || r.Answer.Code == lease.Rejected || r.Answer.Code == lease.Provisional || r.Set.Refused != lease.NoReason:
 		w.contact = contact{}
 	case q.Beat == nil:
 	case len(w.uplink.questions) > 0 || len(w.cache.queue) > 0 || w.agenda.Now()-q.firstSentAt > time.Second: // the core may have given it up

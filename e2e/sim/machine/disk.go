@@ -14,6 +14,7 @@ var errFull = errors.New("no space left on device")
 type disk struct {
 	cache                Cache
 	synced               Cache // what a power cut leaves of it
+	cacheLostAt          time.Time
 	journal              journalFile
 	slowUntil, fullUntil time.Duration
 }

@@ -89,7 +89,7 @@ func (m *Machine) stepClock(by time.Duration) {
 func (m *Machine) wipe(cacheFile bool) {
 	if cacheFile {
 		m.disk.cache = Cache{Receipts: m.disk.synced.Receipts}
-		m.disk.synced = m.disk.cache.Clone()
+		m.disk.synced, m.disk.cacheLostAt = m.disk.cache.Clone(), m.clocks.Now()
 		m.judge.Wiped(m.settings.Name, judge.Cache)
 		return
 	}

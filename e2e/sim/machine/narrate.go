@@ -53,6 +53,8 @@ func subject(m node.Message) string {
 		return "acquire for " + c.Acquire.Holder.ID
 	case c.Claim != nil:
 		return "claim " + c.Claim.Scope.Name()
+	case c.Reclaim != nil:
+		return "reclaim " + c.Reclaim.Scope.Name()
 	case c.Release != nil:
 		return fmt.Sprintf("release %s, %d unknown", c.Release.Scope.Name(), c.Release.Unknown)
 	case c.Cleaned != nil:

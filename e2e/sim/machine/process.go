@@ -56,7 +56,7 @@ func (p *process) config() node.Config {
 	cfg := node.Config{
 		Node: p.settings.Name, BootID: p.bootID, LockFile: p.lockFile, Nonce: p.newName(), Budget: p.budget,
 		SettleTimeout: settleTimeout, FetchCost: p.settings.FetchCost, FetchPause: p.settings.FetchCost, Journal: p.disk.journal.id, Resets: hasHook,
-		Grace: p.settings.Grace,
+		Grace: p.settings.Grace, CacheLostAt: p.disk.cacheLostAt,
 	}
 	copy(cfg.Seed[:], p.name+p.agenda.Now().String())
 	return cfg

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -110,6 +111,9 @@ func (u *uplink) answered(q *question, r *node.Reply, taken bool) {
 	u.narrateReply("hears", r)
 	u.watch.answered(r)
 	u.watch.trackContact(q, r)
+	if q.Command != nil && q.Command.Reclaim != nil && r.Answer.Code == lease.Claimed {
+		u.notes.Count(story.LeaseReclaimed)
+	}
 	if q.Command != nil && q.Command.Acquire != nil {
 		u.watch.noteRefusal(q.Command.Acquire, &r.Answer, q.firstSentAt)
 	}

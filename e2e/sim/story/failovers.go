@@ -32,6 +32,7 @@ const (
 	FailoverRecovered = "failover recovered"
 	FailoverReplayed  = "lost grant replayed"
 	FailoverLostData  = "failover with data loss"
+	LeaseReclaimed    = "lease reclaimed"
 )
 
 // FailoverFaults lists these verbs.
@@ -39,5 +40,5 @@ func FailoverFaults() []Verb { return []Verb{Failover{}, ReplaceReplica{}, CutOf
 
 // Failovers lists the names under which they and their results are counted.
 func Failovers() []string {
-	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData)
+	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed)
 }

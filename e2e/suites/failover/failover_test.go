@@ -93,7 +93,23 @@ func TestAReplicaThatDiesWithThePrimaryLosesNoJobIfFailoversAreDeclaredLossless(
 func TestAReplicaThatDiesWithThePrimaryStopsGrantsOtherwise(t *testing.T) {
 	skipUnlessLong(t)
 	f := startFleet(t, synchronous, "")
-	require.Greater(t, f.observe(f.killReplicaAndPrimary).resumed, time.Minute)
+	r := f.observe(f.killReplicaAndPrimary)
+	require.Greater(t, r.resumed, time.Minute)
+	require.NotContains(t, r.blocked, "acme/environment:idle-0", "the runner that died before is not waited for")
+}
+
+func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
+	skipUnlessLong(t)
+	f := startFleet(t, synchronous, "")
+	r := f.observe(func(primary, standby *member) {
+		require.NoError(t, f.replicas[1].Kill())
+		f.db.switchOver(primary, standby)
+	})
+	require.Greater(t, r.resumed, time.Minute)
+	require.Empty(t, r.lost)
+	require.Empty(t, r.blocked)
+	require.NoError(t, f.runShortJob(f.sidecars[0], "environment:idle-0"))
+	f.finishJobs()
 }
 
 func (f *fleet) killReplicaAndPrimary(primary, standby *member) {

@@ -23,6 +23,8 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 		out.Action = &pb.Command_Cancel{Cancel: toCancel(*c.Cancel)}
 	case c.Claim != nil:
 		out.Action = &pb.Command_Claim{Claim: toRef(*c.Claim)}
+	case c.Reclaim != nil:
+		out.Action = &pb.Command_Reclaim{Reclaim: toRef(*c.Reclaim)}
 	case c.Release != nil:
 		out.Action = &pb.Command_Release{Release: u.toRelease(*c.Release)}
 	case c.Cleaned != nil:

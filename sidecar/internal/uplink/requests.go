@@ -110,7 +110,7 @@ func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, e
 	answered := u.startHeartbeatTimer(c)
 	down, err := c.roundTrip(ctx, &pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: &pb.Heartbeat{
 		Session: b.Session, Nonce: b.Nonce, Applied: wire.ToVersion(b.Applied), Effects: wire.ToEffects(b.Effects, u.cfg.Node),
-		Health: wire.ToHealthReport(b.Health),
+		Health: wire.ToHealthReport(b.Health), AcceptsProvisional: b.AcceptsProvisional,
 	}}})
 	answered(down.GetHeartbeat() != nil)
 	if err != nil {

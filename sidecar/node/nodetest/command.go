@@ -32,6 +32,8 @@ func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Ans
 		return to.Cancel(ctx, c.caller, r, cmd.Cancel.Request, mapSlice(cmd.Cancel.Scopes, scope.Scope.String))
 	case cmd.Claim != nil:
 		return to.Claim(ctx, c.caller, toRef(r, *cmd.Claim))
+	case cmd.Reclaim != nil:
+		return to.Reclaim(ctx, c.caller, toRef(r, *cmd.Reclaim))
 	case cmd.Release != nil:
 		return to.Release(ctx, c.caller, toRef(r, cmd.Release.LeaseRef), toEnding(cmd.Release))
 	case cmd.Cleaned != nil:

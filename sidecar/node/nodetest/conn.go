@@ -89,7 +89,7 @@ func (c *Conn) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, err
 		c.disconnect()
 		return node.BeatAnswer{}, ErrClosed
 	}
-	return node.BeatAnswer{Answer: a, Taken: taken}, nil
+	return node.BeatAnswer{Answer: a, Taken: taken && a.Code != lease.Provisional}, nil
 }
 
 // checkSession fails unless the connection is open, and the session is the one registered on it.

@@ -48,6 +48,12 @@ func (c *Coordinator) PlanClaim(caller Caller, r Ref) Plan {
 		func(s scope.Scope) decide.Action { return decide.Claim(s, r.toLeaseRef()) })
 }
 
+// Reclaim makes a lease live again that drains because of a failover.
+func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
+	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, coordinator.Digest("reclaim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
+		func(s scope.Scope) decide.Action { return decide.Reclaim(s, r.toLeaseRef()) })
+}
+
 // Renew moves the lease's own limit to extend from now.
 func (c *Coordinator) Renew(ctx context.Context, caller Caller, r Ref, extend time.Duration) (lease.Answer, bool, error) {
 	if extend <= 0 {

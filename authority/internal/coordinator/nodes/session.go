@@ -2,6 +2,7 @@ package nodes
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -69,11 +71,15 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if refusal, err := c.admitAndRecordVisit(ctx, caller, r); err != nil || refusal != "" {
 		return c.refuseNode(caller, refusal, err)
 	}
-	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Register(lease.RegisterRequest{
+	request := lease.RegisterRequest{
 		Session: c.cfg.NewID(), Node: caller.Node, Tenants: caller.Tenants,
 		Nonce: r.Nonce, BootID: r.BootID, LockFile: r.LockFile, TTL: r.TTL,
 		Resume: r.Resume, ResumeNonce: r.ResumeNonce, Grace: r.Grace,
-	}, witnesses)))
+	}
+	a, replayed, err := c.core.Do(ctx, id.WithAction(decide.Register(request, witnesses)))
+	if errors.Is(err, engine.ErrRecovering) {
+		a, err = c.resumeDuringRecovery(ctx, request, err)
+	}
 	switch {
 	case err != nil:
 		return a, replayed, err
@@ -87,6 +93,24 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 		}
 	}
 	return a, replayed, nil
+}
+
+// resumeDuringRecovery lets a process reconnect to its session, which changes no record. So the nodes of a
+// dead replica get provisional renewals. Any other registration fails with recovering. The generation rises
+// when the recovery ends, so the node then registers again, and its receipts count.
+func (c *Coordinator) resumeDuringRecovery(ctx context.Context, r lease.RegisterRequest, recovering error) (lease.Answer, error) {
+	generation := c.cfg.Engine.History().Generation
+	set, err := c.cfg.Store.Set(ctx, r.Resume, nil)
+	s := set.Session
+	if err != nil || s.Node != r.Node || !lease.SameNode(s.Tenants, r.Tenants) || s.End != lease.SessionOpen || s.Nonce != r.Nonce {
+		return lease.Answer{}, recovering
+	}
+	f := c.core.Facts(set.Now)
+	f.Generation = generation
+	if ch, a := lease.Register(f, &s, r); a.Code == lease.Resumed && len(ch.Sessions) == 0 {
+		return a, nil
+	}
+	return lease.Answer{}, recovering
 }
 
 func (c *Coordinator) checkRegistration(r Registration) error {

@@ -21,6 +21,7 @@ const (
 	VerbCancel       Verb = "cancel"
 	VerbHandOn       Verb = "hand-on"
 	VerbClaim        Verb = "claim"
+	VerbReclaim      Verb = "reclaim"
 	VerbRenew        Verb = "renew"
 	VerbRelease      Verb = "release"
 	VerbClose        Verb = "close"
@@ -177,6 +178,14 @@ func Claim(s scope.Scope, r lease.Ref) Action {
 	return Action{Verb: VerbClaim, Scope: s, Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Claim(f, p, c, r)
+		}}
+}
+
+// Reclaim makes a lease live again that drains because of a failover.
+func Reclaim(s scope.Scope, r lease.Ref) Action {
+	return Action{Verb: VerbReclaim, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Reclaim(f, p, c, r)
 		}}
 }
 

@@ -91,6 +91,9 @@ type Progress struct {
 	Lost     []Lost   // with Complete
 	Failure  string   // why the failover is a data loss
 	Missing  []string // replicas that have not checked in
+
+	// StoredUntil is set if they are the only reason for Failure. The stored history ended no earlier.
+	StoredUntil time.Time
 }
 
 // Judge returns the state of a recovery that this replica has waited for so long. Only a member
@@ -132,8 +135,21 @@ func Judge(c Config, r store.Roster, waited time.Duration) Progress {
 		p.Failure = fmt.Sprintf("no member has completed the recovery within %s", c.Live)
 	case waited >= c.Live:
 		p.Failure = fmt.Sprintf("replica %s has not checked in within %s", strings.Join(p.Missing, ", "), c.Live)
+		if problem == "" && len(p.Lost) > 0 {
+			p.StoredUntil = earliestRenewal(r)
+		}
 	}
 	return p
+}
+
+// earliestRenewal returns the earliest of the last renewals of the awaited replicas.
+func earliestRenewal(r store.Roster) (at time.Time) {
+	for _, row := range r.Replicas {
+		if isAwaited(row) && (at.IsZero() || row.RenewedAt.Before(at)) {
+			at = row.RenewedAt
+		}
+	}
+	return at
 }
 
 // decodeCheckIn rejects the fields of a later release, which a replay would drop.

@@ -75,6 +75,8 @@ func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, b
 	switch a := c.GetAction().(type) {
 	case *pb.Command_Cancel:
 		return coord.Cancel(ctx, caller, request, a.Cancel.GetRequest(), a.Cancel.GetScopes())
+	case *pb.Command_Reclaim:
+		return coord.Reclaim(ctx, caller, ref(a.Reclaim))
 	case *pb.Command_Renew:
 		//lint:ignore SA1019 the field was released, so it is still served
 		return coord.Renew(ctx, caller, ref(a.Renew.GetLease()), a.Renew.GetExtend().AsDuration())

@@ -193,7 +193,7 @@ func (s *stream) handleHeartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownF
 	}
 	taken := s.startStoringEffects(ctx, h.GetEffects())
 	a, ahead, err := s.service.Coordinator.Heartbeat(ctx, s.caller(), lease.Beat{
-		Session: h.GetSession(), Nonce: h.GetNonce(), Applied: wire.FromVersion(h.GetApplied()),
+		Session: h.GetSession(), Nonce: h.GetNonce(), Applied: wire.FromVersion(h.GetApplied()), AcceptsProvisional: h.GetAcceptsProvisional(),
 	}, s.joinGeneration)
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
@@ -207,7 +207,7 @@ func (s *stream) handleHeartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownF
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
 		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail,
-		Version: wire.ToVersion(a.Version), Remaining: durationpb.New(a.Remaining), EffectsTaken: taken(),
+		Version: wire.ToVersion(a.Version), Remaining: durationpb.New(a.Remaining), EffectsTaken: taken() && a.Code != lease.Provisional,
 		StoreTime: wire.ToTime(s.service.Coordinator.StoreNow()),
 	}}}
 }

@@ -1152,10 +1152,11 @@ type Heartbeat struct {
 	// What changed since the last heartbeat whose effects were taken, of effects
 	// that are open or unknown, or were so in an earlier one. Bounded: the rest
 	// follows.
-	Effects       []*Effect     `protobuf:"bytes,4,rep,name=effects,proto3" json:"effects,omitempty"`
-	Health        *HealthReport `protobuf:"bytes,1000,opt,name=health,proto3" json:"health,omitempty"` // sent when it has changed
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Effects            []*Effect     `protobuf:"bytes,4,rep,name=effects,proto3" json:"effects,omitempty"`
+	Health             *HealthReport `protobuf:"bytes,1000,opt,name=health,proto3" json:"health,omitempty"`                                                    // sent when it has changed
+	AcceptsProvisional bool          `protobuf:"varint,1001,opt,name=accepts_provisional,json=acceptsProvisional,proto3" json:"accepts_provisional,omitempty"` // the sidecar knows that code of the response
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *Heartbeat) Reset() {
@@ -1223,9 +1224,18 @@ func (x *Heartbeat) GetHealth() *HealthReport {
 	return nil
 }
 
+func (x *Heartbeat) GetAcceptsProvisional() bool {
+	if x != nil {
+		return x.AcceptsProvisional
+	}
+	return false
+}
+
 type HeartbeatAnswer struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"` // renewed or rejected
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// renewed, rejected or provisional. The last comes during the recovery from a failover: nothing
+	// was stored, and it extends only holds whose deadline has not passed.
+	Code          string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"`
 	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	Detail        string                 `protobuf:"bytes,3,opt,name=detail,proto3" json:"detail,omitempty"`
 	Version       *SetVersion            `protobuf:"bytes,4,opt,name=version,proto3" json:"version,omitempty"`
@@ -1584,6 +1594,7 @@ type Command struct {
 	//	*Command_Cleaned
 	//	*Command_GiveBack
 	//	*Command_Result
+	//	*Command_Reclaim
 	Action        isCommand_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1747,6 +1758,15 @@ func (x *Command) GetResult() *LeaseResult {
 	return nil
 }
 
+func (x *Command) GetReclaim() *LeaseRef {
+	if x != nil {
+		if x, ok := x.Action.(*Command_Reclaim); ok {
+			return x.Reclaim
+		}
+	}
+	return nil
+}
+
 type isCommand_Action interface {
 	isCommand_Action()
 }
@@ -1798,6 +1818,10 @@ type Command_Result struct {
 	Result *LeaseResult `protobuf:"bytes,25,opt,name=result,proto3,oneof"`
 }
 
+type Command_Reclaim struct {
+	Reclaim *LeaseRef `protobuf:"bytes,26,opt,name=reclaim,proto3,oneof"` // of a lease that drains because of a failover
+}
+
 func (*Command_Acquire) isCommand_Action() {}
 
 func (*Command_Claim) isCommand_Action() {}
@@ -1819,6 +1843,8 @@ func (*Command_Cleaned) isCommand_Action() {}
 func (*Command_GiveBack) isCommand_Action() {}
 
 func (*Command_Result) isCommand_Action() {}
+
+func (*Command_Reclaim) isCommand_Action() {}
 
 type Acquire struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -3509,13 +3535,14 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x11renew_certificate\x18\n" +
 	" \x01(\bR\x10renewCertificate\x12\x1c\n" +
 	"\tabilities\x18\v \x03(\tR\tabilities\x12\x13\n" +
-	"\x04site\x18\xe8\a \x01(\tR\x04site\"\xf8\x01\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"\xaa\x02\n" +
 	"\tHeartbeat\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x12>\n" +
 	"\aapplied\x18\x03 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aapplied\x12:\n" +
 	"\aeffects\x18\x04 \x03(\v2 .forgeyard.concurrency.v1.EffectR\aeffects\x12?\n" +
-	"\x06health\x18\xe8\a \x01(\v2&.forgeyard.concurrency.v1.HealthReportR\x06health\"\xae\x02\n" +
+	"\x06health\x18\xe8\a \x01(\v2&.forgeyard.concurrency.v1.HealthReportR\x06health\x120\n" +
+	"\x13accepts_provisional\x18\xe9\a \x01(\bR\x12acceptsProvisional\"\xae\x02\n" +
 	"\x0fHeartbeatAnswer\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +
@@ -3545,7 +3572,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\ahistory\x18\xe8\a \x01(\tR\ahistory\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
-	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x9b\x06\n" +
+	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\xdb\x06\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x18\n" +
@@ -3562,7 +3589,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06cancel\x18\x11 \x01(\v2 .forgeyard.concurrency.v1.CancelH\x00R\x06cancel\x12=\n" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleaned\x12A\n" +
 	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBack\x12?\n" +
-	"\x06result\x18\x19 \x01(\v2%.forgeyard.concurrency.v1.LeaseResultH\x00R\x06resultB\b\n" +
+	"\x06result\x18\x19 \x01(\v2%.forgeyard.concurrency.v1.LeaseResultH\x00R\x06result\x12>\n" +
+	"\areclaim\x18\x1a \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\areclaimB\b\n" +
 	"\x06action\"\xc7\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
@@ -3820,43 +3848,44 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	25, // 54: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
 	24, // 55: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
 	26, // 56: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	53, // 57: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 58: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	39, // 59: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 60: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	39, // 61: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	39, // 62: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	47, // 63: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	41, // 64: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 65: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	39, // 66: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 67: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 68: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	39, // 69: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	23, // 70: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 71: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	21, // 72: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 73: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 74: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	54, // 75: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 76: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 77: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	55, // 78: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	35, // 79: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	36, // 80: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	37, // 81: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	56, // 82: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 83: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 84: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 85: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 86: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 87: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 88: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	86, // [86:89] is the sub-list for method output_type
-	83, // [83:86] is the sub-list for method input_type
-	83, // [83:83] is the sub-list for extension type_name
-	83, // [83:83] is the sub-list for extension extendee
-	0,  // [0:83] is the sub-list for field type_name
+	21, // 57: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	53, // 58: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 59: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	39, // 60: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 61: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	39, // 62: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	39, // 63: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	47, // 64: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	41, // 65: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 66: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	39, // 67: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 68: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 69: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	39, // 70: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	23, // 71: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 72: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	21, // 73: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 74: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 75: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	54, // 76: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 77: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48, // 78: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	55, // 79: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	35, // 80: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	36, // 81: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	37, // 82: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	56, // 83: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 84: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 85: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 86: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 87: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 88: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 89: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	87, // [87:90] is the sub-list for method output_type
+	84, // [84:87] is the sub-list for method input_type
+	84, // [84:84] is the sub-list for extension type_name
+	84, // [84:84] is the sub-list for extension extendee
+	0,  // [0:84] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -3905,6 +3934,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_Cleaned)(nil),
 		(*Command_GiveBack)(nil),
 		(*Command_Result)(nil),
+		(*Command_Reclaim)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}

@@ -83,7 +83,7 @@ func Open(cfg Config) (*Cache, Damage, error) {
 		return nil, damage, fmt.Errorf("open cache: %w", err)
 	}
 	if err != nil {
-		damage = Damage{SetAside: fmt.Sprintf("%s.damaged-%d", path, cfg.Now.UnixNano()), Cause: err}
+		damage = Damage{SetAside: filepath.Join(cfg.Dir, fmt.Sprint(damagedPrefix, cfg.Now.UnixNano())), Cause: err}
 		if err := os.Rename(path, damage.SetAside); err != nil {
 			return nil, damage, fmt.Errorf("set aside damaged cache: %w", errors.Join(err, damage.Cause))
 		}

@@ -1,0 +1,41 @@
+package lease
+
+import (
+	"fmt"
+	"time"
+)
+
+// ByFailover is the EndedBy of a lease that drains because a failover could not be recovered. Its holder
+// may reclaim it.
+const ByFailover = "failover"
+
+// IsReclaimable reports whether Reclaim can make l live again.
+func (l Lease) IsReclaimable() bool {
+	return l.State == Draining && l.EndReason == HistoryWasCut && l.EndedBy == ByFailover
+}
+
+// Reclaim makes a lease live again that drains because of a failover (DESIGN 5.8). A node asks for it
+// only for a hold whose deadline has never passed, so the lost part of the history has no successor. The
+// session may have expired in the store, which has missed its renewals. The scope stays closed until the
+// nodes have reported. A retry answers Claimed.
+func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
+	if refused := f.Speaks(c.Sessions[r.Session], r.Session, r.Nonce); refused != nil && refused.Reason != SessionExpired {
+		return Change{}, *refused
+	}
+	ch := f.Settle(p, c)
+	c = c.Apply(ch)
+	l, ok := c.findLease(r)
+	switch {
+	case ok && l.State == Live:
+	case ok && l.IsReclaimable() && f.Domains == nil:
+		s := c.Sessions[r.Session]
+		s.SetVersion++
+		l.State, l.EndReason, l.EndedBy, l.EndDetail = Live, "", "", ""
+		l.DrainUntil, l.DrainVersion = time.Time{}, SetVersion{}
+		line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, fmt.Sprintf("%s has held it without a gap", l.Holder))
+		ch = ch.merge(Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}})
+	default:
+		return ch, lostAnswer(c, r)
+	}
+	return ch, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}
+}
