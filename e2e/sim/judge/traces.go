@@ -17,6 +17,7 @@ type trace struct {
 
 // Began notes that the first byte of an effect has left.
 func (g *Grant) Began(effect string) {
+	g.acted = true
 	if g.of.policy.OnUncleanEnd != lease.FreeAfter {
 		g.of.traces = append(g.of.traces, trace{under: g, effect: effect})
 	}

@@ -28,14 +28,14 @@ type gateEntry struct {
 	shut  string // why it must never admit again
 }
 
-// Watch judges I5: it shows everything that acts on the machine, or could. A sleeping one does nothing.
+// Watch judges I5 and I11: it shows everything that acts on the machine, or could. A sleeping one does nothing.
 func (m *Machine) Watch() {
 	if m.kernel.Still() > 0 {
 		return
 	}
 	for _, j := range m.jobs {
 		for _, g := range j.command.under {
-			if g.Replaced() && j.commandCounts() {
+			if g.IsInvalid() && j.commandCounts() {
 				m.judge.Acts(g, j.plan.Job, "runs its command")
 			}
 		}
@@ -47,7 +47,7 @@ func (m *Machine) Watch() {
 
 func (w *watch) checkSilent() {
 	for _, c := range w.calls {
-		if c.grant.Replaced() && c.sends() {
+		if c.grant.IsInvalid() && c.sends() {
 			w.judge.Acts(c.grant, c.job.plan.Job, "sends a call")
 		}
 	}
@@ -57,7 +57,7 @@ func (w *watch) checkSilent() {
 		}
 	}
 	for _, d := range w.gateEntries {
-		if d.grant.Replaced() && w.admits(d.key) {
+		if d.grant.IsInvalid() && w.admits(d.key) {
 			w.judge.Acts(d.grant, w.name, "admits calls")
 		}
 	}
