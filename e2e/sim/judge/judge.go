@@ -74,6 +74,7 @@ type ledger struct {
 	state   lease.ScopeState
 	all     []*Grant
 	held    []*Grant // in the database
+	undone  []*Grant // by a recovery; they are not in all
 	last    map[int]*Grant
 	traces  []trace
 	crossed bool   // its epochs at the two sites have no order

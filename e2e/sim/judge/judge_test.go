@@ -50,6 +50,7 @@ func TestEveryJudgeCanFail(t *testing.T) {
 		"an epoch twice":     {"I2", func(b bench, _ *judge.Grant) { b.replace(1) }},
 		"a late call":        {"I5", func(b bench, g *judge.Grant) { b.replace(2); b.Acts(g, "a job", "sends") }},
 		"a lost grant":       {"", func(b bench, _ *judge.Grant) { b.Recovered(0, nil, nil); b.grant("second", 2, 0) }},
+		"a lost epoch twice": {"I2", func(b bench, _ *judge.Grant) { b.Recovered(0, nil, nil); b.grant("second", 1, 0) }},
 		"a call, then lost":  {"I11", func(b bench, g *judge.Grant) { g.Began("call"); b.Recovered(0, nil, nil) }},
 		"lost, then a call":  {"I11", func(b bench, g *judge.Grant) { b.Recovered(0, nil, nil); b.Acts(g, "a job", "sends") }},
 		"an unknown call":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.replace(2) }},

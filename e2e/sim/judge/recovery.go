@@ -38,6 +38,7 @@ func (j *Judge) undoGrant(g *Grant) {
 		j.Break("I11", "a recovery has lost %s, under which something has acted", g)
 	}
 	of.all = slices.DeleteFunc(of.all, func(other *Grant) bool { return other == g })
+	of.undone = append(of.undone, g)
 	for _, slot := range g.lease.Slots {
 		delete(of.last, slot)
 	}
