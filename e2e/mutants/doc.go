@@ -17,6 +17,8 @@
 // features_test.go has the guards where two features meet. All of them run in the short form, and drawn
 // histories alone must find the main ones.
 //
+// recovery_test.go has the guards of admissions and recoveries. Most name the judge that must find them.
+//
 // grace_test.go has the guards of suspended holds. All of them run in the short form.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.

@@ -4,7 +4,10 @@ package mutants_test
 func simulations() []struct{ guard, tests string } {
 	return []struct{ guard, tests string }{
 		{"I1: a held scope is busy", story("delay-crash-restore")},
-		{"served time: the replicas of one second count once", story("served-time-of-three-replicas")},
+		{"served time: the replicas of one second count once", storyBreaks("served-time-of-three-replicas", "I5")},
+		{"served time: the first sweep counts nothing", storyBreaks("served-time-after-a-late-renewal", "I5")},
+		{"served time: a renewal resets the count", storyBreaks("served-time-and-a-renewal", "I5")},
+		{"served time: a failover resets the count", storyBreaks("served-time-and-a-failover", "I5")},
 		{"served time: a restart continues the count", story("restarts-and-dead-holder")},
 		{"a freeze ends on time during the pause of a start", story("freeze-ends-after-a-start")},
 		{"I2: a grant raises the epoch", story("delay-crash-restore")},
@@ -80,9 +83,6 @@ const (
 func unsimulated() []struct{ guard, why string } {
 	return []struct{ guard, why string }{
 		{"I3: a reference names the epoch too (FC-10)", "an id names one lease, unless a restore lets it be granted again while a message about it is on its way (TestFC10_ReleaseOfAnOldLeaseLeavesTheNewOne)"},
-		{"served time: the first sweep counts nothing", "margin and lock delay cover one sweep, unless the clocks drift too (TestServedTimeIsNeverMoreThanTheTimeSinceTheRenewal)"},
-		{"served time: a renewal resets the count", "the store's clock must be stepped ahead twice (TestServedTimeIsNeverMoreThanTheTimeSinceTheRenewal)"},
-		{"served time: a failover resets the count", "the failover must undo the first renewal after an expiry (TestServedTimeIsNeverMoreThanTheTimeSinceTheRenewal)"},
 		{"a stepped clock ends no reservation", "the clock of a simulated replica is right, so it disagrees too (TestTheStoreClockIsTrustedOnlyIfItAgreesAndWasNotStepped)"},
 		{"I3: force release names the epoch that was seen (FC-84)", "any lease that is released by force drains safely, also the wrong one (TestFC84_ForceReleaseRepeatsAndConflicts)"},
 		{"I5: a session keeps the lock delay that its sidecar was told (DESIGN 4.8)", "all replicas have the same lock delay (TestALowerLockDelayIsForNewSessionsOnly)"},

@@ -64,13 +64,17 @@ func (p programs) kill(t *testing.T, m mutant) {
 		require.Contains(t, out, "=> ", "the search must find a broken property, not another count of states")
 	}
 	if strings.HasPrefix(m.tests, simulator) {
-		require.Contains(t, out, " breaks ", "a judge must find it")
+		require.Contains(t, out, breaks, "a judge must find it")
 	}
-	t.Logf("without %q: killed by %s%s", m.guard, killers(out), seedThatBreaks.FindString(out))
+	if _, verdict, ok := strings.Cut(m.tests, breaks); ok {
+		require.Contains(t, out, breaks+verdict+":")
+	}
+	t.Logf("without %q: killed by %s%s", m.guard, killers(out), whatBreaks.FindString(out))
 }
 
 func (p programs) run(t *testing.T, m mutant) (string, error) {
-	words := strings.Fields(strings.Replace(m.tests, " -run=", " -test.run=", 1))
+	tests, _, _ := strings.Cut(m.tests, breaks)
+	words := strings.Fields(strings.Replace(tests, " -run=", " -test.run=", 1))
 	pkg, args := words[0], append(words[1:], "-test.failfast", "-test.timeout=20m")
 	if pkg == rules || pkg == epochs || pkg == reservations { // property tests: nobody reads their example
 		args = append(args, "-rapid.nofailfile", "-rapid.shrinktime=0")
@@ -84,7 +88,7 @@ func (p programs) run(t *testing.T, m mutant) (string, error) {
 	return string(out), err
 }
 
-var seedThatBreaks = regexp.MustCompile(` seed \d+ breaks \w+`)
+var whatBreaks = regexp.MustCompile(` (seed \d+|the story) breaks \w+`)
 
 // killers names the tests that failed.
 func killers(out string) string {

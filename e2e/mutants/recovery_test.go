@@ -4,28 +4,41 @@ package mutants_test
 func recoveryRules() []mutant {
 	const (
 		dir      = "authority/internal/engine/"
-		decision = engine + " -run=TestFC51_AFailoverIsADataLossUnless/"
-		newcomer = engine + " -run=TestFC97_ANewcomerServes/"
 		unlogged = engine + " -run=TestFC51_ACommitThatNoLogHas/"
+
+		startAsRecovered = `inc := e.incarnation()
+			if r, err := e.members.store.ReadRoster(ctx); err == nil && e.opts.Lossless {
+				inc.Recovered = store.Recovered{Identity: r.Identity, Generation: r.Generation}
+			}
+			err := e.registerReplica(ctx, inc, storeclock.NoCause)`
 	)
 	return []mutant{
-		{"a recovery raises the generation", "authority/store/enlist/decide.go", "if f.Others == 0 || cut {", "if f.Others == 0 || st.Cut {", engine + " -run=TestFC51_LostCommitsAre"},
-		{"a recovery begins an expiry pause", dir + "register.go", "else if otherTimeline {", "else if otherTimeline && false {", engine + " -run=TestFC51_LostHeartbeats"},
-		{"a recovery waits for every replica", dir + "recovery/checkin.go", `isMember(own) && len(p.Missing) == 0 && problem == ""`, `isMember(own) && problem == ""`, decision + "a_replica_is_missing$"},
-		{"a recovery waits for a replica that only the lost part knew", dir + "recovery/membership.go", "case !ok || stored.Joins < known.Joins:", "case ok && stored.Joins < 0:", decision + "only_the_lost"},
-		{"a replica that was away for long completes no recovery", dir + "recovery/membership.go", "away > c.maxAbsence()", "away < 0", decision + "the_database_was_away_for_long$"},
-		{"a log that is too short completes no recovery", dir + "recovery/log.go", "stored >= l.droppedUpTo", "true", decision + "the_standby_lags"},
-		{"an earlier release completes no recovery", dir + "recovery/membership.go", "if row.Membership == store.Unmanaged && !(", "if false && !(", decision + "an_earlier_release_serves"},
-		{"a check-in counts on its own timeline only", dir + "recovery/checkin.go", "if in.Identity != r.Identity {", "if false {", decision + "a_second_failover"},
-		{"a declaration does not outweigh a lost commit", dir + "recovery/checkin.go", "c.Lossless && !short", "c.Lossless && (short || !short)", decision + "a_replica_is_missing,_and"},
-		{"lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", story("failover-replays-grants")},
-		{"a replay checks what each commit had read", dir + "recovery/replay.go", "present != read.Digest {", "present != read.Digest && false {", unlogged + "a_transaction"},
-		{"a replay checks the results that were repeated", dir + "recovery/replay.go", "!stored && s.results[at] == nil", "!stored && false", unlogged + "a_retry"},
+		{"a recovery raises the generation", "authority/store/enlist/decide.go", "if f.Others == 0 || cut {", "if f.Others == 0 || st.Cut {", storyBreaks("failover-after-an-unanswered-grant", "I2")},
+		{"a failover with data loss skips the generations of a lost replica", "authority/store/enlist/decide.go", "seen = max(seen, st.Generation) + unseenRaises", "", storyBreaks("failover-unseen-newcomer", "I2")},
+		{"a recovery begins an expiry pause", dir + "register.go", "else if otherTimeline {", "else if otherTimeline && false {", storyBreaks("failover-loses-heartbeats", "I5")},
+		{"a new timeline renews no session before its recovery", dir + "heartbeat.go", "e.observeStoreReading(got.Identity,", "e.observeStoreReading(e.History().Identity,", storyBreaks("failover-renews-nothing-meanwhile", "I5")},
+		{"a new timeline sends no set before its recovery", dir + "commitlog.go", " || set.Identity != h.Identity {", " {", storyBreaks("failover-sends-no-set-meanwhile", "I5")},
+		{"a recovery waits for every replica", dir + "recovery/checkin.go", `isMember(own) && len(p.Missing) == 0 && problem == ""`, `isMember(own) && problem == ""`, storyBreaks("failover-with-a-dead-replica", "I11")},
+		{"a recovery waits for a replica that only the lost part knew", dir + "recovery/membership.go", "case !ok || stored.Joins < known.Joins:", "case ok && stored.Joins < 0:", storyBreaks("failover-loses-a-replica-start", "I11")},
+		{"a replica that was away for long completes no recovery", dir + "recovery/membership.go", "away > c.maxAbsence()", "away < 0", storyBreaks("failover-unseen-newcomer", "I11")},
+		{"a log that is too short completes no recovery", dir + "recovery/log.go", "stored >= l.droppedUpTo", "true", storyBreaks("failover-beyond-the-log", "I11")},
+		{"an earlier release completes no recovery", dir + "recovery/membership.go", "if row.Membership == store.Unmanaged && !(", "if false && !(", storyBreaks("failover-with-an-earlier-release", "I11")},
+		{"a check-in counts on its own timeline only", dir + "recovery/checkin.go", "if in.Identity != r.Identity {", "if false {", storyBreaks("failover-during-a-recovery", "I11")},
+		{"a declaration does not outweigh a lost commit", dir + "recovery/checkin.go", "c.Lossless && !short", "c.Lossless && (short || !short)", storyBreaks("failover-declared-but-lossy", "I11")},
+		{"a declaration needs a member", dir + "membership.go", "err := e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)", startAsRecovered, storyBreaks("failover-declared-without-a-member", "I11")},
+		{"lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", storyBreaks("failover-replays-grants", "I11")},
+		{"a replay writes the ends of leases", dir + "recovery/replay.go", "s.leases.put(l.ID, l)", "if l.State != lease.Ended { s.leases.put(l.ID, l) }", storyBreaks("failover-replays-a-release", "I9")},
+		{"a lost commit that was seen fails the recovery", dir + "failover.go", "errors.Is(err, recovery.ErrGap) || err != nil", "errors.Is(err, recovery.ErrGap) { err = nil } else if err != nil", storyBreaks("failover-loses-a-grant-in-a-set", "I11")},
+		{"a replay checks what each commit had read", dir + "recovery/replay.go", "present != read.Digest {", "present != read.Digest && false {", storyBreaks("failover-replays-after-a-clock-step", "acknowledged")},
+		{"a replay checks the results that were repeated", dir + "recovery/replay.go", "!stored && s.results[at] == nil", "!stored && false", storyBreaks("failover-loses-a-retried-freeze", "acknowledged")},
+		// A node claims a grant that it finds in a set, so the check of what the claim had read fails too.
 		{"a replay checks the sets that were fetched", dir + "recovery/replay.go", "v.SetVersion < fetched[id]", "false", unlogged + "a_set"},
-		{"a claim without a response is kept", dir + "recovery/log.go", "if held.State == lease.Live {", "if false {", engine + " -run=TestFC51_AClaimWithout"},
+		{"a claim without a response is kept", dir + "recovery/log.go", "if held.State == lease.Live {", "if false {", storyBreaks("failover-loses-an-unanswered-claim", "I6")},
+		// A simulated failover breaks every call in flight, so no response comes late.
 		{"a response after the check-in is withheld", dir + "recovery/log.go", "if l.inFlight != c {", "if false {", engine + " -run=TestFC51_AResponseThatComes"},
-		{"a former row admits nobody", dir + "recovery/membership.go", "case a.Verified && isMember(predecessor):", "case slices.ContainsFunc(others, isMember) && !a.Verified:\n\t\treturn []store.ReplicaRow{own}, true, false\n\tcase a.Verified && isMember(predecessor):", story("restart-on-a-copy-without-marker")},
-		{"a restore marker does not replace a silent member", dir + "recovery/membership.go", "a.Verified && !slices.ContainsFunc(others, isMember)", "a.Verified", newcomer + "its_marker"},
-		{"nothing is claimed during the pause of a newcomer", "shared/lease/claim.go", "f.Switchover || f.Forgotten() > 0", "f.Switchover", engine + " -run=TestFC51_NothingIsClaimed"},
+		{"a former row admits nobody", dir + "recovery/membership.go", "case a.Verified && isMember(predecessor):", "case slices.ContainsFunc(others, isMember) && !a.Verified:\n\t\treturn []store.ReplicaRow{own}, true, false\n\tcase a.Verified && isMember(predecessor):", storyBreaks("restart-on-a-copy-without-marker", "I2")},
+		{"a commit of a member admits nobody", dir + "recovery/membership.go", "ok && row.Membership == store.Unmanaged && ", "ok && ", storyBreaks("failover-before-an-admission", "I11")},
+		{"a restore marker does not replace a silent member", dir + "recovery/membership.go", "a.Verified && !slices.ContainsFunc(others, isMember)", "a.Verified", storyBreaks("failover-newcomer-with-a-marker", "I11")},
+		{"nothing is claimed during the pause of a newcomer", "shared/lease/claim.go", "f.Switchover || f.Forgotten() > 0", "f.Switchover", storyBreaks("failover-loses-a-claim-at-a-newcomer", "I6")},
 	}
 }

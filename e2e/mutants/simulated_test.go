@@ -11,11 +11,15 @@ import (
 const (
 	simulator = "./e2e/sim"
 	stories   = simulator + " -run=TestStories/^"
+	breaks    = " breaks "
 	lastSeed  = 10_000
 )
 
 // story names a file of e2e/sim/testdata.
 func story(name string) string { return stories + name + "$" }
+
+// storyBreaks is story for a mutant that this judge must find. Another verdict does not kill it.
+func storyBreaks(name, verdict string) string { return story(name) + breaks + verdict }
 
 // seed begins with the one that found the mutant last. A change of the world may move it.
 func seed(n int) string {
@@ -48,7 +52,8 @@ func TestEveryMutantHasASimulationOrAReason(t *testing.T) {
 	}
 	for _, m := range simulated() {
 		if name, ok := strings.CutPrefix(m.tests, stories); ok {
-			require.FileExists(t, "../sim/testdata/"+strings.TrimSuffix(name, "$")+".txt")
+			name, _, _ = strings.Cut(name, "$")
+			require.FileExists(t, "../sim/testdata/"+name+".txt")
 		}
 		if strings.HasPrefix(m.tests, simulator) {
 			explained = append(explained, m.guard)
