@@ -27,7 +27,8 @@
 //   - Children that this process had before the command are neither ended nor waited for
 //     (TestTheWrappersBehaveLikeEnv of the command forgeyard). Their orphans count as the command's.
 //   - IsFrozen is true only if every descendant is paused (TestACommandThatCannotBePausedGetsNoGrace of
-//     the command forgeyard).
+//     the command forgeyard). A parent in vfork is paused with its child
+//     (TestAParentInVforkIsPausedWithItsChild).
 //   - The command dies with this process, also after kill -9.
 //   - With an Inner supervisor, all processes of the command die when either supervisor dies;
 //     with a cgroup, also when both die at once. Keep stays open until then.

@@ -1,7 +1,6 @@
 package supervise
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,7 +17,7 @@ func (g *Group) IsFrozen() bool {
 		return g.cgroup.isFrozen() && g.cgroup.containsAll(g.RemainingPIDs())
 	}
 	pids := g.commandPIDs()
-	mayRun := func(pid int) bool { return !areThreadsInState(pid, stoppedStates+deadStates) }
+	mayRun := func(pid int) bool { return !allThreads(pid, thread.isPaused) }
 	// A process may have forked just before it stopped.
 	return len(pids) > 0 && !slices.ContainsFunc(pids, mayRun) && slices.Equal(pids, g.commandPIDs())
 }
@@ -26,27 +25,6 @@ func (g *Group) IsFrozen() bool {
 // commandPIDs is RemainingPIDs without the inner supervisor.
 func (g *Group) commandPIDs() []int {
 	return slices.DeleteFunc(g.RemainingPIDs(), func(pid int) bool { return g.inner && pid == g.pid })
-}
-
-// States of a thread in proc_pid_stat(5).
-const (
-	stoppedStates = "Tt"
-	deadStates    = "ZX"
-)
-
-// areThreadsInState reports whether each thread of a process has one of these states, or is gone.
-func areThreadsInState(pid int, states string) bool {
-	for _, thread := range listProcIDs(fmt.Sprintf("/proc/%d/task", pid)) {
-		stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/task/%d/stat", pid, thread))
-		if err != nil {
-			continue // it has ended
-		}
-		text := string(stat)
-		if fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:]); len(fields) == 0 || !strings.Contains(states, fields[0]) {
-			return false
-		}
-	}
-	return true
 }
 
 func (c *cgroup) isFrozen() bool {
@@ -66,5 +44,5 @@ func (c *cgroup) containsAll(pids []int) bool {
 		}
 		return nil
 	})
-	return !slices.ContainsFunc(pids, func(pid int) bool { return !members[strconv.Itoa(pid)] && !areThreadsInState(pid, deadStates) })
+	return !slices.ContainsFunc(pids, func(pid int) bool { return !members[strconv.Itoa(pid)] && !allThreads(pid, thread.isDead) })
 }

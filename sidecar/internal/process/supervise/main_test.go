@@ -35,6 +35,9 @@ func TestMain(m *testing.M) {
 	if name := os.Getenv(asStubborn); name != "" {
 		stubborn(name)
 	}
+	if os.Getenv(asVforkParent) != "" {
+		waitInVfork()
+	}
 	if way := os.Getenv(asSupervisor); way != "" {
 		os.Exit(supervisor(way, os.Args[1:]))
 	}
@@ -78,6 +81,10 @@ func supervisor(way string, args []string) int {
 			fmt.Println("told")
 		case "stop":
 			g.Signal(syscall.SIGSTOP)
+		case "freeze":
+			g.Freeze()
+		case "is-frozen":
+			fmt.Println(g.IsFrozen())
 		case "kill":
 			g.Kill()
 			fmt.Println("killed")
