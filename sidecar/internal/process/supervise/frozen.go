@@ -1,12 +1,15 @@
 package supervise
 
 import (
+	"errors"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+
+	"golang.org/x/sys/unix"
 )
 
 // IsFrozen reports whether Freeze has taken effect on every process of the command. It has not while
@@ -14,12 +17,21 @@ import (
 // to another user or was continued by a signal.
 func (g *Group) IsFrozen() bool {
 	if g.cgroup != nil {
-		return g.cgroup.isFrozen() && g.cgroup.containsAll(g.RemainingPIDs())
+		return g.cgroup.isFrozen() && g.cgroup.containsAll(g.RemainingPIDs(), thread.isDead)
 	}
 	pids := g.commandPIDs()
 	mayRun := func(pid int) bool { return !allThreads(pid, thread.isPaused) }
 	// A process may have forked just before it stopped.
 	return len(pids) > 0 && !slices.ContainsFunc(pids, mayRun) && slices.Equal(pids, g.commandPIDs())
+}
+
+// CanFreeze reports whether Freeze reaches every process of the command. One that is not paused yet
+// then waits for the CPU or is in a system call, and pauses before it runs its own code again.
+func (g *Group) CanFreeze() bool {
+	if g.cgroup != nil {
+		return g.cgroup.containsAll(g.RemainingPIDs(), thread.isExiting) // cgroup.procs omits those that exit
+	}
+	return !slices.ContainsFunc(g.commandPIDs(), func(pid int) bool { return errors.Is(unix.Kill(pid, 0), unix.EPERM) })
 }
 
 // commandPIDs is RemainingPIDs without the inner supervisor.
@@ -33,7 +45,7 @@ func (c *cgroup) isFrozen() bool {
 }
 
 // containsAll reports whether each of these processes is in the group or below, or has ended.
-func (c *cgroup) containsAll(pids []int) bool {
+func (c *cgroup) containsAll(pids []int, hasEnded func(thread) bool) bool {
 	members := map[string]bool{}
 	_ = filepath.WalkDir(c.dir, func(path string, e fs.DirEntry, err error) error { // what cannot be read has no members
 		if err == nil && e.Name() == "cgroup.procs" {
@@ -44,5 +56,5 @@ func (c *cgroup) containsAll(pids []int) bool {
 		}
 		return nil
 	})
-	return !slices.ContainsFunc(pids, func(pid int) bool { return !members[strconv.Itoa(pid)] && !allThreads(pid, thread.isDead) })
+	return !slices.ContainsFunc(pids, func(pid int) bool { return !members[strconv.Itoa(pid)] && !allThreads(pid, hasEnded) })
 }

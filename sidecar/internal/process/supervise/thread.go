@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -11,7 +12,11 @@ import (
 type thread struct {
 	dir   string // in /proc
 	state string
+	flags string
 }
+
+// exitingFlag is PF_EXITING of the kernel.
+const exitingFlag = 0x4
 
 // allThreads reports whether each thread of a process matches, or is gone.
 func allThreads(pid int, matches func(thread) bool) bool {
@@ -23,7 +28,7 @@ func allThreads(pid int, matches func(thread) bool) bool {
 		}
 		text := string(stat)
 		fields := strings.Fields(text[strings.LastIndexByte(text, ')')+1:])
-		if len(fields) == 0 || !matches(thread{dir: dir, state: fields[0]}) {
+		if len(fields) < 7 || !matches(thread{dir: dir, state: fields[0], flags: fields[6]}) {
 			return false
 		}
 	}
@@ -31,6 +36,12 @@ func allThreads(pid int, matches func(thread) bool) bool {
 }
 
 func (t thread) isDead() bool { return t.state == "Z" || t.state == "X" }
+
+// isExiting is also true for a dead thread.
+func (t thread) isExiting() bool {
+	flags, err := strconv.ParseUint(t.flags, 10, 64)
+	return t.isDead() || err == nil && flags&exitingFlag != 0
+}
 
 // isPaused is true for a parent in vfork, as in the cgroup freezer. It handles SIGSTOP only after its
 // child has called exec, which a stopped child never does.

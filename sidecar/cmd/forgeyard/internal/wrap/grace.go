@@ -19,6 +19,7 @@ const (
 type gracePause struct {
 	since     boottime.Instant // of the last attempt to pause the command; zero: there is no such pause
 	seen      bool             // that attempt has paused every process
+	extended  bool             // attempts last until the hard deadline, and the command gets no TERM
 	checkedAt boottime.Instant
 	// The command has been seen paused. The sidecar relies on that, so only a confirmation resumes it.
 	committed bool
@@ -57,20 +58,42 @@ func (t Timeline) pauseEnd() boottime.Instant {
 		return max(t.Hold.Deadline, t.Hold.GraceUntil)
 	}
 	end := max(t.sigtermTime(), t.pause.since.Add(freezeTimeout))
-	if t.pause.since.Before(t.Hold.Deadline) {
-		return min(end, t.Hold.Deadline)
+	switch {
+	case !t.pause.since.Before(t.Hold.Deadline):
+		return end
+	case t.pause.extended:
+		return t.Hold.Deadline
 	}
-	return end
+	return min(end, t.Hold.Deadline)
+}
+
+// prolongPauseAttempt gives more time to an attempt that has timed out, if the freeze reaches every
+// process: none of them runs its own code meanwhile. It reports whether it has extended the attempt
+// to the hard deadline.
+func (t *Timeline) prolongPauseAttempt(now boottime.Instant, canFreeze func() bool) (extended bool) {
+	p := &t.pause
+	wasPaused := now.Sub(p.checkedAt) > freezeTimeout // this process, during its attempt
+	p.checkedAt = now
+	if !p.isActive() || p.seen || t.isHoldConfirmed(now) || !hasPassed(t.pauseEnd(), now) {
+		return false
+	}
+	switch {
+	case now.Before(t.Hold.Deadline):
+		p.extended = canFreeze()
+		return p.extended
+	case wasPaused && canFreeze():
+		p.since = now
+	}
+	return false
 }
 
 // updateGracePause pauses the command, checks that it stays paused, and reports that to the sidecar.
 // It never resumes the command: that is left to applyDueActions, which kills first.
 func (w *Watcher) updateGracePause(now boottime.Instant) {
 	p := &w.Timeline.pause
-	if p.isActive() && !p.seen && now.Sub(p.checkedAt) > freezeTimeout { // this process was paused during its attempt
-		p.since = now
+	if w.Timeline.prolongPauseAttempt(now, w.Group.CanFreeze) {
+		w.say("the command is not paused yet: a process is in a system call or waits for the CPU. KILL in %s unless it is", w.Timeline.Hold.Deadline.Sub(now).Round(time.Millisecond))
 	}
-	p.checkedAt = now
 	if w.Hold.ReportPaused == nil || !w.Timeline.isGracePauseDue(now) {
 		if p.isActive() && hasPassed(w.Timeline.pauseEnd(), now) && !w.Timeline.isHoldConfirmed(now) {
 			w.say("the command cannot be paused, so it gets no grace")
