@@ -29,6 +29,7 @@ func acknowledgedGuards() []mutant {
 		{"FC-38: a success under a shared lease waits for the disk", "sidecar/node/hold.go", "&& !h.confirmed &&", "&& false &&", story("unstored-success-of-a-shared-lease")},
 		{"FC-38: a success before a hook waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "h.request.Ordinal != 0 && !h.term.Cleaning &&", story("unstored-success-and-hook")},
 		{"FC-38: a success that is not stored is an error", "sidecar/keeper/release.go", "case n.Unconfirmed &&", "case false &&", "./sidecar/keeper -run=TestFC38_"},
+		{"FC-38: a retried release stores its success", "sidecar/keeper/ended.go", "Changes: k.ended.unrecordedSuccesses(ended), ", "", "./sidecar/keeper -run=TestFC38_"},
 		{"FC-38: a late release confirms no success", "sidecar/node/releases.go", "h.confirmed = ended", "h.confirmed = !failed", "./sidecar/keeper -run=TestFC38_"},
 		{"FC-38: a success survives a power cut", "sidecar/node/callers.go", "\n\tn.work.Write.Sync = true", "\n", story("success-hook-and-power-cut")},
 		{"FC-38: a retried release stores its success again", "sidecar/node/callers.go", `if h.lease != "" {`, "if false {", "./sidecar/keeper -run=TestFC38_"},

@@ -13,3 +13,9 @@ func (k *Keeper) FailWrites(err error) {
 	defer k.StallDisk()()
 	k.disk.write = func(node.Write) error { return err }
 }
+
+// AllowWrites undoes FailWrites.
+func (k *Keeper) AllowWrites() {
+	defer k.StallDisk()()
+	k.disk.write = k.writeCache
+}

@@ -37,11 +37,15 @@ func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) 
 	switch {
 	case err != nil:
 	case n.Unconfirmed && awaitWrite() != nil:
-		err = fmt.Errorf("%w: %w; check `forgeyard sidecar status`", ErrSuccessNotStored, awaitWrite())
+		err = newSuccessNotStoredError(awaitWrite())
 	case n.Cleaning: // the authority does not have the release yet
 		_ = awaitWrite() // a failed write is logged, and the reset goes on
 	}
 	return n, err
+}
+
+func newSuccessNotStoredError(cause error) error {
+	return fmt.Errorf("%w: %w; check `forgeyard sidecar status`", ErrSuccessNotStored, cause)
 }
 
 // AwaitEnd returns when a hold that was released has reached its end.

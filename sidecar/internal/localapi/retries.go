@@ -77,7 +77,7 @@ func (v *service) replayRelease(ctx context.Context, key ownership.Key, e node.E
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	n, err := ended.ReplayRelease(e)
+	n, err := v.s.cfg.Keeper.ReplayRelease(ctx, ended, e)
 	if err != nil {
 		return nil, toStatus(err)
 	}

@@ -50,6 +50,7 @@ type Keeper interface {
 	Holds(ctx context.Context) ([]node.Held, error)
 	Status() keeper.Status
 	FindEnded(ctx context.Context, key ownership.Key, uid uint32) (*node.EndedHold, error)
+	ReplayRelease(ctx context.Context, ended *node.EndedHold, again node.Ending) (node.Notice, error)
 	ResolveOnce(ctx context.Context, commandID string, key ownership.Key, f node.Finding) (lease.Answer, error)
 	GiveBackOnce(ctx context.Context, commandID string, c node.GiveBackCommand) (lease.Answer, error)
 }
