@@ -8,12 +8,12 @@ func reclaimRules() []mutant {
 		{"heartbeats go on during a recovery", "authority/internal/engine/heartbeat.go", "if !b.AcceptsProvisional ||", "if true ||", short},
 		{"the nodes of a dead replica reconnect during a recovery", "authority/internal/coordinator/nodes/session.go", "len(ch.Sessions) == 0 {", "len(ch.Sessions) < 0 {", short},
 		{"a node reclaims its leases", reclaims, "if l.IsReclaimable() &&", "if false &&", short},
-		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", story("reclaim-not-from-a-cut-off-replica")},
+		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", storyBreaks("reclaim-not-from-a-cut-off-replica", "I5")},
 		{"a provisional renewal bridges no gap", "sidecar/node/trust.go", "return !n.hasPassed(n.Deadline) && n.versions", "return n.versions", node + " -run=TestAProvisionalRenewalBridgesNoGap"},
 		{"an unused grant is not reclaimed", reclaims, "!h.stage.isUnopened() && h.isRenewed() && ", "", node + " -run=TestAnUnusedGrantIsNotReclaimed"},
 		{"a force release prevents a reclaim", "shared/lease/force.go", " && !l.IsReclaimable() ||", " ||", rules + " -run=TestALeaseThatMustEnd"},
 		{"nobody waits for a node that was dead before a failover", "authority/internal/coordinator/reports.go", " && !w.wasDeadBefore(r)", "", story("reports-of-a-node-that-was-dead")},
-		{"a node that was alive at a failover is waited for", "authority/internal/coordinator/reports.go", "s.ExpiresAt.Before(loss.StoredUntil)", "s.ExpiresAt.Before(loss.At)", story("reports-of-a-node-that-died-too")},
-		{"a node with a damaged cache gives no final report", "sidecar/node/query.go", " && !s.LostCache", "", story("reports-after-a-damaged-cache")},
+		{"a node that was alive at a failover is waited for", "authority/internal/coordinator/reports.go", "s.ExpiresAt.Before(loss.StoredUntil)", "s.ExpiresAt.Before(loss.At)", storyBreaks("reports-of-a-node-that-died-too", "I6")},
+		{"a node with a damaged cache gives no final report", "sidecar/node/query.go", " && !s.LostCache", "", storyBreaks("reports-after-a-damaged-cache", "I6")},
 	}
 }

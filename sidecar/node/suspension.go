@@ -79,10 +79,10 @@ func (n *suspension) suspendPausedHolds() {
 	if n.usableGrace() == 0 || n.isActive() {
 		return
 	}
-	missedDeadline := n.trust.isCertain() || n.trust.Since >= n.trust.Deadline // no caller could report
+	wait := n.pauseReportWait()
 	isPaused := n.newPauseCheck()
 	for _, h := range n.holds.oldestFirst() {
-		if !h.isRenewed() || n.holds.currentTerm(h).GraceUntil == 0 || h.activity != working || !missedDeadline && !isPaused(h) {
+		if !h.isRenewed() || n.holds.currentTerm(h).GraceUntil == 0 || h.activity != working || wait == 0 && !isPaused(h) {
 			continue
 		}
 		h.suspendedAs = h.request.Binding.processChain()[0]
@@ -94,9 +94,21 @@ func (n *suspension) suspendPausedHolds() {
 		return
 	}
 	n.timers.set(nil, endGrace, n.trust.Deadline.Add(n.cfg.Grace))
-	if missedDeadline {
-		n.timers.set(nil, checkPaused, n.fromNow(pauseReportTimeout))
+	if wait > 0 {
+		n.timers.set(nil, checkPaused, n.fromNow(wait))
 	}
+}
+
+// pauseReportWait returns how long to wait for reports of a pause, once the hard deadline has passed.
+func (n *suspension) pauseReportWait() time.Duration {
+	margin := n.cfg.Budget.Margin
+	switch {
+	case n.trust.isCertain() || n.trust.Since >= n.trust.Deadline: // no caller could report
+		return pauseReportTimeout
+	case n.hasPassed(n.trust.Deadline.Add(margin / 10)): // this process is late, and reports may be unread
+		return margin / 4
+	}
+	return 0
 }
 
 // newPauseCheck returns a function that reports whether the work of a hold is paused. A nested caller

@@ -127,3 +127,19 @@ func TestASidecarThatMissedTheDeadlineWaitsAMomentForThePause(t *testing.T) {
 	require.Equal(t, ownership.Lost, b.term(silent).State)
 	require.Equal(t, 1, b.kills)
 }
+
+func TestASidecarThatIsLateAtTheDeadlineReadsTheReportsThatHaveCome(t *testing.T) {
+	t.Parallel()
+	for reported, want := range map[bool]ownership.State{true: ownership.Uncertain, false: ownership.Lost} {
+		b := setupWithGrace(t, "a")
+		key, _ := b.ownPausable(node.Binding{PID: 10})
+		b.advance(b.cfg.Budget.UncertainAfter)
+		since := b.term(key).UncertainSince
+		b.advance(30 * time.Second) // in one step
+		if reported {
+			b.step(node.Paused{Hold: key, For: since})
+		}
+		b.advance(b.cfg.Budget.Margin / 4)
+		require.Equal(t, want, b.term(key).State)
+	}
+}
