@@ -48,10 +48,16 @@ func (c *Coordinator) PlanClaim(caller Caller, r Ref) Plan {
 		func(s scope.Scope) decide.Action { return decide.Claim(s, r.toLeaseRef()) })
 }
 
-// Reclaim makes a lease live again that drains because of a failover.
+// Reclaim makes a lease live again that drains because of a failover. It is idempotent, so no response is stored.
 func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
-	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, coordinator.Digest("reclaim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
-		func(s scope.Scope) decide.Action { return decide.Reclaim(s, r.toLeaseRef()) })
+	s, err := input.ParseScope("scope", r.Scope)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	return c.core.Do(ctx, decide.Command{Action: decide.Reclaim(s, r.toLeaseRef())})
 }
 
 // Renew moves the lease's own limit to extend from now.
