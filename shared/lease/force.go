@@ -116,7 +116,7 @@ func (f Facts) forceDrainLiveLease(p Policy, c Case, l Lease, s Session, r Force
 // forceReleaseDrainingLease handles a lease that is ending already. All that is left to decide is
 // whether its scope opens without reconciliation, and that its holder cannot reclaim it.
 func (f Facts) forceReleaseDrainingLease(p Policy, c Case, l Lease, s Session, r ForceReleaseRequest) (Change, Answer) {
-	if !r.AcceptUnreconciled && !l.IsReclaimable() || l.EndReason == ForcedUnreconciled {
+	if !r.AcceptUnreconciled && l.IsEnding() || l.EndReason == ForcedUnreconciled {
 		return Change{}, Answer{
 			Code: AlreadyEnded, Detail: "the lease is ending already: " + string(l.EndReason), Lease: &l, Epoch: c.Scope.Epoch,
 			Holder: f.Summarize(l, s), RetryAfter: f.retryAfterHint(p, l, s),

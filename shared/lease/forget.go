@@ -35,11 +35,8 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 // forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on
 // it cannot be reclaimed: one that is to reopen the scope, or one whose effects count as confirmed.
 func (f Facts) forgetLease(p Policy, c Case, l Lease, why string) Change {
-	if f.Failover && l.Purpose == Work && !l.Confirm && !l.isSessionless() && stateRank(l.State) < stateRank(Draining) {
+	if f.Failover && l.Purpose == Work && !l.Confirm && !l.isSessionless() && l.State != Ended && !l.IsEnding() {
 		return f.startDrain(l, c.Sessions[l.Session], HistoryWasCut, ByFailover, why)
-	}
-	if f.Failover && l.IsReclaimable() {
-		return Change{}
 	}
 	return f.endOrDrainLease(p, c, l, HistoryWasCut, why)
 }

@@ -1,9 +1,6 @@
 package lease
 
-import (
-	"fmt"
-	"time"
-)
+import "time"
 
 // ByFailover is the EndedBy of a lease that drains because a failover could not be recovered. Its holder
 // may reclaim it.
@@ -14,10 +11,13 @@ func (l Lease) IsReclaimable() bool {
 	return l.State == Draining && l.EndReason == HistoryWasCut && l.EndedBy == ByFailover
 }
 
+// IsEnding reports whether l drains, and cannot become live again.
+func (l Lease) IsEnding() bool { return l.State == Draining && !l.IsReclaimable() }
+
 // Reclaim makes a lease live again that drains because of a failover (DESIGN 5.8). A node asks for it
 // only for a hold whose deadline has never passed, so the lost part of the history has no successor. The
 // session may have expired in the store, which has missed its renewals. The scope stays closed until the
-// nodes have reported. A retry answers Claimed.
+// nodes have reported. The lease makes no keep, because a give-back may be lost. A retry answers Claimed.
 func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	if refused := f.Speaks(c.Sessions[r.Session], r.Session, r.Nonce); refused != nil && refused.Reason != SessionExpired {
 		return Change{}, *refused
@@ -27,12 +27,12 @@ func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	l, ok := c.findLease(r)
 	switch {
 	case ok && l.State == Live:
-	case ok && l.IsReclaimable() && f.Domains == nil:
+	case ok && l.IsReclaimable() && f.Domains == nil && c.Scope.State != Quarantined:
 		s := c.Sessions[r.Session]
 		s.SetVersion++
-		l.State, l.EndReason, l.EndedBy, l.EndDetail = Live, "", "", ""
+		l.State, l.EndReason, l.EndedBy, l.EndDetail = Live, "", "a failover", "" // see GivenBackBy
 		l.DrainUntil, l.DrainVersion = time.Time{}, SetVersion{}
-		line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, fmt.Sprintf("%s has held it without a gap", l.Holder))
+		line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, l.Holder.String()+" has held it without a gap; repeat a force release or a revocation that the failover has lost")
 		ch = ch.merge(Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}})
 	default:
 		return ch, lostAnswer(c, r)

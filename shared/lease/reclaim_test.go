@@ -85,3 +85,11 @@ func TestAReclaimedLeaseKeepsTheMarkOfANewerRequest(t *testing.T) {
 	b.applyChange(b.facts.Supersede(b.pol, b.c, b.c.Leases[0], "run newer"), lease.Answer{})
 	require.Equal(t, "run newer", b.reclaim("a", e).Lease.SupersededBy)
 }
+
+func TestNoReservationCountsOnTheEndOfAReclaimableLease(t *testing.T) {
+	t.Parallel()
+	b, _ := setupWithHolder(t)
+	before := b.facts.Calendar(b.pol, b.c).Leases
+	b.loseData(true)
+	require.Equal(t, before, b.facts.Calendar(b.pol, b.c).Leases)
+}

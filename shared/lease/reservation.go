@@ -36,7 +36,7 @@ func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 		held := reservation.Lease{
 			ID: l.ID, Owner: l.Holder.String(), Units: l.Units(), Since: l.AcquiredAt, MaxUntil: l.MaxUntil,
 		}
-		if l.State == Draining {
+		if l.IsEnding() {
 			held.MaxUntil = l.DrainUntil
 		}
 		for _, r := range c.Promises {

@@ -35,9 +35,12 @@ func (n *reclaims) reclaimLeases(set *Set) bool {
 }
 
 // isInUse reports whether a gate has opened for l, and the node still relies on it. A grant that it has
-// never used may have expired, and got a successor, in the lost part of the history.
+// never used, or has sent a release for, may have got a successor in the lost part of the history.
 func (n *reclaims) isInUse(l *lease.Lease) bool {
-	return slices.ContainsFunc(n.holds.byLease[l.ID], func(h *hold) bool { return !h.stage.isUnopened() && h.isRenewed() && h.matchesEpoch(l) })
+	return slices.ContainsFunc(n.holds.byLease[l.ID], func(h *hold) bool {
+		released := h.stage >= returning || h.refusedAt != 0
+		return !h.stage.isUnopened() && !released && h.isRenewed() && h.matchesEpoch(l)
+	})
 }
 
 // handleReclaimReply fetches the set after the last response. The set decides what is held.

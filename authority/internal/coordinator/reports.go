@@ -83,7 +83,7 @@ func (c *Core) Reporters(ctx context.Context, since time.Time) ([]Reporter, erro
 	for _, s := range sessions {
 		n := of[store.NodeKey(s.Node, s.Tenants)]
 		w := Reporter{Session: s, Transient: n.Transient(), reportedAt: n.ReportedAt}
-		if s.End == lease.SessionOpen && s.ExpiresAt.Before(loss.StoredUntil) {
+		if s.End == lease.SessionOpen && s.ExpiresAt.Before(loss.StoredUntil) && n.SeenAt.Before(loss.StoredUntil) {
 			w.deadBefore = loss.At
 		}
 		if n.State != store.NodeRemoved {

@@ -61,8 +61,8 @@ func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error
 	}
 	switch known := e.highestGeneration(); {
 	case p.Failure != "":
-		m.storedUntil = p.StoredUntil
-		defer func() { m.storedUntil = time.Time{} }()
+		m.failed = p
+		defer func() { m.failed = recovery.Progress{} }()
 		return e.registerAfterDataLoss(ctx, fmt.Errorf("the failover cannot be recovered: %s", p.Failure), known, 0)
 	case !p.Complete || err != nil:
 		return cmp.Or(err, ErrRecovering)
@@ -81,7 +81,7 @@ func (e *Engine) recordShortLoss(at time.Time, earlierLossOpen bool) {
 	}
 	e.history.mu.Lock()
 	defer e.history.mu.Unlock()
-	e.history.shortLoss = ShortLoss{At: at, StoredUntil: e.members.storedUntil}
+	e.history.shortLoss = ShortLoss{At: at, StoredUntil: e.members.failed.Partial.StoredUntil}
 }
 
 // sealLog ends what this replica tells in its generation.

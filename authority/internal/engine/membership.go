@@ -36,8 +36,8 @@ type membership struct {
 
 	// The lock of a raise guards these.
 	application recovery.Application
-	waited      stopwatch // for the admission, or for the recovery
-	storedUntil time.Time // recovery.Progress.StoredUntil, while that data loss is declared
+	waited      stopwatch         // for the admission, or for the recovery
+	failed      recovery.Progress // the recovery whose data loss is being declared
 }
 
 // newMembership returns nil if the replica takes no part.

@@ -70,7 +70,9 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	known := e.History().Identity
 	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
 		f := e.buildFacts(l, lease.Pause{Whole: true})
-		f.Failover = inc.Joins && known.System == l.Identity.System && known.Timeline != l.Identity.Timeline && e.domains.Last().Domains == ""
+		if m := e.members; m != nil && m.failed.Failure != "" && known.System == l.Identity.System {
+			f.Failover, why = m.failed.Partial.MayReclaim && e.domains.Last().Domains == "", why+", and "+m.failed.Failure
+		}
 		changes, err := decide.Forget(f, l, e.opts.Policies, why)
 		reason, leases, scopes = why, leases+len(changes.Leases), scopes+len(changes.Scopes)
 		earlierLossOpen = earlierLossOpen || !l.OpenCut().IsZero()

@@ -70,6 +70,10 @@ func (j *Job) terminateCommand() bool {
 	j.conclude(Lost)
 	j.deadline.set(min(j.deadline.at, clocks.Boot().Add(j.host.budget().KillGrace)))
 	j.actor.After(j.plan.TidiesFor, func() {
+		if j.command.under == nil { // it was killed before it had finished
+			j.giveUp()
+			return
+		}
 		j.host.notes.Count(story.CommandTidied)
 		j.endCommand()
 		j.callSidecar(func(s *stream) { s.step(node.Release{Hold: s.key}) })

@@ -93,6 +93,7 @@ func TestAReplicaThatDiesWithThePrimaryLosesNoJobIfFailoversAreDeclaredLossless(
 func TestAReplicaThatDiesWithThePrimaryStopsGrantsOtherwise(t *testing.T) {
 	skipUnlessLong(t)
 	f := startFleet(t, synchronous, "")
+	f.awaitExpiryOfDeadRunner()
 	r := f.observe(f.killReplicaAndPrimary)
 	require.Greater(t, r.resumed, time.Minute)
 	require.NotContains(t, r.blocked, "acme/environment:idle-0", "the runner that died before is not waited for")
@@ -101,6 +102,7 @@ func TestAReplicaThatDiesWithThePrimaryStopsGrantsOtherwise(t *testing.T) {
 func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
 	skipUnlessLong(t)
 	f := startFleet(t, synchronous, "")
+	f.awaitExpiryOfDeadRunner()
 	r := f.observe(func(primary, standby *member) {
 		require.NoError(t, f.replicas[1].Kill())
 		f.db.switchOver(primary, standby)
@@ -110,6 +112,14 @@ func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
 	require.Empty(t, r.blocked)
 	require.NoError(t, f.runShortJob(f.sidecars[0], "environment:idle-0"))
 	f.finishJobs()
+}
+
+// awaitExpiryOfDeadRunner returns when that runner no longer counts as alive at the last sweep.
+func (f *fleet) awaitExpiryOfDeadRunner() {
+	await(f.t, "the session of the dead runner has expired", func() bool {
+		n, err := f.db.queryInt(f.t.Context(), `SELECT count(*) FROM session WHERE node = 'dead' AND expires_at < (SELECT min(renewed_at) FROM incarnation)`)
+		return err == nil && n == 1
+	})
 }
 
 func (f *fleet) killReplicaAndPrimary(primary, standby *member) {

@@ -72,7 +72,7 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 	for _, a := range w.Asks {
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			switch {
-			case l.State == lease.Draining, l.Units() == 0: // it is ending, or blocks no request
+			case l.IsEnding(), l.Units() == 0: // the latter blocks no request
 			case !l.Supersedable:
 				return nil, s.notSupersedableRefusal(f, l)
 			case isOlderThanOrdinal(w, l.Ordinal):

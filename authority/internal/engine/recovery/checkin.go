@@ -22,6 +22,13 @@ type Lost struct {
 	Decisions []NodeDecision
 }
 
+// endsWork reports whether l has a decision that stops a holder, such as a force release or a revocation.
+func (l Lost) endsWork() bool {
+	return len(l.Decisions) > 0 || slices.ContainsFunc(l.Commits, func(c Commit) bool {
+		return slices.ContainsFunc(c.Changes.Leases, func(l lease.Lease) bool { return l.IsEnding() || l.State == lease.Live && l.SupersededBy != "" })
+	})
+}
+
 // checkIn is the stored form of store.ReplicaRow.CheckIn.
 type checkIn struct {
 	Identity store.Identity // that it was made for
@@ -92,8 +99,13 @@ type Progress struct {
 	Failure  string   // why the failover is a data loss
 	Missing  []string // replicas that have not checked in
 
-	// StoredUntil is set if they are the only reason for Failure. The stored history ended no earlier.
-	StoredUntil time.Time
+	Partial Partial // if they are the only reason for Failure
+}
+
+// Partial is what the other replicas know of a failover that is a data loss only because one is missing.
+type Partial struct {
+	StoredUntil time.Time // the stored history ended no earlier
+	MayReclaim  bool      // nothing that their logs have would have stopped a holder
 }
 
 // Judge returns the state of a recovery that this replica has waited for so long. Only a member
@@ -136,7 +148,7 @@ func Judge(c Config, r store.Roster, waited time.Duration) Progress {
 	case waited >= c.Live:
 		p.Failure = fmt.Sprintf("replica %s has not checked in within %s", strings.Join(p.Missing, ", "), c.Live)
 		if problem == "" && len(p.Lost) > 0 {
-			p.StoredUntil = earliestRenewal(r)
+			p.Partial = Partial{StoredUntil: earliestRenewal(r), MayReclaim: !slices.ContainsFunc(p.Lost, Lost.endsWork)}
 		}
 	}
 	return p
