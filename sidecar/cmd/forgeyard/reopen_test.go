@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -112,4 +113,29 @@ func TestBlockedAdvisesToReopenOnlyWhatItHasPrinted(t *testing.T) {
 	require.NotNil(t, before, said)
 	_, rows, _ := reopen(t, config, "*", "--closed-before", before[1], "--seen", "fine")
 	require.Equal(t, "early open 8 fine", rows)
+}
+
+// awaitingReports is an authority after a data loss, with so much left of its pause.
+type awaitingReports struct {
+	closing
+	left time.Duration
+}
+
+func (a awaitingReports) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
+	list, err := a.closing.ListBlocked(ctx, r)
+	list.Scopes[0].Closure.SilentNodes = []string{"n1"}
+	return list, err
+}
+
+func (a awaitingReports) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
+	return &pb.GetStatusResponse{TimePause: a.left > 0, TimePauseRemaining: durationpb.New(a.left)}, nil
+}
+
+func TestBlockedAdvisesToPassOverANodeOnlyAfterItCouldReport(t *testing.T) {
+	t.Parallel()
+	_, _, said := forgeyard(t, "concurrency", "blocked", "--config", serveService(t, awaitingReports{left: 40 * time.Second}))
+	require.Contains(t, said, "in 40s")
+	require.NotContains(t, said, "--without")
+	_, _, said = forgeyard(t, "concurrency", "blocked", "--config", serveService(t, awaitingReports{}))
+	require.Contains(t, said, "--without n1")
 }

@@ -2,6 +2,7 @@ package operator
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -32,6 +33,10 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 				}
 				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), compareByUrgency)
 				if err = a.PrintList(pages, list, func(g *show.Grid) { writeBlockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
+					if left := reportsDueIn(cmd.Context(), c, urgent); left > 0 {
+						a.Say("the nodes report what they have left in %s, and scopes with nothing left then reopen by themselves. List them again after that", left)
+						return nil
+					}
 					printUnknownCallAdvice(a, urgent)
 					if int(list.GetTotal()) <= len(urgent) { // the pattern would also match scopes that were not printed
 						printReopenCleanAdvice(a, cmp.Or(r.GetScope(), "*"), urgent)
@@ -44,6 +49,19 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)
 	pages.Flags(cmd, "scopes")
 	return cmd
+}
+
+// reportsDueIn returns what is left of the pause after a data loss, if a scope waits for reports. Every node
+// counts as silent until then, also a connected one. It returns 0 if the status cannot be read.
+func reportsDueIn(ctx context.Context, c pb.ConcurrencyServiceClient, scopes []*pb.ClosedState) time.Duration {
+	if formatWithoutFlag(scopes...) == "" {
+		return 0
+	}
+	status, err := c.GetStatus(ctx, &pb.GetStatusRequest{})
+	if err != nil {
+		return 0
+	}
+	return status.GetTimePauseRemaining().AsDuration().Round(time.Second)
 }
 
 func compareByUrgency(a, b *pb.ClosedState) int {
