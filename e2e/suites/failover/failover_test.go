@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"net/http"
 	"os"
+	"slices"
 	"testing"
 	"time"
 
@@ -94,9 +95,7 @@ func TestAReplicaThatDiesWithThePrimaryStopsGrantsOtherwise(t *testing.T) {
 	skipUnlessLong(t)
 	f := startFleet(t, synchronous, "")
 	f.awaitExpiryOfDeadRunner()
-	r := f.observe(f.killReplicaAndPrimary)
-	require.Greater(t, r.resumed, time.Minute)
-	require.NotContains(t, r.blocked, "acme/environment:idle-0", "the runner that died before is not waited for")
+	require.Greater(t, f.observe(f.killReplicaAndPrimary).resumed, time.Minute)
 }
 
 func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
@@ -139,7 +138,11 @@ func (f *fleet) observe(fail incident) result {
 		granted = f.findWrites(func(w write) bool { return epoch.Epoch(w.Token).Generation() > before })
 		return len(granted) > 0
 	})
-	r := result{resumed: granted[0].at.Sub(o.until), lost: f.awaitJobs(granted[0].at), blocked: f.listBlockedScopes()}
+	r := result{resumed: granted[0].at.Sub(o.until), lost: f.awaitJobs(granted[0].at)}
+	await(f.t, "the idle scopes reopen after a data loss", func() bool {
+		r.blocked = f.listBlockedScopes()
+		return r.resumed < maxResume || !slices.Contains(r.blocked, "acme/environment:idle-0")
+	})
 	promise.Kept(f.t, provider.Judge(f.guard.Log(), true))
 	f.t.Logf("the database was away for %.1f s; grants resumed %.1f s after it; %d of %d jobs lost; %d scopes blocked; no token fell",
 		o.until.Sub(o.from).Seconds(), r.resumed.Seconds(), len(r.lost), len(f.jobs), len(r.blocked))
