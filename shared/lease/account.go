@@ -94,6 +94,9 @@ func (f Facts) reopenIfSettled(c Case, by, why string) (Change, bool) {
 func (f Facts) openScope(c Case, by, action, why string) Change {
 	rec := c.Scope
 	line := f.newAuditLine(by, action, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, joinDetail(why, rec.Reason))
+	if rec.Forgotten {
+		line.Reason = joinDetail(line.Reason, mayBeLost)
+	}
 	rec.State, rec.Reason, rec.Forgotten, rec.ForgottenAt = Open, "", false, time.Time{}
 	ch := Change{Scope: &rec, Audit: []Audit{line}}
 	for _, l := range c.Unsettled {

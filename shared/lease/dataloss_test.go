@@ -63,8 +63,11 @@ func TestFC51_AScopeReopensWhenEveryNodeHasSpoken(t *testing.T) {
 	before := b.c.Scope
 	before.ForgottenAt = before.ForgottenAt.Add(-time.Hour)
 	require.Equal(t, lease.Busy, b.applyChange(lease.ReopenAfterCut(b.facts, b.pol, b.c, before)).Code, "the history was cut again since")
-	require.Equal(t, lease.Done, b.applyChange(lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)).Code)
+	require.Equal(t, "the timeline changed", b.c.Scope.Reason)
+	ch, a := lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)
+	require.Equal(t, lease.Done, b.applyChange(ch, a).Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)
+	require.Contains(t, ch.Audit[0].Reason, "freezes may be lost")
 }
 
 func TestFC51_NobodyReopensOverASilentNodeWithoutNamingIt(t *testing.T) {

@@ -6,8 +6,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// mayBeLost ends the reason of a scope that a data loss has closed. The audit line of its reopening
-// repeats that reason.
+// mayBeLost ends the audit line that reopens a scope after a data loss. The reason of the scope stays as
+// releases have printed it.
 const mayBeLost = "recent freezes may be lost, and so may ordinals that no node repeats"
 
 // Forget is what a data loss of the store does to one scope (DESIGN 5.8):
@@ -29,7 +29,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 		rec.ForgottenAt = f.Stamp()
 		return ch.merge(Change{Scope: &rec})
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", joinDetail(why, mayBeLost)))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why))
 }
 
 // forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on
@@ -95,7 +95,7 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	if p.OnUncleanEnd == FreeAfter || f.Elsewhere(rec.Scope) != nil {
 		return ch
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", joinDetail(why, mayBeLost)))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
 }
 
 // describeWitnessConflict says how a witness contradicts a lease of another node, or returns "".

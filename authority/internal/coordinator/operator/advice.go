@@ -13,7 +13,15 @@ import (
 
 // buildAdvice returns sentences for the operator: the state of the scope, and what the reader can do.
 func buildAdvice(x Explanation) []string {
-	return slices.Concat(adviseSiteState(x), adviseReservations(x), adviseHolder(x), adviseApproval(x), adviseQueue(x), adviseOrdinal(x))
+	return slices.Concat(adviseSiteState(x), adviseReservations(x), adviseHolder(x), adviseApproval(x), adviseQueue(x), adviseOrdinal(x), adviseDataLoss(x))
+}
+
+// adviseDataLoss says what the scope may lack when it reopens.
+func adviseDataLoss(x Explanation) []string {
+	if !x.LostData {
+		return nil
+	}
+	return []string{"The database may have lost recent freezes of this scope, and ordinals that no node repeats. Set a freeze again before the scope reopens."}
 }
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).

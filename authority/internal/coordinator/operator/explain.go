@@ -32,6 +32,7 @@ type Explanation struct {
 	Epoch      epoch.Epoch
 	Ordinal    uint64 // the highest that has succeeded; 0: none
 	Reason     string
+	LostData   bool // a data loss has closed the scope
 	Holder     *lease.Summary
 	HeldUntil  time.Time // the limit of the holder's lease; zero: none
 	Drain      *Drain
@@ -89,7 +90,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = found.Policy, found.Source
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
-	x.Cleaners, x.Site = c.core.Cleaners(x.Scope), c.siteState(view.Record)
+	x.Cleaners, x.Site, x.LostData = c.core.Cleaners(x.Scope), c.siteState(view.Record), view.Record.Forgotten
 	if view.Record.State != lease.Open && view.Record.State != "" {
 		x.State = string(view.Record.State)
 	}
