@@ -49,7 +49,11 @@ func (s *Server) PutBack(ctx context.Context, c Copy, archive bool) error {
 			return fmt.Errorf("pgtest: put back: %w", err)
 		}
 	}
-	return s.Start(ctx)
+	if err := s.Start(ctx); err != nil {
+		return err
+	}
+	// An archive recovery accepts readers before it has ended.
+	return s.awaitReady(ctx, s.URL("postgres")+"&target_session_attrs=read-write")
 }
 
 func (s *Server) configureArchiveRecovery() error {

@@ -222,18 +222,18 @@ func (s *Server) Start(ctx context.Context) error {
 	if err := <-started; err != nil {
 		return fmt.Errorf("pgtest: start: %w", err)
 	}
-	return s.awaitReady(ctx)
+	return s.awaitReady(ctx, s.URL("postgres"))
 }
 
 // awaitReady polls: a server has no other sign of being ready that works for
 // standbys too. It is the one place of the harness that does.
-func (s *Server) awaitReady(ctx context.Context) error {
+func (s *Server) awaitReady(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	tick := time.NewTicker(20 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		conn, err := pgx.Connect(ctx, s.URL("postgres"))
+		conn, err := pgx.Connect(ctx, url)
 		if err == nil {
 			return conn.Close(ctx)
 		}
