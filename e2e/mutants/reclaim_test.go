@@ -10,7 +10,7 @@ func reclaimRules() []mutant {
 		{"a node reclaims its leases", reclaims, "if l.IsReclaimable() &&", "if false &&", short},
 		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", storyBreaks("reclaim-not-from-a-cut-off-replica", "I5")},
 		{"a provisional renewal bridges no gap", "sidecar/node/trust.go", "return !n.hasPassed(n.Deadline) && n.versions", "return n.versions", node + " -run=TestAProvisionalRenewalBridgesNoGap"},
-		{"an unused grant is not reclaimed", reclaims, "!h.stage.isUnopened() && !released", "!released", node + " -run=TestAnUnusedGrantIsNotReclaimed"},
+		{"an unused grant is not reclaimed", reclaims, "h.isRenewed() && !released", "!released", node + " -run=TestAnUnusedGrantIsNotReclaimed"},
 		{"a force release prevents a reclaim", "shared/lease/force.go", " && l.IsEnding() ||", " ||", rules + " -run=TestALeaseThatMustEnd"},
 		{"a force release that a log has prevents a reclaim", "authority/internal/engine/recovery/checkin.go", "!slices.ContainsFunc(p.Lost, Lost.endsWork)", "true", story("reclaim-undoes-a-force-release")},
 		{"a reclaimed lease makes no keep", "shared/lease/reclaim.go", `"a failover", ""`, `"", ""`, story("reclaim-forgets-a-give-back")},

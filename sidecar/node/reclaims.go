@@ -39,7 +39,7 @@ func (n *reclaims) reclaimLeases(set *Set) bool {
 func (n *reclaims) isInUse(l *lease.Lease) bool {
 	return slices.ContainsFunc(n.holds.byLease[l.ID], func(h *hold) bool {
 		released := h.stage >= returning || h.refusedAt != 0
-		return !h.stage.isUnopened() && !released && h.isRenewed() && h.matchesEpoch(l)
+		return h.isRenewed() && !released && h.matchesEpoch(l)
 	})
 }
 
