@@ -68,7 +68,8 @@ type Loaded struct {
 	Generation epoch.Generation
 	Domains    string // the version of the sites and domains, read with Generation; empty: there are none
 	Identity   Identity
-	Remembered bool // from the record cache: nothing was read, not even the clock (Batch.Earliest)
+	ClockSteps int64 // see ClockSteps
+	Remembered bool  // from the record cache: nothing was read, not even the clock (Batch.Earliest)
 	// Replayed holds, by index into Batch.Commands, what is stored for ids that
 	// were there before. decide must write nothing for those.
 	Replayed map[int]Stored
@@ -124,7 +125,7 @@ type Identity struct {
 // Pulse is the store's response to one heartbeat.
 type Pulse struct {
 	Answer  lease.Answer
-	Skipped bool // its row was locked; send it again with wait
+	Skipped bool // its row was locked, or the clock is before Beat.NotBefore; send it again with wait
 }
 
 // Beats is the response to a batch of heartbeats.
@@ -227,6 +228,7 @@ type Standing struct {
 	Now        time.Time
 	Generation epoch.Generation
 	Domains    string // Loaded.Domains
+	ClockSteps int64  // Loaded.ClockSteps
 	Identity   Identity
 	Raised     bool          // the generation rose: no other replica was live, or data may have been lost
 	Cut        bool          // data may have been lost since the store was last in use (Enlist only)

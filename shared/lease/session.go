@@ -129,6 +129,8 @@ type Beat struct {
 	Applied SetVersion
 
 	AcceptsProvisional bool // the sidecar knows the response Provisional
+
+	NotBefore time.Time // a store whose clock is earlier skips the heartbeat: the clock was set back
 }
 
 // Heartbeat renews s for another ttl, whether or not it has run out, unless

@@ -82,6 +82,13 @@ func (e *Engine) respondToFailedBeat(b lease.Beat, err error) beatResponse {
 func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, error) {
 	ctx, cancel := e.driver.txContext()
 	defer cancel()
+	notBefore, err := e.earliestRenewalTime(ctx)
+	if err != nil {
+		return store.Beats{}, err
+	}
+	for i := range beats {
+		beats[i].NotBefore = notBefore
+	}
 	asked := e.opts.Clock.Boot()
 	got, err := e.store.Heartbeat(ctx, beats, wait)
 	answered := e.opts.Clock.Boot()
@@ -93,10 +100,10 @@ func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, er
 		return store.Beats{}, fmt.Errorf("store answered %d of %d heartbeats", len(got.Pulses), len(beats))
 	}
 	reading := storeclock.Reading{Store: got.Now, Asked: asked, Answered: answered}
-	if _, err := e.observeStoreReading(got.Identity, 0, reading); err != nil {
+	if err := e.observeStoreReading(got.Identity, 0, reading); err != nil {
 		// A response from another history of the store could extend leases that this one has lost.
 		return store.Beats{}, explainFailure(err, e.recoverFromError(err))
 	}
 	e.recordCommit()
-	return got, nil
+	return got, e.storeClockStep(ctx)
 }

@@ -28,6 +28,7 @@ type history struct {
 	confirmed    epoch.Generation // in force when this process's row was last there
 	renewed      boottime.Instant // when this process's row was last known to be there
 	watch        storeclock.Watch
+	steps        clockSteps
 	steady       clock.Steady
 	longest      time.Duration    // any session can act for so long after its last heartbeat
 	lostAt       time.Time        // History.LostAt
@@ -124,40 +125,44 @@ func (e *Engine) earliestStoreTime(at boottime.Instant) time.Time {
 // expiryPauseFor returns the expiry pause for a transaction. Cached records are no reading of the
 // store's clock.
 func (e *Engine) expiryPauseFor(l store.Loaded, asked boottime.Instant) (lease.Pause, error) {
+	at := asked
 	if !l.Remembered {
-		return e.observeStoreReading(l.Identity, l.Generation, storeclock.Reading{Store: l.Now, Asked: asked, Answered: e.opts.Clock.Boot()})
+		at = e.opts.Clock.Boot()
+		if err := e.observeStoreReading(l.Identity, l.Generation, storeclock.Reading{Store: l.Now, Asked: asked, Answered: at}); err != nil {
+			return lease.Pause{}, err
+		}
 	}
 	h := &e.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if l.Identity != h.identity || l.Generation != h.generation {
+	if !l.Remembered {
+		e.observeClockStepsLocked(l.ClockSteps, at)
+	} else if l.Identity != h.identity || l.Generation != h.generation {
 		return lease.Pause{}, errors.New("engine: the store remembers another history") // the store then reads the database
 	}
-	return h.watch.Pause(asked), nil
+	return h.watch.Pause(at), e.checkClockStepsStoredLocked()
 }
 
 // observeStoreReading records a reading of the store. It fails with ErrCut when the
 // identity is not the one that this process registered with, with errGenerationFell when
 // the generation is lower than one seen before.
-func (e *Engine) observeStoreReading(id store.Identity, g epoch.Generation, r storeclock.Reading) (lease.Pause, error) {
+func (e *Engine) observeStoreReading(id store.Identity, g epoch.Generation, r storeclock.Reading) error {
 	h := &e.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if id != h.identity {
-		return lease.Pause{}, &dataLossError{used: h.generation, otherIdentity: true, detail: fmt.Sprintf("identity %+v, enlisted with %+v", id, h.identity)}
+		return &dataLossError{used: h.generation, otherIdentity: true, detail: fmt.Sprintf("identity %+v, enlisted with %+v", id, h.identity)}
 	}
 	if g != 0 && g < h.generation {
-		return lease.Pause{}, fmt.Errorf("%w: from %d to %d", errGenerationFell, h.generation, g)
+		return fmt.Errorf("%w: from %d to %d", errGenerationFell, h.generation, g)
 	}
 	if g > h.generation {
 		// While this process lives only a data loss raises it: another replica has seen one.
-		return lease.Pause{}, &dataLossError{used: h.generation, detail: fmt.Sprintf("generation rose from %d to %d", h.generation, g)}
+		return &dataLossError{used: h.generation, detail: fmt.Sprintf("generation rose from %d to %d", h.generation, g)}
 	}
 	h.generation = max(h.generation, g)
-	var cause storeclock.Cause
-	h.watch, cause = h.watch.Observe(r)
-	e.recordPauseLocked(cause)
-	return h.watch.Pause(r.Answered), nil
+	e.recordPauseLocked(e.observeClockLocked(r))
+	return nil
 }
 
 func (e *Engine) recordPauseLocked(cause storeclock.Cause) {
@@ -185,7 +190,7 @@ func (e *Engine) recordCommit() {
 }
 
 // recoverFromError does what must be done before the failed transaction is
-// retried: nothing, a read of the domains, or the raise of the generation after a data loss.
+// retried: nothing, a read of the domains, the count of a clock step, or the raise of the generation after a data loss.
 func (e *Engine) recoverFromError(err error) error {
 	ctx, cancel := e.driver.txContext()
 	defer cancel()
@@ -200,6 +205,8 @@ func (e *Engine) recoverFromError(err error) error {
 		return e.followHistoryChange(ctx, loss, loss.used)
 	case errors.Is(err, errGenerationFell), errors.Is(err, store.ErrBehind):
 		return e.Renew(ctx)
+	case errors.Is(err, errClockStepNotStored):
+		return e.storeClockStep(ctx)
 	case errors.Is(err, domaincache.ErrOutdated):
 		if _, err := e.domains.Read(ctx); errors.Is(err, store.ErrBehind) {
 			return e.Renew(ctx)
@@ -249,15 +256,16 @@ func (e *Engine) Renew(ctx context.Context) error {
 	case st.Missing: // restored from before this process started, or raised by another replica
 		return raiseAfterLoss(confirmed, confirmed, "incarnation row missing")
 	}
-	_, err = e.observeStoreReading(st.Identity, st.Generation, storeclock.Reading{Store: st.Now, Asked: asked, Answered: e.opts.Clock.Boot()})
-	if err != nil {
+	answered := e.opts.Clock.Boot()
+	if err := e.observeStoreReading(st.Identity, st.Generation, storeclock.Reading{Store: st.Now, Asked: asked, Answered: answered}); err != nil {
 		return e.recoverFromError(err)
 	}
 	h.mu.Lock()
+	e.observeClockStepsLocked(st.ClockSteps, answered)
 	h.confirmed, h.renewed = max(h.confirmed, st.Generation), asked
 	h.mu.Unlock()
 	e.recordCommit()
-	return errors.Join(e.domains.RefreshIfChanged(ctx, st.Domains), e.wakeQueuesAfterClockStep(ctx), e.storePauseEnd(ctx), e.maintainRoster(ctx))
+	return errors.Join(e.storeClockStep(ctx), e.domains.RefreshIfChanged(ctx, st.Domains), e.wakeQueuesAfterClockStep(ctx), e.storePauseEnd(ctx), e.maintainRoster(ctx))
 }
 
 // wakeQueuesAfterClockStep marks every queue as due after a step of the store's clock. The times at

@@ -134,8 +134,10 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	otherTimeline := h.generation != 0 && h.identity != st.Identity
 	h.identity, h.generation, h.confirmed = st.Identity, max(h.generation, st.Generation), st.Generation
 	h.renewed, h.lostAt = asked, st.CutAt
-	var seen storeclock.Cause
-	h.watch, seen = h.watch.Observe(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
+	seen := e.observeClockLocked(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
+	if seen == storeclock.Start {
+		h.steps.count = st.ClockSteps
+	}
 	h.longest = max(h.longest, st.Longest)
 	h.watch = h.watch.Committed(at).WithSessionTTL(h.longest - e.opts.LockDelay) // the watch adds that again
 	// A data loss that another process saw counts too, as long as a session that the store has lost

@@ -82,7 +82,7 @@ func (e *Engine) runBatch(batch []*call, attempt int) {
 	case attempt >= e.opts.Attempts:
 		e.failBatch(batch, attempt, err)
 	default:
-		if c := errorClass(err); c != classDataLoss && c != classDomains { // after a raise or a read there is nothing to wait for
+		if c := errorClass(err); c != classDataLoss && c != classDomains && c != classClockStep { // after a raise, a read or a count there is nothing to wait for
 			e.driver.backOff(min(e.opts.Backoff<<(attempt-1), time.Second))
 		}
 		e.runBatch(batch, attempt+1)
@@ -177,13 +177,14 @@ func subtractSlack(results []decide.Result, slack time.Duration) {
 
 func isTransient(err error) bool {
 	var ahead *decide.AheadError
-	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, domaincache.ErrOutdated) ||
+	return errors.Is(err, store.ErrUnavailable) || errors.Is(err, store.ErrConflict) || errors.Is(err, domaincache.ErrOutdated) || errors.Is(err, errClockStepNotStored) ||
 		errors.Is(err, store.ErrOutcomeUnknown) || errors.Is(err, ErrCut) || errors.Is(err, errGenerationFell) || errors.Is(err, store.ErrBehind) || errors.As(err, &ahead)
 }
 
 const (
-	classDataLoss = "history-cut"
-	classDomains  = "domains-changed"
+	classDataLoss  = "history-cut"
+	classDomains   = "domains-changed"
+	classClockStep = "clock-step"
 )
 
 // errorClass returns the label of an error in metrics.
@@ -200,6 +201,8 @@ func errorClass(err error) string {
 		return classDataLoss
 	case errors.Is(err, domaincache.ErrOutdated):
 		return classDomains
+	case errors.Is(err, errClockStepNotStored):
+		return classClockStep
 	}
 	return "other"
 }

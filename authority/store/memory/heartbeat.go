@@ -33,7 +33,7 @@ func (c *call) applyHeartbeat(f lease.Facts, b lease.Beat) store.Pulse {
 	}
 	renewed, a := lease.Heartbeat(f, *stored, b)
 	if a.Code == lease.Renewed {
-		if !c.isLockFree(lockName{lockSession, b.Session}) {
+		if !c.isLockFree(lockName{lockSession, b.Session}) || f.Now.Before(b.NotBefore) {
 			return store.Pulse{Skipped: true}
 		}
 		c.sessions.put(renewed)

@@ -34,7 +34,7 @@ func (l *loader) loadBatch() error {
 	l.loadReservations()
 	st := l.replicaStatus()
 	l.out.Now, l.out.Generation, l.out.Identity, l.out.Switchover = st.Now, st.Generation, st.Identity, st.Switchover
-	l.out.Domains = st.Domains
+	l.out.Domains, l.out.ClockSteps = st.Domains, st.ClockSteps
 	return nil
 }
 

@@ -20,6 +20,7 @@ type authorityRow struct {
 	cutAt, unsureAt time.Time
 	pausing         bool
 	longest         time.Duration
+	clockSteps      int64
 	switchover      string
 	switchoverAt    time.Time
 	sites           sitesRow
@@ -49,7 +50,7 @@ type Outside struct{ record enlist.Record }
 func (db *Database) replicaStatus() store.Standing {
 	a, now := &db.authority, db.now()
 	return store.Standing{
-		Now: now, Generation: a.generation, Domains: a.sites.version, Identity: db.identity, Longest: a.longest,
+		Now: now, Generation: a.generation, Domains: a.sites.version, Identity: db.identity, Longest: a.longest, ClockSteps: a.clockSteps,
 		Switchover: a.switchover != "" && now.Sub(a.switchoverAt).Abs() < switchoverWindow,
 	}
 }

@@ -28,6 +28,7 @@ type recordCache struct {
 	domains    string
 	identity   store.Identity
 	switchover bool
+	clockSteps int64
 	now        time.Time // of the last commit
 	scopes     recentMap[scope.ID, *scopeState]
 	sessions   recentMap[string, lease.Session]
@@ -65,7 +66,7 @@ func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 	defer m.mu.Unlock()
 	s = snapshot{states: make(map[scope.ID]*scopeState, len(b.Scopes)), tenants: store.TenantsOf(b.Scopes), Loaded: store.Loaded{
 		Now: b.Earliest.Truncate(time.Microsecond), Generation: m.generation, Domains: m.domains, Identity: m.identity, Switchover: m.switchover, Remembered: true,
-		Scopes: make(map[scope.ID]lease.Record, len(b.Scopes)), Leases: map[scope.ID][]lease.Lease{}, Sessions: map[string]lease.Session{},
+		ClockSteps: m.clockSteps, Scopes: make(map[scope.ID]lease.Record, len(b.Scopes)), Leases: map[scope.ID][]lease.Lease{}, Sessions: map[string]lease.Session{},
 	}}
 	if !s.Now.After(m.now) { // requests are served in the order of their times
 		s.Now = m.now.Add(time.Microsecond)
@@ -148,6 +149,7 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 		m.sessions.clear()
 	}
 	m.generation, m.domains, m.identity, m.switchover, m.now = s.Generation, s.Domains, s.Identity, s.Switchover, s.Now
+	m.clockSteps = s.ClockSteps
 	for id := range s.Scopes {
 		if state := after[id]; state != nil {
 			m.scopes.put(id, state)
@@ -171,9 +173,12 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 }
 
 // applyRenewals notes the rows that a heartbeat has read. A transaction may have changed one since.
-func (m *recordCache) applyRenewals(sessions []lease.Session) {
+func (m *recordCache) applyRenewals(sessions []lease.Session, clockSteps int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if clockSteps != m.clockSteps {
+		m.generation = 0 // the next transaction reads the count, before it decides on these rows
+	}
 	for _, s := range sessions {
 		before, _ := m.sessions.get(s.ID)
 		s.SetVersion = max(s.SetVersion, before.SetVersion)

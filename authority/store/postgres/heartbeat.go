@@ -22,7 +22,7 @@ import (
 // Postgres compares every pair.
 const (
 	renewHead = `WITH beat AS (
-			SELECT t.*, (SELECT generation FROM authority) FROM unnest($1::text[], $2::text[], $3::integer[], $4::bigint[]) AS t(id, nonce, ag, av)
+			SELECT t.*, (SELECT generation FROM authority) FROM unnest($1::text[], $2::text[], $3::integer[], $4::bigint[], $5::timestamptz[]) AS t(id, nonce, ag, av, not_before)
 			JOIN session s USING (id) ORDER BY s.id FOR UPDATE OF s`
 	renewTail = `
 		)
@@ -31,7 +31,7 @@ const (
 				THEN b.ag ELSE s.applied_generation END,
 			applied_version = CASE WHEN (b.ag, b.av) <= (b.generation, s.set_version) AND (b.ag, b.av) > (s.applied_generation, s.applied_version)
 				THEN b.av ELSE s.applied_version END
-		FROM beat b WHERE s.id = b.id AND s.nonce = b.nonce AND s.ended = ''
+		FROM beat b WHERE s.id = b.id AND s.nonce = b.nonce AND s.ended = '' AND clock_timestamp() >= b.not_before
 		RETURNING s.id, s.set_version, s.ttl`
 	renewSkipping = renewHead + ` SKIP LOCKED` + renewTail
 	renewWaiting  = renewHead + renewTail
@@ -114,7 +114,8 @@ func (s *Store) renewSessions(ctx context.Context, conn *pgx.Conn, beats []lease
 	p.Queue(query, ids,
 		columnArray(beats, func(b lease.Beat) string { return b.Nonce }),
 		columnArray(beats, func(b lease.Beat) int32 { return int32(b.Applied.Generation) }),
-		columnArray(beats, func(b lease.Beat) int64 { return int64(b.Applied.Version) }))
+		columnArray(beats, func(b lease.Beat) int64 { return int64(b.Applied.Version) }),
+		columnArray(beats, func(b lease.Beat) time.Time { return b.NotBefore }))
 	p.Queue(`SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, ids)
 	mine := s.self.currentRow()
 	p.Queue(checkingQuery, mine.replica, mine.commits)
@@ -159,14 +160,14 @@ func (s *Store) readHeartbeatResults(r pgx.BatchResults, beats []lease.Beat) (st
 	if err != nil {
 		return out, err
 	}
-	s.cache.applyRenewals(sessions)
+	s.cache.applyRenewals(sessions, st.ClockSteps)
 	out.Now, out.Identity = st.Now, st.Identity
 	fillHeartbeatResponses(&out, beats, done, sessions, lease.Facts{Now: st.Now, Generation: st.Generation})
 	return out, nil
 }
 
 // fillHeartbeatResponses sets the response to each heartbeat: renewed by the statement, rejected by
-// the rule, or skipped because its row was locked although the rule would have renewed it.
+// the rule, or skipped although the rule would have renewed it: its row was locked, or the clock set back.
 func fillHeartbeatResponses(out *store.Beats, beats []lease.Beat, done []renewedSession, sessions []lease.Session, f lease.Facts) {
 	renewedBy := make(map[string]renewedSession, len(done))
 	for _, v := range done {

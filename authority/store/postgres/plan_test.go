@@ -77,7 +77,7 @@ func TestAHeartbeatCostsNoMoreInALargeBatch(t *testing.T) {
 	var numbers string
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT quote_literal(array_agg(i)) FROM generate_series(1, $1::integer) i`, batch).Scan(&numbers))
 	var plans []struct{ Plan step }
-	query := fmt.Sprintf(`EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE renew(%[1]s, %[1]s, %[1]s, %[1]s)`, numbers)
+	query := fmt.Sprintf(`EXPLAIN (ANALYZE, FORMAT JSON) EXECUTE renew(%[1]s, %[1]s, %[1]s, %[1]s, array_fill('epoch'::timestamptz, ARRAY[%[2]d]))`, numbers, batch)
 	require.NoError(t, conn.QueryRow(t.Context(), query).Scan(&plans))
 	require.InDelta(t, batch, plans[0].Plan.Rows, 0)
 	require.Less(t, plans[0].Plan.read()+plans[0].Plan.compared(), 5.0*batch)

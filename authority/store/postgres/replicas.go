@@ -23,7 +23,7 @@ const identityColumns = `(pg_control_system()).system_identifier::text, left(pg_
 // switchoverPending is true while a planned switchover of the database is under way.
 const switchoverPending = `(a.switchover <> '' AND a.switchover_at > clock_timestamp() - interval '10 minutes' AND a.switchover_at <= clock_timestamp() + interval '10 minutes')`
 
-const statusColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, a.domains, ` + switchoverPending
+const statusColumns = `a.generation, ` + identityColumns + `, clock_timestamp(), a.longest, a.domains, a.clock_steps, ` + switchoverPending
 
 const statusQuery = `SELECT ` + statusColumns + ` FROM authority a`
 
@@ -56,7 +56,7 @@ func readCheckedStatus(rows pgx.Rows, err error) (store.Standing, error) {
 
 // scanStatusInto scans statusColumns, and the columns that follow them.
 func scanStatusInto(r sqlread.Row, st *store.Standing, more ...any) error {
-	return r.Decode(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.Switchover}, more...)...)
+	return r.Decode(append([]any{&st.Generation, &st.Identity.System, &st.Identity.Timeline, &st.Now, &st.Longest, &st.Domains, &st.ClockSteps, &st.Switchover}, more...)...)
 }
 
 func scanStatus(r sqlread.Row) (store.Standing, error) {
@@ -93,6 +93,7 @@ func readStatus(r pgx.BatchResults, l *store.Loaded) error {
 
 func copyStatusTo(l *store.Loaded, st store.Standing) {
 	l.Identity, l.Generation, l.Domains, l.Now, l.Switchover = st.Identity, st.Generation, st.Domains, st.Now, st.Switchover
+	l.ClockSteps = st.ClockSteps
 }
 
 // Enlist implements store.Store: it registers the replica. The raise of the generation locks the
@@ -168,8 +169,8 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 			return e, nil, translateError(err)
 		}
 	}
-	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.Switchover, &e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt,
-		&e.Pausing, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
+	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.ClockSteps, &e.Switchover,
+		&e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt, &e.Pausing, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
 	if closeErr := results.Close(); err == nil {
 		err = closeErr
 	}

@@ -105,6 +105,12 @@ func (w Watch) PauseForDataLoss(at boottime.Instant) Watch {
 // PauseForFailover begins an expiry pause: the new timeline may lack the last heartbeats.
 func (w Watch) PauseForFailover(at boottime.Instant) Watch { return w.beginPause(at) }
 
+// PauseForStep begins an expiry pause for a step that another replica has seen.
+func (w Watch) PauseForStep(at boottime.Instant) Watch {
+	w.stepped = true
+	return w.beginPause(at)
+}
+
 // WithSessionTTL records the longest ttl of any session, stored or lost. One that was opened under a
 // longer MaxTTL lives on with its own.
 func (w Watch) WithSessionTTL(longest time.Duration) Watch {
@@ -187,4 +193,13 @@ func (w Watch) Earliest(at boottime.Instant) time.Time {
 		return time.Time{}
 	}
 	return time.Unix(0, int64(w.minOffset)+int64(at)).UTC()
+}
+
+// EarliestWithoutStep returns a time that the store's clock has reached, unless the next reading shows
+// a step back. It is zero before the first reading.
+func (w Watch) EarliestWithoutStep(at boottime.Instant) time.Time {
+	if !w.seen {
+		return time.Time{}
+	}
+	return time.Unix(0, int64(w.minOffset-w.cfg.LockDelay/4)+int64(at)).UTC()
 }
