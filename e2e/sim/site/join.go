@@ -2,6 +2,7 @@ package site
 
 import (
 	"context"
+	"slices"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -22,6 +23,10 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 	s.Judge.Join(founder.Judge)
 	founder.Person.callReplica(func(ctx context.Context, r *Replica) {
 		switch {
+		case s.joinRefusals >= mostJoinRefusals:
+			if founder.Person.removeOtherSite(ctx, r) {
+				s.joinRefusals = 0
+			}
 		case !founder.Person.introduce(ctx, r.Sites.AddSite):
 		case moving != "" && founder.canHandOverBeforeJoin(domain.Pattern(moving)):
 			founder.Person.decideDomain(story.Handover{Domain: moving, Offline: true})
@@ -30,6 +35,9 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 				if !s.Person.introduce(ctx, r.Sites.JoinSite) {
 					s.notes.Count(RefusedJoin)
 					moving = string(domain.OfTenant(Tenant))
+					if founder.stored.Covering(domain.Pattern(moving)).Restored.Has(s.Name) {
+						s.joinRefusals++
+					}
 				}
 			})
 		}
@@ -41,6 +49,20 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 func (s *Site) canHandOverBeforeJoin(p domain.Pattern) bool {
 	r := s.stored.Covering(p)
 	return r.Site != s.other.Name && !r.Restored.Has(s.other.Name)
+}
+
+// mostJoinRefusals is how often the operator tries a join that a restored founder cannot help with.
+const mostJoinRefusals = 20
+
+// removeOtherSite undoes the first step of a join, as the manual advises if neither the handover nor the
+// join is accepted. The other site has never granted in the founder's domains.
+func (p *Person) removeOtherSite(ctx context.Context, r *Replica) bool {
+	s := p.site
+	_, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{Pattern: "*", DownSince: s.database.now().Add(-downFor), Destroyed: true, Reason: "it has not joined"})
+	p.refused(story.TakeOver{}, err)
+	err = r.Sites.RemoveSite(ctx, p.who, s.other.Name)
+	p.refused(story.Join{}, err)
+	return !slices.ContainsFunc(s.stored.Peers, func(known domain.Peer) bool { return known.Name == s.other.Name })
 }
 
 // IsJoining reports whether the join of the two sites has begun, and is not complete.

@@ -17,6 +17,8 @@ type shared struct {
 	stored    domain.State                 // in the database now
 	contested []domain.Pattern             // that both databases give to their own site
 	taken     map[domain.Pattern]*takeOver // by the last take-over of this site
+
+	joinRefusals int // of its join, while the founder could not hand anything over
 	askedAt   map[int64]time.Duration      // when each question was sent, by its time in nanoseconds
 	downUntil time.Duration
 	reachedAt time.Duration // when a replica last reached the database
