@@ -15,8 +15,6 @@ spec:
         runAsNonRoot: true
         runAsUser: 65532
         seccompProfile: {type: RuntimeDefault}
-      # Variables about a service named forgeyard-sidecar would be read as configuration.
-      enableServiceLinks: false
       initContainers:
         - name: forgeyard-sidecar
           image: forgeyard

@@ -107,7 +107,9 @@ func valuesFromEnv(known map[string]reflect.Type, src Sources) (map[string]any, 
 		}
 		path, ok := byName[name]
 		if !ok {
-			errs = append(errs, fmt.Errorf("configuration: environment variable %s: names no field", name))
+			if !isServiceLink(name, src.Environ) {
+				errs = append(errs, fmt.Errorf("configuration: environment variable %s: names no field", name))
+			}
 			continue
 		}
 		value, err := parseEnvOrFlagValue(known[path], text)

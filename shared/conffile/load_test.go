@@ -94,6 +94,17 @@ func TestWhatIsWrongIsNamedByPathAndValue(t *testing.T) {
 	}
 }
 
+func TestTheVariablesOfAKubernetesServiceAreIgnored(t *testing.T) {
+	t.Parallel()
+	links := []string{
+		"FY_SERVICE_HOST=10.0.0.11", "FY_SERVICE_PORT=7400", "FY_SERVICE_PORT_NODES=7400", "FY_PORT=tcp://10.0.0.11:7400",
+		"FY_PORT_7400_TCP_ADDR=10.0.0.11", "FY_EAST_SERVICE_HOST=10.0.0.12", "FY_EAST_PORT=tcp://10.0.0.12:7400",
+	}
+	require.NoError(t, conffile.Load(&config{}, conffile.Sources{EnvPrefix: "FY", Environ: links}))
+	err := conffile.Load(&config{}, conffile.Sources{EnvPrefix: "FY", Environ: append(links, "FY_WEST_PORT=7400")})
+	require.EqualError(t, err, "configuration: environment variable FY_WEST_PORT: names no field")
+}
+
 func TestProblemsKeepEveryPath(t *testing.T) {
 	t.Parallel()
 	var p conffile.Problems
