@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"runtime"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -121,7 +122,8 @@ func toResetResult(ctx, timed context.Context, h Hook, err error, last string) n
 func (c *Runner) runHook(ctx context.Context, h Hook, t ownership.Term, out *tailBuffer) error {
 	cmd := exec.CommandContext(ctx, selfExe, append([]string{SuperviseCommand, strconv.Itoa(os.Getpid())}, h.Command...)...)
 	cmd.Args[0] = os.Args[0]
-	cmd.Env = append(os.Environ(), "FORGEYARD_SCOPE="+t.Scope.String(), "FORGEYARD_LEASE="+t.Lease, "FORGEYARD_EPOCH="+t.Epoch.String())
+	cmd.Env = append(os.Environ(), "FORGEYARD_SCOPE="+t.Scope.String(), "FORGEYARD_LEASE="+t.Lease, "FORGEYARD_EPOCH="+t.Epoch.String(),
+		"FORGEYARD_SLOTS="+strings.ReplaceAll(string(t.Grant.Slots), ",", " "))
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

@@ -62,6 +62,12 @@ func TestAHookSaysHowItWent(t *testing.T) {
 	}
 }
 
+func TestAHookOfAPoolGetsItsSlots(t *testing.T) {
+	t.Parallel()
+	term := ownership.Term{Scope: pixel(t), Grant: ownership.Grant{Fence: ownership.FenceSlot, Slots: "0,3"}}
+	require.Equal(t, node.Reset{Result: node.ResetDone}, hooked(t, patience, `[ "$FORGEYARD_SLOTS" = "0 3" ]`).Clean(t.Context(), term))
+}
+
 func TestI5_AHookRunsOnALeash(t *testing.T) {
 	t.Parallel()
 	match, err := scope.ParsePattern("acme/device:*")
