@@ -234,8 +234,9 @@ pack-test: ## The tests of deploy/pack, and whether `go install` accepts the las
 	$(GO) -C deploy/pack test -count=1 ./...
 
 .PHONY: packages-test
-packages-test: build pack-test ## Install what `make packages` built, start it, and release it to local servers (needs root)
-	FORGEYARD_DIST=$(CURDIR)/dist $(GO) test -count=1 -v -timeout 10m ./e2e/suites/packages
+packages-test: build pack-test ## Install what `make packages` built, start it, and release it to local servers (needs root; LONG=1: the Helm chart on a real kubelet too)
+	@$(if $(LONG),deploy/deps install kubelet && deploy/clients ready)
+	FORGEYARD_DIST=$(CURDIR)/dist LONG=$(LONG) $(GO) test -count=1 -v -timeout 40m ./e2e/suites/packages
 	FORGEYARD_DIST=$(CURDIR)/dist FORGEYARD_BIN=$(BIN) $(GO) test -count=1 -v -vet=off -run TestOwnReleaseOfThePackages ./e2e/suites/clients
 
 .PHONY: clean

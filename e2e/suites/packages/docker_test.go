@@ -25,12 +25,7 @@ type docker struct {
 // follow runs the commands below a heading of a page, and returns what each printed.
 func (d docker) follow(page, heading string) (printed []string) {
 	d.Helper()
-	text, err := os.ReadFile(page)
-	require.NoError(d, err)
-	_, section, found := strings.Cut(string(text), "\n## "+heading+"\n")
-	require.True(d, found, heading)
-	section, _, _ = strings.Cut(section, "\n## ")
-	for line := range strings.Lines(strings.ReplaceAll(section, "\\\n", " ")) {
+	for line := range strings.Lines(strings.ReplaceAll(readSection(d.T, page, heading), "\\\n", " ")) {
 		if words := strings.Fields(line); len(words) > 2 && words[0] == "docker" {
 			printed = append(printed, d.run(words[1], words[2:]))
 		}

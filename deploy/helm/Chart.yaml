@@ -1,0 +1,5 @@
+apiVersion: v2
+name: forgeyard
+description: The authority of Forgeyard, which issues leases and fencing epochs
+version: 0.1.0
+kubeVersion: ">=1.25.0-0"
