@@ -18,10 +18,10 @@ type shared struct {
 	contested []domain.Pattern             // that both databases give to their own site
 	taken     map[domain.Pattern]*takeOver // by the last take-over of this site
 
-	joinRefusals int // of its join, while the founder could not hand anything over
-	askedAt   map[int64]time.Duration      // when each question was sent, by its time in nanoseconds
-	downUntil time.Duration
-	reachedAt time.Duration // when a replica last reached the database
+	joinRefusals int                     // of its join, while the founder could not hand anything over
+	askedAt      map[int64]time.Duration // when each question was sent, by its time in nanoseconds
+	downUntil    time.Duration
+	reachedAt    time.Duration // when a replica last reached the database
 }
 
 // takeOver is what a take-over has stored, with the scopes of its domain.
