@@ -20,6 +20,7 @@ type dump struct {
 	takenAt time.Duration
 	at      time.Duration // the same, or when it was last put back
 
+	lacksJoin bool // it is from before the join, or a failover had lost the join
 	disks     []disk
 	changedAt time.Duration // of the first later change that the other site records; zero: there is none
 }
@@ -29,6 +30,7 @@ const heardWithin = 10 * time.Second
 
 func (s *Site) dump() {
 	d := &dump{Snapshot: s.database.Snapshot(), takenAt: s.agenda.Now(), at: s.agenda.Now()}
+	d.lacksJoin = s.other != nil && !s.stored.InUse()
 	for _, r := range s.replicas {
 		d.disks = append(d.disks, r.disk.clone())
 	}
@@ -56,6 +58,7 @@ func (s *Site) restore(v story.Restore) {
 	if db.dump == nil || v.Machines && !s.restoreMachines() {
 		return
 	}
+	v.Forget = v.Forget && !db.dump.lacksJoin // S9 is not guaranteed if nothing records the join
 	how := s.method(v)
 	s.notes.Struck(v)
 	s.putBack(db.dump.Snapshot, how, db.dump.takenAt)
