@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/leader"
 )
 
 // EnvPrefix starts the environment variables of the configuration.
@@ -111,6 +112,8 @@ type ProviderConfig struct {
 	Routes     []route.Route `config:"routes"`     // matched before the profile's
 
 	FencingSignature bool `config:"fencing_signature"` // it accepts only tokens that the authority has signed
+
+	Leader *leader.Settings `config:"leader"` // of profile kubernetes: fences a controller by its Lease
 }
 
 // DefaultConfig holds the defaults of DESIGN 4.
@@ -164,6 +167,7 @@ func (c Config) Validate() error {
 	c.validateListeners(&p)
 	_, err := c.buildProviders()
 	p.Add("providers", err)
+	c.validateLeaders(&p)
 	_, err = c.parseResetHooks()
 	p.Add("cleaning", err)
 	return p.Err()

@@ -55,6 +55,7 @@ type Sidecar struct {
 	sockets       sockets
 	proxy         *proxy.Proxy
 	forward       *forward.Forwarder
+	interception  *intercept.Authority // nil: no provider is intercepted
 	resetHooks    *resethook.Runner
 	once          *once.Attempts
 	woken         wakeRelay
@@ -151,6 +152,7 @@ func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provi
 	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil {
 		return nil, err
 	}
+	s.interception = ca
 	var out []forward.Provider
 	for _, p := range providers {
 		for _, own := range p.Names() {
@@ -207,6 +209,10 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	leaders, err := s.openLeaderServers()
+	if err != nil {
+		return err
+	}
 	s.reopenHoldListeners()
 	// The keeper and its uplink outlive the servers: holds that end with those are still released.
 	inner, stopInner := context.WithCancel(context.WithoutCancel(ctx))
@@ -228,6 +234,9 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	}
 	startServer(func(ctx context.Context) error { return s.proxy.Serve(ctx, l.proxy) })
 	startServer(s.forward.Serve)
+	for _, server := range leaders {
+		startServer(server.Serve)
+	}
 	startServer(func(ctx context.Context) error { return s.resetHooks.Watch(ctx, up, s.keeper) })
 	startServer(func(ctx context.Context) error { return s.newLocalAPI(up).Serve(ctx, l.local) })
 	if l.ops != nil {

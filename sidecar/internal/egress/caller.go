@@ -22,13 +22,19 @@ func CallerUID(c net.Conn) (uid uint32, err error) {
 	if _, ok := c.(*pipe.Conn); ok {
 		return uint32(os.Geteuid()), nil
 	}
+	owner, err := CallerSocket(c)
+	return owner.UID, err
+}
+
+// CallerSocket returns the socket at the other end of a TCP connection on this machine.
+func CallerSocket(c net.Conn) (SocketOwner, error) {
 	from, isTCP := c.RemoteAddr().(*net.TCPAddr)
 	to, _ := c.LocalAddr().(*net.TCPAddr)
 	if !isTCP || to == nil {
-		return 0, errCallerGone
+		return SocketOwner{}, errCallerGone
 	}
-	if uid, ok := socketOwnerByNetlink(from, to); ok {
-		return uid, nil
+	if owner, ok := socketOwnerByNetlink(from, to); ok {
+		return owner, nil
 	}
 	return socketOwnerByProc(from, to)
 }

@@ -13,6 +13,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+// SocketOwner is the user of a socket, and the inode by which /proc/PID/fd names the socket.
+type SocketOwner struct{ UID, Inode uint32 }
+
 // socketID is struct inet_diag_sockid of sock_diag(7).
 type socketID struct {
 	LocalPort, RemotePort [2]byte
@@ -41,7 +44,7 @@ type sockDiagResponse struct {
 
 // socketOwnerByNetlink asks the kernel for the user of the one TCP socket between two addresses. It reports
 // false if it gets no usable response, for example because this process may not use netlink.
-func socketOwnerByNetlink(local, remote *net.TCPAddr) (uid uint32, ok bool) {
+func socketOwnerByNetlink(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
 	const all = ^uint32(0)
 	q := sockDiagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
 	q.NlMsghdr = unix.NlMsghdr{Len: uint32(binary.Size(q)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
@@ -55,7 +58,7 @@ func socketOwnerByNetlink(local, remote *net.TCPAddr) (uid uint32, ok bool) {
 	a, err := q.roundTrip()
 	// Without such a socket the kernel responds with one that listens on the local port, whose remote port
 	// is 0 (inet_diag_find_one_icsk). A socket that its process has closed has no inode.
-	return a.UID, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort && a.Inode != 0
+	return SocketOwner{a.UID, a.Inode}, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort && a.Inode != 0
 }
 
 func (q sockDiagRequest) roundTrip() (a sockDiagResponse, err error) {
@@ -90,16 +93,16 @@ func toIPv4IfPossible(ip net.IP) net.IP {
 }
 
 // socketOwnerByProc scans the tables of all sockets, which takes milliseconds.
-func socketOwnerByProc(local, remote *net.TCPAddr) (uid uint32, err error) {
+func socketOwnerByProc(local, remote *net.TCPAddr) (SocketOwner, error) {
 	for _, table := range []string{"/proc/net/tcp", "/proc/net/tcp6"} { // a caller's socket may be of both families
-		switch uid, ok, err := findOwnerInTable(table, formatProcNetAddress(local), formatProcNetAddress(remote)); {
+		switch owner, ok, err := findOwnerInTable(table, formatProcNetAddress(local), formatProcNetAddress(remote)); {
 		case ok:
-			return uid, nil
+			return owner, nil
 		case err != nil && !errors.Is(err, os.ErrNotExist):
-			return 0, fmt.Errorf("look for the caller: %w", err)
+			return SocketOwner{}, fmt.Errorf("look for the caller: %w", err)
 		}
 	}
-	return 0, errCallerGone
+	return SocketOwner{}, errCallerGone
 }
 
 // formatProcNetAddress returns the suffix by which an address appears in /proc/net/tcp and tcp6.
@@ -113,11 +116,11 @@ func formatProcNetAddress(a *net.TCPAddr) string {
 
 // findOwnerInTable reads a table of /proc/net up to the socket between two addresses, and returns its user.
 // One that its process has closed has no owner any more.
-func findOwnerInTable(table, local, remote string) (uid uint32, ok bool, err error) {
+func findOwnerInTable(table, local, remote string) (owner SocketOwner, ok bool, err error) {
 	const localField, remoteField, uidField, inodeField = 1, 2, 7, 9
 	f, err := os.Open(table)
 	if err != nil {
-		return 0, false, err
+		return owner, false, err
 	}
 	defer f.Close()
 	lines := bufio.NewScanner(f)
@@ -127,7 +130,8 @@ func findOwnerInTable(table, local, remote string) (uid uint32, ok bool, err err
 			continue
 		}
 		uid, err := strconv.ParseUint(fields[uidField], 10, 32)
-		return uint32(uid), err == nil && fields[inodeField] != "0", nil
+		inode, inodeErr := strconv.ParseUint(fields[inodeField], 10, 32)
+		return SocketOwner{uint32(uid), uint32(inode)}, err == nil && inodeErr == nil && inode != 0, nil
 	}
-	return 0, false, lines.Err()
+	return owner, false, lines.Err()
 }

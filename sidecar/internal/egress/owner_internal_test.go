@@ -25,11 +25,11 @@ func TestBothWaysNameOnlyTheOwnerOfAnOpenSocket(t *testing.T) {
 		_, err := withSocketFD(caller.(*net.TCPConn), func(fd int) (int, error) { return 0, unix.Fchown(fd, want, -1) })
 		require.NoError(t, err)
 	}
-	uid, err := socketOwnerByProc(from, to)
+	owner, err := socketOwnerByProc(from, to)
 	require.NoError(t, err)
-	require.EqualValues(t, want, uid)
-	if uid, ok := socketOwnerByNetlink(from, to); ok {
-		require.EqualValues(t, want, uid)
+	require.EqualValues(t, want, owner.UID)
+	if same, ok := socketOwnerByNetlink(from, to); ok {
+		require.Equal(t, owner, same)
 	} else {
 		t.Log("this kernel does not answer sock_diag")
 	}

@@ -50,18 +50,24 @@ func (w destination) readConnectRequest(caller *net.TCPConn, now time.Time) (buf
 	if r.Method != http.MethodConnect {
 		return c, w, &gate.Refusal{Code: gate.CodeBadRequest, Detail: "method " + r.Method + ": this address accepts only CONNECT; for http:// use the base URL"}
 	}
-	host, port, err := parseConnectTarget(r.RequestURI)
+	refused := w.selectTarget(r.RequestURI)
+	return c, w, refused
+}
+
+// selectTarget sets the provider for the target of a CONNECT request.
+func (w *destination) selectTarget(target string) *gate.Refusal {
+	host, port, err := parseConnectTarget(target)
 	if err != nil {
-		return c, w, &gate.Refusal{Code: gate.CodeBadRequest, Detail: fmt.Sprintf("CONNECT %q: %v", r.RequestURI, err)}
+		return &gate.Refusal{Code: gate.CodeBadRequest, Detail: fmt.Sprintf("CONNECT %q: %v", target, err)}
 	}
 	w.address = net.JoinHostPort(host, strconv.Itoa(port))
 	for _, p := range w.targets {
 		if p.matchesConnectTarget(host, port) {
 			w.provider, w.networks, w.take = p.Name, p.Networks, p.Take
-			return c, w, nil
+			return nil
 		}
 	}
-	return c, w, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
+	return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
 }
 
 // acknowledgeConnect does nothing for a connection without CONNECT.

@@ -66,7 +66,7 @@ type connection struct {
 // serveConn checks the user, admits the connection, records the intent, dials, copies both
 // directions and records the outcome.
 func (f *Forwarder) serveConn(caller socketConn, w destination) {
-	if len(w.targets) > 0 {
+	if len(w.targets) > 0 && !w.isConnect { // else the request has been read
 		asked, to, refused := w.readConnectRequest(caller.(*net.TCPConn), f.cfg.Clock.Now())
 		if caller, w = asked, to; refused != nil {
 			f.recordRefusal(w, refused)

@@ -36,7 +36,7 @@ type boundConn struct {
 func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
 		_, socket := c.(*net.UnixConn)
-		p.handedOver.put(boundConn{Conn: c, binding: connBinding{key: key, provider: provider, socket: socket}})
+		p.handedOver.Put(boundConn{Conn: c, binding: connBinding{key: key, provider: provider, socket: socket}})
 	}
 }
 
@@ -44,7 +44,7 @@ func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
 // as.
 func (p *Proxy) InterceptHandler(provider string, as *tls.Config) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
-		p.handedOver.put(boundConn{Conn: tls.Server(c, as), binding: connBinding{key: key, provider: provider, intercepted: true}})
+		p.handedOver.Put(boundConn{Conn: tls.Server(c, as), binding: connBinding{key: key, provider: provider, intercepted: true}})
 	}
 }
 
@@ -96,41 +96,3 @@ func parseTarget(r *http.Request) (secret, provider, base, path string, ok bool)
 	secret, provider, path, ok = splitHoldPath(r.URL.EscapedPath())
 	return secret, provider, strings.TrimSuffix(r.URL.EscapedPath(), path), path, ok
 }
-
-// queueListener is a net.Listener whose connections were accepted elsewhere.
-type queueListener struct {
-	conns chan net.Conn
-	ended chan struct{}
-	once  sync.Once
-}
-
-func newQueueListener() *queueListener {
-	return &queueListener{conns: make(chan net.Conn), ended: make(chan struct{})}
-}
-
-func (q *queueListener) put(c net.Conn) {
-	select {
-	case q.conns <- c:
-	case <-q.ended:
-		c.Close()
-	}
-}
-
-// Accept implements net.Listener.
-func (q *queueListener) Accept() (net.Conn, error) {
-	select {
-	case c := <-q.conns:
-		return c, nil
-	case <-q.ended:
-		return nil, net.ErrClosed
-	}
-}
-
-// Close implements net.Listener.
-func (q *queueListener) Close() error {
-	q.once.Do(func() { close(q.ended) })
-	return nil
-}
-
-// Addr implements net.Listener.
-func (q *queueListener) Addr() net.Addr { return &net.TCPAddr{} }

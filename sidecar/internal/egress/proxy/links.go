@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"bytes"
+	"cmp"
 	"io"
 	"net/http"
 	"net/url"
@@ -31,8 +32,8 @@ type linkRewriter struct {
 func (p *Proxy) rewriteLinks(resp *http.Response, r *http.Request, c call) {
 	l := linkRewriter{p: p, call: c, host: r.Host, read: c.op.Kind == route.Read, status: resp.StatusCode}
 	filterResponseHeaders(resp.Header)
-	if _, intercepted := interceptedConn(r); intercepted {
-		return // its next calls are intercepted too
+	if _, intercepted := interceptedConn(r); intercepted || r.TLS != nil {
+		return // its next calls are intercepted too, or it has the only provider of a fixed address
 	}
 	for _, name := range []string{"Location", "Content-Location"} {
 		for i, v := range resp.Header[name] {
@@ -143,9 +144,12 @@ func (l linkRewriter) toProxyURL(address string) (string, bool) {
 	if host == "" || (l.read && l.status >= 300 && l.status < 400) {
 		return "", false // a client that is redirected here would show its credentials to a store that refuses them
 	}
-	scope := l.p.cfg.Gate.Term(l.call.key).Scope
+	scope := cmp.Or(l.call.fixedScope, l.p.cfg.Gate.Term(l.call.key).Scope)
 	for _, other := range l.p.cfg.Providers {
 		if rest, ok := other.trimBasePath(host, path); ok && other.Scopes.Admit(scope) {
+			if !l.call.fixedScope.IsZero() {
+				return "http://" + l.host + "/" + other.Name + rest, true
+			}
 			return "http://" + l.p.Address() + basePath(l.call.key, other.Name) + rest, true
 		}
 	}

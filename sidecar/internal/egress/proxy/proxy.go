@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap/zapcore"
 
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
@@ -43,9 +44,9 @@ type Proxy struct {
 	cancelCalls  context.CancelFunc // cancels callCtx
 	probes       sync.WaitGroup     // running probe loops
 	probeCtx     context.Context
-	cancelProbes context.CancelFunc // cancels probeCtx
-	handedOver   *queueListener     // connections to the dedicated addresses of holds
-	probeSlots   chan struct{}      // one element for each running probe
+	cancelProbes context.CancelFunc    // cancels probeCtx
+	handedOver   *egress.QueueListener // connections to the dedicated addresses of holds
+	probeSlots   chan struct{}         // one element for each running probe
 	watched      changeTracker
 	unsettled    unsettledAttempts
 
@@ -58,7 +59,7 @@ type Proxy struct {
 func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		cfg: cfg.withDefaults(), providers: map[string]*upstream{}, metrics: newMetrics(cfg.Registerer),
-		origins: http.NewCrossOriginProtection(), probeSlots: make(chan struct{}, maxConcurrentProbes), handedOver: newQueueListener(),
+		origins: http.NewCrossOriginProtection(), probeSlots: make(chan struct{}, maxConcurrentProbes), handedOver: egress.NewQueueListener(),
 		effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
@@ -189,6 +190,7 @@ type call struct {
 	path            string // escaped, below the provider
 	interceptedHost string // the Host of an intercepted request; else empty
 	op              route.Operation
+	fixedScope      scope.Scope // of a request to a fixed address; else zero
 }
 
 // ServeHTTP implements http.Handler.
@@ -232,16 +234,23 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	if refused := checkNoHoldKey(r, path, secret); refused != nil { // before the path is in an operation's name
 		return c, refused
 	}
+	refused := c.classify(r)
+	return c, refused
+}
+
+// classify finds the operation of a request whose provider and path are known.
+func (c *call) classify(r *http.Request) *gate.Refusal {
 	if _, intercepted := interceptedConn(r); intercepted {
 		if refused := c.checkInterceptedPath(r); refused != nil {
-			return c, refused
+			return refused
 		}
 	}
+	var err error
 	c.op, err = c.upstream.provider.Routes.Classify(route.Request{Method: r.Method, Path: c.path, Query: r.URL.RawQuery, Value: (&preview{r: r}).valueAt})
 	if err != nil {
-		return c, badRequest(err.Error())
+		return badRequest(err.Error())
 	}
-	return c, checkWellFormed(r, c.op)
+	return checkWellFormed(r, c.op)
 }
 
 // checkProviderScope keeps a job that holds staging from calling the provider of prod.

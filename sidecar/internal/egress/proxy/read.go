@@ -32,6 +32,11 @@ func (p *Proxy) handleRead(w http.ResponseWriter, r *http.Request, c call) {
 		p.rejectRequest(w, r, c, refused)
 		return
 	}
+	p.forwardRead(w, r, c)
+}
+
+// forwardRead sends a request without a permit and without an intent.
+func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, c call) {
 	p.metrics.reads.Inc()
 	if isSimpleRead(r) {
 		p.forwardSimpleRead(w, r, c)

@@ -118,3 +118,9 @@ func joinEscaped(path decodedPath, prefix string) string {
 	}
 	return strings.Join(out, "/")
 }
+
+// CheckPath rejects a text that cannot be the Path of a Route.
+func CheckPath(path string) error {
+	_, err := parsePattern(path)
+	return err
+}

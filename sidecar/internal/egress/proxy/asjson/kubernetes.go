@@ -10,7 +10,7 @@ import (
 
 // messageSchema names the fields of a protobuf message that are shown. The numbers are those of
 // kubernetes/apimachinery pkg/runtime/generated.proto and pkg/apis/meta/v1/generated.proto, and of
-// kubernetes/api policy/v1/generated.proto.
+// kubernetes/api policy/v1/generated.proto and coordination/v1/generated.proto.
 type messageSchema map[protowire.Number]field
 
 type field struct {
@@ -39,6 +39,8 @@ func schemaForKind(kind string) messageSchema {
 	switch kind {
 	case "DeleteOptions":
 		return deleteOptions
+	case "Lease":
+		return messageSchema{1: metadata, 2: {name: "spec", of: messageSchema{1: {name: "holderIdentity"}, 2: {name: "leaseDurationSeconds", number: true}}}}
 	case "Eviction":
 		return messageSchema{1: metadata, 2: {name: "deleteOptions", of: deleteOptions}}
 	}

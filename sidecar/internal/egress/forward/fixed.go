@@ -1,0 +1,41 @@
+package forward
+
+import (
+	"bufio"
+	"net"
+
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// ConnectTarget is the provider for a CONNECT request that was read at a fixed address.
+type ConnectTarget struct {
+	Provider    string
+	Host        string
+	Intercepted bool // it is an HTTP provider, which ServeConnect does not take
+
+	dest destination
+}
+
+// FindConnectTarget finds host:port among the providers that a scope may use.
+func (f *Forwarder) FindConnectTarget(s scope.Scope, target string) (ConnectTarget, *gate.Refusal) {
+	w := destination{provider: ProxyName, network: "tcp", isConnect: true}
+	for _, p := range f.cfg.Providers {
+		if p.isForConnect() && p.Scopes.Admit(s) {
+			w.targets = append(w.targets, p)
+		}
+	}
+	if refused := w.selectTarget(target); refused != nil {
+		return ConnectTarget{}, refused
+	}
+	host, _, _ := net.SplitHostPort(w.address) // selectTarget has joined it
+	return ConnectTarget{Provider: w.provider, Host: host, Intercepted: w.take != nil, dest: w}, nil
+}
+
+// ServeConnect responds to the CONNECT request, and forwards the connection as one effect of the hold.
+// It reads from read, closes the connection in the end, and does not block.
+func (f *Forwarder) ServeConnect(to ConnectTarget, key ownership.Key, caller *net.TCPConn, read *bufio.Reader) {
+	to.dest.key, to.dest.uid = key, f.cfg.Gate.Term(key).UID
+	f.serveInBackground(bufferedConn{TCPConn: caller, read: read}, to.dest)
+}

@@ -1,0 +1,80 @@
+package proxy
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// FixedTarget is what a request to a fixed address is for. Such an address outlives holds, so
+// neither it nor the request names one.
+type FixedTarget struct {
+	Scope       scope.Scope // the provider must be for it
+	Provider    string
+	Prefix      string // of the escaped path, before that of the provider
+	Intercepted bool   // the sidecar terminates TLS in the provider's name
+}
+
+// FixedCall is a classified request to a fixed address. Call one of Reject, SendUnfenced and
+// SendUnderHold.
+type FixedCall struct {
+	p    *Proxy
+	r    *http.Request
+	call call
+}
+
+// RouteFixed classifies a request. If it rejects the request, it writes the response and returns nil.
+func (p *Proxy) RouteFixed(w http.ResponseWriter, r *http.Request, to FixedTarget) *FixedCall {
+	binding := connBinding{provider: to.Provider, intercepted: to.Intercepted}
+	f := &FixedCall{p: p, r: r.WithContext(context.WithValue(r.Context(), bindingKey{}, binding)), call: call{
+		upstream: p.providers[to.Provider], fixedScope: to.Scope, base: to.Prefix,
+		path: "/" + strings.TrimPrefix(strings.TrimPrefix(r.URL.EscapedPath(), to.Prefix), "/"),
+	}}
+	if refused := f.checkAndRoute(to); refused != nil {
+		f.Reject(w, refused)
+		return nil
+	}
+	return f
+}
+
+func (f *FixedCall) checkAndRoute(to FixedTarget) *gate.Refusal {
+	if refused := f.p.checkHost(f.r); refused != nil {
+		return refused
+	}
+	if f.call.upstream == nil {
+		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: fmt.Sprintf("provider %q: is not configured on this sidecar; the path must read /<provider>/...", to.Provider)}
+	}
+	if !f.call.upstream.provider.Scopes.Admit(to.Scope) {
+		return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf("provider %q: is not for %s", to.Provider, to.Scope)}
+	}
+	return f.call.classify(f.r)
+}
+
+// Request returns the request that will be sent. Whoever reads its body must put it back.
+func (f *FixedCall) Request() *http.Request { return f.r }
+
+// NeedsHold reports whether the routes of the provider fence the request.
+func (f *FixedCall) NeedsHold() bool { return f.call.op.Fenced() }
+
+// Reject records and writes a refusal.
+func (f *FixedCall) Reject(w http.ResponseWriter, why *gate.Refusal) {
+	f.p.rejectRequest(w, f.r, f.call, why)
+}
+
+// SendUnfenced forwards the request as a read: it passes no gate, and is no effect.
+func (f *FixedCall) SendUnfenced(w http.ResponseWriter) { f.p.forwardRead(w, f.r, f.call) }
+
+// SendUnderHold handles the request as if it had come to the base URL of the hold.
+func (f *FixedCall) SendUnderHold(w http.ResponseWriter, key ownership.Key) {
+	if f.call.key = key; f.call.op.Kind == route.Mutation {
+		f.p.handleMutation(w, f.r, f.call)
+	} else {
+		f.p.handleRead(w, f.r, f.call)
+	}
+}

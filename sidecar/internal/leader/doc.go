@@ -1,0 +1,33 @@
+// Package leader fences an unchanged Kubernetes controller by its own Lease. The controller calls the
+// API server at a fixed address of the sidecar. Its first write of the Lease acquires a scope, and
+// every other write is an effect of that hold.
+//
+//	standby ──writes the Lease──► holds the scope ──the API server accepts──► leader
+//	leader ──steps down, exits, or does not renew in time; or the hold is lost──► standby
+//
+// A request names no hold. The kernel says which socket has sent it, and /proc which process has
+// that socket. A credential could not replace this: replicas share a service account, and its token
+// changes.
+//
+// # Guarantees
+//
+//   - Only the process that has written the Lease writes under the hold, over whatever connection
+//     (TestAFormerLeaderCannotWriteUnderItsSuccessorsHold), and only after the API server has accepted
+//     that (TestARejectedClaimElectsNobody).
+//   - No other process ends a leadership, whatever it writes into the Lease
+//     (TestAnotherProcessCannotOustTheLeader).
+//   - A renewal counts from its arrival, and revives no leadership
+//     (TestARenewalInFlightDuringAFreezeRevivesNothing).
+//   - No successor is elected while a write is in flight (TestASuccessorWaitsForWritesInFlight).
+//   - After a loss the renewals of a process are rejected for one duration of the Lease
+//     (TestAfterALossRenewalsAreRejectedForOneDuration).
+//   - A leader keeps its epoch over a restart of the sidecar (TestALeaderKeepsItsHoldOverARestart).
+//   - A standby keeps its reads and the declared routes (TestAStandbyKeepsReadsAndDeclaredRoutes).
+//   - Calls to other providers are fenced in the same way (TestOtherProvidersAreFencedByTheLease).
+//   - A process that the sidecar cannot see writes nothing (TestAnInvisibleProcessOnlyReads).
+//
+// # Not guaranteed
+//
+// Anything about controllers that share a process, or that reach the sidecar through one relay. A
+// process that is elected again can send what it prepared in its earlier leadership.
+package leader

@@ -1,0 +1,254 @@
+package leader
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// election ties the hold on the scope to the writes of the Lease.
+type election struct {
+	scope    scope.Scope
+	lease    string
+	keeper   Keeper
+	gate     *gate.Gate
+	clock    clock.Clock
+	log      *zap.Logger
+	restored []ownership.Key // holds on the scope that the previous sidecar process has left
+
+	releases     sync.WaitGroup
+	releaseCtx   context.Context
+	stopReleases context.CancelFunc
+
+	mu        sync.Mutex
+	current   *leadership // nil: no process behind this address has the scope
+	acquiring bool
+	former    map[process]*loss
+	stopped   bool
+}
+
+// leadership is one hold, and the only process that may use it.
+type leadership struct {
+	process  process
+	identity string
+	key      ownership.Key
+	resumed  bool             // the hold is from before a restart of the sidecar
+	elected  bool             // the API server has accepted a write of the Lease under this hold
+	expires  boottime.Instant // the Lease's duration after the arrival of the last accepted write
+}
+
+// loss is how the leadership of a process has ended against its will.
+type loss struct {
+	refusal gate.Refusal
+	retryAt boottime.Instant // when it may be elected again; zero: it has not tried to renew yet
+}
+
+// leaderPID returns 0 if there is no leader.
+func (e *election) leaderPID() int {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.current == nil {
+		return 0
+	}
+	return e.current.process.pid
+}
+
+// findHold returns the hold under which p may write. The gate still has to admit each request, so
+// one that is delayed after this check fails with that hold, and cannot use a later one.
+func (e *election) findHold(p process) (ownership.Key, *gate.Refusal) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.endIfLostLocked()
+	if l := e.current; l != nil && l.process == p && l.elected {
+		return l.key, nil
+	}
+	if lost := e.former[p]; lost != nil {
+		return ownership.Key{}, new(lost.refusal)
+	}
+	return ownership.Key{}, e.newStandbyRefusal("this process has not renewed it")
+}
+
+// admitLeaseWrite acquires the scope if p does not hold it. Unless it rejects the write, the caller must
+// call finish once, with the API server's verdict and before p can read that.
+func (e *election) admitLeaseWrite(ctx context.Context, p process, w leaseWrite) (finish func(accepted bool), _ *gate.Refusal) {
+	if w.identity == "" {
+		return func(bool) {}, e.stepDown(p)
+	}
+	// A standby counts from the moment when it sees the write, which is later.
+	expires := e.clock.Boot().Add(w.duration)
+	l, refused := e.findOrReserve(p, w)
+	if l == nil && refused == nil {
+		l, refused = e.acquire(ctx, &leadership{process: p, identity: w.identity, expires: expires})
+	}
+	if refused != nil {
+		return nil, refused
+	}
+	finish = func(accepted bool) { e.recordLeaseWrite(l, expires, accepted) }
+	permit, refused := e.gate.Admit(l.key)
+	if refused != nil {
+		finish(false)
+		return nil, refused
+	}
+	permit.Done() // a renewal is no effect, and the API server rejects a late one by its resourceVersion
+	return finish, nil
+}
+
+// findOrReserve returns the leadership of p. If it returns neither that nor a refusal, the caller must
+// call acquire. It never ends the leadership of a live process for another one, which may be a former
+// leader with a delayed renewal.
+func (e *election) findOrReserve(p process, w leaseWrite) (*leadership, *gate.Refusal) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.endIfLostLocked()
+	e.endIfExitedLocked()
+	if refused := e.checkNotFormerLocked(p, w); refused != nil {
+		return nil, refused
+	}
+	switch l := e.current; {
+	case l != nil && l.process == p && l.identity == w.identity:
+		return l, nil
+	case l != nil:
+		return nil, e.newStandbyRefusal(fmt.Sprintf("%q in process %d holds %s", l.identity, l.process.pid, e.scope))
+	case e.acquiring:
+		return nil, e.newStandbyRefusal("another request is acquiring " + e.scope.String())
+	}
+	e.acquiring = true
+	return nil, nil
+}
+
+// checkNotFormerLocked rejects the renewals of a former leader for one duration of the Lease. That is
+// longer than its renew deadline, so it stops leading before it can be elected again.
+func (e *election) checkNotFormerLocked(p process, w leaseWrite) *gate.Refusal {
+	lost, now := e.former[p], e.clock.Boot()
+	if lost == nil {
+		return nil
+	}
+	if lost.retryAt == 0 {
+		lost.retryAt = now.Add(w.duration)
+	}
+	if now.Before(lost.retryAt) {
+		return new(lost.refusal)
+	}
+	delete(e.former, p)
+	return nil
+}
+
+// acquire makes l the current leadership, if it gets a hold for it.
+func (e *election) acquire(ctx context.Context, l *leadership) (*leadership, *gate.Refusal) {
+	var refused *gate.Refusal
+	if l.key, l.resumed = e.resumeHold(ctx, l); !l.resumed {
+		l.key, refused = e.acquireHold(ctx, l)
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.acquiring = false; refused != nil {
+		return nil, refused
+	}
+	e.current = l
+	return l, nil
+}
+
+// recordLeaseWrite never revives a leadership that has expired while the write was in flight.
+func (e *election) recordLeaseWrite(l *leadership, expires boottime.Instant, accepted bool) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.endIfLostLocked()
+	switch {
+	case e.current != l:
+	case accepted:
+		if !l.elected {
+			e.logLeadership("controller leads", l)
+		}
+		l.elected, l.expires = true, max(l.expires, expires)
+	case !l.elected && !l.resumed:
+		e.endLocked("the write of the Lease has failed")
+	}
+}
+
+// stepDown closes the gate before the Lease is free. Only the leader may clear the holder.
+func (e *election) stepDown(p process) *gate.Refusal {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.current == nil || e.current.process != p {
+		return e.newStandbyRefusal("only the leader may clear its holder")
+	}
+	e.endLocked("it has stepped down")
+	return nil
+}
+
+// checkInterval is how soon a silent or dead leader is noticed without a request.
+const checkInterval = 100 * time.Millisecond
+
+// checkLeader ends a leadership that is over, and returns the time until the next check.
+func (e *election) checkLeader() time.Duration {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.endIfExitedLocked()
+	e.endIfLostLocked()
+	return checkInterval
+}
+
+func (e *election) endIfExitedLocked() {
+	if e.current != nil && !e.current.process.isAlive() {
+		e.endLocked("its process has exited")
+	}
+}
+
+// endIfLostLocked reads the clock itself, because timers are late after a freeze.
+func (e *election) endIfLostLocked() {
+	l := e.current
+	if l == nil {
+		return
+	}
+	var why string
+	t := e.gate.Term(l.key)
+	switch {
+	case t.State != ownership.Owned && t.State != ownership.Uncertain:
+		why = "its hold has ended"
+		if t.Reason != ownership.NoReason {
+			why += " (" + string(t.Reason) + ")"
+		}
+	case t.SupersededBy != "":
+		why = "its hold was superseded"
+	case !e.clock.Boot().Before(l.expires):
+		why = "it has not renewed the Lease " + e.lease + " within leaseDurationSeconds"
+	default:
+		return
+	}
+	if l.elected || l.resumed {
+		maps.DeleteFunc(e.former, func(p process, _ *loss) bool { return !p.isAlive() })
+		t.State = ownership.Lost
+		e.former[l.process] = &loss{refusal: gate.Refusal{
+			Code: gate.CodeLost, Term: t, Detail: fmt.Sprintf("ownership of %s was lost by %q: %s; nothing was sent", e.scope, l.identity, why),
+		}}
+	}
+	e.endLocked(why)
+}
+
+func (e *election) endLocked(why string) {
+	l := e.current
+	e.current = nil
+	e.logLeadership("controller does not lead", l, zap.String("why", why))
+	if !e.stopped {
+		e.releases.Go(func() { e.releaseHold(l.key) })
+	}
+}
+
+func (e *election) logLeadership(message string, l *leadership, more ...zap.Field) {
+	e.log.Info(message, append(more, zap.Stringer("scope", e.scope), zap.Stringer("epoch", e.gate.Term(l.key).Epoch),
+		zap.String("identity", l.identity), zap.Int("pid", l.process.pid))...)
+}
+
+func (e *election) newStandbyRefusal(why string) *gate.Refusal {
+	return &gate.Refusal{Code: gate.CodeNoHold, Detail: "not the leader of the Lease " + e.lease + ": " + why + "; nothing was sent"}
+}

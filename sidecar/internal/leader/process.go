@@ -1,0 +1,111 @@
+package leader
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+)
+
+// process identifies a process until the machine reboots. The pid is that of the sidecar's namespace.
+type process struct {
+	pid       int
+	startTime uint64
+	uid       uint32
+}
+
+func (p process) isAlive() bool { return localapi.Alive(p.pid, p.startTime) }
+
+var errProcessNotVisible = errors.New("the sidecar cannot see the calling process, so it cannot tell a leader from a former one: " +
+	"run both with one user and group, and in a pod set shareProcessNamespace: true")
+
+// caller is the other end of one connection. All requests of a connection come from one process,
+// however many streams it has.
+type caller struct {
+	conn        *net.TCPConn
+	intercepted string // the provider in whose name the sidecar terminates TLS; empty: none
+
+	mu    sync.Mutex
+	found process
+}
+
+// findProcess returns the process that has the caller's socket open. It tries the pid likely first.
+func (c *caller) findProcess(likely int) (process, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.found != (process{}) {
+		return c.found, nil
+	}
+	socket, err := egress.CallerSocket(c.conn)
+	if err == nil {
+		err = checkConnected(c.conn)
+	}
+	if err != nil {
+		return process{}, fmt.Errorf("find the calling process: %w", err)
+	}
+	p, ok := findSocketHolder(socket, []int{likely})
+	if !ok {
+		p, ok = findSocketHolder(socket, listPIDs())
+	}
+	if !ok {
+		return process{}, errProcessNotVisible
+	}
+	c.found = p
+	return p, nil
+}
+
+// checkConnected fails after a reset. The socket with the caller's port may then be a new one, of
+// another process.
+func checkConnected(c *net.TCPConn) error {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return err
+	}
+	control := raw.Control(func(fd uintptr) { _, err = unix.Getpeername(int(fd)) })
+	return errors.Join(control, err)
+}
+
+// listPIDs returns the visible processes in ascending order.
+func listPIDs() []int {
+	entries, _ := os.ReadDir("/proc") // without it no process is found
+	var pids []int
+	for _, e := range entries {
+		if pid, err := strconv.Atoi(e.Name()); err == nil {
+			pids = append(pids, pid)
+		}
+	}
+	slices.Sort(pids)
+	return pids
+}
+
+// findSocketHolder returns the oldest process with the socket: between fork and exec a child has it too.
+func findSocketHolder(socket egress.SocketOwner, pids []int) (oldest process, found bool) {
+	link := fmt.Sprintf("socket:[%d]", socket.Inode)
+	for _, pid := range pids {
+		started, err := localapi.StartTime(pid)
+		if err != nil || found && started >= oldest.startTime || !hasDescriptor(pid, link) {
+			continue
+		}
+		if p := (process{pid: pid, startTime: started, uid: socket.UID}); p.isAlive() { // else the pid may have been reused
+			oldest, found = p, true
+		}
+	}
+	return oldest, found
+}
+
+func hasDescriptor(pid int, link string) bool {
+	dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
+	entries, _ := os.ReadDir(dir) // the process may have ended, or belong to another user
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		target, _ := os.Readlink(dir + e.Name()) // it may have been closed
+		return target == link
+	})
+}
