@@ -68,6 +68,8 @@ providers:
   - name: kubernetes
     url: https://kubernetes.internal:6443
     profile: kubernetes
+    # Fences an unchanged controller by its Lease. See docs/controllers.md.
+    # leader: {lease: kube-system/shop, scope: "acme/custom:shop", listen: "127.0.0.1:6444", dir: /var/lib/forgeyard-sidecar/shop}
   # Clients of container registries take a host and no URL. Each hold has an
   # address of its own for such a provider, FORGEYARD_ADDR_IMAGES in `forgeyard
   # run`: docker push $FORGEYARD_ADDR_IMAGES/acme/shop:1. Addresses in answers

@@ -17,6 +17,8 @@
 //     providers of that folder (TestOwnReleaseIsPublishedOnce, and the others in the files own_*).
 //   - Under `forgeyard run --confine`, curl, git and kubectl reach their servers through the sidecar and in
 //     no other way (TestAConfinedJobReachesServicesOnlyThroughTheSidecar).
+//   - A kube-controller-manager that wakes after a takeover creates no pod, and does without a sidecar
+//     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
 //   - The guard for S3 works on a real store (TestOnARunningStackAnS3PointerRefusesAFormerHolder).
 //
 // `make clients` installs the programs and runs the tests. With UPDATE=1 it writes the table.

@@ -187,7 +187,7 @@ func (e *election) stepDown(p process) *gate.Refusal {
 }
 
 // checkInterval is how soon a silent or dead leader is noticed without a request.
-const checkInterval = 100 * time.Millisecond
+const checkInterval = 250 * time.Millisecond
 
 // checkLeader ends a leadership that is over, and returns the time until the next check.
 func (e *election) checkLeader() time.Duration {
