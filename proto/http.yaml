@@ -1,5 +1,5 @@
 # The JSON form of the services: method and path of each call. Paths below /v1/concurrency/ are
-# the authority's and go into openapi.json; the others are the sidecar's.
+# the authority's and go into openapi.json; the others are the sidecar's and go into local.openapi.json.
 type: google.api.Service
 config_version: 3
 http:
@@ -134,6 +134,9 @@ http:
       body: "*"
     - selector: forgeyard.concurrency.v1.LocalService.Acquire
       post: "/v1/acquire"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.LocalService.Hold
+      post: "/v1/hold"
       body: "*"
     - selector: forgeyard.concurrency.v1.LocalService.Release
       post: "/v1/release"

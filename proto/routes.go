@@ -24,6 +24,11 @@ var rules string
 //go:embed openapi.json
 var OpenAPI string
 
+// LocalOpenAPI is the OpenAPI document of the sidecar's local API, as JSON.
+//
+//go:embed local.openapi.json
+var LocalOpenAPI string
+
 // Route is the JSON form of one call.
 type Route struct {
 	Method string // GET takes the request as query parameters, POST as its body
@@ -38,7 +43,12 @@ type rule struct {
 }
 
 // Routes returns the routes of the authority.
-func Routes() ([]Route, error) {
+func Routes() ([]Route, error) { return readRoutes(false) }
+
+// LocalRoutes returns the routes of the sidecar's local API.
+func LocalRoutes() ([]Route, error) { return readRoutes(true) }
+
+func readRoutes(local bool) ([]Route, error) {
 	var file struct{ HTTP struct{ Rules []rule } }
 	if err := yaml.Unmarshal([]byte(rules), &file); err != nil {
 		return nil, fmt.Errorf("read http.yaml: %w", err)
@@ -58,7 +68,7 @@ func Routes() ([]Route, error) {
 			if route.Path == "" {
 				return nil, fmt.Errorf(`http.yaml: %s: a route must have get, or post with body "*"`, first.Selector)
 			}
-			if strings.HasPrefix(route.Path, Prefix) {
+			if isLocal := !strings.HasPrefix(route.Path, Prefix); isLocal == local {
 				out = append(out, route)
 			}
 		}

@@ -22,9 +22,10 @@ func main() {
 }
 
 func run(args []string) error {
-	if len(args) != 3 {
-		return errors.New("usage: openapi SWAGGER BASE OUTPUT")
+	if len(args) != 4 || args[0] != "authority" && args[0] != "local" {
+		return errors.New("usage: openapi authority|local SWAGGER BASE OUTPUT")
 	}
+	local, args := args[0] == "local", args[1:]
 	from, err := convert(args[0])
 	if err != nil {
 		return fmt.Errorf("%s: %w", args[0], err)
@@ -38,11 +39,15 @@ func run(args []string) error {
 			return fmt.Errorf("a message is called %s, like a schema in %s: rename the message", name, args[1])
 		}
 	}
-	routes, err := proto.Routes()
+	listRoutes := proto.Routes
+	if local {
+		listRoutes = proto.LocalRoutes
+	}
+	routes, err := listRoutes()
 	if err != nil {
 		return err
 	}
-	m := merge{from: from, into: out}
+	m := merge{from: from, into: out, local: local}
 	for _, route := range routes {
 		if err := m.addRoute(route); err != nil {
 			return fmt.Errorf("%s %s: %w", route.Method, route.Path, err)

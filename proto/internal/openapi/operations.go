@@ -11,12 +11,16 @@ import (
 	"github.com/forgeyard/concurrency/proto"
 )
 
-const jsonType = "application/json"
+const (
+	jsonType   = "application/json"
+	streamType = "application/x-ndjson"
+)
 
 // merge copies operations, and the schemas that they use, into the base document.
 type merge struct {
-	from generated
-	into *openapi3.T
+	from  generated
+	into  *openapi3.T
+	local bool // the sidecar's API, which has no headers of its own and leaves empty fields out
 }
 
 // secondNames names the further routes of a call, which the generator only numbers.
@@ -39,13 +43,20 @@ func (m merge) addRoute(route proto.Route) error {
 	if route.Method == http.MethodPost {
 		op.RequestBody.Value.Extensions = nil // notes of the conversion
 		m.addSchema(op.RequestBody.Value.Content.Get(jsonType).Schema, route.Call.Input())
-		if route.Call.Input().Fields().ByName("command_id") != nil {
+		if !m.local && route.Call.Input().Fields().ByName("command_id") != nil {
 			op.Parameters = append(op.Parameters, &openapi3.ParameterRef{Ref: "#/components/parameters/IdempotencyKeyHeader"})
 		}
 	}
 	ok := op.Responses.Status(http.StatusOK).Value.WithDescription("The request succeeded.")
-	ok.Headers = openapi3.Headers{"Forgeyard-Warning": {Ref: "#/components/headers/Warning"}}
-	m.addSchema(ok.Content.Get(jsonType).Schema, route.Call.Output())
+	if !m.local {
+		ok.Headers = openapi3.Headers{"Forgeyard-Warning": {Ref: "#/components/headers/Warning"}}
+	}
+	schema := ok.Content.Get(jsonType).Schema
+	if route.Call.IsStreamingServer() {
+		schema = schema.Value.Properties["result"] // the gateway would wrap each message, but the sidecar does not
+		ok.WithDescription("A stream. Each line is one JSON object of this schema.").WithContent(openapi3.NewContentWithSchemaRef(schema, []string{streamType}))
+	}
+	m.addSchema(schema, route.Call.Output())
 	op.Responses.Set("default", &openapi3.ResponseRef{Ref: "#/components/responses/Problem"})
 	m.into.AddOperation(strings.Replace(route.Path, "{scope}", "{id}", 1), route.Method, op)
 	return nil

@@ -41,7 +41,7 @@ func (m merge) field(s *openapi3.SchemaRef, f protoreflect.FieldDescriptor) *ope
 		if s.Ref != "" { // OpenAPI 3.0 ignores what stands beside a reference
 			s = openapi3.NewSchemaRef("", &openapi3.Schema{Type: s.Value.Type, AllOf: openapi3.SchemaRefs{{Ref: s.Ref}}})
 		}
-		s.Value.Nullable = f.Message() != nil // an absent message is written as null
+		s.Value.Nullable = f.Message() != nil && !m.local // the authority writes an absent message as null
 	}
 	return s
 }

@@ -204,6 +204,7 @@ func (s *Server) newJSONHandler(ctx context.Context, svc *service) (http.Handler
 	top.HandleFunc("GET /v1/watch", svc.handleWatchJSON) // streams are not the gateway's in-process form
 	top.HandleFunc("POST /v1/hold", svc.handleHoldJSON)
 	top.HandleFunc("GET /v1/blocked", svc.handleBlockedJSON)
+	top.HandleFunc("GET /openapi.json", handleOpenAPI)
 	return withBodyLimit(top), nil
 }
 

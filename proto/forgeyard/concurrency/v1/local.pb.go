@@ -1449,7 +1449,7 @@ func (x *StatusResponse) GetSite() string {
 
 type WatchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // empty: all of the caller's
+	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // required
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1880,7 +1880,7 @@ type BeginKeyRequest struct {
 	Content string                 `protobuf:"bytes,3,opt,name=content,proto3" json:"content,omitempty"`                // instead of the digest; it is not kept
 	Pid     int32                  `protobuf:"varint,4,opt,name=pid,proto3" json:"pid,omitempty"`                       // the process of the same user that executes it; 0: the caller's
 	HoldKey string                 `protobuf:"bytes,5,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // instead of a process: whoever shows the key of this hold, until that ends
-	// A fresh ULID, with which a caller who has missed the answer can complete what he
+	// A fresh ULID, with which a caller who has missed the answer can complete what it
 	// did not execute, or ask again for the same answer. Empty: one is made.
 	Attempt string `protobuf:"bytes,6,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	// Execute the request again if its stored outcome is a failure, unless the policy forbids that.

@@ -44,31 +44,33 @@ const (
 // caller is known by its peer credentials. The same is served as JSON.
 type LocalServiceClient interface {
 	// Hold acquires and keeps a scope for as long as the call lives: the hold is
-	// bound to the stream, and ends unclean when the stream does without Release
-	// (DESIGN 6.9).
+	// bound to the stream, and ends unclean when the stream does without Release.
 	Hold(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldEvent], error)
-	// Acquire acquires and keeps a scope for as long as a process lives, or, with
-	// neither, for as long as the caller's process lives.
+	// Acquire acquires a scope and binds the hold to the process pid or to the time
+	// detach. With neither, it lasts as long as the caller's process.
 	Acquire(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (*HoldEvent, error)
+	// Release ends a hold cleanly. It returns when running effects have an outcome.
 	Release(ctx context.Context, in *LocalReleaseRequest, opts ...grpc.CallOption) (*HoldEvent, error)
-	// Settle is how a cancelled operation ends in order: from now on no effect
-	// starts under the hold; the call returns when those under way have an
-	// outcome. The scope stays owned, so that the caller can bring his own record
-	// to its end before he releases it.
+	// Settle ends a cancelled operation cleanly. From now on no effect starts under
+	// the hold, and the call returns when running ones have an outcome. The scope
+	// stays owned, so that the caller can write its last record before the release.
 	Settle(ctx context.Context, in *LocalSettleRequest, opts ...grpc.CallOption) (*HoldEvent, error)
+	// Status returns the state of the sidecar, and the holds that the caller may see.
 	Status(ctx context.Context, in *StatusRequest, opts ...grpc.CallOption) (*StatusResponse, error)
-	// Watch streams every change of the caller's hold, or of all of his.
+	// Watch streams every change of one hold of the caller.
 	Watch(ctx context.Context, in *WatchRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[HoldEvent], error)
+	// Effects lists the effects of this machine, the newest first.
 	Effects(ctx context.Context, in *EffectsRequest, opts ...grpc.CallOption) (*EffectsResponse, error)
 	// BeginEffect is for what no proxy sees: a git push, a command for a device.
 	// When it returns a started effect its intent is durable, and the caller does
 	// it, and says with FinishEffect how it ended. A process that ends without
 	// that leaves it unknown. It is refused like a call to a provider.
 	BeginEffect(ctx context.Context, in *BeginEffectRequest, opts ...grpc.CallOption) (*BeginEffectResponse, error)
+	// FinishEffect records the outcome of an effect that BeginEffect has started.
 	FinishEffect(ctx context.Context, in *FinishEffectRequest, opts ...grpc.CallOption) (*FinishEffectResponse, error)
 	// BeginKey asks whether the caller may execute a request that has an idempotency
-	// key. Of all who ask, on every node, one is told "begun": he executes it, and
-	// says with CompleteKey how it ended. When his process ends without that, the
+	// key. Of all who ask, on every node, one is told "begun": it executes the request, and
+	// says with CompleteKey how it ended. When its process ends without that, the
 	// outcome is unknown at once.
 	BeginKey(ctx context.Context, in *BeginKeyRequest, opts ...grpc.CallOption) (*BeginKeyResponse, error)
 	// CompleteKey is for the process that has begun, and those that it has started.
@@ -279,31 +281,33 @@ type LocalService_WatchBlockedClient = grpc.ServerStreamingClient[WatchBlockedRe
 // caller is known by its peer credentials. The same is served as JSON.
 type LocalServiceServer interface {
 	// Hold acquires and keeps a scope for as long as the call lives: the hold is
-	// bound to the stream, and ends unclean when the stream does without Release
-	// (DESIGN 6.9).
+	// bound to the stream, and ends unclean when the stream does without Release.
 	Hold(*HoldRequest, grpc.ServerStreamingServer[HoldEvent]) error
-	// Acquire acquires and keeps a scope for as long as a process lives, or, with
-	// neither, for as long as the caller's process lives.
+	// Acquire acquires a scope and binds the hold to the process pid or to the time
+	// detach. With neither, it lasts as long as the caller's process.
 	Acquire(context.Context, *HoldRequest) (*HoldEvent, error)
+	// Release ends a hold cleanly. It returns when running effects have an outcome.
 	Release(context.Context, *LocalReleaseRequest) (*HoldEvent, error)
-	// Settle is how a cancelled operation ends in order: from now on no effect
-	// starts under the hold; the call returns when those under way have an
-	// outcome. The scope stays owned, so that the caller can bring his own record
-	// to its end before he releases it.
+	// Settle ends a cancelled operation cleanly. From now on no effect starts under
+	// the hold, and the call returns when running ones have an outcome. The scope
+	// stays owned, so that the caller can write its last record before the release.
 	Settle(context.Context, *LocalSettleRequest) (*HoldEvent, error)
+	// Status returns the state of the sidecar, and the holds that the caller may see.
 	Status(context.Context, *StatusRequest) (*StatusResponse, error)
-	// Watch streams every change of the caller's hold, or of all of his.
+	// Watch streams every change of one hold of the caller.
 	Watch(*WatchRequest, grpc.ServerStreamingServer[HoldEvent]) error
+	// Effects lists the effects of this machine, the newest first.
 	Effects(context.Context, *EffectsRequest) (*EffectsResponse, error)
 	// BeginEffect is for what no proxy sees: a git push, a command for a device.
 	// When it returns a started effect its intent is durable, and the caller does
 	// it, and says with FinishEffect how it ended. A process that ends without
 	// that leaves it unknown. It is refused like a call to a provider.
 	BeginEffect(context.Context, *BeginEffectRequest) (*BeginEffectResponse, error)
+	// FinishEffect records the outcome of an effect that BeginEffect has started.
 	FinishEffect(context.Context, *FinishEffectRequest) (*FinishEffectResponse, error)
 	// BeginKey asks whether the caller may execute a request that has an idempotency
-	// key. Of all who ask, on every node, one is told "begun": he executes it, and
-	// says with CompleteKey how it ended. When his process ends without that, the
+	// key. Of all who ask, on every node, one is told "begun": it executes the request, and
+	// says with CompleteKey how it ended. When its process ends without that, the
 	// outcome is unknown at once.
 	BeginKey(context.Context, *BeginKeyRequest) (*BeginKeyResponse, error)
 	// CompleteKey is for the process that has begun, and those that it has started.
