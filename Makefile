@@ -36,6 +36,7 @@ UNIT     = $$($(GO) list $(PKG) | grep -v '/e2e\(/\|$$\)')
 # So have the real clients, the searches and the simulator.
 E2E      = $$($(GO) list $(if $(filter ./...,$(PKG)),./e2e/...,$(PKG)) | grep -v '/e2e/\(suites/clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
 DRIVER  := e2e/suites/dashboard/browser
+PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata
 
 .PHONY: help
 help: ## List the targets
@@ -109,7 +110,7 @@ mutants:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: lint
-lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck; the command forgeyard compiles for macOS
+lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard compiles for macOS
 	@deploy/deps install lint
 	@out=$$(gofmt -l $$(git ls-files --cached --others --exclude-standard '*.go' ':!:*.pb.go' ':!:*.pb.gw.go')); if [ -n "$$out" ]; then echo "gofmt wants to change:"; echo "$$out"; exit 1; fi
 	$(GO) vet ./...
@@ -118,6 +119,8 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck; the command forgeyard
 	staticcheck=$$($(TOOL) -n staticcheck); for module in $(MODULES); do (cd $$module && $(GO) vet ./... && "$$staticcheck" ./...); done
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint
 	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep --untracked -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
+	flake8 --max-line-length=120 $(PYTHON_FILES)
+	mypy --strict --python-version=3.9 --cache-dir=$(BIN)/mypy $(PYTHON_FILES)
 
 # The newest release. It has every exported name of those before it.
 RELEASE := d0140f9
@@ -135,9 +138,10 @@ vuln: ## Look for known vulnerabilities in what the programs call (VULNDB=URL of
 	else echo "skipped: govulncheck cannot reach its database $(VULNDB)"; fi
 
 .PHONY: generate
-generate: ## Regenerate code and the OpenAPI document from proto/
+generate: ## Regenerate code and the OpenAPI documents from proto/
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf generate
-	$(GO) run ./proto/internal/openapi bin/apidocs.swagger.json proto/openapi.base.yaml proto/openapi.json
+	$(GO) run ./proto/internal/openapi authority bin/apidocs.swagger.json proto/openapi.base.yaml proto/openapi.json
+	$(GO) run ./proto/internal/openapi local bin/apidocs.swagger.json proto/local.openapi.base.yaml proto/local.openapi.json
 
 .PHONY: verify
 verify: generate ## Regenerate, then fail when the tree differs or go.mod is untidy

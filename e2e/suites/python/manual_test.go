@@ -1,0 +1,53 @@
+package python_test
+
+import (
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/device"
+	"github.com/forgeyard/concurrency/e2e/promise"
+	"github.com/forgeyard/concurrency/shared/archtest"
+)
+
+func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "clean")
+	page, err := os.ReadFile("../../../docs/python.md")
+	require.NoError(t, err)
+	examples := archtest.CodeBlocks(string(page), "python")
+	require.Len(t, examples, 2)
+	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "deploy.py"), []byte(examples[0]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_apps.py"), []byte(examples[1]), 0o600))
+
+	tokens := make(chan string, 1)
+	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		tokens <- r.Header.Get("Fencing-Token")
+		w.WriteHeader(http.StatusNoContent)
+	}))
+	t.Cleanup(plans.Close)
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	var lab device.Lab
+	t.Cleanup(lab.Serve(listener, "board-1").Close)
+	node := s.startSidecar(cluster.SidecarConfig{
+		Node:      "node-a",
+		Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}, {Name: "console", URL: "tcp://" + listener.Addr().String()}},
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Command: []string{filepath.Join(s.opts.Bin, "demo"), "-board", listener.Addr().String(), "device", "reset:"}, Timeout: waitTimeout}},
+	})
+
+	deploy := s.startPython(node.Socket, "deploy.py")
+	out := deploy.wait()
+	require.NoError(t, deploy.Err(), out)
+	require.Equal(t, "deployed with token "+<-tokens+"\n", out)
+
+	pytest := s.startPython(node.Socket, "-m", "pytest", "-q", "-n", "2", "test_apps.py")
+	require.Contains(t, pytest.wait(), "3 passed in ")
+	promise.Kept(t, device.Judge(lab.Log()))
+}

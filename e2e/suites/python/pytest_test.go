@@ -1,0 +1,111 @@
+package python_test
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+)
+
+// console is the board of testdata/test_board.py.
+type console struct {
+	t        *testing.T
+	listener *net.TCPListener
+}
+
+// startLab starts a sidecar that reaches the board, and resets it by adding a line to the file resets.
+func (s *stack) startLab() (*cluster.Sidecar, console) {
+	s.t.Helper()
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { listener.Close() })
+	return s.startSidecar(cluster.SidecarConfig{
+		Node:      "node-a",
+		Providers: []cluster.Provider{{Name: "console", URL: "tcp://" + listener.Addr().String()}},
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Command: []string{"/bin/sh", "-c", "echo >>" + s.opts.Dir + "/resets"}, Timeout: waitTimeout}},
+	}), console{s.t, listener}
+}
+
+// accept waits for the next test. That goes on when it gets a byte.
+func (c console) accept(pytest *program) (conn net.Conn, worker string, epoch uint64) {
+	c.t.Helper()
+	require.NoError(c.t, c.listener.SetDeadline(time.Now().Add(waitTimeout)))
+	conn, err := c.listener.Accept()
+	require.NoError(c.t, err, pytest.output())
+	c.t.Cleanup(func() { conn.Close() })
+	_, err = fmt.Fscanln(conn, &worker, &epoch)
+	require.NoError(c.t, err)
+	return conn, worker, epoch
+}
+
+func resume(t *testing.T, conn net.Conn) {
+	t.Helper()
+	_, err := conn.Write([]byte{1})
+	require.NoError(t, err)
+	_, err = io.Copy(io.Discard, conn) // until the test has closed its console
+	require.NoError(t, err)
+}
+
+func TestTwoPytestWorkersShareOneBoard(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "clean")
+	node, console := s.startLab()
+	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "-n", "2", "-v", "test_board.py::test_shares")
+	workers, last := map[string]bool{}, uint64(0)
+	for turn := range 4 {
+		conn, worker, epoch := console.accept(pytest)
+		if turn == 0 {
+			require.Regexp(t, `^test_board.py::test_shares\[\d\]$`, s.awaitQueued(node, 1).GetOwner().GetId())
+		}
+		require.Greater(t, epoch, last)
+		workers[worker], last = true, epoch
+		resume(t, conn)
+	}
+	out := pytest.wait()
+	t.Log(out)
+	require.NoError(t, pytest.Err())
+	require.Contains(t, out, " 4 passed in ")
+	require.Len(t, workers, 2)
+	require.True(t, poll.Until(waitTimeout, pollInterval, func() bool {
+		resets, _ := os.ReadFile(filepath.Join(s.opts.Dir, "resets")) // the last one may still run
+		return len(resets) == 4
+	}), "one reset after each test")
+}
+
+func TestAForceReleaseFailsOnlyTheTestThatHeldTheBoard(t *testing.T) {
+	t.Parallel()
+	for name, workers := range map[string]string{"alone": "0", "in a worker": "1"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startStack(t, "clean")
+			node, console := s.startLab()
+			pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "-n", workers, "--showlocals", "-k", "test_loses", "test_board.py")
+			failing := []string{"while_blocked", "and_ignores_it", "its_connection"}
+			for _, name := range failing {
+				conn, _, epoch := console.accept(pytest)
+				if name != "its_connection" {
+					resume(t, conn)
+				}
+				s.forceRelease(strconv.FormatUint(epoch, 10), "went home")
+			}
+			out := pytest.wait()
+			t.Log(regexp.MustCompile(`(?s)FAILED .*`).FindString(out))
+			for _, name := range failing {
+				require.Regexp(t, `FAILED test_board.py::test_loses_`+name+` - forgeyard.LostError: .* was lost: revoked \(.*went home\)`, out)
+			}
+			require.Regexp(t, `= 3 failed, 1 passed(, 4 deselected)? in `, out)
+			require.FileExists(t, filepath.Join(s.opts.Dir, "cleaned-up"))
+			require.FileExists(t, filepath.Join(s.opts.Dir, "not-interrupted-again"))
+		})
+	}
+}

@@ -1,0 +1,247 @@
+package python_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+)
+
+const (
+	debianPython = "/usr/bin/python3"
+	board        = "acme/device:board-1"
+	// waitTimeout bounds every wait of these tests.
+	waitTimeout  = 2 * time.Minute
+	pollInterval = 20 * time.Millisecond
+)
+
+var (
+	scratch  string
+	required = os.Getenv("CI") == "true"
+	programs = sync.OnceValues(func() (string, error) { return cluster.Programs(scratch) })
+	python   = sync.OnceValues(installClient)
+	hasTools = sync.OnceValue(func() bool {
+		return exec.Command(debianPython, "-c", "import venv, xdist, pip, wheel; import importlib.util as u; assert u.find_spec('setuptools')").Run() == nil
+	})
+)
+
+func TestMain(m *testing.M) {
+	var err error
+	if scratch, err = os.MkdirTemp("", "forgeyard-python-"); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		os.Exit(1)
+	}
+	code := m.Run()
+	os.RemoveAll(scratch)
+	os.Exit(code)
+}
+
+// installClient returns a Python that has the client. It installs a copy, because pip builds in the folder.
+func installClient() (string, error) {
+	source, env := filepath.Join(scratch, "source"), filepath.Join(scratch, "env")
+	if err := os.CopyFS(source, os.DirFS("../../../sidecar/client/python")); err != nil {
+		return "", err
+	}
+	installed := filepath.Join(env, "bin", "python")
+	for _, args := range [][]string{
+		{debianPython, "-m", "venv", "--system-site-packages", "--without-pip", env},
+		{installed, "-m", "pip", "--isolated", "install", "--no-index", "--no-build-isolation", "--no-cache-dir", source},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%v: %w: %s", args, err, out)
+		}
+	}
+	return installed, os.RemoveAll(source)
+}
+
+// longSession is the longest that an authority accepts by default, so that a busy machine ends no hold.
+func longSession() cluster.Session {
+	return cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: 2 * time.Second, Margin: 13 * time.Second}
+}
+
+// stack is an authority, and a folder in which Python runs.
+type stack struct {
+	t         *testing.T
+	opts      cluster.Options
+	authority *cluster.Authority
+	python    string
+	started   int
+}
+
+// startStack serves devices with the policy on_unclean_end.
+func startStack(t *testing.T, onUncleanEnd string) *stack {
+	t.Helper()
+	if !hasTools() {
+		require.False(t, required, "pytest, xdist, pip, setuptools or wheel is missing: run `make deps`")
+		t.Skip("needs pytest, xdist, pip, setuptools and wheel for " + debianPython + ": `make deps` installs them")
+	}
+	bin, err := programs()
+	require.NoError(t, err)
+	s := &stack{t: t, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}}
+	s.python, err = python()
+	require.NoError(t, err)
+	require.NoError(t, os.CopyFS(s.opts.Dir, os.DirFS("testdata")))
+	rule := map[string]any{"match": "acme/device:*", "why": "test", "on_unclean_end": onUncleanEnd}
+	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, cluster.Serving{
+		Policy: map[string]any{"version": 1, "rules": []any{rule}}, Timing: map[string]any{"lock_delay": "3s"},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.authority.Stop() })
+	return s
+}
+
+func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
+	s.t.Helper()
+	if c.Session == (cluster.Session{}) {
+		c.Session = longSession()
+	}
+	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, c)
+	require.NoError(s.t, err)
+	s.t.Cleanup(func() { _ = sidecar.Kill() })
+	return sidecar
+}
+
+// forgeyard runs the command of operators, and returns its output.
+func (s *stack) forgeyard(args ...string) string {
+	s.t.Helper()
+	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), append([]string{"concurrency"}, args...)...)
+	cmd.Env = []string{"FORGEYARD_CONFIG=" + s.authority.OperatorConfig}
+	out, err := cmd.CombinedOutput()
+	require.NoError(s.t, err, "%s", out)
+	return string(out)
+}
+
+func (s *stack) forceRelease(epoch, reason string) {
+	s.t.Helper()
+	s.forgeyard("force-release", board, "--epoch", epoch, "--reason", reason)
+}
+
+// awaitQueued waits until the sidecar has a request at this queue position.
+func (s *stack) awaitQueued(on *cluster.Sidecar, position int32) (queued *pb.HoldEvent) {
+	s.t.Helper()
+	local := on.Local()
+	defer local.Close()
+	require.True(s.t, poll.Until(waitTimeout, pollInterval, func() bool {
+		status, err := local.Status(s.t.Context())
+		require.NoError(s.t, err)
+		for _, h := range status.GetHolds() {
+			if h.GetPosition() == position {
+				queued = h
+			}
+		}
+		return queued != nil
+	}), "no request waits at position %d", position)
+	return queued
+}
+
+// program is a Python process.
+type program struct {
+	*cluster.Process
+	t     *testing.T
+	input io.WriteCloser
+	read  map[string]int // how many lines with each first word were returned
+}
+
+func (s *stack) startPython(socket string, args ...string) *program {
+	s.t.Helper()
+	s.started++
+	p := &program{t: s.t, read: map[string]int{}}
+	var inputErr, err error
+	p.Process, err = cluster.Start(cluster.Command{
+		Name: fmt.Sprint("python-", s.started), Path: s.python, Args: args, Dir: s.opts.Dir,
+		Prepare: func(cmd *exec.Cmd) {
+			cmd.Dir, cmd.Env = s.opts.Dir, []string{"FORGEYARD_SOCKET=" + socket, "PATH=" + s.opts.Bin, "COLUMNS=200"}
+			p.input, inputErr = cmd.StdinPipe()
+		},
+	})
+	require.NoError(s.t, err)
+	require.NoError(s.t, inputErr)
+	s.t.Cleanup(func() { _ = p.Kill() })
+	return p
+}
+
+// arguments are those of forgeyard.hold.
+type arguments = map[string]any
+
+// startHolder runs testdata/holder.py. Every warning, such as that of a socket left open, is an error.
+func (s *stack) startHolder(socket string, a arguments) *program {
+	s.t.Helper()
+	text, err := json.Marshal(a)
+	require.NoError(s.t, err)
+	return s.startPython(socket, "-W", "error", "-W", "ignore:This process:DeprecationWarning", "holder.py", string(text))
+}
+
+func (p *program) output() string {
+	p.t.Helper()
+	text, err := os.ReadFile(p.Log)
+	require.NoError(p.t, err)
+	return string(text)
+}
+
+// next waits for the next line that begins with a word, and returns the rest of it.
+func (p *program) next(word string) string {
+	p.t.Helper()
+	pattern := regexp.MustCompile(`(?m)^` + word + ` (.*)\n`)
+	var lines [][]string
+	poll.Until(waitTimeout, pollInterval, func() bool {
+		ended := p.hasEnded()
+		lines = pattern.FindAllStringSubmatch(p.output(), -1)
+		return ended || len(lines) > p.read[word]
+	})
+	require.Greater(p.t, len(lines), p.read[word], "no line begins with %q:\n%s", word, p.output())
+	p.read[word]++
+	return lines[p.read[word]-1][1]
+}
+
+func (p *program) hasEnded() bool {
+	select {
+	case <-p.Gone():
+		return true
+	default:
+		return false
+	}
+}
+
+func (p *program) send(command string) {
+	p.t.Helper()
+	_, err := io.WriteString(p.input, command+"\n")
+	require.NoError(p.t, err, p.output())
+}
+
+// do runs a command of holder.py, and returns its result.
+func (p *program) do(command string) string {
+	p.t.Helper()
+	p.send(command)
+	return p.next(command)
+}
+
+// finish lets holder.py leave its with block, and returns how that ended.
+func (p *program) finish() string {
+	p.t.Helper()
+	_ = p.input.Close() // closed already if the program has ended
+	out := p.wait()
+	require.NoError(p.t, p.Err(), out)
+	require.NotContains(p.t, out, "Traceback")
+	return p.next("end")
+}
+
+// wait returns the output of the program once it has ended. That must contain no hold key.
+func (p *program) wait() string {
+	p.t.Helper()
+	require.True(p.t, poll.Until(waitTimeout, pollInterval, p.hasEnded), "it has not ended:\n%s", p.output())
+	require.NotRegexp(p.t, `\b[0-9a-f]{32}\b`, p.output())
+	return p.output()
+}

@@ -1,0 +1,93 @@
+package python_test
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/promise"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+)
+
+func wholeTimeout() *durationpb.Duration { return durationpb.New(waitTimeout) }
+
+func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "reconcile")
+	node, other := s.startSidecar(cluster.SidecarConfig{Node: "node-a"}), s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
+	holder := s.startHolder(node.Socket, arguments{"scope": board})
+	epoch := holder.next("held")
+	first := s.startHolder(node.Socket, arguments{"scope": board, "wait": 600})
+	s.awaitQueued(node, 1)
+	second := s.startHolder(other.Socket, arguments{"scope": board, "wait": 600})
+	s.awaitQueued(other, 2)
+
+	for _, end := range []func(*cluster.Sidecar) error{(*cluster.Sidecar).Stop, (*cluster.Sidecar).Kill} {
+		require.NoError(t, end(node))
+		require.Equal(t, "ok", holder.do("await-uncertain"))
+		require.NoError(t, node.Restart(t.Context()))
+		require.Equal(t, "ok", holder.do("await-confirmed"))
+		require.Contains(t, s.forgeyard("leases"), epoch)
+		s.awaitQueued(node, 1)
+	}
+
+	require.NoError(t, node.Kill()) // the release has to wait for the next sidecar too
+	require.Equal(t, "ok", holder.do("await-uncertain"))
+	require.NoError(t, holder.input.Close())
+	require.NoError(t, node.Restart(t.Context()))
+	require.Equal(t, "released", holder.finish())
+	require.NotContains(t, holder.output(), "on_stop")
+	require.Equal(t, "released", first.finish())
+	require.Equal(t, "released", second.finish())
+}
+
+func TestASidecarThatDoesNotKnowTheHoldEndsIt(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	holder := s.startHolder(node.Socket, arguments{"scope": board})
+	holder.next("held")
+	require.NoError(t, node.Kill())
+	s.startSidecar(cluster.SidecarConfig{Node: "node-b", More: map[string]any{"local": map[string]any{"socket": node.Socket}}})
+	require.Regexp(t, `^LostError restarted: `, holder.do("sleep"))
+}
+
+func TestAFrozenOrDeadSidecarEndsTheHoldByTheClientsClock(t *testing.T) {
+	t.Parallel()
+	const expired = `^LostError expired: .* \(the hard deadline passed without a confirmation\)$`
+	session := cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second}
+	for name, end := range map[string]func(*cluster.Sidecar) error{"frozen": (*cluster.Sidecar).Pause, "dead": (*cluster.Sidecar).Kill} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := startStack(t, "free")
+			node, other := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session}), s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
+			idle, paused := s.startHolder(node.Socket, arguments{"scope": board + "-idle"}), s.startHolder(node.Socket, arguments{"scope": board})
+			releasing := s.startHolder(node.Socket, arguments{"scope": board + "-releasing"})
+			paused.next("held")
+			require.NoError(t, paused.Pause()) // from now on renewals wait in its socket
+			idle.next("held")
+			releasing.next("held")
+			require.NoError(t, end(node))
+			require.NoError(t, releasing.input.Close())
+			require.Equal(t, "ok", idle.do("await-uncertain"))
+
+			_, err := other.Local().Acquire(t.Context(), &pb.HoldRequest{Scope: board, Wait: wholeTimeout()})
+			require.NoError(t, err)
+			paused.send("check")
+			require.NoError(t, paused.Resume())
+			if result := paused.next("check"); !strings.HasPrefix(result, "LostError") {
+				promise.Kept(t, fmt.Errorf("node-b holds the scope, and the check of its former holder says: %s", result))
+			}
+			require.Regexp(t, expired, paused.finish())
+			require.Regexp(t, expired, idle.next("on_stop"))
+			require.Regexp(t, expired, idle.finish())
+			require.Regexp(t, `^UnreachableError .* was not released, and expires`, releasing.finish())
+			t.Log(idle.output())
+		})
+	}
+}

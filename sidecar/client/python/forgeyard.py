@@ -1,0 +1,558 @@
+# SPDX-License-Identifier: Apache-2.0
+"""Acquire Forgeyard leases through the sidecar of this machine.
+
+    with forgeyard.hold("acme/device:board-1", wait=600) as board:
+        flash(board.addresses["console"])
+
+A hold is bound to its connection, so it ends when the process dies. When the sidecar stops, the hold
+becomes uncertain, and is attached to the next sidecar by its key. It is lost when the sidecar says so,
+and at the hard deadline by this process's own clock when the sidecar says nothing. A loss is final.
+
+This module is also a pytest plugin with the fixture forgeyard_hold.
+
+Not guaranteed: that work stops which neither calls Hold.check nor passes on_stop.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import http.client
+import json
+import logging
+import os
+import signal
+import socket
+import threading
+import time
+import warnings
+from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator
+
+if TYPE_CHECKING:
+    import pytest
+
+__all__ = ["BusyError", "Error", "Hold", "LostError", "RefusedError", "SupersededError", "UnreachableError", "hold"]
+
+__tracebackhide__ = True  # pytest prints the arguments of each frame, and some contain the hold key
+
+# All times are seconds.
+_RETRY_PAUSE = 0.1
+_CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wait is longer than this
+_RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
+_RESPONSE_TIMEOUT = 60.0  # after the end of the wait, for a sidecar that is paused
+_RELEASE_TIMEOUT = 5.0  # after the hard deadline; without its authority, a sidecar responds only then
+
+_Message = dict[str, Any]
+
+
+class Error(Exception):
+    """Base class of all errors. reason is one word for programs, such as wait-timeout or revoked."""
+
+    def __init__(self, message: str, reason: str = "") -> None:
+        # Other users have chosen parts of the text. They must not control a terminal or forge a log line.
+        super().__init__("".join(c if c.isprintable() else ascii(c)[1:-1] for c in message))
+        self.reason = reason
+        self._raised_in_main_thread = False
+
+
+class RefusedError(Error):
+    """The request was not granted."""
+
+
+class BusyError(RefusedError):
+    """The request was not granted, because somebody else holds the scope."""
+
+
+class UnreachableError(Error):
+    """The sidecar did not respond, or the authority did not respond to the sidecar."""
+
+
+class LostError(Error):
+    """The hold has ended. Somebody else may have the scope."""
+
+
+class SupersededError(Error):
+    """A newer request replaces this holder. The scope is still owned: finish the current work and release it."""
+
+
+class _UnknownHoldError(RefusedError):
+    """The sidecar has no hold with the key."""
+
+
+def _read_clock() -> float:
+    """Return the clock of the sidecar's deadlines. Unlike time.monotonic, it counts a suspend."""
+    return time.clock_gettime(time.CLOCK_BOOTTIME)
+
+
+def _parse_duration(text: str) -> float:
+    return float(text.removesuffix("s"))
+
+
+def _find_socket() -> str:
+    """Return the socket that the command forgeyard would use."""
+    if named := os.environ.get("FORGEYARD_SOCKET"):
+        return named
+    state = os.environ.get("XDG_STATE_HOME", "")
+    if not os.path.isabs(state):
+        state = os.path.join(os.environ.get("HOME", ""), ".local/state")
+    paths = [
+        "/run/forgeyard-sidecar/local.sock",
+        "/run/forgeyard/sidecar.sock",
+        os.path.join(os.environ.get("XDG_RUNTIME_DIR", ""), "forgeyard/sidecar.sock"),
+        os.path.join(state, "forgeyard/sidecar.sock"),
+    ]
+    return next((path for path in paths if os.path.isabs(path) and os.access(path, os.W_OK)), paths[0])
+
+
+def _describe_holder(summary: _Message) -> str:
+    holder = summary.get("holder", {})
+    return f"{holder.get('kind')}:{holder.get('id')} on node {summary.get('node')} with epoch {summary.get('epoch')}"
+
+
+def _build_refusal(scope: str, event: _Message) -> Error:
+    """Return the error for the last event of a request that was not granted."""
+    reason, detail = event.get("reason", ""), event.get("detail", "")
+    advice = f"See `forgeyard concurrency explain {event.get('request', scope)}`"
+    if reason == "authority-unreachable":
+        return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason)
+    if "holder" in event and reason in ("refused", "wait-timeout"):
+        return BusyError(f"{scope} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason)
+    return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason)
+
+
+class _Sidecar:
+    """The connections of one hold. Each call has its own."""
+
+    def __init__(self, path: str) -> None:
+        self.path = path
+        self._lock = threading.Lock()
+        self._sockets: set[socket.socket] = set()
+        self._closed = False
+
+    def stream(self, route: str, body: _Message) -> Generator[_Message, None, None]:
+        """Post a request and yield each line of the response. It blocks without a timeout, until close."""
+        try:
+            with self._connect() as connection:
+                connection.request("POST", route, json.dumps(body), {"Content-Type": "application/json"})
+                with connection.getresponse() as response:
+                    self._check_status(response)
+                    for line in response:
+                        yield json.loads(line)
+        except (OSError, ValueError, http.client.HTTPException) as error:
+            raise self.build_unreachable_error(str(error)) from None
+
+    def call(self, route: str, body: _Message) -> _Message:
+        messages = list(self.stream(route, body))
+        if not messages:
+            raise self.build_unreachable_error("the response is empty")
+        return messages[0]
+
+    def close(self) -> None:
+        """Interrupt all calls, and fail later ones. The sidecar ends a hold that was not released."""
+        with self._lock:
+            self._closed = True
+            for sock in self._sockets:
+                with contextlib.suppress(OSError):  # the sidecar has closed it
+                    sock.shutdown(socket.SHUT_RDWR)
+
+    def build_unreachable_error(self, why: str) -> UnreachableError:
+        return UnreachableError(
+            f"the sidecar at {self.path} does not respond: {why}. Start it, or set FORGEYARD_SOCKET",
+            "sidecar-unreachable",
+        )
+
+    @contextlib.contextmanager
+    def _connect(self) -> Iterator[http.client.HTTPConnection]:
+        with socket.socket(socket.AF_UNIX) as sock:
+            sock.settimeout(1)  # connect would block on the full backlog of a paused sidecar
+            sock.connect(self.path)
+            sock.settimeout(None)
+            connection = http.client.HTTPConnection("sidecar")
+            connection.sock = sock
+            with self._lock:
+                if self._closed:
+                    raise ConnectionAbortedError("the hold has ended")
+                self._sockets.add(sock)
+            try:
+                yield connection
+            finally:
+                with self._lock:
+                    self._sockets.remove(sock)
+
+    def _check_status(self, response: http.client.HTTPResponse) -> None:
+        if response.status == 200:
+            return
+        problem = json.loads(response.read())
+        message = problem.get("message", response.reason)
+        if response.status >= 499:  # 499: a sidecar that stops has cancelled the call
+            raise self.build_unreachable_error(message)
+        reason = (problem.get("details") or [{}])[0].get("reason", "refused")
+        raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason)
+
+
+class Hold:
+    """The ownership of one scope, as hold returns it. Any thread may use it."""
+
+    scope: str
+    epoch: int  # the fencing token
+    lease: str
+    slots: list[int]  # of a scope with a capacity
+    base_urls: dict[str, str]  # by provider; they contain the hold key, which is a secret
+    addresses: dict[str, str]  # by provider: host:port or the path of a socket
+    unknown_effects: int  # after the release: requests with an unknown outcome
+
+    def __init__(self, sidecar: _Sidecar, request: _Message, on_stop: Callable[[Error], object] | None) -> None:
+        self.scope, self.epoch, self.lease, self.slots = request["scope"], 0, "", []
+        self.base_urls, self.addresses, self.unknown_effects = {}, {}, 0
+        self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
+        self._pid, self._started_at = os.getpid(), _read_clock()
+        self._claimed = ""  # the last lease that was claimed
+        self._changed = threading.Condition()  # guards the rest
+        self._callbacks: list[threading.Thread] = []
+        self._event: _Message = {}  # the latest one
+        self._granted = self._releasing = self._closed = False
+        self._uncertain_at = 0.0
+        self._deadline = self._started_at + _parse_duration(request["wait"]) + _RESPONSE_TIMEOUT
+        self._ended: Error | None = None  # the refusal, or the loss
+        self._superseded: SupersededError | None = None
+
+    def __repr__(self) -> str:
+        return f"<forgeyard.Hold {self.scope!r} epoch={self.epoch}>"
+
+    @property
+    def uncertain(self) -> bool:
+        """Whether the lease is not confirmed now. Start no change that bypasses the sidecar while it is."""
+        self._check_process()
+        with self._changed:
+            confirmed_until = min(self._uncertain_at, self._deadline)
+            return self._ended is not None or self._releasing or _read_clock() >= confirmed_until
+
+    def check(self) -> None:
+        """Raise LostError or SupersededError if the work has to stop. It reads the clock, and does no I/O."""
+        self._check_process()
+        with self._changed:
+            self._expire_if_due()
+            if error := self._ended or self._superseded:
+                if threading.current_thread() is threading.main_thread():
+                    error._raised_in_main_thread = True
+                raise error.with_traceback(None)
+            if self._releasing:
+                raise LostError(f"{self.scope} with epoch {self.epoch} was released", "released")
+
+    def sleep(self, seconds: float) -> None:
+        """Sleep like time.sleep, but raise the error of check as soon as there is one."""
+        until = _read_clock() + seconds
+        self.check()
+        while (left := until - _read_clock()) > 0:
+            with self._changed:
+                self._changed.wait(min(left, _CLOCK_INTERVAL))
+            self.check()
+
+    def _check_process(self) -> None:
+        if os.getpid() != self._pid:  # a fork has no threads, so it would not learn of a loss
+            raise Error(f"{self.scope} is held by process {self._pid}: use the hold there, not in a fork", "forked")
+
+    def _acquire(self) -> None:
+        for target in (self._watch_deadline, self._follow_events):
+            threading.Thread(target=target, name="forgeyard", daemon=True).start()
+        with self._changed:
+            self._changed.wait_for(lambda: self._granted or self._ended)
+        self.check()  # this process may have been paused since the grant
+
+    def _follow_events(self) -> None:
+        """Read events until the hold ends. Neither the hold nor the wait for it ends with a sidecar."""
+        request: _Message | None = self._request
+        disconnected_at = None
+        while request is not None:
+            error: Error = self._sidecar.build_unreachable_error("it closed the connection")
+            try:
+                for event in self._sidecar.stream("/v1/hold", request):
+                    disconnected_at = None
+                    self._apply_event(event)
+                    self._claim_grant(event)
+            except Error as failure:
+                error = failure
+            disconnected_at = disconnected_at or _read_clock()
+            self._handle_disconnect(error, disconnected_at)
+            time.sleep(_RETRY_PAUSE)
+            request = self._build_reconnect_request()
+
+    def _apply_event(self, event: _Message) -> None:
+        state = event.get("state")
+        with self._changed:
+            self._expire_if_due()  # first, so that a late renewal revives nothing
+            if self._ended:
+                return
+            self._event = event
+            if state == "owned":
+                self._granted, self.epoch, self.lease = True, int(event["epoch"]), event["lease"]
+                self.base_urls, self.addresses = event.get("base_urls", {}), event.get("addresses", {})
+                self.slots = event.get("slots", [])
+            if self._granted and (state == "owned" or "deadline_in" in event):
+                self._set_deadlines(event)
+            if not self._granted:
+                if event.get("final"):
+                    self._end(_build_refusal(self.scope, event))
+            elif not self._releasing:  # else the response to the release has the outcome
+                if event.get("final") or state in ("releasing", "lost", "unowned"):
+                    self._end(self._build_loss(event))
+                elif event.get("superseded_by") and not self._superseded:
+                    text = f"{self.scope} is superseded by {event['superseded_by']}: finish the work and release it"
+                    self._superseded = SupersededError(text, "superseded")
+                    self._start_callback(self._superseded)
+            self._changed.notify_all()
+
+    def _set_deadlines(self, event: _Message) -> None:
+        # The earlier of two forms counts. The duration is too long if the event was read late, and the
+        # clock reading means something else in another time namespace.
+        left = _parse_duration(event.get("deadline_in", "0s"))
+        self._deadline = _read_clock() + left
+        if reading := int(event.get("deadline_at_boottime", 0)):
+            self._deadline = min(self._deadline, reading / 1e9)
+        self._uncertain_at = 0.0
+        if event["state"] == "owned":
+            self._uncertain_at = self._deadline - left + _parse_duration(event.get("uncertain_in", "0s"))
+
+    def _claim_grant(self, event: _Message) -> None:
+        """Show the sidecar that this process is not paused. Otherwise the next request gets the scope."""
+        if event.get("state") == "acquiring" and event.get("lease", self._claimed) != self._claimed:
+            self._claimed = event["lease"]
+            with contextlib.suppress(Error):  # the next event says what became of the grant
+                self._sidecar.call("/v1/claim", {"hold_key": event["hold_key"]})
+
+    def _handle_disconnect(self, error: Error, since: float) -> None:
+        with self._changed:
+            self._uncertain_at = 0.0
+            if not self._granted:
+                queued = self._event.get("state") == "waiting" and isinstance(error, UnreachableError)
+                if not queued or _read_clock() - since > _RECONNECT_TIMEOUT:
+                    self._end(error)
+            elif isinstance(error, _UnknownHoldError) and not self._releasing:
+                self._end(self._build_loss({"reason": "restarted", "detail": "the sidecar does not know the hold"}))
+
+    def _build_reconnect_request(self) -> _Message | None:
+        """Return the request that attaches the hold or keeps the queue position, or None after the end."""
+        with self._changed:
+            if self._ended or self._releasing or self._closed:
+                return None
+            if self._granted:
+                return {"hold_key": self._event["hold_key"]}
+            wait = _parse_duration(self._request["wait"])
+            waited = min(_read_clock() - self._started_at, wait)
+            times = {"wait": f"{max(wait - waited, 0.001):.3f}s", "waited": f"{waited:.3f}s"}
+            return {**self._request, **times, "former_request": self._event.get("request", "")}
+
+    def _watch_deadline(self) -> None:
+        """End the hold while the other thread is blocked on a sidecar that is paused."""
+        with self._changed:
+            while not self._closed:
+                self._expire_if_due()
+                left = self._deadline - _read_clock()
+                self._changed.wait(min(left, _CLOCK_INTERVAL) if left > 0 else _CLOCK_INTERVAL)
+
+    def _expire_if_due(self) -> None:
+        now = _read_clock()
+        if self._closed or now < self._deadline + (_RELEASE_TIMEOUT if self._releasing else 0):
+            return
+        if not self._granted:
+            self._end(self._sidecar.build_unreachable_error("it has neither granted nor refused the request"))
+        elif not self._releasing:
+            detail = "the hard deadline passed without a confirmation"
+            if now < self._uncertain_at:  # renewed in time, so the lease has reached a limit of its own
+                detail = "its time is over: " + self._event.get("ends_why", "held for as long as the policy allows")
+            self._end(self._build_loss({"reason": "expired", "detail": detail}))
+        self._close()
+
+    def _build_loss(self, event: _Message) -> LostError:
+        reason = event.get("reason", "lost")
+        text = f"{self.scope} with epoch {self.epoch} was lost: {reason}"
+        if "detail" in event:
+            text += f" ({event['detail']})"
+        if "holder" in event:
+            text += f"; it is held by {_describe_holder(event['holder'])}"
+        return LostError(text, reason)
+
+    def _end(self, error: Error) -> None:
+        with self._changed:
+            if not self._ended:
+                self._ended = error
+                self._start_callback(error)
+                self._changed.notify_all()
+
+    def _start_callback(self, error: Error) -> None:
+        # In a thread of its own, so that a callback that blocks or raises stops no deadline.
+        if self._on_stop and self._granted and not self._releasing:
+            thread = threading.Thread(target=self._on_stop, args=(error,), name="forgeyard", daemon=True)
+            thread.start()
+            self._callbacks.append(thread)
+
+    def _release(self) -> None:
+        """Release the scope. Raise LostError if the hold had ended before, also if only the sidecar knew that."""
+        with self._changed:
+            self._expire_if_due()
+            self._releasing = True
+            if self._ended:
+                raise self._ended
+        event = self._send_release()
+        self.unknown_effects = event.get("unknown_effects", 0)
+        if self.unknown_effects:
+            text = "%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`"
+            logging.getLogger("forgeyard").warning(text, self.scope, self.unknown_effects)
+        if event.get("state") == "lost" or event.get("reason") != "released":
+            self._ended = self._build_loss(event)
+            raise self._ended
+
+    def _send_release(self) -> _Message:
+        while True:
+            try:
+                return self._sidecar.call("/v1/release", {"hold_key": self._event["hold_key"]})
+            except _UnknownHoldError:
+                return {"state": "lost", "detail": "the sidecar had ended the hold before its release"}
+            except UnreachableError:
+                if self._closed:  # by _expire_if_due
+                    raise self._sidecar.build_unreachable_error(f"{self.scope} was not released, and expires") from None
+            time.sleep(_RETRY_PAUSE)
+
+    def _close(self) -> None:
+        with self._changed:
+            self._closed = True
+            self._sidecar.close()
+            self._changed.notify_all()
+
+    def _finish(self) -> None:
+        if os.getpid() != self._pid:  # a fork that leaves the block must not end the hold of its parent
+            return
+        try:
+            if self._granted:
+                self._release()
+        finally:
+            self._close()
+            for thread in self._callbacks:
+                thread.join()
+
+
+@contextlib.contextmanager
+def hold(
+    scope: str,
+    *,
+    wait: float = 0,
+    holder: str | None = None,
+    priority: int = 0,
+    patient: bool = False,
+    socket_path: str | None = None,
+    on_stop: Callable[[Error], object] | None = None,
+) -> Iterator[Hold]:
+    """Acquire a scope for a with block, and release it at the end, also after an exception.
+
+    wait is how many seconds to wait for a busy scope, and with patient for a closed one too. holder is the
+    name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
+    superseded and when it is lost. The end of the block waits for it.
+
+    Entering raises BusyError, RefusedError, UnreachableError, or an error of Hold.check. Leaving raises
+    LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
+    """
+    request = {"scope": scope, "wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
+    if holder is not None:
+        kind, _, name = holder.partition(":")
+        request["holder"] = {"kind": kind, "id": name}
+    held = Hold(_Sidecar(os.path.abspath(socket_path or _find_socket())), request, on_stop)
+    try:
+        held._acquire()
+        yield held
+    except KeyboardInterrupt:
+        with contextlib.suppress(Error):  # the user wants the program to end, whatever became of the hold
+            held._finish()
+        raise
+    except BaseException:
+        held._finish()
+        raise
+    held._finish()
+
+
+class _TestHolds:
+    """The holds of one pytest test. An error of any of them is raised in the test."""
+
+    def __init__(self, test_id: str, run_test: Callable[[], None]) -> None:
+        self._holder = "run:" + test_id.encode(errors="replace")[-200:].decode(errors="ignore")
+        self._run_test = run_test
+        self._stack = contextlib.ExitStack()
+        self._holds: list[Hold] = []
+        self._stopped: Error | None = None
+        self._raised: BaseException | None = None
+        self._interruptible = False
+
+    def acquire(self, scope: str, *, wait: float = 600, **options: Any) -> Hold:
+        options.setdefault("holder", self._holder)
+        self._holds.append(self._stack.enter_context(hold(scope, wait=wait, on_stop=self._send_signal, **options)))
+        return self._holds[-1]
+
+    def run_test(self) -> None:
+        try:
+            self._run_interruptibly()
+            self._check_holds()  # the test may have caught the error
+        except Error as error:
+            self._raised = error
+            raise
+
+    def _run_interruptibly(self) -> None:
+        try:
+            try:
+                self._interruptible = True
+                self._check_holds()
+                self._run_test()
+            finally:
+                self._interruptible = False
+        except Error:
+            raise
+        except Exception as error:  # if a loss has caused it, the test fails with that
+            if isinstance(error, ConnectionError) and self._holds:
+                self._holds[0].sleep(1)  # the sidecar cuts connections before it sends the event
+            self._check_holds()
+            raise
+
+    def release(self) -> None:
+        try:
+            self._stack.close()
+        except LostError as error:
+            if error is not self._raised:  # else the test has failed with it already
+                raise error.with_traceback(None)  # without the frames of contextlib
+
+    def handle_signal(self, *_: object) -> None:
+        if self._interruptible and self._stopped:
+            self._interruptible = False  # only once, so that the test can clean up
+            if not self._stopped._raised_in_main_thread:
+                raise self._stopped
+
+    def _send_signal(self, error: Error) -> None:
+        self._stopped = error
+        # Only a signal interrupts a blocking call. SIGURG is ignored by default, so a late one does no harm.
+        while self._interruptible:  # Python misses a signal that arrives just before such a call
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGURG)
+            time.sleep(_RETRY_PAUSE)
+
+    def _check_holds(self) -> None:
+        for held in self._holds:
+            held.check()
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Register the fixture. Only pytest calls this, so other programs do not import pytest."""
+    import pytest
+
+    class Fixtures:
+        @pytest.fixture
+        def forgeyard_hold(self, request: pytest.FixtureRequest) -> Callable[..., Hold]:
+            """A function like forgeyard.hold that holds a scope until the test ends. A loss fails the test."""
+            holds = _TestHolds(request.node.nodeid, request.node.runtest)
+            # An exception that is raised inside runtest fails one test. Elsewhere it could end the session.
+            patch = pytest.MonkeyPatch()
+            patch.setattr(request.node, "runtest", holds.run_test)
+            request.addfinalizer(patch.undo)
+            if threading.current_thread() is threading.main_thread():
+                previous = signal.signal(signal.SIGURG, holds.handle_signal)
+                request.addfinalizer(lambda: signal.signal(signal.SIGURG, previous or signal.SIG_DFL))
+            else:
+                warnings.warn("forgeyard: a loss cannot interrupt a test outside the main thread: call check()")
+            request.addfinalizer(holds.release)
+            return holds.acquire
+
+    config.pluginmanager.register(Fixtures(), "forgeyard-fixtures")
