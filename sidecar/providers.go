@@ -147,7 +147,7 @@ func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, sco
 		provider.Aliases = append(provider.Aliases, u)
 	}
 	p.Add(at, conf.applyRoutesAndProfile(&provider))
-	if conf.CAFile != "" {
+	if provider.CAFile = conf.CAFile; conf.CAFile != "" {
 		if provider.Roots, err = identity.LoadPool(conf.CAFile); err != nil {
 			p.Add(at+".ca_file", err)
 		}

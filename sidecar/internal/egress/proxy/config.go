@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"cmp"
-	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -33,6 +32,7 @@ type Provider struct {
 	Aliases []*url.URL     // other URLs by which it refers to itself in responses
 	Scopes  scope.Patterns // the scopes that may use it; empty: all
 	Roots   *x509.CertPool
+	CAFile  string // that Roots was read from; each TLS handshake reads it again
 	Routes  route.Table
 	Signed  []route.Signature // requests that have one are sent with nothing added
 	Limits  int               // the status with which it rejects a request before any work (rate limit); 0: none
@@ -73,10 +73,6 @@ func checkBaseURL(u *url.URL) error {
 		return errors.New("must have neither user, query nor fragment")
 	}
 	return nil
-}
-
-func (p Provider) tlsConfig() *tls.Config {
-	return &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: p.Roots, ServerName: p.URL.Hostname(), NextProtos: []string{"http/1.1"}}
 }
 
 // Journal is the record that the proxy needs.

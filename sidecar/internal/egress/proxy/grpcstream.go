@@ -112,7 +112,7 @@ func (u *upstream) newHTTP2Transport() *http.Transport {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP2(u.provider.URL.Scheme == "https")
 	protocols.SetUnencryptedHTTP2(u.provider.URL.Scheme == "http")
-	secure := u.provider.tlsConfig()
+	secure := u.tlsConfig()
 	secure.NextProtos = nil // by protocols
 	return &http.Transport{DisableCompression: true, TLSClientConfig: secure, Protocols: protocols}
 }

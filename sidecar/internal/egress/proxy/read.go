@@ -86,7 +86,7 @@ func (u *upstream) readTransport() http.RoundTripper {
 	defer u.mu.Unlock()
 	if u.pooled == nil {
 		u.pooled = &http.Transport{
-			DialContext: u.dialHangUpTolerant, DisableCompression: true, TLSClientConfig: u.provider.tlsConfig(), MaxIdleConnsPerHost: maxIdle,
+			DialContext: u.dialHangUpTolerant, DisableCompression: true, TLSClientConfig: u.tlsConfig(), MaxIdleConnsPerHost: maxIdle,
 			IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.readTimeout,
 		}
 	}

@@ -61,6 +61,7 @@ type options struct {
 	form   errorform.Form // known leaves it empty, so that refused finds the problem document
 	free   func(*os.File) (int64, error)
 	roots  *x509.CertPool // p speaks TLS
+	caFile string
 	// aliases are p's; more are providers beside it.
 	aliases []*url.URL
 	more    []proxy.Provider
@@ -94,7 +95,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	}
 	b := &bench{t: t, gate: gate.New(clock.System()), journal: j, file: path, logs: logs}
 	b.proxy, err = proxy.New(proxy.Config{
-		Node: "n1", Providers: append([]proxy.Provider{{Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes, Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form, Roots: o.roots, FencingSignature: o.signer != nil}}, o.more...), Gate: b.gate, Journal: j, Confirmer: confirmer(o.confirm), Signer: o.signer, Clock: clock.System(), Log: log,
+		Node: "n1", Providers: append([]proxy.Provider{{Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes, Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form, Roots: o.roots, CAFile: o.caFile, FencingSignature: o.signer != nil}}, o.more...), Gate: b.gate, Journal: j, Confirmer: confirmer(o.confirm), Signer: o.signer, Clock: clock.System(), Log: log,
 		Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, CallLimit: o.limit, BodyLimit: o.body, SpoolDir: t.TempDir(), Free: o.free,
 	})
 	require.NoError(t, err)

@@ -2,6 +2,7 @@ package proxy
 
 import (
 	"context"
+	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
@@ -18,6 +19,7 @@ import (
 type upstream struct {
 	provider    Provider
 	address     string
+	caFile      *caFile // nil: the roots never change
 	client      *http1.Client
 	readTimeout time.Duration // until the response to a read begins
 
@@ -31,14 +33,22 @@ type upstream struct {
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
 	u := &upstream{
-		provider: p, address: p.dialAddress(), client: client, readTimeout: cfg.CallLimit,
+		provider: p, address: p.dialAddress(), caFile: newCAFile(p, cfg.Log), client: client, readTimeout: cfg.CallLimit,
 		dialer: newDialer(cfg), readDialer: dialer{connect: cfg.Dial.orDefault(&net.Dialer{})},
 		idle: pool{clock: cfg.Clock}, idleReads: pool{clock: cfg.Clock},
 	}
 	if p.URL.Scheme == "https" {
-		u.dialer.tls, u.readDialer.tls = p.tlsConfig(), p.tlsConfig()
+		u.dialer.tls, u.readDialer.tls = u.tlsConfig(), u.tlsConfig()
 	}
 	return u
+}
+
+func (u *upstream) tlsConfig() *tls.Config {
+	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: u.provider.Roots, ServerName: u.provider.URL.Hostname(), NextProtos: []string{"http/1.1"}}
+	if u.caFile != nil { // RootCAs cannot change, so the file takes over the verification
+		c.InsecureSkipVerify, c.VerifyConnection = true, u.caFile.verifyConnection
+	}
+	return c
 }
 
 func (p Provider) dialAddress() string {
