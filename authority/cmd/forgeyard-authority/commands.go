@@ -71,11 +71,13 @@ func newServeCommand(l *configLoader) *cobra.Command {
 			"and quotas if they are valid, and keeps the present ones otherwise. Other changes need\n" +
 			"a restart.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			hangups := make(chan os.Signal, 1)
+			signal.Notify(hangups, syscall.SIGHUP) // from here to the exit: a reload during the start or the stop must not end the process
 			cfg, err := l.load(cmd)
 			if err != nil {
 				return err
 			}
-			return serve(cmd.Context(), cfg, serveHooks{reload: func() (authority.Config, error) { return l.load(cmd) }})
+			return serve(cmd.Context(), cfg, serveHooks{hangups: hangups, reload: func() (authority.Config, error) { return l.load(cmd) }})
 		}}
 	l.addFlags(cmd)
 	return cmd
@@ -85,7 +87,8 @@ func newServeCommand(l *configLoader) *cobra.Command {
 type serveHooks struct {
 	former    []authority.Addresses            // of earlier starts, to be used again; may be empty
 	announced func(authority.Addresses) error  // learns the addresses; may be nil
-	reload    func() (authority.Config, error) // reads the configuration again, on SIGHUP; nil: SIGHUP ends the process
+	reload    func() (authority.Config, error) // reads the configuration again, for each of hangups; nil: SIGHUP ends the process
+	hangups   <-chan os.Signal
 }
 
 // serve runs an authority until ctx is done.
@@ -115,10 +118,7 @@ func serve(ctx context.Context, cfg authority.Config, h serveHooks) error {
 		}()
 	}
 	if h.reload != nil {
-		hangups := make(chan os.Signal, 1)
-		signal.Notify(hangups, syscall.SIGHUP)
-		defer signal.Stop(hangups)
-		go reloadOnSignal(ctx, hangups, a, h.reload)
+		go reloadOnSignal(ctx, h.hangups, a, h.reload)
 	}
 	err = a.Run(ctx)
 	if cause := context.Cause(ctx); err == nil && cause != nil && !errors.Is(cause, context.Canceled) {

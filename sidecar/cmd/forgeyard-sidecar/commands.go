@@ -63,16 +63,30 @@ func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 func newRunCommand(environ []string) *cobra.Command {
 	return addConfigFlags(&cobra.Command{Use: "run", Short: "Serve controllers until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			hangups := make(chan os.Signal, 1)
+			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
 			cfg, err := loadConfig(cmd, environ)
 			if err != nil {
 				return err
 			}
-			return runSidecar(cmd.Context(), cfg, environ, func(sidecar.Ready) {})
+			return runSidecar(cmd.Context(), cfg, environ, hangups, func(sidecar.Ready) {})
 		}})
 }
 
-// runSidecar runs a sidecar until ctx is done. announced is called once it serves.
-func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, announced func(sidecar.Ready)) error {
+// logHangups tells who expects a reload that there is none.
+func logHangups(ctx context.Context, hangups <-chan os.Signal, log *zap.Logger) {
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-hangups:
+			log.Info("SIGHUP is ignored: the ca_file of a provider is read for each new connection, and other changes need a restart")
+		}
+	}
+}
+
+// runSidecar runs a sidecar until ctx is done. announced is called once it serves. hangups may be nil.
+func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, hangups <-chan os.Signal, announced func(sidecar.Ready)) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the leases
 	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
 	if err != nil {
@@ -86,6 +100,7 @@ func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, annou
 		defer publishSocketPath(cfg.Socket(), environ, log)()
 	}
 	s.KeepSockets(environ)
+	go logHangups(ctx, hangups, log)
 	go s.TrySwitch(ctx)
 	go func() {
 		select {

@@ -40,7 +40,7 @@ func newDevCommand(environ []string) *cobra.Command {
 			if err := d.checkNodeNameFree(cmd.Context()); err != nil {
 				return err
 			}
-			return d.addDataDirAdvice(runSidecar(cmd.Context(), d.cfg, environ, d.printNextSteps))
+			return d.addDataDirAdvice(runSidecar(cmd.Context(), d.cfg, environ, nil, d.printNextSteps))
 		},
 	})
 	f := cmd.Flags()
