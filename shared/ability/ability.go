@@ -43,6 +43,8 @@ const (
 	// Reclaim: a node keeps its leases through a failover that could not be recovered. An older authority
 	// has no such command, and the leases end.
 	Reclaim Name = "reclaim"
+	// DetachPID: a detached hold also ends with a process. An older sidecar would keep it for its whole time.
+	DetachPID Name = "detach-pid"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -74,7 +76,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
+	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, DetachPID, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
 		out = append(out, string(n))
 	}
 	return out
@@ -112,6 +114,8 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "Acquire.keep_for":     Keeps,
 	protoPackagePrefix + "Acquire.if_kept":      Keeps,
 	protoPackagePrefix + "Command.give_back":    Keeps,
+
+	protoPackagePrefix + "DetachRequest.pid": DetachPID,
 
 	protoPackagePrefix + "HandOverRequest.timeout": HandoverTimeout,
 

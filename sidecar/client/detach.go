@@ -23,9 +23,15 @@ import (
 // If the sidecar does not respond, Detach retries until the hard deadline. Errors: ErrUnreachable,
 // *RefusedError, ctx's.
 func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
+	return h.DetachToProcess(ctx, d, 0)
+}
+
+// DetachToProcess is Detach, and the hold also ends unclean when the process pid ends. That is one of the
+// same user, or an ancestor of this one. 0 names none.
+func (h *Hold) DetachToProcess(ctx context.Context, d time.Duration, pid int32) error {
 	h.mu.Lock()
 	h.released = true // the stream is not opened again, which would bind the hold to it
-	r, deadline := &pb.DetachRequest{HoldKey: h.last.GetHoldKey(), Detach: durationpb.New(d)}, h.event.Deadline
+	r, deadline := &pb.DetachRequest{HoldKey: h.last.GetHoldKey(), Detach: durationpb.New(d), Pid: pid}, h.event.Deadline
 	h.mu.Unlock()
 	h.cancelContext(nil)
 	h.markEnded()

@@ -77,6 +77,10 @@ type Binding struct {
 	// names the processes above it, in the form of Spared: "pid@start", between spaces.
 	Pausable  bool   `json:"pausable,omitempty"`
 	Ancestors string `json:"ancestors,omitempty"`
+	// WatchedPID and WatchedStart name a process whose end also ends a detached hold. It is no caller:
+	// what it starts is not nested in the hold.
+	WatchedPID   int    `json:"watched_pid,omitempty"`
+	WatchedStart uint64 `json:"watched_start,omitempty"`
 }
 
 // Ending holds the options of Release.

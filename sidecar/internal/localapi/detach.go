@@ -3,6 +3,7 @@ package localapi
 import (
 	"context"
 
+	"go.uber.org/zap"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -20,13 +21,68 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 		return nil, toStatus(&inputError{"hold_key", "", "must be of a hold that is bound to a stream or a time, and that has no work"})
 	}
 	b, err := parseBinding(Peer{}, &pb.HoldRequest{Detach: durationpb.New(r.GetDetach().AsDuration())})
-	if err == nil {
-		err = v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b)
-	}
 	if err != nil {
 		return nil, toStatus(err)
 	}
+	b.WatchedPID, b.WatchedStart = held.Binding.WatchedPID, held.Binding.WatchedStart
+	if r.GetPid() != 0 {
+		process, err := findProcessToWatch(ctx, int(r.GetPid()))
+		if err != nil {
+			return nil, toStatus(err)
+		}
+		b.WatchedPID, b.WatchedStart = process.PID, process.StartTime
+		defer v.s.watchDetached(key, b) // also after an error, because the binding may be in force
+	}
+	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
+		return nil, toStatus(err)
+	}
 	return &pb.DetachResponse{}, nil
+}
+
+// findProcessToWatch also accepts an ancestor of another user: a runner often is root, and its jobs are not.
+func findProcessToWatch(ctx context.Context, pid int) (node.Binding, error) {
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return node.Binding{}, err
+	}
+	named, _ := translateCallerPID(peer.PID, pid) // newProcessBinding gives the reason
+	for _, ancestor := range peer.listAncestry() {
+		if ancestor.PID == named {
+			return ancestor, nil
+		}
+	}
+	return newProcessBinding(peer, pid)
+}
+
+// watchDetached abandons a detached hold when the process that b watches ends, unless the hold watches
+// another one by then.
+func (s *Server) watchDetached(key ownership.Key, b node.Binding) {
+	if b.WatchedPID == 0 {
+		return
+	}
+	ctx, cancel := context.WithCancel(s.root)
+	notices, err := s.cfg.Keeper.Watch(ctx, key)
+	if err != nil { // the hold has ended, or the sidecar stops
+		cancel()
+		return
+	}
+	go func() { // a runner can outlive thousands of holds
+		defer cancel()
+		for range notices {
+		}
+	}()
+	go func() {
+		defer cancel()
+		if err := awaitExit(ctx, b.WatchedPID, b.WatchedStart); err != nil {
+			if ctx.Err() == nil {
+				s.cfg.Log.Error("watch process", zap.Int("pid", b.WatchedPID), zap.Error(err))
+			}
+			return
+		}
+		if held, err := s.cfg.Keeper.Held(ctx, key); err == nil && held.Binding.WatchedPID == b.WatchedPID && held.Binding.WatchedStart == b.WatchedStart {
+			s.cfg.Keeper.Abandon(key)
+		}
+	}()
 }
 
 // isDetached reports whether a hold is bound to a time, so that the end of its stream does not end it.

@@ -218,6 +218,7 @@ func (s *Server) watchRestored(ctx context.Context) error {
 		if h.Binding.PID != 0 && !h.Binding.Stream {
 			s.watchProcess(h.Term.Key, h.Binding)
 		}
+		s.watchDetached(h.Term.Key, h.Binding)
 	}
 	for _, b := range s.cfg.Keys.Running() {
 		s.watchAttempt(b)

@@ -1187,6 +1187,7 @@ type DetachRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
 	Detach        *durationpb.Duration   `protobuf:"bytes,2,opt,name=detach,proto3" json:"detach,omitempty"` // the hold ends after this time, at most 24 hours
+	Pid           int32                  `protobuf:"varint,3,opt,name=pid,proto3" json:"pid,omitempty"`      // it also ends with this process: one of the same user, or an ancestor of the caller. 0: as before
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1233,6 +1234,13 @@ func (x *DetachRequest) GetDetach() *durationpb.Duration {
 		return x.Detach
 	}
 	return nil
+}
+
+func (x *DetachRequest) GetPid() int32 {
+	if x != nil {
+		return x.Pid
+	}
+	return 0
 }
 
 type DetachResponse struct {
@@ -2712,10 +2720,11 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"command_id\x18\xe8\a \x01(\tR\tcommandId\"1\n" +
 	"\x10GiveBackResponse\x12\x1d\n" +
 	"\n" +
-	"given_back\x18\x01 \x01(\bR\tgivenBack\"]\n" +
+	"given_back\x18\x01 \x01(\bR\tgivenBack\"o\n" +
 	"\rDetachRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x121\n" +
-	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\"\x10\n" +
+	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\x12\x10\n" +
+	"\x03pid\x18\x03 \x01(\x05R\x03pid\"\x10\n" +
 	"\x0eDetachResponse\"\x0f\n" +
 	"\rStatusRequest\"\xa2\x03\n" +
 	"\x0eStatusResponse\x12\x12\n" +
