@@ -140,7 +140,7 @@ func (s *site) run(st step, given values) *job {
 	s.t.Helper()
 	command, env := s.read(st.Step)
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
-	j := &job{t: s.t, cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+strings.Replace(command, "COMMAND", work, 1)), log: command}
+	j := &job{t: s.t, cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+strings.Replace(strings.TrimPrefix(command, "exec "), "COMMAND", work, 1)), log: command}
 	j.cmd.Dir = s.t.TempDir()
 	j.cmd.Env = []string{"PATH=" + s.bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.sockets[s.started%2]}
 	var expressions []string

@@ -30,6 +30,9 @@ type commandBuilder struct {
 // buildJobCommand returns the shell command of a job, and the variables that it needs.
 func (p *Plan) buildJobCommand(j Job) (string, []Setting) {
 	b := commandBuilder{plan: p, env: []Setting{}}
+	if p.System.signalsOnlyTheShell() {
+		b.words = append(b.words, "exec")
+	}
 	for _, l := range j.Locks {
 		b.appendRunCommand(l)
 	}

@@ -63,6 +63,9 @@ func (r Result) YAML() (string, error) {
 	}
 	if len(r.Steps) > 0 {
 		b.WriteString("\n# Put the command of each job in the place of " + Placeholder + ". --jobs prints this part without the #.\n")
+		if strings.HasPrefix(r.Steps[0].Command, "exec ") {
+			b.WriteString("# exec lets a cancel reach it. Nothing after it runs, so put several commands into one script.\n")
+		}
 	}
 	return b.String() + r.Jobs("#   "), nil
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 )
 
+// signalsOnlyTheShell reports whether a cancel signals the shell of a step, and not what that has started.
+func (s System) signalsOnlyTheShell() bool { return s == GitHub || s == Azure }
+
 // formatStep writes a command and its variables in the syntax of the system.
 func (s System) formatStep(command string, env []Setting) string {
 	switch s {

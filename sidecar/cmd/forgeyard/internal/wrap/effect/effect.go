@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
@@ -150,6 +151,7 @@ func (u *effectRun) beginAndRunCommand(ctx context.Context) error {
 	signals := make(chan os.Signal, 8) // from here on they are the command's
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
+	cijob.TerminateOnCancel(u.app)
 	w, stop := u.newHoldWatcher(ctx, c, e, signals)
 	defer stop()
 	select {

@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
@@ -104,6 +105,7 @@ func (o *onceRun) runOnce(ctx context.Context) error {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
+	cijob.TerminateOnCancel(o.app)
 	o.until = o.clock.Boot().Add(o.flags.wait.Time)
 	return o.runOnceAtOwningSite(ctx, signals)
 }

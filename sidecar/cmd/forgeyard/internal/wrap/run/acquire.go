@@ -9,13 +9,17 @@ import (
 	"os"
 	"os/signal"
 	"slices"
+	"strconv"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -30,6 +34,7 @@ const maxDetach = 24 * time.Hour
 type acquireFlags struct {
 	runFlags
 	limit cli.Period
+	pid   int32 // 0: none
 	out   exportFlags
 }
 
@@ -68,6 +73,7 @@ func (f *acquireFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	addFlagGroup(set, "For the following steps", func(set *pflag.FlagSet) {
 		set.Var(&f.limit, "for", "how long the lease lasts from its grant on, unless it is released; at most 24h (required)")
+		set.Func("pid", "also end the lease when the process with this `id` ends, such as the runner of the job", f.parsePID)
 		f.out.addFlags(set)
 	})
 	ofRun, ofCommand := pflag.NewFlagSet("", pflag.ContinueOnError), pflag.NewFlagSet("", pflag.ContinueOnError)
@@ -80,6 +86,29 @@ func (f *acquireFlags) addFlags(set *pflag.FlagSet) {
 		}
 	})
 	set.Lookup("keep-for").Usage = "after forgeyard release --succeeded, keep the scopes this long for the next job of --lineage, on any machine"
+}
+
+func (f *acquireFlags) parsePID(text string) error {
+	pid, err := strconv.ParseInt(text, 10, 32)
+	if err != nil || pid <= 0 {
+		return errors.New("must be the id of a process, as `echo $$` prints it")
+	}
+	f.pid = int32(pid)
+	return nil
+}
+
+// checkSidecarSupportsPID rejects --pid before the wait, and not after the grant.
+func (f *acquireFlags) checkSidecarSupportsPID(ctx context.Context, c *client.Client) error {
+	if f.pid == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
+	defer cancel()
+	st, err := c.API().Status(ctx, &pb.StatusRequest{})
+	if err != nil {
+		return nil // the request waits for the sidecar, or reports why it cannot
+	}
+	return ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), &pb.DetachRequest{Pid: f.pid})
 }
 
 // checkAndBuildRun returns the request, or what is wrong with the arguments.
@@ -103,17 +132,29 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
+	cijob.TerminateOnCancel(r.app)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed output must release the scopes
+	if f.pid != 0 {
+		if err := cijob.TerminateOnExit(a, int(f.pid)); err != nil {
+			return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("--pid %d: must be a process that runs: %v", f.pid, err)}
+		}
+	}
 	at, err := r.newSidecarConn()
 	if err != nil {
 		return r.finishRefused(err)
 	}
 	defer func() { at.Close() }()
 	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client)
+	if err == nil {
+		err = f.checkSidecarSupportsPID(ctx, at.Client)
+	}
 	if err != nil {
 		return acquireFailedError(r, err)
 	}
 	steps := stepHolds{before: r.markEndedInheritedLeases(holds), earlier: r.planExtension(holds)}
+	if f.pid != 0 { // the extension must end with the process, so it is a hold of its own
+		steps.earlier = nil
+	}
 	if steps.hold, err = r.acquireAtSiteOfEarlierSteps(ctx, at, signals, steps.before); err != nil {
 		return r.finishRefused(err)
 	}
@@ -154,7 +195,7 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 		s.earlier.useEarlierAddresses(variables, parts)
 		_, err = s.hold.Release(ctx)
 	default:
-		err = s.hold.Detach(ctx, f.limit.Time)
+		err = s.hold.DetachToProcess(ctx, f.limit.Time, f.pid)
 	}
 	if err == nil {
 		err = f.out.writeVariables(r.app, variables, parts)

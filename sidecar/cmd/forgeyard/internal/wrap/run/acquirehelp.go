@@ -3,7 +3,8 @@
 package run
 
 const acquireHelp = `Acquire scopes and exit. The sidecar keeps the lease until ` + "`forgeyard release`" + `, or until
---for is over. Use it if the steps of a job are separate commands on one machine.
+--for is over, or until the process of --pid ends. Use it if the steps of a job are separate
+commands on one machine.
 
 It prints variables for the following steps. With them, ` + "`forgeyard run`" + ` and
 ` + "`forgeyard effect`" + ` work under the same lease and epoch, and exit with 115 once it has ended.

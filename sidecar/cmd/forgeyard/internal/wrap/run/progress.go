@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -28,7 +29,7 @@ import (
 type waitProgress struct {
 	out        io.Writer
 	request    scopeRequest
-	live       bool // out is a terminal, and ours
+	live       bool // out is a terminal, is ours, and is not the log of a job
 	log        joblog.Log
 	group      *joblog.Group // that the first line has begun; nil: none
 	clock      clock.Clock
@@ -58,7 +59,7 @@ func (r *scopeRun) newProgress() *waitProgress {
 		out, log = io.Discard, joblog.Log{}
 	}
 	return &waitProgress{
-		out: out, log: log, request: r.request, live: r.app.Env("TERM", "dumb") != "dumb" && isForegroundTerminal(out),
+		out: out, log: log, request: r.request, live: r.app.Env("TERM", "dumb") != "dumb" && !cijob.IsJob(r.app.Process) && isForegroundTerminal(out),
 		clock: r.clock, timer: r.clock.NewTimer(redrawInterval), began: began, repeatAt: began.Add(wrap.MaxSilence),
 	}
 }

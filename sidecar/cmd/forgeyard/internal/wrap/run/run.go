@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
@@ -87,6 +88,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
+	cijob.TerminateOnCancel(r.app)
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the hold
 	if err := r.checkConfinement(signals); err != nil {
 		return err

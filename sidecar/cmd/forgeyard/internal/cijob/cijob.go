@@ -1,0 +1,30 @@
+//go:build linux
+
+package cijob
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// IsJob reports whether p runs in a CI job. Some runners give a job a terminal, but its output is a log.
+func IsJob(p cli.Process) bool {
+	isTrue := func(name string) bool { return strings.EqualFold(p.Env(name, ""), "true") }
+	return slices.ContainsFunc([]string{"CI", "GITHUB_ACTIONS", "GITLAB_CI", "TF_BUILD", "BUILDKITE"}, isTrue) || p.Env("JENKINS_URL", "") != ""
+}
+
+// stepMembership returns a predicate for the processes of the step that self runs in. It is nil outside a
+// job, and where the runner signals each process itself, as those of Buildkite and Jenkins do.
+func stepMembership(p cli.Process, self process) func(process) bool {
+	for _, name := range []string{"GITHUB_ACTIONS", "TF_BUILD"} {
+		if strings.EqualFold(p.Env(name, ""), "true") { // a step shares the process group of the runner, which lacks the variable
+			return func(other process) bool { return other.session == self.session && other.hasVariable(name) }
+		}
+	}
+	if p.Env("GITLAB_CI", "") == "true" { // the script sets its variables itself, and has a process group of its own
+		return func(other process) bool { return other.group == self.group }
+	}
+	return nil
+}
