@@ -119,6 +119,17 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck; the command forgeyard
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf lint
 	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep --untracked -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
 
+JSTOOLS := deploy/tools/js
+$(JSTOOLS)/node_modules: $(JSTOOLS)/package-lock.json
+	@deploy/deps install lint
+	cd $(JSTOOLS) && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: lint-action
+lint: lint-action
+lint-action: $(JSTOOLS)/node_modules ## The part of `make lint` for the GitHub Action: tsc and oxlint
+	$(JSTOOLS)/node_modules/.bin/tsc --project $(JSTOOLS)
+	$(JSTOOLS)/node_modules/.bin/oxlint --deny-warnings --deny correctness --deny suspicious deploy/github-action
+
 # The newest release. It has every exported name of those before it.
 RELEASE := d0140f9
 .PHONY: api-check

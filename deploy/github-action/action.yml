@@ -1,0 +1,24 @@
+# docs/pipelines.md explains this action.
+name: Forgeyard lease
+description: Hold scopes from this step until the job ends
+inputs:
+  scope:
+    description: The scopes, as tenant/kind:name, between spaces or line breaks. Without one, the action only starts a sidecar
+  wait:
+    description: The longest wait for the scopes
+    default: 1h
+  for:
+    description: The longest time of the lease, at most 24h
+    default: 6h
+  sidecar-config:
+    description: A sidecar.yaml. If no sidecar runs, the action starts one with it for this job
+  audience:
+    description: The sidecar that the action starts joins with an identity token of GitHub for this audience
+  node-prefix:
+    description: The start of the node name of that sidecar
+    default: github-
+runs:
+  using: node24
+  main: main.mjs
+  post: post.mjs
+  post-if: always()

@@ -1,0 +1,48 @@
+// The step of the action: starts a sidecar if none runs, and acquires the scopes.
+
+import { randomUUID } from "node:crypto";
+
+import { findRunner, runForgeyard } from "./processes.mjs";
+import { startSidecar } from "./sidecar.mjs";
+import { printCommand, readInput, runStep, saveState, StepError } from "./step.mjs";
+
+/**
+ * Returns the lineage of the job. The first use of the action makes it, and its post step, which is
+ * the last one, releases the scopes of all uses. No other job has this lineage, so a job that was
+ * cancelled while it waited releases nothing.
+ */
+function chooseLineage() {
+  const prefix = `github-job-${process.env.GITHUB_RUN_ID}-`;
+  const earlier = process.env.FORGEYARD_LINEAGE;
+  if (earlier?.startsWith(prefix)) return earlier;
+  const lineage = prefix + randomUUID();
+  saveState("lineage", lineage); // before the request, because a cancel can come with the grant
+  return lineage;
+}
+
+await runStep(async (cancel) => {
+  const scopes = readInput("scope").split(/\s+/).filter(Boolean);
+  const config = readInput("sidecar-config");
+  const audience = readInput("audience");
+  if (process.platform !== "linux") throw new StepError(`the runner has ${process.platform}: jobs need Linux`, 2);
+  if (scopes.length === 0 && !config) throw new StepError("scope: must be given, for example acme/environment:prod", 2);
+  if (audience && !config) throw new StepError(`audience ${JSON.stringify(audience)}: needs sidecar-config`, 2);
+
+  const runner = findRunner();
+  if (config && (await runForgeyard(["sidecar", "status"], cancel, "ignore")) === 0) {
+    console.log("forgeyard: a sidecar runs already, so sidecar-config is not used");
+  } else if (config) {
+    await startSidecar({ config, audience, nodePrefix: readInput("node-prefix"), runner }, cancel);
+  }
+  if (scopes.length === 0) return;
+
+  const args = ["acquire", "--format=github", "--with-key", `--lineage=${chooseLineage()}`, `--wait=${readInput("wait")}`, `--for=${readInput("for")}`];
+  args.push(...scopes.map((scope) => `--scope=${scope}`));
+  if (runner) {
+    args.push(`--pid=${runner.pid}`);
+  } else {
+    printCommand("warning", `this job cannot see the process of its runner. If the runner is killed, the lease can last for ${readInput("for")}`);
+  }
+  const code = await runForgeyard(args, cancel);
+  if (code !== 0) throw new StepError("", code);
+});

@@ -1,0 +1,15 @@
+// The post step of the action: releases the scopes, and stops the sidecar that the action has started.
+
+import { runForgeyard } from "./processes.mjs";
+import { stopSidecar } from "./sidecar.mjs";
+import { readState, runStep, StepError } from "./step.mjs";
+
+await runStep(async (cancel) => {
+  try {
+    const lineage = readState("lineage");
+    const code = lineage ? await runForgeyard(["release", `--lineage=${lineage}`], cancel) : 0;
+    if (code !== 0) throw new StepError("", code);
+  } finally {
+    await stopSidecar();
+  }
+});

@@ -1,0 +1,82 @@
+// Starts programs, and finds processes in /proc.
+
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { constants } from "node:os";
+
+import { StepError } from "./step.mjs";
+
+/**
+ * A process. Its start time tells it from a later one with the same id.
+ * @typedef {{pid: number, name: string, parent: number, started: string}} Process
+ */
+
+/**
+ * Returns undefined for a process that has ended. proc(5) has the format.
+ * @param {number} pid
+ * @returns {Process | undefined}
+ */
+export function readProcess(pid) {
+  let stat;
+  try {
+    stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  } catch {
+    return undefined;
+  }
+  const nameEnd = stat.lastIndexOf(")");
+  const fields = stat.slice(nameEnd + 2).split(" ");
+  if (fields[0] === "Z") return undefined;
+  return { pid, name: stat.slice(stat.indexOf("(") + 1, nameEnd), parent: Number(fields[1]), started: fields[19] ?? "" };
+}
+
+/** @param {Process} known */
+export function isRunning(known) {
+  return readProcess(known.pid)?.started === known.started;
+}
+
+/**
+ * Returns the process that lives as long as the job. The parent of a step may end with that step, so
+ * the runner is found by its name. A job in a container sees none.
+ */
+export function findRunner() {
+  let ancestor = readProcess(process.ppid);
+  while (ancestor && !["Runner.Worker", "act"].includes(ancestor.name)) ancestor = readProcess(ancestor.parent);
+  return ancestor;
+}
+
+/**
+ * Resolves when the program has started.
+ * @param {string} program
+ * @param {string[]} args
+ * @param {import("node:child_process").SpawnOptions} options
+ */
+export async function startProgram(program, args, options) {
+  const child = spawn(program, args, options);
+  try {
+    await once(child, "spawn");
+  } catch (error) {
+    throw new StepError(`cannot start ${program} (${error}): install it on the runner, or add its folder to GITHUB_PATH in an earlier step`, 127);
+  }
+  return child;
+}
+
+/**
+ * Runs forgeyard to its end, and returns its exit code. It gets SIGTERM when cancel is aborted.
+ * @param {string[]} args
+ * @param {AbortSignal} cancel
+ * @param {"inherit" | "ignore"} [output]
+ * @returns {Promise<number>}
+ */
+export async function runForgeyard(args, cancel, output = "inherit") {
+  cancel.throwIfAborted();
+  const child = await startProgram("forgeyard", args, { stdio: ["ignore", output, output] });
+  const terminate = () => child.kill("SIGTERM");
+  cancel.addEventListener("abort", terminate);
+  return new Promise((resolve) => {
+    child.on("exit", (code, signal) => {
+      cancel.removeEventListener("abort", terminate);
+      resolve(signal ? 128 + constants.signals[signal] : (code ?? 1));
+    });
+  });
+}

@@ -1,0 +1,44 @@
+# A hidden job that holds scopes from before_script to the end of after_script. docs/pipelines.md explains it.
+spec:
+  inputs:
+    name:
+      description: The name of the hidden job, which other jobs extend
+      default: .lease
+    scope:
+      description: The scopes, as tenant/kind:name, between spaces
+    wait:
+      description: The longest wait for the scopes
+      default: 1h
+    for:
+      description: The longest time of the lease, at most 24h. The default is the timeout of the job, after which GitLab runs no after_script
+      default: ""
+---
+"$[[ inputs.name ]]":
+  # The inputs are variables, so that the shell never reads a branch name in them as code.
+  variables:
+    FORGEYARD_JOB_SCOPE: "$[[ inputs.scope ]]"
+    FORGEYARD_JOB_WAIT: "$[[ inputs.wait ]]"
+    FORGEYARD_JOB_FOR: "$[[ inputs.for ]]"
+  before_script:
+    - |
+      forgeyard_acquire() ( # holds $FORGEYARD_JOB_SCOPE until the job ends
+        set -f --
+        limit=${FORGEYARD_JOB_FOR:-${CI_JOB_TIMEOUT:-21600}s}
+        for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done
+        # The shell of this script ends before after_script, so the lease is bound to the runner.
+        pid=$$
+        while [ -r "/proc/$pid/comm" ] && [ "$(cat "/proc/$pid/comm")" != gitlab-runner ]; do
+          pid=$(sed -n 's/^PPid:[[:space:]]*//p' "/proc/$pid/status")
+        done
+        if [ -r "/proc/$pid/comm" ]; then
+          set -- "$@" "--pid=$pid"
+        else
+          echo "forgeyard: this job cannot see the process of its runner. If the runner is killed, the lease can last for $limit" >&2
+        fi
+        forgeyard acquire --format shell --with-key --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID" --wait "$FORGEYARD_JOB_WAIT" --for "$limit" "$@"
+      )
+      forgeyard_exports=$(forgeyard_acquire) || exit
+      eval "$forgeyard_exports"
+      unset forgeyard_exports
+  after_script:
+    - forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID"

@@ -1,0 +1,5 @@
+// Package runners runs the GitHub Action and the GitLab component of deploy/ against real programs:
+// under act, under gitlab-ci-local, and under a stand-in that sends the signals of GitHub's runner.
+//
+// `deploy/clients ready` installs act and gitlab-ci-local into bin/runners.
+package runners

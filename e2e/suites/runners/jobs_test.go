@@ -1,0 +1,140 @@
+package runners_test
+
+import (
+	"fmt"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+)
+
+func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	runners := map[string]func(j *job, scope string) *job{
+		"act":    func(j *job, scope string) *job { return j.startAct(inputs{"scope": scope}) },
+		"github": func(j *job, scope string) *job { return j.startWorker([]inputs{{"scope": scope}}, work) },
+		"gitlab": func(j *job, scope string) *job { return j.startGitLab(scope, nil) },
+	}
+	ends := map[string]func(*job){
+		"success": func(j *job) { j.finishWork(0) },
+		"failure": func(j *job) { j.finishWork(3) },
+		"cancel":  func(j *job) { j.signal(syscall.SIGINT) },
+		"kill":    func(j *job) { j.signal(syscall.SIGKILL) },
+	}
+	for runner, start := range runners {
+		for name, end := range ends {
+			t.Run(runner+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				scope := fmt.Sprintf("acme/environment:%s-%s", runner, name)
+				j := start(s.newJob(t), scope).awaitLog(holding)
+				s.requireHeld(t, scope)
+				end(j)
+				if succeeded := j.awaitExit(); name != "cancel" { // not every runner counts a cancel as a failure
+					require.Equal(t, name == "success", succeeded)
+				}
+				s.requireFree(t, scope)
+				if name != "kill" && runner+"/"+name != "gitlab/cancel" { // gitlab-ci-local runs no after_script then
+					require.Contains(t, j.log(), scope+" is released")
+				}
+			})
+		}
+		t.Run(runner+"/cancel-while-waiting", func(t *testing.T) {
+			t.Parallel()
+			scope := fmt.Sprintf("acme/environment:%s-waits", runner)
+			holder := s.newJob(t).startWorker([]inputs{{"scope": scope}}, work).awaitLog(holding) // on the same sidecar, and of the same run
+			waiter := start(s.newJob(t), scope).awaitLog("waiting up to 1h")
+			waiter.signal(syscall.SIGINT)
+			waiter.awaitExit()
+			s.requireHeld(t, scope)
+			holder.finishWork(0)
+			require.True(t, holder.awaitExit(), "its release fails if the lease has ended before")
+			s.requireFree(t, scope)
+			require.NotContains(t, waiter.log(), holding)
+		})
+	}
+}
+
+func TestACancelOnGitHubLetsTheCommandCleanUp(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	for name, c := range map[string]struct {
+		prefix string
+		action bool
+	}{"exec": {prefix: "exec "}, "plain": {}, "action": {action: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			scope := "acme/environment:" + name
+			var uses []inputs
+			if c.action {
+				uses = append(uses, inputs{"scope": scope})
+			}
+			line := fmt.Sprintf(`%sforgeyard run --scope %s -- sh -c 'trap "echo cleaned up; exit 143" INT TERM; %s'`, c.prefix, scope, work)
+			j := s.newJob(t).startWorker(uses, line).awaitLog(holding)
+			j.signal(syscall.SIGINT)
+			require.False(t, j.awaitExit())
+			require.Contains(t, j.log(), "cleaned up")
+			s.requireFree(t, scope)
+		})
+	}
+}
+
+func TestOneJobUsesTheActionSeveralTimes(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	scopes := []string{"acme/environment:a", "acme/environment:b", "acme/environment:c"}
+	uses := []inputs{{"scope": scopes[0] + "\n" + scopes[1] + "\n"}, {"scope": scopes[2]}, {"scope": scopes[0]}}
+	j := s.newJob(t).startWorker(uses, "forgeyard run --scope "+strings.Join(scopes, " --scope ")+" -- true", work).awaitLog(holding)
+	for _, scope := range scopes {
+		s.requireHeld(t, scope)
+	}
+	j.finishWork(0)
+	require.True(t, j.awaitExit())
+	for _, scope := range scopes {
+		s.requireFree(t, scope)
+	}
+}
+
+func TestThePostStepFailsAfterALostLease(t *testing.T) {
+	t.Parallel()
+	j := newSite(t).newJob(t).startWorker([]inputs{{"scope": "acme/environment:prod", "for": "1ms"}}, "while forgeyard run --scope acme/environment:prod -- true; do sleep 0.1; done")
+	require.False(t, j.awaitExit())
+	require.Contains(t, j.log(), "had ended before")
+}
+
+func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	keys := map[string]any{"variables": map[string]string{"TARGET": "eu"}}
+	for key, text := range map[string]string{
+		"before_script": `[!reference [.lease, before_script], 'forgeyard run --scope acme/environment:eu -- true']`,
+		"after_script":  `['forgeyard sidecar status | sed "s/^/after: /"', !reference [.lease, after_script]]`,
+	} {
+		var document yaml.Node
+		require.NoError(t, yaml.Unmarshal([]byte(text), &document))
+		keys[key] = document.Content[0]
+	}
+	j := s.newJob(t).startGitLab("acme/environment:$TARGET acme/environment:shared", keys).awaitLog(holding)
+	s.requireHeld(t, "acme/environment:shared")
+	j.finishWork(0)
+	require.True(t, j.awaitExit())
+	require.Regexp(t, `(?s)after: [^\n]*acme/environment:eu.*acme/environment:eu is released`, j.log())
+	s.requireFree(t, "acme/environment:shared")
+}
+
+func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
+	t.Parallel()
+	j := newSite(t).newJob(t).startGitLab("prod", nil)
+	require.False(t, j.awaitExit())
+	require.Contains(t, j.log(), `"prod"`)
+	require.NotContains(t, j.log(), "> holds with epoch")
+}
+
+func TestAGitLabLeaseLastsForTheTimeoutOfItsJob(t *testing.T) {
+	t.Parallel()
+	j := newSite(t).newJob(t).startGitLab("acme/environment:prod", map[string]any{"variables": map[string]string{"CI_JOB_TIMEOUT": "600"}})
+	j.awaitLog("for at most 10m").finishWork(0)
+	require.True(t, j.awaitExit())
+}

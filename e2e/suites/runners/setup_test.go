@@ -1,0 +1,253 @@
+package runners_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+)
+
+const (
+	root         = "../../../"
+	waitTimeout  = 2 * time.Minute
+	pollInterval = 50 * time.Millisecond
+	// busy is the exit code of a run whose scope another one holds.
+	busy = 113
+	// work is the script of a job. It runs until the test gives it an exit code.
+	work = `echo "holds with epoch $FORGEYARD_EPOCH"; while [ ! -s "$CODE" ] && [ -d "${CODE%/*}" ]; do sleep 0.1; done; exit "$(cat "$CODE")"`
+	// holding is printed by work, and is not in the scripts that a runner echoes.
+	holding = "holds with epoch 1"
+)
+
+// site is an authority, the sidecar of the runner, and that of another machine.
+type site struct {
+	bin           string
+	authority     *cluster.Authority
+	runner, other *cluster.Sidecar
+}
+
+func newSite(t *testing.T) *site {
+	t.Helper()
+	bin, err := cluster.Programs(t.TempDir())
+	require.NoError(t, err)
+	s, opts := &site{bin: bin}, cluster.Options{Bin: bin, Dir: shortdir.New(t)}
+	s.authority, err = cluster.StartAuthority(t.Context(), opts, "")
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.authority.Stop() })
+	start := func(node string) *cluster.Sidecar {
+		sidecar, err := cluster.StartSidecar(t.Context(), opts, s.authority, cluster.SidecarConfig{Node: node, Session: longSession})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = sidecar.Stop() })
+		return sidecar
+	}
+	s.runner, s.other = start("runner"), start("other")
+	return s
+}
+
+var longSession = cluster.Session{TTL: time.Minute, Interval: 10 * time.Second, UncertainAfter: 30 * time.Second, KillGrace: 10 * time.Second, Margin: 13 * time.Second}
+
+// forgeyard runs the command at a sidecar, and demands an exit code.
+func (s *site) forgeyard(t *testing.T, at *cluster.Sidecar, code int, args ...string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), filepath.Join(s.bin, "forgeyard"), args...)
+	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + at.Socket}
+	out, _ := cmd.CombinedOutput() // the code counts
+	require.Equal(t, code, cmd.ProcessState.ExitCode(), "%v: %s", args, out)
+}
+
+func (s *site) requireHeld(t *testing.T, scope string) {
+	t.Helper()
+	s.forgeyard(t, s.other, busy, "run", "--scope", scope, "--", "true")
+}
+
+// requireFree waits for less than the TTL of a session, so only a release passes.
+func (s *site) requireFree(t *testing.T, scope string) {
+	t.Helper()
+	s.forgeyard(t, s.other, 0, "run", "--scope", scope, "--wait", "45s", "--", "true")
+}
+
+// job is a runner with one job, in a folder of its own.
+type job struct {
+	t    *testing.T
+	dir  string
+	env  []string
+	cmd  *exec.Cmd
+	gone chan struct{}
+}
+
+// newJob gives the job none of the credentials and proxies of this machine.
+func (s *site) newJob(t *testing.T) *job {
+	t.Helper()
+	j := &job{t: t, dir: shortdir.New(t), gone: make(chan struct{})}
+	for _, folder := range []string{"repo", "tmp"} {
+		require.NoError(t, os.Mkdir(j.path(folder), 0o700))
+	}
+	j.env = []string{
+		"PATH=" + strings.Join([]string{s.bin, absolute(t, "bin/runners/bin"), os.Getenv("PATH")}, ":"), "HOME=" + j.dir, "TMPDIR=" + j.path("tmp"),
+		"FORGEYARD_SOCKET=" + s.runner.Socket, "CODE=" + j.path("code"), "NO_COLOR=1", "ACT_DISABLE_VERSION_CHECK=1",
+	}
+	return j
+}
+
+func absolute(t *testing.T, inRepository string) string {
+	t.Helper()
+	path, err := filepath.Abs(root + inRepository)
+	require.NoError(t, err)
+	return path
+}
+
+// findProgram skips the test without the program, unless CI=true.
+func findProgram(t *testing.T, name string) string {
+	t.Helper()
+	for _, candidate := range []string{absolute(t, "bin/runners/bin/"+name), name} {
+		if path, err := exec.LookPath(candidate); err == nil {
+			return path
+		}
+	}
+	missing := name + " is missing: `make deps` installs it"
+	require.NotEqual(t, "true", os.Getenv("CI"), missing)
+	t.Skip(missing)
+	return ""
+}
+
+func (j *job) path(name string) string { return filepath.Join(j.dir, name) }
+
+func (j *job) writeYAML(name string, v any) {
+	j.t.Helper()
+	text, err := yaml.Marshal(v)
+	require.NoError(j.t, err)
+	require.NoError(j.t, os.MkdirAll(filepath.Dir(j.path(name)), 0o700))
+	require.NoError(j.t, os.WriteFile(j.path(name), text, 0o600))
+}
+
+// commit adds a folder of deploy/ to the repository of the job.
+func (j *job) commit(folder string) {
+	j.t.Helper()
+	require.NoError(j.t, os.CopyFS(j.path("repo/"+folder), os.DirFS(root+"deploy/"+folder)))
+	cmd := exec.Command("sh", "-ec", "git init -q -b main; git add .; git -c user.name=test -c user.email=test@example.com commit -qm job")
+	cmd.Dir, cmd.Env = j.path("repo"), j.env
+	out, err := cmd.CombinedOutput()
+	require.NoError(j.t, err, string(out))
+}
+
+func (j *job) start(program string, args ...string) *job {
+	j.t.Helper()
+	log, err := os.Create(j.path("log"))
+	require.NoError(j.t, err)
+	defer log.Close()
+	j.cmd = exec.Command(program, args...)
+	j.cmd.Dir, j.cmd.Env, j.cmd.Stdout, j.cmd.Stderr = j.path("repo"), j.env, log, log
+	j.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	require.NoError(j.t, j.cmd.Start())
+	go func() {
+		defer close(j.gone)
+		_ = j.cmd.Wait() // awaitExit has its code
+	}()
+	j.t.Cleanup(func() {
+		j.finishWork(0)
+		_ = j.cmd.Process.Kill() // most have ended
+		<-j.gone
+		if j.t.Failed() {
+			j.t.Log(j.log())
+		}
+	})
+	return j
+}
+
+func (j *job) log() string {
+	text, _ := os.ReadFile(j.path("log")) // empty before the start
+	return string(text)
+}
+
+func (j *job) awaitLog(text string) *job {
+	j.t.Helper()
+	require.EventuallyWithT(j.t, func(t *assert.CollectT) { assert.Contains(t, j.log(), text) }, waitTimeout, pollInterval)
+	return j
+}
+
+func (j *job) finishWork(code int) {
+	require.NoError(j.t, os.WriteFile(j.path("code"), fmt.Append(nil, code), 0o600))
+}
+
+func (j *job) signal(s syscall.Signal) {
+	j.t.Helper()
+	require.NoError(j.t, j.cmd.Process.Signal(s))
+}
+
+// awaitExit reports whether the job has succeeded.
+func (j *job) awaitExit() bool {
+	j.t.Helper()
+	select {
+	case <-j.gone:
+	case <-time.After(waitTimeout):
+		require.FailNow(j.t, "the job has not ended")
+	}
+	return j.cmd.ProcessState.Success()
+}
+
+// inputs are those of one use of the action.
+type inputs map[string]string
+
+// startWorker runs the action and the scripts under the stand-in for GitHub's runner.
+func (j *job) startWorker(uses []inputs, scripts ...string) *job {
+	j.t.Helper()
+	text, err := os.ReadFile(root + "deploy/github-action/action.yml")
+	require.NoError(j.t, err)
+	var action struct {
+		Inputs map[string]struct{ Default string }
+	}
+	require.NoError(j.t, yaml.Unmarshal(text, &action))
+	complete := []inputs{}
+	for _, given := range uses {
+		all := inputs{}
+		for name, input := range action.Inputs {
+			all[name] = input.Default
+		}
+		maps.Copy(all, given)
+		require.Len(j.t, all, len(action.Inputs), "action.yml lacks one of %v", given)
+		complete = append(complete, all)
+	}
+	encoded, err := json.Marshal(complete)
+	require.NoError(j.t, err)
+	args := []string{absolute(j.t, "e2e/suites/runners/testdata/worker.mjs"), absolute(j.t, "deploy/github-action"), string(encoded)}
+	return j.start(findProgram(j.t, "node"), append(args, scripts...)...)
+}
+
+func (j *job) startAct(with inputs) *job {
+	j.t.Helper()
+	act := findProgram(j.t, "act")
+	j.writeYAML("repo/.github/workflows/deploy.yml", map[string]any{"on": "push", "jobs": map[string]any{"deploy": map[string]any{
+		"runs-on": "self-hosted",
+		"steps":   []any{map[string]any{"uses": "actions/checkout@v4"}, map[string]any{"uses": "./github-action", "with": with}, map[string]any{"run": work}},
+	}}})
+	j.commit("github-action")
+	// act copies the folder for actions/checkout. With its cache server, it would listen on the outer address.
+	return j.start(act, "-P", "self-hosted=-self-hosted", "--no-cache-server", "--action-offline-mode", "--container-daemon-socket", "-")
+}
+
+// startGitLab runs gitlab-ci-local under the process name of GitLab's runner.
+func (j *job) startGitLab(scope string, keys map[string]any) *job {
+	j.t.Helper()
+	local := findProgram(j.t, "gitlab-ci-local")
+	require.NoError(j.t, os.Symlink(findProgram(j.t, "node"), j.path("gitlab-runner")))
+	deploy := map[string]any{"extends": ".lease", "script": []string{work}}
+	maps.Copy(deploy, keys)
+	j.writeYAML("repo/.gitlab-ci.yml", map[string]any{
+		"include": []any{map[string]any{"local": "gitlab/templates/lease.yml", "inputs": inputs{"scope": scope}}}, "deploy": deploy,
+	})
+	j.commit("gitlab")
+	return j.start(j.path("gitlab-runner"), local, "--force-shell-executor", "deploy")
+}

@@ -1,0 +1,49 @@
+// Stands for Runner.Worker of https://github.com/actions/runner: worker.mjs ACTION_FOLDER INPUTS_AS_JSON SCRIPT...
+// It runs the action once for each set of inputs, then the scripts, then the post steps. SIGINT cancels
+// the job as ProcessInvoker.cs does: SIGINT to the process of the step alone, and SIGTERM after 7.5 s.
+// It kills nothing, so that a slow machine fails no test.
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { readFileSync, writeFileSync } from "node:fs";
+
+process.title = "Runner.Worker";
+const [action, uses, ...scripts] = process.argv.slice(2);
+const env = { ...process.env, GITHUB_ACTIONS: "true", GITHUB_RUN_ID: "77", GITHUB_ENV: `${process.cwd()}/env` };
+let step;
+let failed = false;
+
+process.on("SIGINT", () => {
+  const cancelled = step;
+  failed = true;
+  cancelled.kill("SIGINT");
+  setTimeout(() => cancelled.kill("SIGTERM"), 7500).unref();
+});
+
+function readAssignments(file, prefix) {
+  const lines = readFileSync(file, "utf8").split("\n").filter(Boolean);
+  return Object.fromEntries(lines.map((line) => (prefix + line).split(/=(.*)/, 2)));
+}
+
+// runStep returns the state that the step has saved.
+async function runStep(program, args, more) {
+  const state = `${process.cwd()}/state`;
+  for (const file of [env.GITHUB_ENV, state]) writeFileSync(file, "");
+  step = spawn(program, args, { env: { ...env, ...more, GITHUB_STATE: state }, stdio: ["ignore", "pipe", "pipe"] });
+  for (const output of [step.stdout, step.stderr]) output.pipe(process.stdout, { end: false });
+  const [code] = await once(step, "close");
+  failed ||= code !== 0;
+  Object.assign(env, readAssignments(env.GITHUB_ENV, ""));
+  return readAssignments(state, "STATE_");
+}
+
+const posts = [];
+for (const inputs of JSON.parse(uses)) {
+  const variables = Object.fromEntries(Object.entries(inputs).map(([name, value]) => [`INPUT_${name.toUpperCase()}`, value]));
+  if (!failed) posts.unshift({ ...variables, ...(await runStep(process.execPath, [`${action}/main.mjs`], variables)) });
+}
+for (const script of scripts) {
+  writeFileSync("step.sh", script);
+  if (!failed) await runStep("bash", ["-e", "step.sh"], {});
+}
+for (const variables of posts) await runStep(process.execPath, [`${action}/post.mjs`], variables);
+process.exitCode = failed ? 1 : 0;
