@@ -45,7 +45,7 @@ help: ## List the targets
 deps: ## Install what the tests and the demo need (only what is missing)
 	@deploy/deps install
 	@deploy/clients ready
-	@$(MAKE) --silent $(DRIVER)/node_modules
+	@$(MAKE) --silent $(DRIVER)/node_modules $(JSTOOLS)/node_modules
 	@$(GO) mod download
 
 .PHONY: tofu
