@@ -46,7 +46,7 @@ help: ## List the targets
 deps: ## Install what the tests and the demo need (only what is missing)
 	@deploy/deps install
 	@deploy/clients ready
-	@$(MAKE) --silent $(DRIVER)/node_modules
+	@$(MAKE) --silent $(DRIVER)/node_modules $(JSTOOLS)/node_modules
 	@$(GO) mod download
 
 .PHONY: tofu
@@ -121,6 +121,17 @@ lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the com
 	shellcheck --external-sources --source-path=SCRIPTDIR $$(git grep --untracked -lE '^#!.*\b(ba)?sh$$' -- .ci deploy ':!*.md' ':!*.yaml')
 	flake8 --max-line-length=120 $(PYTHON_FILES)
 	mypy --strict --python-version=3.9 --cache-dir=$(BIN)/mypy $(PYTHON_FILES)
+
+JSTOOLS := deploy/tools/js
+$(JSTOOLS)/node_modules: $(JSTOOLS)/package-lock.json
+	@deploy/deps install lint
+	cd $(JSTOOLS) && npm ci --ignore-scripts --no-audit --no-fund
+
+.PHONY: lint-action
+lint: lint-action
+lint-action: $(JSTOOLS)/node_modules ## The part of `make lint` for the GitHub Action: tsc and oxlint
+	$(JSTOOLS)/node_modules/.bin/tsc --project $(JSTOOLS)
+	$(JSTOOLS)/node_modules/.bin/oxlint --deny-warnings --deny correctness --deny suspicious deploy/github-action
 
 # The newest release. It has every exported name of those before it.
 RELEASE := d0140f9
