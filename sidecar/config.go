@@ -51,7 +51,7 @@ type AuthorityConfig struct {
 	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, for enrolment
 	Site            string   `config:"site"`             // the only one to work with; empty: any
 	CAFile          string   `config:"ca_file"`          // trusted for the authority
-	JoinTokenFile   string   `config:"join_token_file"`  // for enrolment
+	JoinTokenFile   string   `config:"join_token_file"`  // a join token, or the identity token of a pod or a CI job
 	CertificateFile string   `config:"certificate_file"` // given, instead of enrolment
 	KeyFile         string   `config:"key_file"`
 }
@@ -142,7 +142,7 @@ func (c Config) sessionBudget() lease.Budget {
 // Validate joins every problem, each with its path and the values.
 func (c Config) Validate() error {
 	var p conffile.Problems
-	if err := (identity.Node{Name: c.Node, Tenants: []string{"any"}}).Validate(); err != nil {
+	if err := (identity.Node{Name: c.nodeName(), Tenants: []string{"any"}}).Validate(); err != nil {
 		p.Add("node", err)
 	}
 	if err := nodehealth.CheckPlace(c.Place); err != nil {

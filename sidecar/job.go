@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/onejob"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -38,6 +39,15 @@ func (j JobConfig) validate(p *conffile.Problems) {
 	if j.StopTimeout <= 0 {
 		p.Addf("job.stop_timeout", "%s: must be above 0", j.StopTimeout)
 	}
+}
+
+// nodeName is the name that the authority knows. The sidecar of a job gets its name from another
+// system, which may allow longer ones.
+func (c Config) nodeName() string {
+	if c.Job.Enabled {
+		return identity.ShortenName(c.Node)
+	}
+	return c.Node
 }
 
 // Run serves until ctx ends, then stops the servers, the keeper and the files, in that order. The

@@ -69,6 +69,10 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	if name := cfg.nodeName(); name != cfg.Node {
+		log.Info("the node name is too long, and was shortened", zap.String("node", name), zap.String("configured", cfg.Node))
+		cfg.Node = name
+	}
 	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
 	s.sockets.log, s.sockets.kept = log, map[string]*os.File{}
 	if err := s.buildComponents(); err != nil {

@@ -173,7 +173,7 @@ func (ca *CA) IssueNode(csrDER []byte, n Node, now time.Time, validity time.Dura
 		return nil, fmt.Errorf("identity: certificate request: key must be ECDSA P-256")
 	}
 	template := &x509.Certificate{
-		SerialNumber: randomSerialNumber(), Subject: pkix.Name{CommonName: n.Name}, URIs: n.spiffeURIs(ca.trustDomain),
+		SerialNumber: randomSerialNumber(), Subject: n.subject(), URIs: n.spiffeURIs(ca.trustDomain),
 		NotBefore: now.Add(-backdate), NotAfter: now.Add(validity),
 		KeyUsage: x509.KeyUsageDigitalSignature, ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}

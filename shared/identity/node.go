@@ -1,7 +1,9 @@
 package identity
 
 import (
+	"crypto/sha256"
 	"crypto/x509"
+	"crypto/x509/pkix"
 	"errors"
 	"fmt"
 	"net/url"
@@ -28,6 +30,9 @@ var ErrNotANode = errors.New("identity: certificate names no node")
 type Node struct {
 	Name    string
 	Tenants []string // sorted, at least one
+	// RenewsByToken says that the node joined with an identity token, and needs a valid one for each
+	// further certificate.
+	RenewsByToken bool
 }
 
 // MayHold reports whether the node may hold scopes of this tenant.
@@ -52,7 +57,22 @@ func (n Node) Validate() error {
 
 // ValidName reports whether a node can have that name: whether NameRule admits it.
 func ValidName(n string) bool {
-	if n == "" || len(n) > MaxName || n[0] == '-' || n[0] == '.' {
+	return len(n) <= MaxName && hasNameCharacters(n)
+}
+
+// ShortenName returns the node name for a name that is too long but otherwise valid, such as that of
+// a pod: its first 50 characters, a hyphen, and 12 hexadecimal digits of its SHA-256. It returns
+// any other name unchanged. Sidecars and authorities of all versions must agree on the result.
+func ShortenName(n string) string {
+	if len(n) <= MaxName || !hasNameCharacters(n) {
+		return n
+	}
+	sum := sha256.Sum256([]byte(n))
+	return fmt.Sprintf("%s-%x", n[:50], sum[:6])
+}
+
+func hasNameCharacters(n string) bool {
+	if n == "" || n[0] == '-' || n[0] == '.' {
 		return false
 	}
 	for i := range len(n) {
@@ -62,6 +82,23 @@ func ValidName(n string) bool {
 		}
 	}
 	return true
+}
+
+// renewsByTokenUnit marks the subject of a certificate. It is no URI, because older releases reject
+// a URI that they do not know.
+const renewsByTokenUnit = "identity-token"
+
+func (n Node) subject() pkix.Name {
+	name := pkix.Name{CommonName: n.Name}
+	if n.RenewsByToken {
+		name.OrganizationalUnit = []string{renewsByTokenUnit}
+	}
+	return name
+}
+
+// RenewsByToken reports whether a certificate is that of a Node with this field set.
+func RenewsByToken(cert *x509.Certificate) bool {
+	return slices.Contains(cert.Subject.OrganizationalUnit, renewsByTokenUnit)
 }
 
 // spiffeURIs returns the SANs of n.
@@ -75,7 +112,7 @@ func (n Node) spiffeURIs(trustDomain string) []*url.URL {
 
 // NodeOf reads a verified certificate. It fails with ErrNotANode.
 func NodeOf(cert *x509.Certificate, trustDomain string) (Node, error) {
-	var n Node
+	n := Node{RenewsByToken: RenewsByToken(cert)}
 	for _, u := range cert.URIs {
 		if u.Scheme != "spiffe" || u.Host != trustDomain {
 			return Node{}, fmt.Errorf("%w: uri %q is outside trust domain %q", ErrNotANode, u, trustDomain)
