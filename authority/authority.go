@@ -161,7 +161,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 	e, c := replica.Assemble(replica.Config{Recovers: true, Lossless: a.cfg.Store.Failover == losslessFailover, Policies: policies, Retention: a.cfg.Retention, DomainMarker: a.cfg.Store.domainRestoreMarker(sealer.Authority), Core: coordinator.Config{
 		Store: s, Connections: nodes, NotifyMoved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
 		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
-		NodeGrants: rights.nodes, Quotas: rights.limiter,
+		NodeGrants: rights.nodes, JoinRules: rights.join, Quotas: rights.limiter,
 	}})
 	site, err := a.newSite(c)
 	if err != nil {

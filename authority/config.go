@@ -6,6 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -39,6 +40,7 @@ type Config struct {
 	Policy         policy.Config      `config:"policy"`
 	People         PeopleConfig       `config:"people"`
 	Nodes          []access.NodeGrant `config:"nodes"`
+	Join           []join.Rule        `config:"join"`       // who may join with an identity token
 	RolesFile      string             `config:"roles_file"` // more entries for users and nodes
 	Quotas         quota.Config       `config:"quotas"`
 	Retention      KeepConfig         `config:"retention"`

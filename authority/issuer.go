@@ -1,6 +1,7 @@
 package authority
 
 import (
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"time"
@@ -59,8 +60,8 @@ func (i *issuer) Check(csrDER []byte, node string) error {
 }
 
 // Issue implements coordinator.Issuer.
-func (i *issuer) Issue(csrDER []byte, node string, tenants []string, now time.Time) ([][]byte, error) {
-	return i.ca.IssueNode(csrDER, identity.Node{Name: node, Tenants: tenants}, now, i.life)
+func (i *issuer) Issue(csrDER []byte, node identity.Node, now time.Time, life time.Duration) ([][]byte, error) {
+	return i.ca.IssueNode(csrDER, node, now, min(cmp.Or(life, i.life), i.life))
 }
 
 // Roots implements coordinator.Issuer.

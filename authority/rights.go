@@ -11,28 +11,32 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
 
-// The two parts of the rights. A reload applies each one by itself, so that a mistake in a quota
+// The parts of the rights. A reload applies each one by itself, so that a mistake in a quota
 // does not keep a removed token alive.
 const (
 	partRoles  = "roles"
 	partQuotas = "quotas"
+	partJoin   = "join"
 )
 
-// rights puts roles and quotas in force. Only one goroutine at a time may call its methods.
+// rights puts roles, join rules and quotas in force. Only one goroutine at a time may call its methods.
 type rights struct {
 	users   *access.Users
 	nodes   *access.Nodes
+	join    *join.Rules
 	limiter *quota.Limiter
 	log     *zap.Logger
 	reloads *prometheus.CounterVec
 	stale   *prometheus.GaugeVec
 
-	roles  roles // in force
-	quotas quota.Config
+	roles     roles // in force
+	quotas    quota.Config
+	joinRules []join.Rule
 }
 
 func (a *Authority) newRights(s store.Store) (*rights, error) {
@@ -42,22 +46,26 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 	}
 	f, log := promauto.With(a.registry), a.log.Named("rights")
 	r := &rights{
-		users: a.users, nodes: &access.Nodes{}, limiter: quota.New(usages, a.clock, log, a.registry), log: log,
+		users: a.users, nodes: &access.Nodes{}, join: join.NewRules(a.clock, log), limiter: quota.New(usages, a.clock, log, a.registry), log: log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles and of the quotas, by result.",
+			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules and the quotas, by result.",
 		}, []string{"part", "result"}),
 		stale: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles or quotas; the former ones stay in force.",
+			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles, join rules or quotas; the former ones stay in force.",
 		}, []string{"part"}),
 	}
 	r.stale.WithLabelValues(partRoles)
 	r.stale.WithLabelValues(partQuotas)
+	r.stale.WithLabelValues(partJoin)
 	return r, nil
 }
 
 // applyInitial puts the rights of a valid configuration in force.
 func (r *rights) applyInitial(ctx context.Context, cfg Config) error {
 	if _, err := r.applyRoles(cfg); err != nil {
+		return err
+	}
+	if _, err := r.applyJoinRules(cfg); err != nil {
 		return err
 	}
 	_, err := r.applyQuotas(ctx, cfg)
@@ -67,6 +75,8 @@ func (r *rights) applyInitial(ctx context.Context, cfg Config) error {
 func (r *rights) reload(ctx context.Context, cfg Config) {
 	changed, err := r.applyRoles(cfg)
 	r.reportReloadResult(partRoles, changed, err)
+	changed, err = r.applyJoinRules(cfg)
+	r.reportReloadResult(partJoin, changed, err)
 	changed, err = r.applyQuotas(ctx, cfg)
 	r.reportReloadResult(partQuotas, changed, err)
 }
@@ -74,6 +84,7 @@ func (r *rights) reload(ctx context.Context, cfg Config) {
 // reportUnreadableConfig reports that a reload could not read the configuration.
 func (r *rights) reportUnreadableConfig(err error) {
 	r.reportReloadResult(partRoles, false, err)
+	r.reportReloadResult(partJoin, false, err)
 	r.reportReloadResult(partQuotas, false, err)
 }
 
@@ -91,6 +102,17 @@ func (r *rights) applyRoles(cfg Config) (changed bool, err error) {
 	return true, nil
 }
 
+func (r *rights) applyJoinRules(cfg Config) (changed bool, err error) {
+	var p conffile.Problems
+	cfg.validateJoin(&p)
+	if err := p.Err(); err != nil || reflect.DeepEqual(cfg.Join, r.joinRules) {
+		return false, err
+	}
+	r.join.Replace(cfg.Join)
+	r.joinRules = cfg.Join
+	return true, nil
+}
+
 func (r *rights) applyQuotas(ctx context.Context, cfg Config) (changed bool, err error) {
 	var p conffile.Problems
 	addProblems(&p, "", cfg.Quotas.Problems())
@@ -103,14 +125,17 @@ func (r *rights) applyQuotas(ctx context.Context, cfg Config) (changed bool, err
 }
 
 func (r *rights) reportReloadResult(part string, changed bool, err error) {
-	result, stale := "unchanged", 0.0
+	result, stale, name := "unchanged", 0.0, part
+	if part == partJoin {
+		name = "join rules"
+	}
 	switch {
 	case err != nil:
 		result, stale = "refused", 1
-		r.log.Error("the new "+part+" are invalid: the present ones stay in force", zap.Error(err))
+		r.log.Error("the new "+name+" are invalid: the present ones stay in force", zap.Error(err))
 	case changed:
 		result = "applied"
-		r.log.Info("new " + part + " are in force")
+		r.log.Info("new " + name + " are in force")
 	}
 	r.stale.WithLabelValues(part).Set(stale)
 	r.reloads.WithLabelValues(part, result).Inc()

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -29,6 +30,7 @@ func (c Config) Validate() error {
 	validateTiming(c.Timing, &p)
 	c.validatePolicy(&p)
 	c.readRoles(&p)
+	c.validateJoin(&p)
 	addProblems(&p, "", c.Quotas.Problems())
 	checkAtLeast(&p, "retention.commands", c.Retention.Commands, time.Hour)
 	checkAtLeast(&p, "retention.ended", c.Retention.Ended, c.Retention.Commands)
@@ -104,6 +106,13 @@ func validateTiming(t TimingConfig, p *conffile.Problems) {
 	checkAtLeast(p, "timing.aging", t.Aging, 0)
 	if t.Sweep >= t.Interval {
 		p.Addf("timing.sweep", "%s: must be below timing.interval %s: an idle authority commits once a sweep", t.Sweep, t.Interval)
+	}
+}
+
+func (c Config) validateJoin(p *conffile.Problems) {
+	addProblems(p, "", join.Problems(c.Join, c.TLS.NodeLife))
+	if len(c.Join) > 0 && c.TLS.NodeCAKey == "" {
+		p.Addf("join", "needs tls.node_ca_key, with which the authority issues the certificates of nodes")
 	}
 }
 

@@ -126,7 +126,7 @@ type NodeChange struct {
 // ErrTokenRefused says that a join token is unknown, spent or expired.
 var ErrTokenRefused = errors.New("store: join token unknown, spent or expired")
 
-// JoinToken lets a node enrol. The secret is known by its SHA-256 only.
+// JoinToken lets a node enrol. The secret is known by its hash only.
 type JoinToken struct {
 	Hash      [32]byte
 	Tenants   []string

@@ -58,7 +58,7 @@ func all() []mutant {
 		{"I6: a blocked scope admits nobody who wants to work", "shared/lease/acquire.go", "case r.State == Blocked && !admitted:", "case !admitted && admitted:", rules},
 		{"I6: only the node itself accounts for its lease", "shared/lease/account.go", "if !ok || l.Node != s.Node {", "if !ok {", rules},
 		{"I10: a node is not taken for its namesake of another tenant", "authority/internal/engine/decide/revoke.go", "s.Node == node && lease.SameNode(tenants, s.Tenants) &&", "s.Node == node &&", "./authority/internal/rpc -run=TestTwoTenantsHaveNodes"},
-		{"I10: a name is enrolled for its own tenants only", "authority/internal/coordinator/nodes/certificate.go", "case n.State == store.NodeAdmitted && len(n.Tenants) > 0:", "case false:", "./authority/internal/rpc -run=TestAnExistingName"},
+		{"I10: a name is enrolled for its own tenants only", "authority/internal/coordinator/nodes/enrolment.go", "case n.State == store.NodeAdmitted && len(n.Tenants) > 0:", "case false:", "./authority/internal/rpc -run=TestAnExistingName"},
 		{"I10: people decide only about a node all of whose tenants they administer", "authority/internal/coordinator/operator/fleet.go", "all := checkAdminOfTenants(p, n.Tenants) == nil", "all := true", "./authority/internal/rpc -run=TestI10_"},
 		{"I6: after a cut a scope opens over no silent node", "shared/lease/resolve.go", "case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:", "case false:", rules},
 		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/dataloss.go", "f.hasFormerHolders(c) ||", "", rules},

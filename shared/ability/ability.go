@@ -17,6 +17,8 @@ const (
 	// NodeTenants: decisions about nodes name the tenants. An older authority has one node of a
 	// name for all tenants, and would decide about that of another one.
 	NodeTenants Name = "node-tenants"
+	// TokenNodes: a join token is bound to node names. An older authority would create one for any name.
+	TokenNodes Name = "token-nodes"
 	// SilentNodes: a scope is reopened without the reports of named nodes. An older authority
 	// waits for no report, and would also ignore those that were not named.
 	SilentNodes Name = "silent-nodes"
@@ -74,7 +76,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
+	for _, n := range []Name{NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
 		out = append(out, string(n))
 	}
 	return out
@@ -112,6 +114,8 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "Acquire.keep_for":     Keeps,
 	protoPackagePrefix + "Acquire.if_kept":      Keeps,
 	protoPackagePrefix + "Command.give_back":    Keeps,
+
+	protoPackagePrefix + "CreateJoinTokenRequest.nodes": TokenNodes,
 
 	protoPackagePrefix + "HandOverRequest.timeout": HandoverTimeout,
 

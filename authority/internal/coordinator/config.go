@@ -13,9 +13,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -64,6 +66,7 @@ type Config struct {
 	Issuer      Issuer                // nil: nodes cannot enrol here
 	NewID       func() string         // returns a new ULID; nil: a random one
 	NodeGrants  *access.Nodes         // nil: a node may acquire in all of its tenants
+	JoinRules   *join.Rules           // nil: no identity token is accepted
 	Quotas      *quota.Limiter        // nil: none
 	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
 	Serial bool
@@ -83,8 +86,8 @@ type Config struct {
 type Issuer interface {
 	// Check fails when the request could not be issued for this node.
 	Check(csrDER []byte, node string) error
-	// Issue returns the node's certificate chain.
-	Issue(csrDER []byte, node string, tenants []string, now time.Time) ([][]byte, error)
+	// Issue returns the node's certificate chain. A life above 0 shortens the usual one.
+	Issue(csrDER []byte, node identity.Node, now time.Time, life time.Duration) ([][]byte, error)
 	// Roots are the certificates that nodes must trust; none: those that they
 	// were configured with.
 	Roots() [][]byte

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -71,6 +72,7 @@ func grpcCodeOf(err error) codes.Code {
 		{nodes.ErrNodeRevoked, codes.PermissionDenied},
 		{nodes.ErrNameTaken, codes.AlreadyExists},
 		{nodes.ErrCertificateExpired, codes.PermissionDenied},
+		{join.ErrKeysUnavailable, codes.Unavailable},
 		{engine.ErrOverloaded, codes.ResourceExhausted},
 		{engine.ErrClosed, codes.Unavailable},
 		{store.ErrUnavailable, codes.Unavailable},
@@ -86,6 +88,9 @@ func grpcCodeOf(err error) codes.Code {
 		if errors.Is(err, known.err) {
 			return known.code
 		}
+	}
+	if _, ok := errors.AsType[*join.RefusedError](err); ok {
+		return codes.PermissionDenied
 	}
 	if input.IsError(err) {
 		return codes.InvalidArgument

@@ -1,6 +1,7 @@
 package rpc_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/hex"
@@ -23,6 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/nodeapi"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
@@ -65,6 +67,7 @@ type bench struct {
 	seen         func(node string) // called when a registration has looked a node up
 	onNodeLookup func()            // called when a node was looked up
 	transacts    func()            // called before each transaction
+	joinRules    *join.Rules
 	notary       *nodeapi.TokenSigner
 }
 
@@ -72,12 +75,12 @@ type bench struct {
 type weekIssuer struct{ *identity.CA }
 
 func (i weekIssuer) Check(csrDER []byte, node string) error {
-	_, err := i.Issue(csrDER, node, []string{"trial"}, time.Now())
+	_, err := i.Issue(csrDER, identity.Node{Name: node, Tenants: []string{"trial"}}, time.Now(), 0)
 	return err
 }
 
-func (i weekIssuer) Issue(csrDER []byte, node string, tenants []string, now time.Time) ([][]byte, error) {
-	return i.IssueNode(csrDER, identity.Node{Name: node, Tenants: tenants}, now, 7*24*time.Hour)
+func (i weekIssuer) Issue(csrDER []byte, node identity.Node, now time.Time, life time.Duration) ([][]byte, error) {
+	return i.IssueNode(csrDER, node, now, cmp.Or(life, 7*24*time.Hour))
 }
 
 // hookedStore is the store with a hook in the middle of a registration.
@@ -156,7 +159,7 @@ func (b *bench) assemble() {
 		{Match: "acme/environment:free-*", OnUncleanEnd: lease.FreeAfter},
 		{Match: account, Reservations: policy.Hard},
 	}}
-	b.registry = reg
+	b.registry, b.joinRules = reg, join.NewRules(b.clock, zap.NewNop())
 	b.engine = engine.New(b.store, engine.Options{
 		Clock: b.clock, Sealer: b.sealer, MaxTTL: maxTTL, LockDelay: lockDelay, Interval: 3 * time.Second,
 		Incarnation: ulid.Make().String(), Metrics: reg, Timeout: time.Minute,
@@ -170,7 +173,7 @@ func (b *bench) assemble() {
 		Policies: fixedPolicies{policies},
 		MaxTTL:   maxTTL, LockDelay: lockDelay, SweepGrace: ttl,
 		Retention: store.Retention{Commands: 24 * time.Hour, Ended: 48 * time.Hour, Audit: 96 * time.Hour},
-		StoreKind: "sqlite", Software: "test", Incarnation: "test", Issuer: weekIssuer{b.ca},
+		StoreKind: "sqlite", Software: "test", Incarnation: "test", Issuer: weekIssuer{b.ca}, JoinRules: b.joinRules,
 	})
 	require.NoError(t, b.engine.Start(t.Context()))
 	t.Cleanup(b.engine.Close)

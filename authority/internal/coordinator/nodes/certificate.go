@@ -5,17 +5,14 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/identity"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // ErrNoIssuer is returned by an authority that has no key to issue certificates with.
@@ -44,94 +41,15 @@ func (c *Coordinator) Outdated(caller Caller) bool {
 	return c.cfg.Issuer != nil && caller.Certificate.Issuer != "" && caller.Certificate.Issuer != c.cfg.Issuer.KeyID()
 }
 
-// ErrNameTaken says that a token cannot enrol a node of that name.
-var ErrNameTaken = errors.New("node-name-taken")
-
-// Enrolment is what a node gets for a join token, and for its former
+// Enrolment is what a node gets for a token, and for its former
 // certificate.
 type Enrolment struct {
 	Chain [][]byte
 	Roots [][]byte
 }
 
-// Enroll issues a node certificate for the tenants of a join token. The
-// request is checked before the token is spent. oneJob is as in Registration.
-func (c *Coordinator) Enroll(ctx context.Context, token, node string, csrDER []byte, oneJob bool) (Enrolment, error) {
-	if c.cfg.Issuer == nil {
-		return Enrolment{}, ErrNoIssuer
-	}
-	if err := c.cfg.Issuer.Check(csrDER, node); err != nil {
-		return Enrolment{}, &input.Error{Field: "csr_der", Value: input.Clip(node), Problem: err.Error()}
-	}
-	before, err := c.checkNodeMayEnrol(ctx, access.Hash(token), node)
-	if err != nil {
-		return Enrolment{}, err
-	}
-	spent, err := c.cfg.Store.SpendJoinToken(ctx, access.Hash(token))
-	if err != nil {
-		c.metrics.enrolRefused.Inc()
-		return Enrolment{}, err
-	}
-	got, issued, err := c.issueCertificate(csrDER, node, spent.Tenants)
-	if err != nil {
-		return Enrolment{}, err
-	}
-	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{Node: node, Tenants: spent.Tenants, Certificate: issued, Enrolled: true, OneJob: oneJob})
-	if err != nil {
-		return Enrolment{}, fmt.Errorf("record enrolment: %w", err)
-	}
-	if refusal := n.Refuses(issued); refusal != "" { // revoked in the meantime
-		return Enrolment{}, fmt.Errorf("%w: %s", ErrNodeRevoked, refusal)
-	}
-	return got, c.recordEnrolment(ctx, spent, before, node)
-}
-
-// checkNodeMayEnrol returns the record of a node that wants to enrol. Within a tenant a name means one
-// node: a token for other tenants than it has makes no second one, and does not take its place.
-func (c *Coordinator) checkNodeMayEnrol(ctx context.Context, token [32]byte, name string) (store.Node, error) {
-	tokens, err := c.cfg.Store.JoinTokens(ctx)
-	if err != nil {
-		return store.Node{}, err
-	}
-	i := slices.IndexFunc(tokens, func(t store.JoinToken) bool { return t.Hash == token })
-	if i < 0 {
-		return store.Node{}, nil // the token will be refused
-	}
-	named, err := c.cfg.Store.Named(ctx, name)
-	if err != nil {
-		return store.Node{}, err
-	}
-	var before store.Node
-	for _, n := range named {
-		switch {
-		case !lease.SameNode(n.Tenants, tokens[i].Tenants):
-		case n.State == store.NodeRevoked:
-			return n, fmt.Errorf("%w: %s", ErrNodeRevoked, n.Refuses(store.Certificate{}))
-		case n.Of(tokens[i].Tenants):
-			before = n
-		case n.State == store.NodeAdmitted && len(n.Tenants) > 0:
-			return n, fmt.Errorf("%w: node %s has other tenants than this token; remove that node first, or choose another name", ErrNameTaken, name)
-		}
-	}
-	return before, nil
-}
-
-func (c *Coordinator) recordEnrolment(ctx context.Context, spent store.JoinToken, before store.Node, node string) error {
-	detail := "for " + strings.Join(spent.Tenants, ", ")
-	if end := before.Certificate.ExpiresAt; end.After(c.cfg.Clock.Now()) {
-		detail += "; it has a certificate until " + end.Format(time.RFC3339)
-	}
-	err := c.cfg.Store.Record(ctx, lease.Audit{Actor: "token:" + spent.Fingerprint(), Action: "node-enrolled", Node: node, Reason: detail})
-	if err != nil {
-		return fmt.Errorf("record enrolment: %w", err)
-	}
-	c.cfg.Log.Info("node enrolled", zap.String("node", node), zap.Strings("tenants", spent.Tenants), zap.String("token", spent.Fingerprint()))
-	return nil
-}
-
-func (c *Coordinator) issueCertificate(csrDER []byte, node string, tenants []string) (Enrolment, store.Certificate, error) {
-	now := c.cfg.Clock.Now()
-	chain, err := c.cfg.Issuer.Issue(csrDER, node, tenants, now)
+func (c *Coordinator) issueCertificate(csrDER []byte, node identity.Node, life time.Duration) (Enrolment, store.Certificate, error) {
+	chain, err := c.cfg.Issuer.Issue(csrDER, node, c.cfg.Clock.Now(), life)
 	if err != nil {
 		return Enrolment{}, store.Certificate{}, fmt.Errorf("issue certificate: %w", err)
 	}
@@ -148,7 +66,8 @@ func CertificateOf(leaf *x509.Certificate) store.Certificate {
 }
 
 // RenewCertificate issues a certificate for exactly the identity that the node
-// has proved on its connection.
+// has proved on its connection. A node that joined with an identity token has to call Enroll again,
+// or it would outlive its pod, its job and its rule.
 func (c *Coordinator) RenewCertificate(ctx context.Context, caller Caller, csrDER []byte) (Enrolment, error) {
 	if c.cfg.Issuer == nil {
 		return Enrolment{}, ErrNoIssuer
@@ -156,13 +75,16 @@ func (c *Coordinator) RenewCertificate(ctx context.Context, caller Caller, csrDE
 	if err := c.Expired(caller); err != nil {
 		return Enrolment{}, err
 	}
+	if caller.RenewsByToken {
+		return Enrolment{}, join.Refusef("node %s joined with an identity token, and needs a fresh one for each certificate; upgrade its sidecar", caller.Node)
+	}
 	if err := c.cfg.Issuer.Check(csrDER, caller.Node); err != nil {
 		return Enrolment{}, &input.Error{Field: "csr_der", Value: input.Clip(caller.Node), Problem: err.Error()}
 	}
 	if err := c.checkMayRenewCertificate(ctx, caller); err != nil {
 		return Enrolment{}, err
 	}
-	got, issued, err := c.issueCertificate(csrDER, caller.Node, caller.Tenants)
+	got, issued, err := c.issueCertificate(csrDER, identity.Node{Name: caller.Node, Tenants: caller.Tenants}, 0)
 	if err != nil {
 		return Enrolment{}, err
 	}

@@ -25,9 +25,10 @@ func (c *Coordinator) StoreNow() time.Time { return c.cfg.Engine.StoreNow() }
 
 // Caller is a connected node, as its certificate names it.
 type Caller struct {
-	Node        string
-	Tenants     []string
-	Certificate store.Certificate
+	Node          string
+	Tenants       []string
+	Certificate   store.Certificate
+	RenewsByToken bool // as in identity.Node
 }
 
 func (c Caller) principal() string { return "node:" + c.Node }

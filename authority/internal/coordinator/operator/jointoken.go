@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -21,12 +22,13 @@ import (
 const (
 	maxTokenUses  = 100_000_000
 	maxTokenValid = 366 * 24 * time.Hour
+	maxTokenNodes = 16
 	defaultValid  = time.Hour
 )
 
-// CreateJoinToken makes a token with which nodes enrol for tenants. Its text is
-// returned once and stored as a hash only.
-func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
+// CreateJoinToken makes a token with which nodes enrol for tenants, under any name or under those
+// that match nodes. Its text is returned once and stored as a hash only.
+func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants, nodes []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
 	if err := checkAdminOfAnyTenant(p); err != nil {
 		return "", "", err
 	}
@@ -39,14 +41,20 @@ func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tena
 	if err := checkJoinTokenRequest(p, tenants, uses, valid); err != nil {
 		return "", "", err
 	}
-	text = access.NewSecret()
+	if err := checkNodePatterns(nodes); err != nil {
+		return "", "", err
+	}
+	text = join.NewToken(nodes)
 	t := store.JoinToken{
-		Hash: access.Hash(text), Tenants: tenants, UsesLeft: uses, ExpiresAt: c.cfg.Engine.StoreNow().Add(valid), MadeBy: p.Principal(),
+		Hash: join.HashToken(text), Tenants: tenants, UsesLeft: uses, ExpiresAt: c.cfg.Engine.StoreNow().Add(valid), MadeBy: p.Principal(),
 	}
 	if err := c.cfg.Store.PutJoinToken(ctx, t); err != nil {
 		return "", "", fmt.Errorf("store join token: %w", err)
 	}
 	detail := fmt.Sprintf("token %s for %s, %d uses, valid for %s", t.Fingerprint(), strings.Join(tenants, ", "), uses, valid)
+	if len(nodes) > 0 {
+		detail += ", for the nodes " + strings.Join(nodes, ", ")
+	}
 	return text, t.Fingerprint(), c.auditJoinToken(ctx, p, "join-token-made", detail)
 }
 
@@ -104,6 +112,18 @@ func (c *Coordinator) checkTokenRevokedBefore(ctx context.Context, p access.Pers
 		return err
 	}
 	return fmt.Errorf("join token %s: %w", input.Clip(fingerprint), coordinator.ErrNotFound)
+}
+
+func checkNodePatterns(nodes []string) error {
+	if len(nodes) > maxTokenNodes {
+		return &input.Error{Field: "nodes", Value: fmt.Sprint(len(nodes)), Problem: fmt.Sprintf("must be at most %d names; write * for any run of characters", maxTokenNodes)}
+	}
+	for _, pattern := range nodes {
+		if access.CheckNodePattern(pattern) != "" {
+			return &input.Error{Field: "nodes", Value: input.Clip(pattern), Problem: "must be the name of a node, with * for any run of characters, for example runner-*"}
+		}
+	}
+	return nil
 }
 
 func checkJoinTokenRequest(p access.Person, tenants []string, uses int, valid time.Duration) error {

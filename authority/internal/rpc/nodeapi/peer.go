@@ -15,15 +15,16 @@ import (
 
 // Peer is the node at the other end of a tunnel.
 type Peer struct {
-	Node        string
-	Tenants     []string
-	Certificate store.Certificate
-	Remote      connections.Remote
+	Node          string
+	Tenants       []string
+	Certificate   store.Certificate
+	RenewsByToken bool // as in identity.Node
+	Remote        connections.Remote
 }
 
 // caller is the node as the use cases know it.
 func (p Peer) caller() nodes.Caller {
-	return nodes.Caller{Node: p.Node, Tenants: p.Tenants, Certificate: p.Certificate}
+	return nodes.Caller{Node: p.Node, Tenants: p.Tenants, Certificate: p.Certificate, RenewsByToken: p.RenewsByToken}
 }
 
 // nodeListener marks each stream's connection with the node behind it.

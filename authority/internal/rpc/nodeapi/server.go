@@ -105,7 +105,7 @@ func (s *Server) serveConn(raw net.Conn) {
 	r := newRemote(t)
 	defer r.Close()
 	s.log.Info("node connected", zap.String("node", node.Name), zap.Stringer("remote", raw.RemoteAddr()))
-	_ = s.grpc.Serve(nodeListener{t.Listener(), Peer{Node: node.Name, Tenants: node.Tenants, Certificate: nodes.CertificateOf(t.Peer()), Remote: r}})
+	_ = s.grpc.Serve(nodeListener{t.Listener(), Peer{Node: node.Name, Tenants: node.Tenants, Certificate: nodes.CertificateOf(t.Peer()), RenewsByToken: node.RenewsByToken, Remote: r}})
 	s.log.Info("node disconnected", zap.String("node", node.Name))
 }
 

@@ -11,7 +11,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// EnrollmentService implements pb.EnrollmentServiceServer; the join token is the proof.
+// EnrollmentService implements pb.EnrollmentServiceServer; the token in the request is the proof.
 type EnrollmentService struct {
 	pb.UnsafeEnrollmentServiceServer
 

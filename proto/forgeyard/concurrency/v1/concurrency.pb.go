@@ -2104,10 +2104,12 @@ func (x *LowerOrdinalResponse) GetAnswer() *Answer {
 }
 
 type CreateJoinTokenRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Tenants       []string               `protobuf:"bytes,1,rep,name=tenants,proto3" json:"tenants,omitempty"`                   // The tenants of the nodes that enrol with the token.
-	Uses          int32                  `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`                        // How many nodes can enrol, at most 100000000. The default is 1.
-	ValidFor      *durationpb.Duration   `protobuf:"bytes,3,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"` // At most 366 days. The default is one hour.
+	state    protoimpl.MessageState `protogen:"open.v1"`
+	Tenants  []string               `protobuf:"bytes,1,rep,name=tenants,proto3" json:"tenants,omitempty"`                   // The tenants of the nodes that enrol with the token.
+	Uses     int32                  `protobuf:"varint,2,opt,name=uses,proto3" json:"uses,omitempty"`                        // How many nodes can enrol, at most 100000000. The default is 1.
+	ValidFor *durationpb.Duration   `protobuf:"bytes,3,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"` // At most 366 days. The default is one hour.
+	// The names that the nodes can have, with * for any run of characters. At most 16. The default is any name.
+	Nodes         []string `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2159,6 +2161,13 @@ func (x *CreateJoinTokenRequest) GetUses() int32 {
 func (x *CreateJoinTokenRequest) GetValidFor() *durationpb.Duration {
 	if x != nil {
 		return x.ValidFor
+	}
+	return nil
+}
+
+func (x *CreateJoinTokenRequest) GetNodes() []string {
+	if x != nil {
+		return x.Nodes
 	}
 	return nil
 }
@@ -3021,7 +3030,7 @@ func (x *RemoveNodeResponse) GetSilentIn() *durationpb.Duration {
 
 type EnrollRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"`
+	Token         string                 `protobuf:"bytes,1,opt,name=token,proto3" json:"token,omitempty"` // A join token, or the identity token of a pod or a CI job.
 	Node          string                 `protobuf:"bytes,2,opt,name=node,proto3" json:"node,omitempty"`
 	CsrDer        []byte                 `protobuf:"bytes,3,opt,name=csr_der,json=csrDer,proto3" json:"csr_der,omitempty"`
 	OneJob        bool                   `protobuf:"varint,1000,opt,name=one_job,json=oneJob,proto3" json:"one_job,omitempty"` // The sidecar ends with its job, and the authority may forget the node then.
@@ -4601,11 +4610,12 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reasonB\x05\n" +
 	"\x03_to\"P\n" +
 	"\x14LowerOrdinalResponse\x128\n" +
-	"\x06answer\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.AnswerR\x06answer\"~\n" +
+	"\x06answer\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.AnswerR\x06answer\"\x94\x01\n" +
 	"\x16CreateJoinTokenRequest\x12\x18\n" +
 	"\atenants\x18\x01 \x03(\tR\atenants\x12\x12\n" +
 	"\x04uses\x18\x02 \x01(\x05R\x04uses\x126\n" +
-	"\tvalid_for\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\"Q\n" +
+	"\tvalid_for\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\x12\x14\n" +
+	"\x05nodes\x18\x04 \x03(\tR\x05nodes\"Q\n" +
 	"\x17CreateJoinTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"M\n" +

@@ -30,6 +30,9 @@ func newCreateTokenCommand(a *cli.App) *cobra.Command {
 			if valid <= 0 || r.GetUses() <= 0 {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("--valid-for %s, --uses %d: must be above 0", valid, r.GetUses())}
 			}
+			if cmd.Flags().Changed("node") && len(r.GetNodes()) == 0 { // an unset variable must not make a token for any name
+				return &cli.ExitError{Code: cli.ExitUsage, Text: `--node "": must be the name of a node; leave the flag out to allow any name`}
+			}
 			r.ValidFor = durationpb.New(valid)
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				answer, err := c.CreateJoinToken(cmd.Context(), r)
@@ -41,6 +44,7 @@ func newCreateTokenCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&r.Tenants, "tenant", nil, "tenants of the node, separated by commas (required)")
+	cmd.Flags().StringSliceVar(&r.Nodes, "node", nil, "names that the nodes may have, separated by commas, with * for any run of characters (default: any)")
 	cmd.Flags().Int32Var(&r.Uses, "uses", 1, "number of nodes that may join with it")
 	cmd.Flags().DurationVar(&valid, "valid-for", time.Hour, "how long it is valid")
 	_ = cmd.MarkFlagRequired("tenant")

@@ -1,0 +1,2 @@
+// Package jointest is an issuer of identity tokens for tests.
+package jointest
