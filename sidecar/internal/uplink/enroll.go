@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
+	"strings"
 	"time"
 
 	"google.golang.org/grpc"
@@ -21,12 +23,12 @@ import (
 // issueTimeout bounds one request for a certificate.
 const issueTimeout = 10 * time.Second
 
-// Enrolment asks for a node's first certificate with a join token.
+// Enrolment asks for a certificate with a join token or an identity token.
 type Enrolment struct {
 	Node            string
 	CAFile          string // trusted for the authority's certificate
 	OperatorAddress string // of the authority's operator API
-	TokenFile       string // holds the join token
+	TokenFile       string // read for each request, because an identity token is replaced
 	OneJob          bool   // as in Config
 	Site            string // as in Config
 }
@@ -61,9 +63,48 @@ func (e Enrolment) callEnroll(ctx context.Context, csr []byte) (*pb.EnrollRespon
 	defer cc.Close()
 	ctx, cancel := context.WithTimeout(ctx, issueTimeout)
 	defer cancel()
-	return pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
+	answer, err := pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
 		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob, Site: e.Site,
 	}, grpc.WaitForReady(true))
+	if err != nil {
+		return nil, &callError{explainEnrolFailure(status.Convert(err), token), err}
+	}
+	return answer, nil
+}
+
+// callError is the error of a gRPC call, with a text for users.
+type callError struct {
+	text  string
+	cause error
+}
+
+// Error implements error.
+func (e *callError) Error() string { return e.text }
+
+// Unwrap returns the status.
+func (e *callError) Unwrap() error { return e.cause }
+
+// connectionCause finds the cause in gRPC's text about a connection that was never ready.
+var connectionCause = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"`)
+
+// olderTokenRefusal is all that an authority without join rules says about a token.
+const olderTokenRefusal = "store: join token unknown, spent or expired"
+
+// explainEnrolFailure says why an enrolment failed, and adds the next step where the authority names none.
+func explainEnrolFailure(st *status.Status, token string) string {
+	text := st.Message()
+	switch {
+	case st.Code() == codes.DeadlineExceeded:
+		if cause := connectionCause.FindStringSubmatch(text); cause != nil {
+			text = strings.ReplaceAll(cause[1], `\"`, `"`)
+		}
+		return fmt.Sprintf("no response within %s (%s); check that the authority runs, and authority.people_address and authority.ca_file", issueTimeout, text)
+	case text == olderTokenRefusal && strings.Count(token, ".") == 2:
+		return "this authority is too old for identity tokens; upgrade it, or write a join token into join_token_file"
+	case text == olderTokenRefusal:
+		return strings.TrimPrefix(text, "store: ") + "; write a new one into join_token_file"
+	}
+	return text
 }
 
 var _ credential.Issuer = (*Uplink)(nil)
@@ -84,7 +125,7 @@ func (u *Uplink) Issue(ctx context.Context, csrDER []byte) (credential.Issued, e
 		return credential.Issued{}, errNoRenewal
 	}
 	if err != nil {
-		return credential.Issued{}, fmt.Errorf("renew certificate: %w", err)
+		return credential.Issued{}, fmt.Errorf("renew certificate: %w", &callError{plainReason(err), err})
 	}
 	return credential.Issued{Chain: answer.GetCertificateChainDer(), Roots: answer.GetCaDer(), Server: c.server}, nil
 }

@@ -107,10 +107,20 @@ func TestARefusedEnrolmentLeavesNoFiles(t *testing.T) {
 	t.Parallel()
 	_, enrolment := serveEnrolment(t, "another")
 	_, err := enrolment.open(t)
-	require.ErrorContains(t, err, "enrol node node-a at "+enrolment.OperatorAddress)
-	require.ErrorContains(t, err, "no such token")
+	require.EqualError(t, err, "enrol node node-a at "+enrolment.OperatorAddress+": no such token")
 	require.NotContains(t, err.Error(), "another", "a token is never in a text")
 	files, err := os.ReadDir(enrolment.dir)
 	require.NoError(t, err)
 	require.Empty(t, files)
+}
+
+func TestAnAuthorityThatIsNotTrustedIsExplainedInPlainWords(t *testing.T) {
+	t.Parallel()
+	_, enrolment := serveEnrolment(t, "join-1")
+	require.NoError(t, identity.WriteRoots(enrolment.CAFile, tunneltest.NewPKI(t).CA.Roots()))
+	_, err := enrolment.open(t)
+	require.ErrorContains(t, err, "no response within 10s")
+	require.ErrorContains(t, err, "authority.ca_file")
+	require.NotContains(t, err.Error(), "desc =")
+	t.Log(err)
 }

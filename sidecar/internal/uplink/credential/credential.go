@@ -29,7 +29,7 @@ type Issued struct {
 	Server *x509.Certificate
 }
 
-// Issuer asks an authority for the certificate of a key: against a join token,
+// Issuer asks an authority for the certificate of a key: against a token,
 // or over a connection that an earlier certificate opened.
 type Issuer interface {
 	Issue(ctx context.Context, csrDER []byte) (Issued, error)
@@ -50,6 +50,7 @@ type Config struct {
 // Credential is safe for concurrent use. Use Open.
 type Credential struct {
 	cfg     Config
+	enrol   Issuer
 	metrics metrics
 	soon    chan struct{}
 
@@ -60,14 +61,15 @@ type Credential struct {
 }
 
 // Open loads the certificate, or gets a first one from enrol when there is
-// none yet, or when the one that is there has expired.
+// none yet, or when the one that is there has expired. A node that joined with an identity token
+// gets all its certificates from enrol.
 func Open(ctx context.Context, cfg Config, enrol Issuer) (*Credential, error) {
-	c := &Credential{cfg: cfg, soon: make(chan struct{}, 1)}
+	c := &Credential{cfg: cfg, enrol: enrol, soon: make(chan struct{}, 1)}
 	if err := c.loadFromDisk(); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	if !c.hasConfiguredCertificate() {
-		if err := c.enrolIfNeeded(ctx, enrol); err != nil {
+		if err := c.enrolIfNeeded(ctx); err != nil {
 			return nil, err
 		}
 	} else if c.pair.Leaf == nil {
@@ -83,12 +85,12 @@ func (c *Credential) certificatePath() string { return filepath.Join(c.cfg.Dir, 
 
 func (c *Credential) rootsPath() string { return filepath.Join(c.cfg.Dir, "authority-ca.pem") }
 
-func (c *Credential) enrolIfNeeded(ctx context.Context, enrol Issuer) error {
+func (c *Credential) enrolIfNeeded(ctx context.Context) error {
 	expired := c.Problem()
 	if c.pair.Leaf != nil && expired == "" {
 		return nil
 	}
-	err := c.obtainCertificate(ctx, enrol)
+	err := c.obtainCertificate(ctx, c.enrol)
 	if err != nil && expired != "" {
 		return fmt.Errorf("%s; enrol again with a fresh join token: %w", expired, err)
 	}

@@ -352,3 +352,26 @@ func TestANewerConfiguredCAFileCounts(t *testing.T) {
 	require.NoError(t, os.Chtimes(b.cfg.CAFile, newer, newer))
 	require.True(t, trusts(), "the next connection, without a restart")
 }
+
+func TestANodeOfAnIdentityTokenRenewsByEnrolling(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	enrolment := &authority{clock: b.clock, ca: b.authority.ca, node: b.authority.node}
+	enrolment.node.RenewsByToken = true
+	b.cfg.Dir, b.cfg.Metrics = t.TempDir(), prometheus.NewRegistry()
+	_, err := credential.Open(t.Context(), b.cfg, enrolment)
+	require.NoError(t, err)
+	b.cfg.Metrics = prometheus.NewRegistry()
+	b.Credential, err = credential.Open(t.Context(), b.cfg, enrolment) // the certificate tells a restarted sidecar
+	require.NoError(t, err)
+	b.run()
+
+	enrolment.fail(errors.New("the identity token is rejected"))
+	b.pass(life+day, day)
+	require.Contains(t, b.Problem(), "expired")
+	enrolment.fail(nil)
+	b.pass(30*time.Second, 30*time.Second)
+	require.Len(t, b.redialled, 1)
+	require.Empty(t, b.Problem())
+	require.Len(t, b.authority.calls(), 1, "only that of setup: the connection was not used")
+}

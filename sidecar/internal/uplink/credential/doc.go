@@ -8,6 +8,8 @@
 //   - A certificate is renewed after two thirds of its life, with jitter. A failed
 //     renewal is retried with backoff (TestACertificateRenewsItselfAtTwoThirds,
 //     TestARenewalThatFailsIsTriedAgainWithBackoff).
+//   - A node that joined with an identity token renews by enrolling again, also after its
+//     certificate has expired (TestANodeOfAnIdentityTokenRenewsByEnrolling).
 //   - A new certificate is accepted only for the same key, node and tenants
 //     (TestACertificateOfAnotherNodeIsNotTakenOver).
 //   - New roots are accepted only if they trust the authority that sent them

@@ -26,6 +26,8 @@ const (
 
 	firstRetry   = 5 * time.Second
 	longestRetry = 10 * time.Minute
+	// longestTokenRetry suits a certificate that may last only minutes.
+	longestTokenRetry = 30 * time.Second
 )
 
 // renewalTime is when a certificate is renewed: at two thirds of its life, plus up to
@@ -89,11 +91,18 @@ func (c *Credential) timeUntilRenewal() time.Duration {
 func (c *Credential) tryRenew(ctx context.Context, from Issuer, redial func(), pause *backoff.ExponentialBackOff) time.Duration {
 	bounded, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
+	byToken := c.renewsByToken()
+	if byToken {
+		from = c.enrol // it needs no connection, so it also replaces a certificate that has expired
+	}
 	if err := c.obtainCertificate(bounded, from); err != nil {
 		if ctx.Err() != nil {
 			return 0
 		}
 		wait := pause.NextBackOff()
+		if byToken && wait > longestTokenRetry {
+			wait = longestTokenRetry - rand.N(longestTokenRetry/2)
+		}
 		c.metrics.renewals.WithLabelValues("failed").Inc()
 		c.cfg.Log.Warn("node certificate not renewed", zap.String("node", c.cfg.Node),
 			zap.Duration("expires_in", c.remainingValidity().Round(time.Second)), zap.Duration("retry_in", wait), zap.Error(err))
@@ -105,6 +114,12 @@ func (c *Credential) tryRenew(ctx context.Context, from Issuer, redial func(), p
 	c.cfg.Log.Info("node certificate renewed", zap.String("node", c.cfg.Node), zap.Duration("expires_in", c.remainingValidity().Round(time.Second)))
 	redial()
 	return c.timeUntilRenewal()
+}
+
+func (c *Credential) renewsByToken() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return identity.RenewsByToken(c.pair.Leaf)
 }
 
 func (c *Credential) postponeRenewal(d time.Duration) {
