@@ -112,6 +112,17 @@ people:
 #   - match: preview-*
 #     acquire: ["acme/environment:preview-*"]
 
+# Pods and CI jobs that may join with their identity token. See docs/nodes.md.
+# join:
+#   - issuer: https://gitlab.com        # or keys_file: a JSON Web Key Set
+#     # ca: /etc/forgeyard/issuer-ca.pem
+#     audience: forgeyard
+#     claims: {project_id: "815", ref_type: branch, ref: main}
+#     tenants: [acme]
+#     nodes: [job-*]                    # no join token can take these names
+#     node_from_claims: job-{job_id}
+#     certificate_life: 12h
+
 # More entries of people and nodes. A reload reads this file too.
 # roles_file: /etc/forgeyard/roles.yaml
 

@@ -11,7 +11,7 @@ authority:
   # site: east   # refuse an authority whose site.name is another one, or that has none
   people_address: authority-1.internal:7401   # for enrolment
   ca_file: /etc/forgeyard/ca.pem
-  join_token_file: /etc/forgeyard/join.token
+  join_token_file: /etc/forgeyard/join.token   # a join token, or the identity token of a pod or CI job
   # Instead of enrolment; read again for every connection, renewed by whoever
   # made them:
   # certificate_file: /etc/forgeyard/node.pem

@@ -24,3 +24,9 @@ data:
     providers:
       - name: plans
         url: http://plans.example.com
+---
+# The pods join with a token of this account. A rule under `join` of the authority names it.
+apiVersion: v1
+kind: ServiceAccount
+metadata:
+  name: deployer

@@ -8,6 +8,7 @@ spec:
   template:
     spec:
       restartPolicy: Never
+      serviceAccountName: deployer
       terminationGracePeriodSeconds: 60
       # The sidecar has to see the processes of the job, and serves its own user only.
       shareProcessNamespace: true
@@ -54,4 +55,8 @@ spec:
         - {name: socket, emptyDir: {}}
         - {name: data, emptyDir: {}}
         - {name: config, configMap: {name: forgeyard-sidecar}}
-        - {name: join, secret: {secretName: forgeyard-join}}
+        - name: join
+          projected:
+            sources:
+              - serviceAccountToken: {audience: forgeyard, path: join.token, expirationSeconds: 3600}
+              - configMap: {name: forgeyard-ca}

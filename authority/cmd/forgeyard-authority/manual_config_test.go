@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/join/jointest"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/shared/archtest"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
@@ -45,6 +46,7 @@ tls:
   certificate: /etc/forgeyard/server.pem
   key: /etc/forgeyard/server-key.pem
   ca: /etc/forgeyard/ca.pem
+  node_ca_key: /etc/forgeyard/ca-key.pem
 receipt_key_file: /etc/forgeyard/receipt.key
 `
 
@@ -60,6 +62,7 @@ func writeKeys(t *testing.T, dir string) {
 	signing, err := signed.NewKeyFile()
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "signing.pem"), signing, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "cluster.jwks"), jointest.NewKey(t, "one").Set(), 0o600))
 	require.NoError(t, setup.MakeSiteKey(filepath.Join(dir, setup.SiteKeyFile), nil))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "receipt.key"), []byte(strings.Repeat("ab", 32)), 0o600))
 }

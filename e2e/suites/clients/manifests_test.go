@@ -20,6 +20,6 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 	s.setenv("MANIFESTS=" + manifests)
 	kubectl := "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy --warnings-as-errors "
 	s.sh(kubectl + "label namespace default pod-security.kubernetes.io/warn=restricted")
-	require.Equal(t, "configmap/forgeyard-sidecar created\njob.batch/deploy-plain created\njob.batch/deploy created\n",
+	require.Equal(t, "configmap/forgeyard-sidecar created\nserviceaccount/deployer created\njob.batch/deploy-plain created\njob.batch/deploy created\n",
 		s.sh(kubectl+`create --validate=strict -f "$MANIFESTS"`))
 }

@@ -1,0 +1,142 @@
+package clients_test
+
+import (
+	"fmt"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+)
+
+const (
+	deployerAccount = "system:serviceaccount:default:deployer"
+	longPodName     = "deploy-shop-to-production-x7k2p-run-database-migrations-template-1404075885"
+)
+
+// joinBench is an API server that issues tokens, and an authority that has its keys.
+type joinBench struct {
+	*site
+	kubectl   string
+	authority *cluster.Authority
+	rule      map[string]any
+}
+
+func newJoinBench(t *testing.T) *joinBench {
+	t.Helper()
+	b := &joinBench{site: newSite(t)}
+	front := httptest.NewTLSServer(startAPIServer(b.site))
+	t.Cleanup(front.Close)
+	b.kubectl = "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy "
+	b.sh(lines(b.kubectl+"create serviceaccount deployer", b.kubectl+"create serviceaccount guest",
+		b.kubectl+"run "+longPodName+` --image job --labels a=b --overrides '{"spec": {"serviceAccountName": "deployer", "containers": [{"name": "job", "image": "job"}]}}'`))
+	b.rule = map[string]any{
+		"keys_file": b.write("cluster.jwks", b.sh(b.kubectl+"get --raw /openid/v1/jwks")), "audience": "forgeyard",
+		"claims": map[string]any{"sub": deployerAccount}, "tenants": []string{"acme"},
+		"nodes": []string{"deploy-*"}, "node_from_claims": "{kubernetes.io/pod/name}",
+	}
+	keys := filepath.Join(b.dir, "authority")
+	var err error
+	b.authority, err = cluster.ServeAuthority(t.Context(), cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: b.dir}, cluster.Serving{More: map[string]any{
+		"join": []any{b.rule},
+		"tls":  map[string]any{"certificate": keys + "/server.pem", "key": keys + "/server-key.pem", "ca": keys + "/ca.pem", "node_ca_key": keys + "/ca-key.pem"},
+	}})
+	require.NoError(t, err)
+	t.Cleanup(func() { b.authority.Kill() })
+	b.setenv("FORGEYARD_CONFIG=" + b.authority.OperatorConfig)
+	return b
+}
+
+func (b *joinBench) createToken(arguments string) string {
+	return strings.TrimSpace(b.sh(b.kubectl + "create token " + arguments))
+}
+
+// backdate signs a token again with the key of the API server, as if it were two hours old. The API
+// server issues no token for less than ten minutes.
+func (b *joinBench) backdate(text string) string {
+	claims := jwt.MapClaims{}
+	token, _, err := jwt.NewParser().ParseUnverified(text, claims)
+	require.NoError(b.t, err)
+	for _, name := range []string{"iat", "nbf", "exp"} {
+		claims[name] = claims[name].(float64) - 7200
+	}
+	pem, err := os.ReadFile(filepath.Join(b.dir, "accounts.pem"))
+	require.NoError(b.t, err)
+	key, err := jwt.ParseECPrivateKeyFromPEM(pem)
+	require.NoError(b.t, err)
+	text, err = token.SignedString(key)
+	require.NoError(b.t, err)
+	return text
+}
+
+// configureSidecar writes the files of a job's sidecar, and returns the path of its configuration.
+func (b *joinBench) configureSidecar(node, token string) string {
+	dir, err := os.MkdirTemp(b.dir, "pod")
+	require.NoError(b.t, err)
+	name := filepath.Base(dir)
+	return b.write(name+".yaml", fmt.Sprintf(
+		"{node: %q, data_dir: %q, local: {socket: %q}, job: {enabled: true}, authority: {addresses: [%q], people_address: %q, ca_file: %q, join_token_file: %q}}",
+		node, dir, filepath.Join(b.dir, "sidecar.sock"), b.authority.Nodes, b.authority.People, b.authority.CA, b.write(name+".token", token)))
+}
+
+// requireRefusal starts a sidecar that must exit with this reason as its last line.
+func (b *joinBench) requireRefusal(node, token, reason string) {
+	b.t.Helper()
+	out := b.sh("forgeyard-sidecar run --log.level error -c " + b.configureSidecar(node, token) + " || [ $? = 1 ]")
+	b.t.Log(strings.TrimSpace(out))
+	require.Contains(b.t, out, reason)
+	require.NotContains(b.t, out, "rpc error")
+	require.NotContains(b.t, out, token)
+}
+
+func TestASidecarJoinsWithATokenOfKubernetes(t *testing.T) {
+	t.Parallel()
+	need(t, false, "kubectl", "kube-apiserver", "etcd")
+	b := newJoinBench(t)
+	const ofPod = " --bound-object-kind Pod --bound-object-name " + longPodName
+	token := b.createToken("deployer --audience forgeyard" + ofPod)
+
+	b.requireRefusal(longPodName, b.createToken("guest --audience forgeyard"), `its claim sub is "system:serviceaccount:default:guest"`)
+	b.requireRefusal(longPodName, b.createToken("deployer --audience vault"+ofPod), `its audience is "vault"`)
+	b.requireRefusal(longPodName, b.backdate(token), "it expired on")
+	b.requireRefusal("runner-1", token, "allows the node names deploy-*, not runner-1")
+	b.requireRefusal("deploy-other", token, `allows it the node name "`+longPodName+`", not deploy-other`)
+	b.requireRefusal("deploy-1", strings.TrimSpace(b.sh("forgeyard token create --tenant acme")), "reserves the node name deploy-1")
+	b.requireRefusal("runner-1", strings.TrimSpace(b.sh("forgeyard token create --tenant acme --node 'lab-*'")), "allows the node names lab-*, not runner-1")
+
+	b.start("forgeyard-sidecar", "run", "-c", b.configureSidecar(longPodName, token))
+	b.setenv("FORGEYARD_SOCKET=" + filepath.Join(b.dir, "sidecar.sock"))
+	leases := b.sh("forgeyard sidecar status --wait 4m >/dev/null; forgeyard run --scope acme/environment:prod -- forgeyard concurrency leases")
+	t.Log(leases)
+	require.Contains(t, leases, longPodName[:50]+"-")
+	audit := b.sh("forgeyard concurrency audit")
+	t.Log(audit)
+	require.Regexp(t, `issuer "https://127\.[0-9.:]+", subject "`+deployerAccount+`"`, audit)
+
+	b.rule["audience"] = ""
+	b.reloadRules("the new join rules are invalid")
+	b.requireRefusal("runner-1", token, "allows the node names")
+	b.rule["audience"] = "other"
+	b.reloadRules("new join rules are in force")
+	b.requireRefusal(longPodName, token, `its audience is "forgeyard"`)
+	require.NotContains(t, audit+b.authorityLog(), token[strings.LastIndex(token, "."):])
+}
+
+func (b *joinBench) reloadRules(logged string) {
+	b.t.Helper()
+	require.NoError(b.t, b.authority.Reconfigure("join", []any{b.rule}))
+	require.True(b.t, poll.Until(waitTimeout, 50*time.Millisecond, func() bool { return strings.Contains(b.authorityLog(), logged) }), logged)
+}
+
+func (b *joinBench) authorityLog() string {
+	text, err := os.ReadFile(b.authority.Log)
+	require.NoError(b.t, err)
+	return string(text)
+}
