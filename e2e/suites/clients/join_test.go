@@ -19,6 +19,7 @@ import (
 const (
 	deployerAccount = "system:serviceaccount:default:deployer"
 	longPodName     = "deploy-shop-to-production-x7k2p-run-database-migrations-template-1404075885"
+	ofPod           = " --bound-object-kind Pod --bound-object-name " + longPodName
 )
 
 // joinBench is an API server that issues tokens, and an authority that has its keys.
@@ -36,7 +37,7 @@ func newJoinBench(t *testing.T) *joinBench {
 	t.Cleanup(front.Close)
 	b.kubectl = "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy "
 	b.sh(lines(b.kubectl+"create serviceaccount deployer", b.kubectl+"create serviceaccount guest",
-		b.kubectl+"run "+longPodName+` --image job --labels a=b --overrides '{"spec": {"serviceAccountName": "deployer", "containers": [{"name": "job", "image": "job"}]}}'`))
+		b.kubectl+"run "+longPodName+` --image job --labels app=deploy --overrides '{"spec": {"serviceAccountName": "deployer", "containers": [{"name": "job", "image": "job"}]}}'`))
 	b.rule = map[string]any{
 		"keys_file": b.write("cluster.jwks", b.sh(b.kubectl+"get --raw /openid/v1/jwks")), "audience": "forgeyard",
 		"claims": map[string]any{"sub": deployerAccount}, "tenants": []string{"acme"},
@@ -86,10 +87,14 @@ func (b *joinBench) configureSidecar(node, token string) string {
 		node, dir, filepath.Join(b.dir, "sidecar.sock"), b.authority.Nodes, b.authority.People, b.authority.CA, b.write(name+".token", token)))
 }
 
-// requireRefusal starts a sidecar that must exit with this reason as its last line.
+// runRefusedSidecar returns what a sidecar prints that cannot join.
+func (b *joinBench) runRefusedSidecar(node, token string) string {
+	return b.sh("forgeyard-sidecar run --log.level error -c " + b.configureSidecar(node, token) + " || [ $? = 1 ]")
+}
+
 func (b *joinBench) requireRefusal(node, token, reason string) {
 	b.t.Helper()
-	out := b.sh("forgeyard-sidecar run --log.level error -c " + b.configureSidecar(node, token) + " || [ $? = 1 ]")
+	out := b.runRefusedSidecar(node, token)
 	b.t.Log(strings.TrimSpace(out))
 	require.Contains(b.t, out, reason)
 	require.NotContains(b.t, out, "rpc error")
@@ -100,7 +105,6 @@ func TestASidecarJoinsWithATokenOfKubernetes(t *testing.T) {
 	t.Parallel()
 	need(t, false, "kubectl", "kube-apiserver", "etcd")
 	b := newJoinBench(t)
-	const ofPod = " --bound-object-kind Pod --bound-object-name " + longPodName
 	token := b.createToken("deployer --audience forgeyard" + ofPod)
 
 	b.requireRefusal(longPodName, b.createToken("guest --audience forgeyard"), `its claim sub is "system:serviceaccount:default:guest"`)
@@ -127,6 +131,34 @@ func TestASidecarJoinsWithATokenOfKubernetes(t *testing.T) {
 	b.reloadRules("new join rules are in force")
 	b.requireRefusal(longPodName, token, `its audience is "forgeyard"`)
 	require.NotContains(t, audit+b.authorityLog(), token[strings.LastIndex(token, "."):])
+}
+
+// Ten minutes are the least for both a token and a certificate.
+func TestALeaseOutlastsTheFirstTokenAndCertificateOfItsPod(t *testing.T) {
+	if os.Getenv("LONG") == "" {
+		t.Skip("takes ten minutes: set LONG=1")
+	}
+	t.Parallel()
+	need(t, false, "kubectl", "kube-apiserver", "etcd")
+	b := newJoinBench(t)
+	b.rule["certificate_life"] = "10m"
+	b.reloadRules("new join rules are in force")
+	config := b.configureSidecar(longPodName, b.createToken("deployer --audience forgeyard --duration 10m"+ofPod))
+	b.start("forgeyard-sidecar", "run", "-c", config)
+	b.setenv("FORGEYARD_SOCKET=" + filepath.Join(b.dir, "sidecar.sock"))
+	b.sh("forgeyard sidecar status --wait 4m; forgeyard acquire --scope acme/environment:prod --for 1h")
+	witness := b.createToken("deployer --audience forgeyard --duration 10m" + ofPod) // it expires after the first certificate
+	tokenFile := strings.TrimSuffix(config, ".yaml") + ".token"
+	require.NoError(t, os.WriteFile(tokenFile, []byte(b.createToken("deployer --audience forgeyard"+ofPod)), 0o600))
+
+	require.True(t, poll.Until(15*time.Minute, 15*time.Second, func() bool {
+		return strings.Contains(b.runRefusedSidecar("runner-1", witness), "it expired on")
+	}))
+	b.requireRefusal(longPodName, witness, "it expired on")
+	require.Equal(t, 2, strings.Count(b.sh("forgeyard concurrency audit"), "node-enrolled"))
+	leases := b.sh("forgeyard concurrency leases")
+	t.Log(leases)
+	require.Regexp(t, `acme/environment:prod .* live +yes`, leases)
 }
 
 func (b *joinBench) reloadRules(logged string) {
