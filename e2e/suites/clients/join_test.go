@@ -136,7 +136,7 @@ func TestASidecarJoinsWithATokenOfKubernetes(t *testing.T) {
 // Ten minutes are the least for both a token and a certificate.
 func TestALeaseOutlastsTheFirstTokenAndCertificateOfItsPod(t *testing.T) {
 	if os.Getenv("LONG") == "" {
-		t.Skip("takes ten minutes: set LONG=1")
+		t.Skip("takes eleven minutes: set LONG=1")
 	}
 	t.Parallel()
 	need(t, false, "kubectl", "kube-apiserver", "etcd")
@@ -147,7 +147,7 @@ func TestALeaseOutlastsTheFirstTokenAndCertificateOfItsPod(t *testing.T) {
 	b.start("forgeyard-sidecar", "run", "-c", config)
 	b.setenv("FORGEYARD_SOCKET=" + filepath.Join(b.dir, "sidecar.sock"))
 	b.sh("forgeyard sidecar status --wait 4m; forgeyard acquire --scope acme/environment:prod --for 1h")
-	witness := b.createToken("deployer --audience forgeyard --duration 10m" + ofPod) // it expires after the first certificate
+	witness := b.createToken("deployer --audience forgeyard --duration 11m" + ofPod) // it expires a minute after the first certificate
 	tokenFile := strings.TrimSuffix(config, ".yaml") + ".token"
 	require.NoError(t, os.WriteFile(tokenFile, []byte(b.createToken("deployer --audience forgeyard"+ofPod)), 0o600))
 
