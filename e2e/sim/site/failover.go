@@ -17,9 +17,18 @@ type promotion struct {
 	lostAt   time.Time // the last data loss, as the standby knew it
 }
 
+// storedUntil returns the time up to which a copy that is made now has the history. Before the recovery
+// from a failover, the database lacks what that has lost.
+func (s *Site) storedUntil() time.Duration {
+	if p := s.database.promotion; p != nil {
+		return p.copiedAt
+	}
+	return s.agenda.Now()
+}
+
 func (s *Site) failOver(v story.Failover) {
 	db := &s.database
-	standby, copiedAt, restores := db.Snapshot(), s.agenda.Now(), db.restores
+	standby, copiedAt, restores := db.Snapshot(), s.storedUntil(), db.restores
 	promote := func() {
 		if db.restores != restores { // the standby is of another history
 			return

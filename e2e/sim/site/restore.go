@@ -17,8 +17,8 @@ import (
 // dump is a copy of the database.
 type dump struct {
 	memory.Snapshot
-	takenAt time.Duration
-	at      time.Duration // the same, or when it was last put back
+	takenAt time.Duration // up to when it has the history
+	at      time.Duration // when it was made, or last put back
 
 	lacksJoin bool // it is from before the join, or a failover had lost the join
 	disks     []disk
@@ -29,7 +29,7 @@ type dump struct {
 const heardWithin = 10 * time.Second
 
 func (s *Site) dump() {
-	d := &dump{Snapshot: s.database.Snapshot(), takenAt: s.agenda.Now(), at: s.agenda.Now()}
+	d := &dump{Snapshot: s.database.Snapshot(), takenAt: s.storedUntil(), at: s.agenda.Now()}
 	d.lacksJoin = s.other != nil && !s.stored.InUse()
 	for _, r := range s.replicas {
 		d.disks = append(d.disks, r.disk.clone())
