@@ -46,8 +46,6 @@ spec:
         runAsUser: 65532
         runAsGroup: 65532
         seccompProfile: {type: RuntimeDefault}
-      # Variables about a service named forgeyard-sidecar would be read as configuration.
-      enableServiceLinks: false
       initContainers:
         - name: forgeyard-sidecar
           image: forgeyard
@@ -86,7 +84,11 @@ spec:
         - {name: files, emptyDir: {}}
         - {name: data, emptyDir: {}}
         - {name: config, configMap: {name: shop-sidecar}}
-        - {name: join, secret: {secretName: forgeyard-join}}
+        - name: join
+          projected:
+            sources:
+              - serviceAccountToken: {audience: forgeyard, path: join.token, expirationSeconds: 3600}
+              - configMap: {name: forgeyard-ca}
         - name: account
           projected:
             sources:

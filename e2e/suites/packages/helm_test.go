@@ -134,13 +134,16 @@ func (p pausingProvider) awaitToken(t *testing.T) string {
 	}
 }
 
+// setHostAliases sets ALIASES to the hostAliases that a pod needs, because the cluster has no DNS.
+const setHostAliases = `ALIASES=$(kubectl get services -A -o json |
+	jq '[.items[] | select(.spec.clusterIP != "None") | {ip: .spec.clusterIP, hostnames: ["\(.metadata.name).\(.metadata.namespace).svc"]}]')
+`
+
 // startJob starts the job of deploy/kubernetes. It writes twice under its lease, and once after the release.
-// The cluster has no DNS, so the pod gets the address of the Service as a host alias.
 func (k kubernetes) startJob(provider string) {
 	k.Helper()
-	k.operate(`forgeyard token create --tenant acme >join.token`)
-	k.sh(`PROVIDER=` + provider + `
-		kubectl create secret generic forgeyard-join --from-file=join.token --from-file=keys/ca.pem
+	k.sh(setHostAliases + `PROVIDER=` + provider + `
+		kubectl create configmap forgeyard-ca --from-file=keys/ca.pem
 		sed "s|authority.example.com|forgeyard.forgeyard.svc|; s|http://plans.example.com|$PROVIDER|" deploy/kubernetes/config.yaml | kubectl create -f -
 		work='echo "$FORGEYARD_URL_PLANS" >/run/forgeyard/url
 			wget -qO- --post-data first "$FORGEYARD_URL_PLANS/plan"
@@ -148,10 +151,9 @@ func (k kubernetes) startJob(provider string) {
 			until wget -qO- --post-data second "$FORGEYARD_URL_PLANS/plan"; do sleep 1; done'
 		job='forgeyard run --scope acme/environment:prod --wait 5m -- sh -ec "$WORK"
 			echo "after the release: $(wget -qO- --post-data third "$(cat /run/forgeyard/url)/plan" 2>&1)"'
-		service=$(kubectl -n forgeyard get service forgeyard -o 'jsonpath={.spec.clusterIP}')
 		kubectl create -f deploy/kubernetes/job.yaml --dry-run=client -o json |
-			jq --arg service "$service" --arg job "$job" --arg work "$work" --arg provider "$PROVIDER" '.spec.template.spec |= (
-				.hostAliases = [{ip: $service, hostnames: ["forgeyard.forgeyard.svc"]}] | .initContainers[0].image = "localhost/forgeyard:1" |
+			jq --argjson aliases "$ALIASES" --arg job "$job" --arg work "$work" --arg provider "$PROVIDER" '.spec.template.spec |= (
+				.hostAliases = $aliases | .initContainers[0].image = "localhost/forgeyard:1" |
 				.containers[0] |= (.image = "localhost/job:1" | .command = ["sh", "-ec", $job] |
 					.env += [{name: "WORK", value: $work}, {name: "PROVIDER", value: $provider}]))' |
 			kubectl create -f -`)

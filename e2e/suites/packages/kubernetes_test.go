@@ -25,7 +25,7 @@ const (
 )
 
 // kubernetes is a real cluster of one node. It has the image of the packages as localhost/forgeyard:1,
-// and localhost/job:1 with busybox and the command forgeyard.
+// and localhost/job:1 with busybox, kube-controller-manager and the command forgeyard.
 type kubernetes struct {
 	*testing.T
 	dir string // the working directory of scripts; it has a link to deploy/
@@ -72,7 +72,9 @@ func (k kubernetes) buildImages() {
 		cp "$DIST/forgeyard-image.tar" images/
 		tar -xzf "$DIST/forgeyard-linux-amd64.tar.gz" -C job/bin forgeyard forgeyard-authority
 		mkdir job/busybox; cp /bin/busybox job/busybox/
-		for name in sh sleep wget cat; do ln -s busybox "job/busybox/$name"; done
+		for name in sh sleep wget cat killall; do ln -s busybox "job/busybox/$name"; done
+		cp "$(command -v kube-controller-manager)" job/bin/
+		cp --dereference --parents /lib64/ld-linux-x86-64.so.2 job # that program needs the loader, and no library
 		tar -C job --exclude forgeyard-authority -cf layer.tar .
 		cat >config.json <<-END
 		{"os": "linux", "architecture": "amd64", "config": {"Env": ["PATH=/bin:/busybox"], "Cmd": ["sleep", "2147483647"]},

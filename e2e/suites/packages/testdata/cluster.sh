@@ -34,7 +34,8 @@ start_control_plane() {
         --token-auth-file tokens.csv --authorization-mode AlwaysAllow --service-cluster-ip-range 10.96.0.0/24 --kubelet-preferred-address-types InternalIP
     until kubectl get --raw /readyz >/dev/null 2>&1; do sleep 1; done
     start kube-scheduler --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false
-    start kube-controller-manager --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false \
+    # A test runs the controller that is left out, in pods.
+    start kube-controller-manager --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false --controllers '*,-replicationcontroller-controller' \
         --service-account-private-key-file accounts.pem --root-ca-file certificates/apiserver.crt
     start kube-proxy --kubeconfig "$KUBECONFIG" --hostname-override one \
         --conntrack-max-per-core 0 --conntrack-tcp-timeout-established 0 --conntrack-tcp-timeout-close-wait 0
