@@ -75,6 +75,10 @@ func (j *Job) Term() {
 
 // finish ends the work in order.
 func (j *Job) finish() {
+	if j.State == Working && j.command.stream != nil && j.command.under == nil { // the sidecar has killed the command
+		j.giveUp()
+		return
+	}
 	j.conclude(Done)
 	j.endCommand()
 	if !j.plan.Settles {
