@@ -10,15 +10,18 @@ func (of *ledger) succeed(g *Grant) {
 	}
 }
 
-// IsInvalid reports whether a slot of the lease was granted again, or a recovery has left the lease out.
-func (g *Grant) IsInvalid() bool { return g.successor != nil || g.undone }
+// Replaced reports whether a slot of the lease was granted again.
+func (g *Grant) Replaced() bool { return g.successor != nil }
+
+// IsInvalid reports whether the lease was replaced, or a recovery has left it out.
+func (g *Grant) IsInvalid() bool { return g.Replaced() || g.undone }
 
 // Acts judges I5 and I11: nothing acts under a lease that is invalid.
 func (j *Judge) Acts(g *Grant, who, how string) {
 	if g.acted = true; g.undone {
 		j.Break("I11", "%s %s under %s, which a recovery has lost", who, how, g)
 	}
-	if g.successor != nil {
+	if g.Replaced() {
 		j.Break("I5", "%s %s under %s, after the grant of %s", who, how, g, g.successor)
 	}
 }

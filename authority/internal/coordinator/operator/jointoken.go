@@ -26,9 +26,14 @@ const (
 	defaultValid  = time.Hour
 )
 
-// CreateJoinToken makes a token with which nodes enrol for tenants, under any name or under those
-// that match nodes. Its text is returned once and stored as a hash only.
-func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants, nodes []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
+// CreateJoinToken makes a token with which nodes enrol for tenants. Its text is returned once and
+// stored as a hash only.
+func (c *Coordinator) CreateJoinToken(ctx context.Context, p access.Person, tenants []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
+	return c.CreateJoinTokenForNodes(ctx, p, tenants, nil, uses, valid)
+}
+
+// CreateJoinTokenForNodes is CreateJoinToken for the names that match nodes, or for all if that is empty.
+func (c *Coordinator) CreateJoinTokenForNodes(ctx context.Context, p access.Person, tenants, nodes []string, uses int, valid time.Duration) (text, fingerprint string, err error) {
 	if err := checkAdminOfAnyTenant(p); err != nil {
 		return "", "", err
 	}

@@ -90,7 +90,7 @@ func (s *ConcurrencyService) CreateJoinToken(ctx context.Context, r *pb.CreateJo
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	token, fingerprint, err := s.Coordinator.CreateJoinToken(ctx, p, r.GetTenants(), r.GetNodes(), int(r.GetUses()), r.GetValidFor().AsDuration())
+	token, fingerprint, err := s.Coordinator.CreateJoinTokenForNodes(ctx, p, r.GetTenants(), r.GetNodes(), int(r.GetUses()), r.GetValidFor().AsDuration())
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
