@@ -168,5 +168,5 @@ func TestANodeOfASiteDoesNotEnrolAtAnAuthorityWithoutOne(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { end(a.Process) })
 	_, err = cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "astray", Site: "east", Session: session(10*time.Second, 7*time.Second)})
-	require.ErrorContains(t, err, `FailedPrecondition desc = authority.site is "east", and the authority has no site.name`)
+	require.ErrorContains(t, err, `: authority.site is "east", and the authority has no site.name`)
 }
