@@ -189,6 +189,7 @@ func (b *bench) beating(nodes []node, every time.Duration) (stop func() beats) {
 			}
 		})
 	}
+	b.t.Cleanup(func() { cancel(); _ = running.Wait() }) // a test that fails does not call stop
 	return func() beats {
 		cancel()
 		require.NoError(b.t, running.Wait())
@@ -233,7 +234,7 @@ func stores(t *testing.T) map[string]func() store.Store {
 // them can be granted again at once. What nobody wants is swept in bounded
 // rounds, beside which heartbeats go on.
 func TestFC09_TenThousandLeasesOfADeadNodeAreGrantedAgainAtOnce(t *testing.T) {
-	count := 1_000
+	count := 400 // two transactions of a sweep; SQLite under the race detector is ten times slower
 	if os.Getenv("LONG") != "" {
 		count = 10_000
 	}
