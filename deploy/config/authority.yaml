@@ -45,7 +45,7 @@ receipt_key_file: /etc/forgeyard/receipt.key
 #   key_file: /etc/forgeyard/signing.pem
 #   life: 1h   # of a token; sidecars renew it in time
 
-# For one of several authorities that share scopes. See docs/sites.md. Name and key are the
+# For one of several authorities that share scopes. See docs/operate/sites.md. Name and key are the
 # same on every replica: forgeyard-authority site-key /etc/forgeyard/site.pem
 # Every replica must reach listen.people of the other sites, without a proxy.
 # site:
@@ -94,7 +94,7 @@ policy:
 people:
   tokens:
     # sha256 of the token: printf %s "$TOKEN" | sha256sum
-    # The runbook needs these rights. docs/roles.md lists the roles.
+    # The runbook needs these rights. docs/operate/roles.md lists the roles.
     - name: oncall
       sha256: 3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b8550
       roles: [concurrency.admin]
@@ -112,7 +112,7 @@ people:
 #   - match: preview-*
 #     acquire: ["acme/environment:preview-*"]
 
-# Pods and CI jobs that may join with their identity token. See docs/nodes.md.
+# Pods and CI jobs that may join with their identity token. See docs/operate/nodes.md.
 # join:
 #   - issuer: https://gitlab.com        # or keys_file: a JSON Web Key Set
 #     # ca: /etc/forgeyard/issuer-ca.pem
@@ -143,7 +143,7 @@ retention:
   ended: 720h
   audit: 9600h
 
-# The pages on listen.people. See docs/dashboard.md.
+# The pages on listen.people. See docs/operate/dashboard.md.
 dashboard:
   enabled: true
   # url: https://forgeyard.example.com     # where browsers reach it; needed for oidc
@@ -153,7 +153,7 @@ dashboard:
   #   client_id: forgeyard
   #   client_secret_file: /etc/forgeyard/oidc.secret
 
-# From when on `forgeyard concurrency doctor` reports something. docs/doctor.md has the checks.
+# From when on `forgeyard concurrency doctor` reports something. docs/reference/doctor.md has the checks.
 doctor:
   long_wait: 15m
   queue_window: 5m
@@ -163,14 +163,14 @@ doctor:
   long_transaction: 10m
   # ignore: [standby]   # checks that are switched off
 
-# Spans for an OpenTelemetry collector, over OTLP/HTTP. Off without an endpoint. See docs/tracing.md.
+# Spans for an OpenTelemetry collector, over OTLP/HTTP. Off without an endpoint. See docs/operate/tracing.md.
 tracing:
   # endpoint: https://collector.internal:4318
   # ca_file: /etc/forgeyard/collector-ca.pem
   # headers_file: /etc/forgeyard/collector.headers
   sample_percent: 100
 
-# Serve profiles for `go tool pprof` at listen.ops, without authentication. See docs/performance.md.
+# Serve profiles for `go tool pprof` at listen.ops, without authentication. See docs/reference/performance.md.
 profiling: false
 
 log:

@@ -68,7 +68,7 @@ providers:
   - name: kubernetes
     url: https://kubernetes.internal:6443
     profile: kubernetes
-    # Fences an unchanged controller by its Lease. See docs/controllers.md.
+    # Fences an unchanged controller by its Lease. See docs/guides/controllers.md.
     # leader: {lease: kube-system/shop, scope: "acme/custom:shop", listen: "127.0.0.1:6444", dir: /var/lib/forgeyard-sidecar/shop}
   # Clients of container registries take a host and no URL. Each hold has an
   # address of its own for such a provider, FORGEYARD_ADDR_IMAGES in `forgeyard
@@ -116,7 +116,7 @@ cleaning:
     timeout: 2m
 
 # For a sidecar that serves one job and ends with it, in a pod or on a hosted runner.
-# See docs/kubernetes.md.
+# See docs/guides/kubernetes.md.
 job:
   enabled: false
   # pid_file: /run/forgeyard/job.pid   # the sidecar ends with the process that this file names
@@ -126,14 +126,14 @@ job:
 ops:
   listen: 127.0.0.1:7410
 
-# Spans for an OpenTelemetry collector, over OTLP/HTTP. Off without an endpoint. See docs/tracing.md.
+# Spans for an OpenTelemetry collector, over OTLP/HTTP. Off without an endpoint. See docs/operate/tracing.md.
 tracing:
   # endpoint: https://collector.internal:4318
   # ca_file: /etc/forgeyard/collector-ca.pem
   # headers_file: /etc/forgeyard/collector.headers
   sample_percent: 100
 
-# Serve profiles for `go tool pprof` at ops.listen, without authentication. See docs/performance.md.
+# Serve profiles for `go tool pprof` at ops.listen, without authentication. See docs/reference/performance.md.
 profiling: false
 
 log:

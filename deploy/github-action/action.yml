@@ -1,4 +1,4 @@
-# docs/pipelines.md explains this action.
+# docs/guides/pipelines.md explains this action.
 name: Forgeyard lease
 description: Hold scopes from this step until the job ends
 inputs:

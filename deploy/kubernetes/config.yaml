@@ -1,4 +1,4 @@
-# The configuration of the sidecars of all jobs in this namespace. docs/kubernetes.md explains it.
+# The configuration of the sidecars of all jobs in this namespace. docs/guides/kubernetes.md explains it.
 #
 # The journal of a sidecar is lost with its pod, and with it the list of its last requests. Set
 # `confirm: per-effect` in the authority's policy for the scopes that these jobs change.

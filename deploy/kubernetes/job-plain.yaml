@@ -1,4 +1,4 @@
-# A job whose sidecar is a second container, and ends by itself. docs/kubernetes.md explains it.
+# A job whose sidecar is a second container, and ends by itself. docs/guides/kubernetes.md explains it.
 apiVersion: batch/v1
 kind: Job
 metadata:

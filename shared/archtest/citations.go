@@ -14,9 +14,9 @@ import (
 
 // The documents whose numbers comments, tests and other documents cite.
 const (
-	designFile = "docs/design.md"
-	casesFile  = "docs/field-cases.md"
-	trapsFile  = "docs/proxy-traps.md"
+	designFile = "docs/internals/design.md"
+	casesFile  = "docs/internals/field-cases.md"
+	trapsFile  = "docs/internals/proxy-traps.md"
 )
 
 var (

@@ -77,13 +77,13 @@ func anchors(text string) map[string]bool {
 // A link whose text is a Go name leads to the file that declares it, also after a rename.
 func TestTheArchitecturePageNamesFunctionsThatExist(t *testing.T) {
 	t.Parallel()
-	links := regexp.MustCompile("\\[`(?:\\w+\\.)?(\\w{3,})`\\]\\((\\S+?\\.go)\\)").FindAllStringSubmatch(documents(t)["docs/architecture.md"], -1)
+	links := regexp.MustCompile("\\[`(?:\\w+\\.)?(\\w{3,})`\\]\\((\\S+?\\.go)\\)").FindAllStringSubmatch(documents(t)["docs/internals/architecture.md"], -1)
 	require.Greater(t, len(links), 10)
 	for _, m := range links {
-		code, err := os.ReadFile(filepath.Join("../../docs", m[2]))
+		code, err := os.ReadFile(filepath.Join("../../docs/internals", m[2]))
 		require.NoError(t, err)
 		if !regexp.MustCompile(`(?m)^func (\([^)]*\) )?` + m[1] + `\(`).Match(code) {
-			t.Errorf("docs/architecture.md: %s has no function %s", m[2], m[1])
+			t.Errorf("docs/internals/architecture.md: %s has no function %s", m[2], m[1])
 		}
 	}
 }
@@ -93,12 +93,12 @@ func TestTheHTTPPageHasEveryRoute(t *testing.T) {
 	t.Parallel()
 	rules, err := os.ReadFile("../../proto/http.yaml")
 	require.NoError(t, err)
-	page := documents(t)["docs/http-api.md"]
+	page := documents(t)["docs/guides/http-api.md"]
 	routes := regexp.MustCompile(`(?:get|post): "([^"]+)"`).FindAllStringSubmatch(string(rules), -1)
 	require.Greater(t, len(routes), 30)
 	for _, m := range routes {
 		if !strings.HasPrefix(m[1], "/v1/concurrency/") && !regexp.MustCompile("[` ]"+regexp.QuoteMeta(m[1])+"`").MatchString(page) {
-			t.Errorf("docs/http-api.md does not name %s", m[1])
+			t.Errorf("docs/guides/http-api.md does not name %s", m[1])
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestTheDocumentsNameTestsThatExist(t *testing.T) {
 	}
 	named := regexp.MustCompile("`(Test[A-Za-z0-9_]+)`")
 	pages := documents(t)
-	require.Regexp(t, named, pages["docs/promises.md"])
+	require.Regexp(t, named, pages["docs/internals/promises.md"])
 	for page, text := range pages {
 		for _, m := range named.FindAllStringSubmatch(text, -1) {
 			if !exists[m[1]] {

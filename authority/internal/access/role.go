@@ -8,7 +8,7 @@ import (
 // Role is one right.
 type Role string
 
-// The roles. docs/roles.md says what each one allows.
+// The roles. docs/operate/roles.md says what each one allows.
 const (
 	Read              Role = "concurrency.read"
 	Acquire           Role = "concurrency.acquire"

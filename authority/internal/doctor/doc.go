@@ -1,5 +1,5 @@
 // Package doctor checks the health of an authority. A run gathers facts, passes them to the checks,
-// which are pure functions, and keeps the result. docs/doctor.md describes each check.
+// which are pure functions, and keeps the result. docs/reference/doctor.md describes each check.
 //
 //   - doctor.go runs the checks on a timer and on request. gather.go, holds.go and carriedstate.go do all I/O
 //     and keep what must outlive a run.

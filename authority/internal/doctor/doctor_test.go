@@ -241,7 +241,7 @@ func TestAProgramFitsTheReleaseOfItsAuthorityAndTheOneBefore(t *testing.T) {
 
 func TestTheManualDescribesEveryCheck(t *testing.T) {
 	t.Parallel()
-	text, err := os.ReadFile("../../../docs/doctor.md")
+	text, err := os.ReadFile("../../../docs/reference/doctor.md")
 	require.NoError(t, err)
 	for _, id := range IDs() {
 		require.Contains(t, string(text), "| `"+id+"` |")

@@ -5,6 +5,6 @@
 // A store provides a Harness: how to open it, and how to see that one of its transactions
 // waits for another. If two stores differ, one of them has a defect.
 //
-// A store in another module can run the suite too (docs/stores.md). The package is released and
+// A store in another module can run the suite too (docs/internals/stores.md). The package is released and
 // stays compatible.
 package storetest

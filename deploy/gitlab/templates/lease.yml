@@ -1,4 +1,4 @@
-# A hidden job that holds scopes from before_script to the end of after_script. docs/pipelines.md explains it.
+# A hidden job that holds scopes from before_script to the end of after_script. docs/guides/pipelines.md explains it.
 spec:
   inputs:
     name:

@@ -1,5 +1,5 @@
 # An unchanged controller that is fenced by its Lease, for Kubernetes 1.29 and later.
-# docs/controllers.md explains it.
+# docs/guides/controllers.md explains it.
 apiVersion: v1
 kind: ConfigMap
 metadata:

@@ -2,5 +2,5 @@
 //
 // Each story has its own mix: a few scopes, a few habits of its jobs, and a few kinds of faults. Most
 // faults strike where a job starts or ends, or where another fault has just struck. Every story stays
-// inside the assumptions of docs/promises.md.
+// inside the assumptions of docs/internals/promises.md.
 package draw

@@ -74,7 +74,7 @@ func TestAFormerLeaderCreatesNoPod(t *testing.T) {
 	}
 }
 
-// The controller gets no kubeconfig. It has a mount namespace with the volumes of docs/controllers.md.
+// The controller gets no kubeconfig. It has a mount namespace with the volumes of docs/guides/controllers.md.
 func TestAControllerWithInClusterSettingsLeadsUntilTheAuthorityStops(t *testing.T) {
 	t.Parallel()
 	need(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd", "unshare")

@@ -82,7 +82,7 @@ func (p *identityProvider) token(w http.ResponseWriter, r *http.Request) {
 	json.NewEncoder(w).Encode(map[string]string{"access_token": "unused", "id_token": oidctest.SignIDToken(p.key, "k", oidc.ES256, string(claims))})
 }
 
-// useIdentityProvider configures the authority as docs/dashboard.md says, and restarts it.
+// useIdentityProvider configures the authority as docs/operate/dashboard.md says, and restarts it.
 func (s *stack) useIdentityProvider() *identityProvider {
 	base := "https://" + s.authority.People
 	p := startIdentityProvider(s.t, base+"/sign-in/callback")

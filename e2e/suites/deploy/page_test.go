@@ -24,7 +24,7 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 		}
 		t.Skip("the deployment page is for root")
 	}
-	page, err := os.ReadFile("../../../deploy/README.md")
+	page, err := os.ReadFile("../../../docs/operate/deploy.md")
 	require.NoError(t, err)
 	repository, err := filepath.Abs("../../..")
 	require.NoError(t, err)

@@ -28,18 +28,18 @@ var (
 	word    = regexp.MustCompile(`\w+`)
 )
 
-// metric is a row of docs/metrics.md.
+// metric is a row of docs/reference/metrics.md.
 type metric struct {
 	kind   string
 	labels []string
 }
 
 func documented(t *testing.T) map[string]metric {
-	text, err := os.ReadFile(root + "/docs/metrics.md")
+	text, err := os.ReadFile(root + "/docs/reference/metrics.md")
 	require.NoError(t, err)
 	out := map[string]metric{}
 	for _, row := range pageRow.FindAllStringSubmatch(string(text), -1) {
-		require.NotContains(t, out, row[1], "docs/metrics.md has it twice")
+		require.NotContains(t, out, row[1], "docs/reference/metrics.md has it twice")
 		out[row[1]] = metric{kind: row[2], labels: word.FindAllString(row[3], -1)}
 	}
 	return out
@@ -50,11 +50,11 @@ func TestThePageListsEveryMetricOfTheCode(t *testing.T) {
 	page, code := documented(t), declared(t)
 	require.Greater(t, len(code), 80)
 	for name := range page {
-		assert.True(t, code[name] != nil, "docs/metrics.md has %s, and the code does not", name)
+		assert.True(t, code[name] != nil, "docs/reference/metrics.md has %s, and the code does not", name)
 	}
 	for name, call := range code {
 		m, ok := page[name]
-		if !assert.True(t, ok, "add %s to docs/metrics.md", name) {
+		if !assert.True(t, ok, "add %s to docs/reference/metrics.md", name) {
 			continue
 		}
 		assert.Subset(t, texts(call), m.labels, "labels of %s", name)
@@ -143,12 +143,12 @@ func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
 
 	for _, line := range typeLine.FindAllStringSubmatch(scrape, -1) {
 		if !strings.HasPrefix(line[1], "go_") && !strings.HasPrefix(line[1], "process_") {
-			assert.Equal(t, line[2], page[line[1]].kind, "type of %s in docs/metrics.md", line[1])
+			assert.Equal(t, line[2], page[line[1]].kind, "type of %s in docs/reference/metrics.md", line[1])
 		}
 	}
 	for _, one := range served {
 		if m, ok := page[strings.TrimSuffix(one.name, "_count")]; ok {
-			require.ElementsMatch(t, m.labels, slices.Collect(maps.Keys(one.labels)), "labels of %s in docs/metrics.md", one.name)
+			require.ElementsMatch(t, m.labels, slices.Collect(maps.Keys(one.labels)), "labels of %s in docs/reference/metrics.md", one.name)
 		}
 	}
 	requireSeriesOfAlerts(t, served)

@@ -19,7 +19,7 @@ import (
 func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "clean")
-	page, err := os.ReadFile("../../../docs/python.md")
+	page, err := os.ReadFile("../../../docs/guides/python.md")
 	require.NoError(t, err)
 	examples := archtest.CodeBlocks(string(page), "python")
 	require.Len(t, examples, 2)

@@ -104,7 +104,7 @@ const (
 	anonymous verdict = "anonymous" // the token is unknown
 )
 
-// expected is the rule of docs/roles.md.
+// expected is the rule of docs/operate/roles.md.
 func (c caller) expected(a action, t target) verdict {
 	admitted := slices.Concat(a.roles, a.admits)
 	switch {

@@ -106,7 +106,7 @@ func (in *inbox) shell(line string) string {
 // documented demands that the manual says to type what was typed so far.
 func (in *inbox) documented() {
 	in.t.Helper()
-	page, err := os.ReadFile("../../../docs/unknown-outcomes.md")
+	page, err := os.ReadFile("../../../docs/guides/blocked-scopes.md")
 	require.NoError(in.t, err)
 	text := regexp.MustCompile(` *\\?\n +`).ReplaceAllString(string(page), " ") // lines that go on
 	for _, line := range in.commands {

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/archtest"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
@@ -23,7 +23,7 @@ var ourCommands = regexp.MustCompile("(?m)(?:`|^ *)(forgeyard [^`\n]+)")
 // that it needs. One without flags may just be named.
 func TestDeploymentCommandsOfTheManualAreComplete(t *testing.T) {
 	t.Parallel()
-	for file, least := range map[string]int{"deploy/README.md": 8, "deploy/runbook/README.md": 20} {
+	for file, least := range map[string]int{"docs/operate/deploy.md": 8, "deploy/runbook/README.md": 20} {
 		text, err := os.ReadFile("../../../" + file)
 		require.NoError(t, err)
 		found := ourCommands.FindAllStringSubmatch(string(text), -1)
@@ -66,13 +66,14 @@ var (
 // the example, so that nothing is parsed.
 func TestCommandsOfTheManualExist(t *testing.T) {
 	t.Parallel()
-	pages, err := filepath.Glob("../../../docs/*.md")
+	pages, err := archtest.Documents("../../..")
 	require.NoError(t, err)
 	flags := 0
-	for _, page := range append(pages, "../../../README.md") {
-		text, err := os.ReadFile(page)
-		require.NoError(t, err)
-		for _, block := range shellBlock.FindAllStringSubmatch(string(text), -1) {
+	for page, text := range pages {
+		if strings.HasPrefix(page, "deploy/") {
+			continue
+		}
+		for _, block := range shellBlock.FindAllStringSubmatch(text, -1) {
 			script := quoted.ReplaceAllStringFunc(strings.ReplaceAll(block[1], "\\\n", " "), func(s string) string {
 				if strings.Contains(s, "forgeyard ") {
 					return s
@@ -80,7 +81,7 @@ func TestCommandsOfTheManualExist(t *testing.T) {
 				return "x"
 			})
 			for _, m := range ourCalls.FindAllStringSubmatch(script, -1) {
-				flags += requireFlags(t, filepath.Base(page), m[1])
+				flags += requireFlags(t, page, m[1])
 			}
 		}
 	}

@@ -7,7 +7,7 @@
 //   - The policy is valid for any input, or the command fails with the file and the line (the fuzz
 //     tests of package plan).
 //   - A setting that it cannot carry over with the same meaning gives a note with file and line
-//     (TestWhatChangesItsMeaningIsNoted). The differences that all jobs have are in docs/ci-systems.md.
+//     (TestWhatChangesItsMeaningIsNoted). The differences that all jobs have are in docs/guides/migrating.md.
 //
 // Not guaranteed: settings that a system keeps outside its files.
 package convert
