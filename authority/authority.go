@@ -163,6 +163,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
 		NodeGrants: rights.nodes, JoinRules: rights.join, Quotas: rights.limiter,
 	}})
+	rights.replaceDevices = c.ReplaceDevices
 	site, err := a.newSite(c)
 	if err != nil {
 		return components{}, err

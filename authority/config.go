@@ -6,6 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
@@ -43,6 +44,7 @@ type Config struct {
 	Join           []join.Rule        `config:"join"`       // who may join with an identity token
 	RolesFile      string             `config:"roles_file"` // more entries for users and nodes
 	Quotas         quota.Config       `config:"quotas"`
+	Devices        []inventory.Entry  `config:"devices"` // the inventory, from which jobs get any device by its labels
 	Retention      KeepConfig         `config:"retention"`
 	Dashboard      DashboardConfig    `config:"dashboard"`
 	Doctor         DoctorConfig       `config:"doctor"`

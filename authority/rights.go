@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/conffile"
@@ -19,12 +20,13 @@ import (
 // The parts of the rights. A reload applies each one by itself, so that a mistake in a quota
 // does not keep a removed token alive.
 const (
-	partRoles  = "roles"
-	partQuotas = "quotas"
-	partJoin   = "join"
+	partRoles   = "roles"
+	partQuotas  = "quotas"
+	partJoin    = "join"
+	partDevices = "devices"
 )
 
-// rights puts roles, join rules and quotas in force. Only one goroutine at a time may call its methods.
+// rights puts roles, join rules, quotas and devices in force. Only one goroutine at a time may call its methods.
 type rights struct {
 	users   *access.Users
 	nodes   *access.Nodes
@@ -34,9 +36,12 @@ type rights struct {
 	reloads *prometheus.CounterVec
 	stale   *prometheus.GaugeVec
 
+	replaceDevices func(context.Context, []*inventory.Device) // set when the replica is assembled
+
 	roles     roles // in force
 	quotas    quota.Config
 	joinRules []join.Rule
+	devices   []inventory.Entry
 }
 
 func (a *Authority) newRights(s store.Store) (*rights, error) {
@@ -48,15 +53,16 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 	r := &rights{
 		users: a.users, nodes: &access.Nodes{}, join: join.NewRules(a.clock, log), limiter: quota.New(usages, a.clock, log, a.registry), log: log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules and the quotas, by result.",
+			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules, the quotas and the devices, by result.",
 		}, []string{"part", "result"}),
 		stale: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles, join rules or quotas; the former ones stay in force.",
+			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles, join rules, quotas or devices; the former ones stay in force.",
 		}, []string{"part"}),
 	}
 	r.stale.WithLabelValues(partRoles)
 	r.stale.WithLabelValues(partQuotas)
 	r.stale.WithLabelValues(partJoin)
+	r.stale.WithLabelValues(partDevices)
 	return r, nil
 }
 
@@ -66,6 +72,9 @@ func (r *rights) applyInitial(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if _, err := r.applyJoinRules(cfg); err != nil {
+		return err
+	}
+	if _, err := r.applyDevices(ctx, cfg); err != nil {
 		return err
 	}
 	_, err := r.applyQuotas(ctx, cfg)
@@ -79,6 +88,8 @@ func (r *rights) reload(ctx context.Context, cfg Config) {
 	r.reportReloadResult(partJoin, changed, err)
 	changed, err = r.applyQuotas(ctx, cfg)
 	r.reportReloadResult(partQuotas, changed, err)
+	changed, err = r.applyDevices(ctx, cfg)
+	r.reportReloadResult(partDevices, changed, err)
 }
 
 // reportUnreadableConfig reports that a reload could not read the configuration.
@@ -86,6 +97,7 @@ func (r *rights) reportUnreadableConfig(err error) {
 	r.reportReloadResult(partRoles, false, err)
 	r.reportReloadResult(partJoin, false, err)
 	r.reportReloadResult(partQuotas, false, err)
+	r.reportReloadResult(partDevices, false, err)
 }
 
 func (r *rights) applyRoles(cfg Config) (changed bool, err error) {

@@ -32,6 +32,7 @@ func (c Config) Validate() error {
 	c.readRoles(&p)
 	c.validateJoin(&p)
 	addProblems(&p, "", c.Quotas.Problems())
+	c.parseDevices(&p)
 	checkAtLeast(&p, "retention.commands", c.Retention.Commands, time.Hour)
 	checkAtLeast(&p, "retention.ended", c.Retention.Ended, c.Retention.Commands)
 	checkAtLeast(&p, "retention.audit", c.Retention.Audit, c.Retention.Ended)

@@ -10,6 +10,8 @@ http:
       get: "/v1/concurrency/doctor"
     - selector: forgeyard.concurrency.v1.ConcurrencyService.ListLeases
       get: "/v1/concurrency/leases"
+    - selector: forgeyard.concurrency.v1.DeviceService.ListDevices
+      get: "/v1/concurrency/devices"
     - selector: forgeyard.concurrency.v1.ConcurrencyService.ListNodes
       get: "/v1/concurrency/nodes"
     - selector: forgeyard.concurrency.v1.ConcurrencyService.ListEffects
@@ -149,6 +151,9 @@ http:
       body: "*"
     - selector: forgeyard.concurrency.v1.HoldService.Detach
       post: "/v1/detach"
+      body: "*"
+    - selector: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline
+      post: "/v1/offline"
       body: "*"
     - selector: forgeyard.concurrency.v1.LocalService.Settle
       post: "/v1/settle"

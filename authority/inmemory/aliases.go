@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 )
@@ -40,6 +41,9 @@ type (
 
 // NodeGrant limits what some nodes may acquire.
 type NodeGrant = access.NodeGrant
+
+// Device is an entry of the inventory.
+type Device = inventory.Entry
 
 // DefaultTiming returns the timing of an authority without a configuration.
 func DefaultTiming() Timing { return replica.DefaultTiming() }

@@ -9,6 +9,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -23,6 +24,7 @@ type Config struct {
 	Policy   policy.Config
 	Quotas   Quotas
 	Nodes    []NodeGrant // the section nodes of a configuration
+	Devices  []Device    // the section devices
 
 	// Outside is the restore marker. Pass the same one when the replica restarts. nil: none.
 	Outside *memory.Outside
@@ -73,7 +75,9 @@ func (c Config) joinProblems() error {
 	if _, none := c.Scheduler.(noWaiting); none && c.Recovers {
 		return errors.New("config: Recovers needs a Scheduler")
 	}
+	_, deviceProblems := inventory.Parse(c.Devices)
 	return errors.Join(slices.Concat(
+		problemsToErrors(deviceProblems),
 		problemsToErrors(replica.PolicyProblems(c.Policy, c.Timing)),
 		problemsToErrors(access.NodeProblems(c.Nodes)),
 		problemsToErrors(c.Quotas.Problems()),

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sweeper"
@@ -34,13 +35,14 @@ type Replica struct {
 	cfg         Config
 	store       *memory.Store
 	engine      *engine.Engine
+	core        *coordinator.Core
 	connections *connections.Registry
 	sweeper     *sweeper.Sweeper
 	quotas      *quota.Limiter
 	ids         uint64 // made so far
 }
 
-// New returns a replica, or the problems of cfg.Policy, cfg.Nodes and cfg.Quotas. It does not call the database.
+// New returns a replica, or the problems of cfg.Policy, cfg.Nodes, cfg.Quotas and cfg.Devices. It does not call the database.
 func New(cfg Config) (*Replica, error) {
 	cfg = cfg.withDefaults()
 	if err := cfg.joinProblems(); err != nil {
@@ -64,7 +66,7 @@ func New(cfg Config) (*Replica, error) {
 			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas, NodeGrants: grants,
 		},
 	})
-	r.engine, r.Nodes, r.People = e, nodes.New(core), operator.New(core)
+	r.engine, r.core, r.Nodes, r.People = e, core, nodes.New(core), operator.New(core)
 	r.Sites = sites.New(core, sites.Config{Name: cfg.Site, Credentials: domain.Credentials{Keys: []string{cfg.Site}}, Link: cfg.Link, Live: cfg.Timing.Live()})
 	r.sweeper = sweeper.New(sweeper.Config{Maintainer: sweeper.NewMaintenance(core), Clock: cfg.Clock, PruneEvery: 10 * time.Minute, Log: cfg.Log})
 	return r, nil
@@ -77,6 +79,8 @@ func (r *Replica) Start(ctx context.Context) error {
 		return err
 	}
 	r.quotas.Replace(ctx, r.cfg.Quotas)
+	devices, _ := inventory.Parse(r.cfg.Devices) // New has checked them
+	r.core.ReplaceDevices(ctx, devices)
 	return r.store.Rouse(ctx) // policies may have changed while no replica served
 }
 

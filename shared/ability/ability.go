@@ -47,6 +47,9 @@ const (
 	Reclaim Name = "reclaim"
 	// DetachPID: a detached hold also ends with a process. An older sidecar would keep it for its whole time.
 	DetachPID Name = "detach-pid"
+	// Devices: a job asks for any device with some labels, and can take its device offline. An older side
+	// would grant no device.
+	Devices Name = "devices"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -78,7 +81,7 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, DetachPID, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
+	for _, n := range []Name{NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, DetachPID, Devices, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
 		out = append(out, string(n))
 	}
 	return out
@@ -118,6 +121,10 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "Command.give_back":    Keeps,
 
 	protoPackagePrefix + "DetachRequest.pid": DetachPID,
+
+	protoPackagePrefix + "HoldRequest.any":      Devices,
+	protoPackagePrefix + "Acquire.any":          Devices,
+	protoPackagePrefix + "Command.drain_device": Devices,
 
 	protoPackagePrefix + "CreateJoinTokenRequest.nodes": TokenNodes,
 

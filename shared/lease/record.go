@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -165,6 +166,9 @@ type Lease struct {
 	Supersedable   bool      `json:"supersedable,omitempty"`
 	SupersededBy   string    `json:"superseded_by,omitempty"` // "kind id" of the newer holder: HolderOf reads it
 	SupersedeUntil time.Time `json:"supersede_until"`
+
+	// Labels are those of a device in the inventory. Only responses to its node have them.
+	Labels device.Labels `json:"labels,omitempty"`
 }
 
 // Units is how much of its scope the lease takes; 0: it runs beside others.

@@ -1,6 +1,7 @@
 package waitqueue
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -46,8 +47,18 @@ func (w Waiter) AsksForSeveral() bool {
 //
 // A waiter whose operation holds nothing can be left out, unless it [Waiter.AsksForSeveral].
 func Ring(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, of string) []string {
+	return FindDeadlock(waiters, held, units, nil, of)
+}
+
+// BlockingDeviceFunc returns a taken device without which w cannot be granted, or the zero scope.
+type BlockingDeviceFunc func(w Waiter, isTaken func(scope.Scope) bool) scope.Scope
+
+// FindDeadlock is Ring with the requests for any device. Without blockingDevice they wait for nobody.
+func FindDeadlock(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, blockingDevice BlockingDeviceFunc, of string) []string {
 	g := newWaitGraph(waiters, held, units)
-	g.removeUnblockedWaiters()
+	g.blockingDevice = blockingDevice
+	for g.removeUnblockedWaiters() {
+	}
 	for _, w := range g.waiters {
 		if name := w.Party(); g.remaining[name] > 0 && (of == "" || of == name) {
 			return g.findCycleFrom(name)
@@ -66,6 +77,8 @@ type waitGraph struct {
 	holds     []lease.Lease                 // of those parties
 	held      map[scope.Scope]int           // units, by parties that are left
 	keeps     map[scope.Scope][]lease.Lease // among holds
+
+	blockingDevice BlockingDeviceFunc
 }
 
 func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int) *waitGraph {
@@ -95,35 +108,45 @@ func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) 
 	return g
 }
 
-// removeUnblockedWaiters removes every waiter that can proceed. It checks each waiter that reaches
-// the head of a queue, and the head of every scope that is released.
-func (g *waitGraph) removeUnblockedWaiters() {
+// removeUnblockedWaiters removes waiters that can proceed. It checks each waiter that reaches the head
+// of a queue, the head of every scope that is released, and then the waiters that are in no queue. It
+// reports whether it has removed one of those, which calls for another round.
+func (g *waitGraph) removeUnblockedWaiters() (again bool) {
 	of := map[string][]lease.Lease{}
 	for _, l := range g.holds {
 		of[l.Lineage] = append(of[l.Lineage], l)
 	}
-	var toCheck []scope.Scope
-	for sc := range g.queues {
-		toCheck = append(toCheck, sc)
-	}
+	toCheck := slices.Collect(maps.Keys(g.queues))
 	for len(toCheck) > 0 {
 		i, waits := g.firstRemainingWaiter(toCheck[len(toCheck)-1])
 		toCheck = toCheck[:len(toCheck)-1]
-		if !waits || g.blockingParty(i) != "" {
-			continue
-		}
-		g.removed[i] = true
-		toCheck = append(toCheck, g.waiters[i].Scopes()...)
-		for _, party := range g.waiters[i].partyAndAncestors() {
-			if g.remaining[party]--; g.remaining[party] > 0 {
-				continue
-			}
-			for _, l := range of[party] {
-				g.held[l.Scope] -= l.Units()
-				toCheck = append(toCheck, l.Scope)
-			}
+		if waits && g.blockingParty(i) == "" {
+			toCheck = append(toCheck, g.removeWaiter(i, of)...)
 		}
 	}
+	for i, w := range g.waiters {
+		if !g.removed[i] && !slices.ContainsFunc(w.Asks, w.Takes) && g.blockingParty(i) == "" {
+			g.removeWaiter(i, of)
+			again = true
+		}
+	}
+	return again
+}
+
+// removeWaiter returns the scopes whose queues may proceed without that waiter.
+func (g *waitGraph) removeWaiter(i int, heldByParty map[string][]lease.Lease) []scope.Scope {
+	g.removed[i] = true
+	freed := g.waiters[i].Scopes()
+	for _, party := range g.waiters[i].partyAndAncestors() {
+		if g.remaining[party]--; g.remaining[party] > 0 {
+			continue
+		}
+		for _, l := range heldByParty[party] {
+			g.held[l.Scope] -= l.Units()
+			freed = append(freed, l.Scope)
+		}
+	}
+	return freed
 }
 
 func (g *waitGraph) firstRemainingWaiter(sc scope.Scope) (int, bool) {
@@ -141,6 +164,10 @@ func (g *waitGraph) firstRemainingWaiter(sc scope.Scope) (int, bool) {
 // blockingParty names a party for which a waiter waits; empty: it can proceed.
 func (g *waitGraph) blockingParty(i int) string {
 	w := g.waiters[i]
+	if w.AsksForDevices() && g.blockingDevice != nil {
+		d := g.blockingDevice(w, func(d scope.Scope) bool { return g.partyBefore(i, d) != "" })
+		return g.partyBefore(i, d)
+	}
 	for _, a := range w.Asks {
 		if !w.Takes(a) {
 			continue
@@ -151,6 +178,17 @@ func (g *waitGraph) blockingParty(i int) string {
 		if g.held[a.Scope]-g.unitsKeptFor(w, a.Scope)+a.Units > max(g.units(a.Scope), a.Units) {
 			return g.holdingParty(a.Scope, w.Party())
 		}
+	}
+	return ""
+}
+
+// partyBefore names a party that keeps a waiter for any device from d; empty: none does.
+func (g *waitGraph) partyBefore(i int, d scope.Scope) string {
+	if first, waits := g.firstRemainingWaiter(d); waits && first < i {
+		return g.waiters[first].Party()
+	}
+	if g.held[d] > 0 && g.held[d] >= g.units(d) {
+		return g.holdingParty(d, g.waiters[i].Party())
 	}
 	return ""
 }

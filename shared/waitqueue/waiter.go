@@ -40,7 +40,13 @@ type Waiter struct {
 	// Finishing: a handover waits for its operation, so it goes before all but those that continue a keep.
 	Finishing bool `json:"finishing,omitempty"`
 	// Live: its sidecar takes a grant that needs no claim.
-	Live       bool      `json:"live,omitempty"`
+	Live bool `json:"live,omitempty"`
+	// Devices are chosen by the authority; see AsksForDevices. Only such a request has Nested, which says
+	// that its operation held something when it came, and Confined.
+	Devices  []DeviceAsk `json:"devices,omitempty"`
+	Nested   bool        `json:"nested,omitempty"`
+	Confined bool        `json:"confined,omitempty"`
+
 	EnqueuedAt time.Time `json:"enqueued_at"`
 	// AskedAt is when its job first asked, if the request was sent again later; else zero.
 	AskedAt time.Time `json:"asked_at,omitzero"`

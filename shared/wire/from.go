@@ -7,6 +7,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -59,6 +60,9 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // an older authority does not say
 	for _, slot := range m.GetSlots() {
 		l.Slots = append(l.Slots, int(slot))
+	}
+	if l.Labels, err = device.NewLabels(m.GetLabels()); err != nil {
+		return lease.Lease{}, fmt.Errorf("lease %s: %w", m.GetId(), err)
 	}
 	return l, nil
 }

@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"maps"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -50,6 +51,9 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
 		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
 		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable),
+	}
+	if l.Labels != "" {
+		out.Labels = maps.Collect(l.Labels.All())
 	}
 	for _, slot := range l.Slots {
 		out.Slots = append(out.Slots, int32(slot))

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -68,6 +69,7 @@ type Config struct {
 	NodeGrants  *access.Nodes         // nil: a node may acquire in all of its tenants
 	JoinRules   *join.Rules           // nil: no identity token is accepted
 	Quotas      *quota.Limiter        // nil: none
+	Devices     *inventory.Current    // the same as that of the engine; nil: none
 	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
 	Serial bool
 

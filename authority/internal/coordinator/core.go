@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/audit"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/refusals"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -30,6 +31,9 @@ type Core struct {
 func New(cfg Config) *Core {
 	if cfg.NewID == nil {
 		cfg.NewID = func() string { return ulid.Make().String() }
+	}
+	if cfg.Devices == nil {
+		cfg.Devices = &inventory.Current{}
 	}
 	return &Core{cfg: cfg, auditLog: newAuditLog(cfg), refusals: newRefusals(cfg), metrics: newMetrics(cfg.Metrics)}
 }

@@ -72,7 +72,7 @@ func (d *Dashboard) buildRouter() http.Handler {
 	mux := http.NewServeMux()
 	for path, show := range map[string]handler{
 		"{$}": d.showHomePage, "find": d.showFindPage, "scope": d.showScopePage, "leases": d.showLeasesPage, "waiting": d.showWaitingPage, "blocked": d.showBlockedPage,
-		"reservations": d.showReservationsPage, "calls": d.showCallsPage, "nodes": d.showNodesPage, "node": d.showNodePage, "audit": d.showAuditPage,
+		"reservations": d.showReservationsPage, "calls": d.showCallsPage, "devices": d.showDevicesPage, "nodes": d.showNodesPage, "node": d.showNodePage, "audit": d.showAuditPage,
 		"authority": d.showHealthPage, "job": d.showJobPage, "legend": d.showLegendPage, "sites": d.showSitesPage, "domain": d.showDomainPage, "overlap": d.showOverlapPage,
 	} {
 		mux.Handle("GET /"+path, d.signedInHandler(path, show))

@@ -68,9 +68,9 @@ func stateCSSClass(state any) string {
 		return "st broken"
 	case "frozen", "drained", "revoked", "removed":
 		return "st shut"
-	case "draining", "cleaning", "claimed", "recovered", "handing-over", "letting-go", "arriving":
+	case "draining", "cleaning", "resetting", "claimed", "recovered", "handing-over", "letting-go", "arriving":
 		return "st half"
-	case "waiting", "free", "kept", "reserved", "running", "stopped", "elsewhere":
+	case "waiting", "free", "kept", "reserved", "running", "stopped", "elsewhere", "other-site":
 		return "st ring"
 	}
 	return "st"

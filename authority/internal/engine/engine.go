@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -41,6 +42,9 @@ type Options struct {
 
 	Policies func(scope.Scope) lease.Policy
 	Aging    time.Duration // how much earlier one step of priority counts
+
+	Devices    *inventory.Current                     // nil: there are none
+	MayAcquire func(node string, s scope.Scope) error // needed with Devices
 
 	MaxBatch int           // commands of one transaction
 	Queue    int           // commands waiting; beyond: ErrOverloaded
@@ -83,6 +87,9 @@ func (o Options) withDefaults() Options {
 	span(&o.Timeout, 5*time.Second)
 	span(&o.Live, 10*time.Second)
 	span(&o.Aging, time.Minute)
+	if o.Devices == nil {
+		o.Devices = &inventory.Current{}
+	}
 	if o.Log == nil {
 		o.Log = zap.NewNop()
 	}
@@ -95,7 +102,7 @@ func (o Options) withDefaults() Options {
 // Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
 	store   store.Store
-	decider decide.Decider
+	decider decide.Decider // only the writer uses it
 	opts    Options
 	metrics *metrics
 	driver  driver
@@ -126,6 +133,7 @@ func New(s store.Store, o Options) *Engine {
 		members:         newMembership(s, o),
 		queuedFollowUps: map[string]bool{},
 	}
+	e.decider.Devices.Rules = inventory.Rules{PolicyOf: o.Policies, MayAcquire: o.MayAcquire}
 	e.driver = newDriver(e)
 	e.history.watch = storeclock.New(storeclock.Config{LockDelay: o.LockDelay, Interval: o.Interval, MaxTTL: o.MaxTTL})
 	return e

@@ -3,10 +3,8 @@ package engine
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
-	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // maxIdleFollowUps limits the follow-up transactions in a row that change nothing.
@@ -52,13 +50,4 @@ func (e *Engine) clearFollowUps(batch []*call) int {
 		}
 	}
 	return idle
-}
-
-func addMissingScopes(scopes []scope.Scope, err *decide.MoreLocksError) []scope.Scope {
-	for _, sc := range err.Scopes {
-		if !slices.Contains(scopes, sc) {
-			scopes = append(scopes, sc)
-		}
-	}
-	return scopes
 }

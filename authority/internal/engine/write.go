@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -111,13 +112,18 @@ func (e *Engine) transactWithLockRetry(commands []decide.Command) (decide.Outcom
 	} else {
 		needs = decide.Needs(commands)
 	}
+	devices := &e.decider.Devices
+	if inv := e.opts.Devices.Load(); inv != devices.Free.Inventory() {
+		devices.Free = inventory.NewFreeList(inv)
+	}
+	devices.AddLocks(&needs, commands)
 	var wider *decide.MoreLocksError
-	for range maxLockAttempts {
+	for attempt := 1; attempt <= maxLockAttempts; attempt++ {
 		outcome, err := e.transactOnce(commands, needs)
 		if !errors.As(err, &wider) {
 			return outcome, err
 		}
-		needs.Scopes = addMissingScopes(needs.Scopes, wider)
+		devices.Widen(&needs, wider, attempt+1 == maxLockAttempts)
 	}
 	return decide.Outcome{}, fmt.Errorf("%w: more scopes had to be locked each time: %w", store.ErrConflict, wider)
 }
@@ -154,6 +160,9 @@ func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (dec
 	}
 	e.metrics.batch.Observe(float64(len(commands)))
 	e.recordCommit()
+	for _, seen := range outcome.Devices {
+		e.decider.Devices.Free.Record(seen)
+	}
 	if loaded.Remembered {
 		e.metrics.cached.Inc()
 		subtractSlack(outcome.Results, needs.Slack)

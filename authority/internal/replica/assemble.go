@@ -5,6 +5,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -26,9 +27,11 @@ type Config struct {
 func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	var core *coordinator.Core
 	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
+	c.Devices = &inventory.Current{}
 	e := engine.New(c.Store, engine.Options{
 		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
 		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.DomainMarker,
+		Devices: c.Devices, MayAcquire: c.NodeGrants.MayAcquire,
 		Recovers: cfg.Recovers, Lossless: cfg.Lossless, Log: c.Log.Named("engine"), Metrics: c.Metrics,
 		OnEvents: func(ev decide.Events) { core.RecordEvents(ev) },
 		OnCommit: func(commands []decide.Command, out decide.Outcome) {

@@ -22,7 +22,8 @@ func (c *Maintenance) breakDeadlock(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("look for rings of waiters: %w", err)
 	}
-	cycle := waitqueue.Ring(waiting, lineageLeases, func(s scope.Scope) int { return c.cfg.Policies.Find(s).Policy.Slots() }, "")
+	units := func(s scope.Scope) int { return c.cfg.Policies.Find(s).Policy.Slots() }
+	cycle := waitqueue.FindDeadlock(waiting, lineageLeases, units, c.core.DeviceRules().FindBlockingDevice(c.core.Inventory()), "")
 	if len(cycle) == 0 {
 		return nil
 	}

@@ -53,7 +53,7 @@ func cloneLease(l lease.Lease) lease.Lease {
 }
 
 func cloneWaiter(w waitqueue.Waiter) waitqueue.Waiter {
-	w.Asks = slices.Clone(w.Asks)
+	w.Asks, w.Devices = slices.Clone(w.Asks), slices.Clone(w.Devices)
 	for i := range w.Asks {
 		w.Asks[i].Expected = clonePointer(w.Asks[i].Expected)
 	}

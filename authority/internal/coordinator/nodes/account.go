@@ -123,7 +123,7 @@ func (c *Coordinator) BlockedFor(ctx context.Context, caller Caller, kinds []str
 // read, and must select every scope that of accepts.
 func (c *Coordinator) listAndWatchBlocked(ctx context.Context, caller Caller, purpose lease.Purpose, within store.Selection, of func(scope.Scope) bool) (found []lease.Record, err error) {
 	wants := func(s scope.Scope) bool {
-		return of(s) && access.NodeMay(caller.Node, caller.Tenants, s) == nil && c.cfg.NodeGrants.MayAcquire(caller.Node, s) == nil
+		return of(s) && access.NodeMay(caller.Node, caller.Tenants, s) == nil && c.core.CheckMayAcquire(caller.Node, s) == nil
 	}
 	c.core.RegisterInterest(connections.Node{Name: caller.Node, Tenants: caller.Tenants}, purpose, wants)
 	var tenants []string

@@ -27,6 +27,7 @@ type Acquisition struct {
 	Request
 	ID      string // ULID; a request with a known id is not made twice
 	Asks    []Ask
+	Any     []string // for any device: its labels, for each of Asks. These then name the queue of the devices
 	Holder  lease.Holder
 	Origin  lease.Origin  // not part of the command's digest
 	Purpose lease.Purpose // empty: work
@@ -134,6 +135,9 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Live: r.Live, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
+	if len(r.Any) > 0 {
+		wanted.Mode = lease.ModeQueue
+	}
 	byScope := map[scope.Scope]Ask{}
 	for i, wantedScope := range r.Asks {
 		s, err := input.ParseScope(scopeFieldName(i), wantedScope.Scope)
@@ -158,6 +162,10 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 			Scope: d.Scope, Units: d.Units, Lease: wantedScope.Lease, Expected: wantedScope.Expected, Reservation: wantedScope.Reservation, Override: r.Override,
 			PassFor: d.PassFor,
 		})
+	}
+	if len(r.Any) > 0 {
+		w, err = c.addDeviceAsks(w, r)
+		return w, found.Wait, err
 	}
 	return w, found.Wait, cmp.Or(checkConfined(r, found), c.checkKeepAllowed(r, w))
 }
@@ -218,7 +226,7 @@ func (r Acquisition) validate() error {
 	if err := input.CheckULID("request", r.ID); err != nil {
 		return err
 	}
-	return cmp.Or(input.CheckHolder(r.Holder), input.CheckOrigin(r.Origin), r.checkKeep())
+	return cmp.Or(input.CheckHolder(r.Holder), input.CheckOrigin(r.Origin), r.checkKeep(), r.checkDeviceOptions())
 }
 
 // Cancel removes a request of the caller's session from its queues.

@@ -34,5 +34,8 @@ func (r Acquisition) digestFields(givesUp any) []any {
 	if r.usesKeep() { // any other request keeps the digest that it had without these fields
 		fields = append(fields, r.KeepFor, r.IfKept)
 	}
+	if len(r.Any) > 0 {
+		fields = append(fields, r.Any)
+	}
 	return fields
 }

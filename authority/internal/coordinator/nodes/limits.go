@@ -12,7 +12,7 @@ import (
 // refusals are commands too, so that a retry gets the first response from any replica (I7).
 func (c *Coordinator) planWithinQuotas(caller Caller, id decide.Command, s decide.Submission) Plan {
 	for _, wantedScope := range s.Waiter.Asks {
-		if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, wantedScope.Scope); denied != nil {
+		if denied := c.core.CheckMayAcquire(caller.Node, wantedScope.Scope); denied != nil && !s.Waiter.AsksForDevices() { // each device is checked when it is chosen
 			return c.planDenial(id, s, denied)
 		}
 	}

@@ -55,6 +55,9 @@ func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonc
 		return Set{}, fmt.Errorf("fetch set: %w: the set was read before the generation rose", store.ErrConflict)
 	}
 	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // of another node with the same name
+	for i, l := range got.Leases {
+		got.Leases[i].Labels = c.core.Inventory().LabelsOf(l.Scope)
+	}
 	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s), History: historyToken(history)}, nil
 }
 

@@ -37,7 +37,7 @@ func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter
 	f := c.core.Facts(c.cfg.Engine.StoreNow())
 	for _, a := range w.Asks {
 		barred := f.Barred(a.Scope.String(), w.Request(a).Finishing || w.Purpose != lease.Work)
-		if barred == nil || w.State != waitqueue.Waiting {
+		if barred == nil || w.State != waitqueue.Waiting || w.AsksForDevices() && barred.Reason == lease.OtherSite { // its devices can be here
 			continue
 		}
 		if barred.Reason == lease.OtherSite {

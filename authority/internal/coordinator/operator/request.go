@@ -139,7 +139,7 @@ func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Wa
 
 func (c *Coordinator) describeGrantedRequest(ctx context.Context, w waitqueue.Waiter) (Request, error) {
 	r := Request{State: RequestGranted, Record: refusal.Record{Job: refusal.Requester(w), Scopes: w.Scopes(), At: w.EndedAt}}
-	for _, a := range w.Asks {
+	for _, a := range w.LeaseAsks() {
 		l, err := c.cfg.Store.Lease(ctx, a.Lease)
 		if err != nil {
 			return r, err

@@ -67,7 +67,7 @@ func (l *Limiter) Admit(r Request) Ticket {
 		return Ticket{}
 	}
 	e := entry{session: r.Waiter.Session}
-	for _, a := range r.Waiter.Asks {
+	for _, a := range r.Waiter.LeaseAsks() {
 		e.tenants = append(e.tenants, a.Scope.Tenant())
 	}
 	var limited []subject

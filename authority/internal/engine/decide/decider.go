@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -34,6 +35,7 @@ type Decider struct {
 	Sealer
 	Policies func(scope.Scope) lease.Policy
 	Aging    time.Duration // per step of priority; one for all queues
+	Devices  Devices
 }
 
 // Result is what became of one command.
@@ -58,12 +60,13 @@ type Moved struct {
 type Outcome struct {
 	Results []Result
 	Moved   []Moved
-	Ended   []lease.Lease        // leases that this transaction ended
-	Served  []waitqueue.Waiter   // requests that waited, and were granted or have left
-	Refused []Refused            // requests that ended without a grant
-	Passed  []Passed             // requests that were granted before a waiting set
-	Lost    []idempotency.Record // executions whose outcome became unknown
-	Again   [][]scope.Scope      // sets of scopes whose queues a follow-up transaction must lock and serve together
+	Ended   []lease.Lease           // leases that this transaction ended
+	Served  []waitqueue.Waiter      // requests that waited, and were granted or have left
+	Refused []Refused               // requests that ended without a grant
+	Passed  []Passed                // requests that were granted before a waiting set
+	Lost    []idempotency.Record    // executions whose outcome became unknown
+	Again   [][]scope.Scope         // sets of scopes whose queues a follow-up transaction must lock and serve together
+	Devices []inventory.Observation // of those that were locked
 }
 
 // AheadError says that a verified receipt is ahead of the store: the store has lost data. Witness
@@ -78,7 +81,10 @@ type AheadError struct {
 func (e *AheadError) Error() string { return "decide: a receipt is ahead of the store: " + e.Detail }
 
 // MoreLocksError says that the transaction has to lock these scopes too.
-type MoreLocksError struct{ Scopes []scope.Scope }
+type MoreLocksError struct {
+	Scopes []scope.Scope
+	Whole  []scope.Scope // whose queues it has to load as a whole
+}
 
 // Error implements error.
 func (e *MoreLocksError) Error() string {
@@ -108,7 +114,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 		index++
 	}
 	if len(st.missingLocks) > 0 {
-		return store.Changes{}, Outcome{}, &MoreLocksError{Scopes: st.missingLocks}
+		return store.Changes{}, Outcome{}, &MoreLocksError{Scopes: st.missingLocks, Whole: st.missingQueues}
 	}
 	st.serveAllQueues(f)
 	if sc, ok := st.findUnlockedChange(); ok {
@@ -118,7 +124,7 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 	changes.Results = stored
 	out.Moved, out.Ended = st.listChangedSessions(loaded.Generation), endedLeases(changes)
 	out.Served, out.Refused, out.Again, out.Lost = st.dequeuedWaiters(), st.refused, st.queues.followUps, st.lostKeys
-	out.Passed = st.queues.passed
+	out.Passed, out.Devices = st.queues.passed, st.observeDevices(f)
 	return changes, out, nil
 }
 

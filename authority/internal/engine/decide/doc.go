@@ -42,6 +42,8 @@
 //     cause a deadlock (TestI9_ANewPriorityFreesAScope..., TestFC107_APriority...).
 //   - Every request that ends without a grant is reported once, with what was in its way
 //     (TestEveryRefusalIsReported...). Nothing is written for that.
+//   - A request for any device gets free ones in queue order, all or none, whatever the free list
+//     says (TestDevicesAreGrantedInOrderWhateverTheFreeListSays in package inmemory).
 //
 // Not guaranteed: an order between commands other than that of the batch.
 package decide

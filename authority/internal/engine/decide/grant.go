@@ -59,6 +59,7 @@ func (s *txState) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Wait
 		s.dequeueWaiter(f, w, why, detail)
 	case moved != nil:
 		s.refuseWaiter(f, w, *moved)
+	case w.AsksForDevices(): // keepWaitingForDevices parks it
 	default:
 		s.parkOrUnpark(f, w)
 	}
@@ -71,6 +72,9 @@ func (s *txState) expireOrPark(f lease.Facts, w waitqueue.Waiter) waitqueue.Wait
 func (s *txState) checkOwnedHere(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	if f.Domains == nil {
 		return nil
+	}
+	if w.AsksForDevices() {
+		return s.checkDevicesHere(f, w)
 	}
 	for _, a := range w.Asks {
 		if refused := f.Elsewhere(a.Scope); refused != nil {
@@ -93,15 +97,20 @@ func (s *txState) parkOrUnpark(f lease.Facts, w waitqueue.Waiter) (waitqueue.Wai
 		s.queues.answers[w.ID] = []lease.Answer{prefixScope(w, closed, refusal)}
 		parked = w.ParkClosed(closed, s.parkReason(f, w, refusal), refusal.Detail)
 	}
-	if w.Parked == parked.Parked && w.ParkedBy == parked.ParkedBy {
-		return w, refusal, ok
+	return s.storeParking(w, parked), refusal, ok
+}
+
+// storeParking replaces w with next and notifies its sidecar, if the two are not parked alike. It
+// returns the one in force.
+func (s *txState) storeParking(w, next waitqueue.Waiter) waitqueue.Waiter {
+	if w.Parked == next.Parked && w.ParkedBy == next.ParkedBy {
+		return w
 	}
-	w = parked
-	s.putWaiter(w)
+	s.putWaiter(next)
 	if !s.queues.newRequests[w.ID] {
-		s.bumpSetVersion(w)
+		s.bumpSetVersion(next)
 	}
-	return w, refusal, ok
+	return next
 }
 
 // checkPartlyLocked is tryGrant for a waiter whose scopes are not all locked. It requests
@@ -245,8 +254,9 @@ func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lea
 // grantAllScopes grants everything that w asks for. Nothing is applied unless every grant is valid.
 func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 	holder, _ := s.lookupSession(w.Session)
-	steps, answers := make([]validatedChange, len(w.Asks)), make([]lease.Answer, len(w.Asks))
-	for i, a := range w.Asks {
+	asks := w.LeaseAsks()
+	steps, answers := make([]validatedChange, len(asks)), make([]lease.Answer, len(asks))
+	for i, a := range asks {
 		var refused *lease.Answer
 		if steps[i], refused = s.planGrant(f, a.Scope, holder, w.Request(a)); refused != nil {
 			s.refuseWaiter(f, w, *refused)
@@ -276,7 +286,7 @@ func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session,
 	if s.isLeaseIDTaken(a.Lease.ID) {
 		return validatedChange{}, &lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("lease_id %s belongs to another lease; use a new ULID", a.Lease.ID)}
 	}
-	a.Receipt = s.decider.sealReceipt(*a.Lease)
+	a.Receipt, a.Lease.Labels = s.decider.sealReceipt(*a.Lease), s.inventory().LabelsOf(sc)
 	return s.validateChange(sc, c, ch, a)
 }
 

@@ -137,7 +137,7 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 	if _, inherits := s.findInheritedScope(w); inherits != "" || !isLineageWaitedFor(w, waiting, lineageLeases) {
 		return nil
 	}
-	cycle := waitqueue.Ring(waiting, lineageLeases, func(sc scope.Scope) int { return s.policyOf(sc).Slots() }, w.Party())
+	cycle := s.findDeadlock(waiting, lineageLeases, w.Party())
 	if cycle == nil {
 		return nil
 	}
@@ -147,7 +147,12 @@ func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
 	}
 }
 
-// isLineageWaitedFor reports whether any request waits for what the operation of w holds. If none
+func (s *txState) findDeadlock(waiting []waitqueue.Waiter, held []lease.Lease, party string) []string {
+	units := func(sc scope.Scope) int { return s.policyOf(sc).Slots() }
+	return waitqueue.FindDeadlock(waiting, held, units, s.decider.Devices.FindBlockingDevice(s.inventory()), party)
+}
+
+// isLineageWaitedFor reports whether any request may wait for what the operation of w holds. If none
 // does, w cannot deadlock, and the slower search for a cycle is skipped.
 func isLineageWaitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, lineageLeases []lease.Lease) bool {
 	holds := map[scope.Scope]bool{}
@@ -157,7 +162,7 @@ func isLineageWaitedFor(w waitqueue.Waiter, waiting []waitqueue.Waiter, lineageL
 		}
 	}
 	return len(holds) > 0 && slices.ContainsFunc(waiting, func(other waitqueue.Waiter) bool {
-		return slices.ContainsFunc(other.Asks, func(a waitqueue.Ask) bool { return holds[a.Scope] })
+		return other.AsksForDevices() || slices.ContainsFunc(other.Asks, func(a waitqueue.Ask) bool { return holds[a.Scope] })
 	})
 }
 

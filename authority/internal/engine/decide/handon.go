@@ -17,7 +17,7 @@ func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.Relea
 	if !ok || w.State != waitqueue.Waiting || !slices.Contains(w.Scopes(), sc) {
 		return noSuccessorRefusal("request %s is not in the queue of %s", to, sc)
 	}
-	if len(w.Asks) > 1 { // whatever this transaction has locked: the others may be busy
+	if len(w.Asks) > 1 || w.AsksForDevices() { // whatever this transaction has locked: the others may be busy
 		return noSuccessorRefusal("request %s waits for other scopes too; release %s instead", to, sc)
 	}
 	if why, detail := s.waitEndReason(f, w); why != lease.NoReason {

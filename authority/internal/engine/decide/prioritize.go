@@ -81,5 +81,5 @@ func describeNotWaiting(id string, w waitqueue.Waiter) string {
 // (FC-107).
 func (s *txState) findDeadlockCycle(w waitqueue.Waiter) []string {
 	others := slices.DeleteFunc(s.deadlockCandidates(), func(other waitqueue.Waiter) bool { return other.ID == w.ID })
-	return waitqueue.Ring(append(others, w), s.lineageLeases(), func(sc scope.Scope) int { return s.policyOf(sc).Slots() }, w.Party())
+	return s.findDeadlock(append(others, w), s.lineageLeases(), w.Party())
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -23,6 +24,7 @@ type queues struct {
 	heads         map[scope.ID]queueHead    // of the queues that were served, as long as nothing changes
 	undecided     map[string]bool           // sets that may be next, which a transaction with all of their locks decides
 	passed        []Passed
+	devicesServed bool // nothing has changed since the queues of devices were served
 }
 
 func newQueues() queues {
@@ -90,7 +92,7 @@ func (s *txState) putWaiter(w waitqueue.Waiter) {
 
 // markQueueChanged notes that the queue of a scope must be served again.
 func (s *txState) markQueueChanged(id scope.ID) {
-	s.queues.changedScopes[id] = true
+	s.queues.changedScopes[id], s.queues.devicesServed = true, false
 	delete(s.queues.heads, id)
 }
 
@@ -133,9 +135,10 @@ func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 
 // serveQueues grants the scopes to the requests that wait for them, in order.
 func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
+	s.serveDeviceQueues(f) // a request for any device goes before later ones that name it
 	var waiting []waitqueue.Waiter
 	for _, w := range s.waitersFor(scopes) {
-		if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting {
+		if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting && !w.AsksForDevices() {
 			waiting = append(waiting, w)
 			delete(s.queues.undecided, w.ID)
 		}
@@ -168,6 +171,7 @@ func (s *txState) serveAllQueues(f lease.Facts) {
 	clear(s.queues.dueAt)
 	s.expireOverdueWaiters(f, queued)
 	s.serveQueues(f, queued)
+	s.serveDeviceQueues(f) // a request that has left may have kept a device from them
 	for _, sc := range queued {
 		s.storeQueueDueTime(f, sc)
 	}
@@ -178,6 +182,9 @@ func (s *txState) storeQueueDueTime(f lease.Facts, sc scope.Scope) {
 	id, rec := s.scopeID(sc), s.scopeRecord(sc)
 	if at := s.nextReservationChange(f, sc); !at.IsZero() {
 		s.scheduleQueueCheck(sc, at)
+	}
+	if device.IsQueue(sc) {
+		s.schedulePoolRecheck(f, sc)
 	}
 	due := s.queues.dueAt[id]
 	if s.mayUnloadedWaiterBeNext(f, sc) {
@@ -253,6 +260,11 @@ func (s *txState) requestFollowUpTx(scopes []scope.Scope) {
 	for _, sc := range scopes {
 		s.queues.dueNow[s.scopeID(sc)] = true
 	}
+	s.addFollowUp(scopes)
+}
+
+// addFollowUp requests a transaction for scopes, and does not mark them as due.
+func (s *txState) addFollowUp(scopes []scope.Scope) {
 	if !slices.ContainsFunc(s.queues.followUps, func(known []scope.Scope) bool { return slices.Equal(known, scopes) }) {
 		s.queues.followUps = append(s.queues.followUps, scopes)
 	}

@@ -13,11 +13,13 @@ import (
 // txState holds the loaded records with the changes of the commands so far. It never changes
 // the loaded records.
 type txState struct {
-	decider      Decider
-	loaded       store.Loaded
-	queues       queues
-	defect       error         // of the command that runs now
-	missingLocks []scope.Scope // scopes that must be locked too before anything can be decided
+	decider       Decider
+	loaded        store.Loaded
+	queues        queues
+	defect        error         // of the command that runs now
+	missingLocks  []scope.Scope // scopes that must be locked too before anything can be decided
+	missingQueues []scope.Scope // those of them whose whole queue is needed
+	devices       lockedDevices
 
 	ids             map[scope.Scope]scope.ID     // of the loaded scopes, because computing an id is slow
 	policies        map[scope.Scope]lease.Policy // as first read: a reload takes effect in the next transaction
@@ -45,6 +47,7 @@ func newState(d Decider, l store.Loaded) *txState {
 	for id, rec := range l.Scopes {
 		s.ids[rec.Scope] = id
 	}
+	s.indexLockedDevices()
 	for _, held := range []map[scope.ID][]lease.Lease{l.Leases, l.Unsettled} {
 		for _, leases := range held {
 			for _, l := range leases {

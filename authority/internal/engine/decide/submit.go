@@ -51,10 +51,14 @@ func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 	if r.Waited > 0 {
 		w.AskedAt = w.EnqueuedAt.Add(-r.Waited)
 	}
-	if refused := s.checkAdmissible(f, w); refused != nil {
+	var a lease.Answer
+	if w.AsksForDevices() {
+		a = s.submitDeviceRequest(f, w, r)
+	} else if refused := s.checkAdmissible(f, w); refused != nil {
 		return *refused
+	} else {
+		a = s.applyRequestMode(f, w, r)
 	}
-	a := s.applyRequestMode(f, w, r)
 	if a.Code == lease.Queued {
 		a.Version = v.Version(f.Generation)
 	}

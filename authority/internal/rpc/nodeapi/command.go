@@ -100,6 +100,8 @@ func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, b
 		})
 	case *pb.Command_GiveBack:
 		return coord.GiveBack(ctx, caller, request, a.GiveBack.GetScope(), a.GiveBack.GetLineage())
+	case *pb.Command_DrainDevice:
+		return coord.DrainDevice(ctx, caller, ref(a.DrainDevice.GetLease()), a.DrainDevice.GetReason())
 	case *pb.Command_Close:
 		return coord.CloseAndReport(ctx, caller, request, epoch.Generation(a.Close.GetNothingLeftIn()))
 	}
@@ -112,7 +114,7 @@ func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 		Wait: m.GetWait().AsDuration(), Waited: m.GetWaited().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
 		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(), Live: m.GetLive(),
 		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), FormerRequest: m.GetFormerRequest(), MissedTurn: m.GetMissedTurn(),
-		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()},
+		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()}, Any: m.GetAny(),
 		Asks: []nodes.Ask{{
 			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
 		}},

@@ -222,7 +222,8 @@ type Lease struct {
 	Origin             *Origin                `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                                                     // The page of the job and the person who started it, if the job has told them.
 	ClaimBy            *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=claim_by,json=claimBy,proto3" json:"claim_by,omitempty"`                                    // a grant that nobody has taken by then goes back
 	// True if a newer request can replace it. An older authority leaves it out.
-	Supersedable  *bool `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
+	Supersedable  *bool             `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
+	Labels        map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -451,6 +452,13 @@ func (x *Lease) GetSupersedable() bool {
 		return *x.Supersedable
 	}
 	return false
+}
+
+func (x *Lease) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
 }
 
 // Summary describes the present holder of a scope.
@@ -1713,7 +1721,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xde\b\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xde\t\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -1746,7 +1754,11 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x14superseded_by_holder\x18\x19 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x12supersededByHolder\x128\n" +
 	"\x06origin\x18\x1a \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x125\n" +
 	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\x12'\n" +
-	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01B\x0f\n" +
+	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01\x12C\n" +
+	"\x06labels\x18\x1d \x03(\v2+.forgeyard.concurrency.v1.Lease.LabelsEntryR\x06labels\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\r_supersedable\"\x9d\x03\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
@@ -1891,7 +1903,7 @@ func file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 15)
+var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
 var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Holder)(nil),                // 0: forgeyard.concurrency.v1.Holder
 	(*Origin)(nil),                // 1: forgeyard.concurrency.v1.Origin
@@ -1908,64 +1920,66 @@ var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*ClosedState)(nil),           // 12: forgeyard.concurrency.v1.ClosedState
 	(*Closure)(nil),               // 13: forgeyard.concurrency.v1.Closure
 	(*ReportedEffect)(nil),        // 14: forgeyard.concurrency.v1.ReportedEffect
-	(*timestamppb.Timestamp)(nil), // 15: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 16: google.protobuf.Duration
-	(*Reservation)(nil),           // 17: forgeyard.concurrency.v1.Reservation
-	(*Taker)(nil),                 // 18: forgeyard.concurrency.v1.Taker
+	nil,                           // 15: forgeyard.concurrency.v1.Lease.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
+	(*Reservation)(nil),           // 18: forgeyard.concurrency.v1.Reservation
+	(*Taker)(nil),                 // 19: forgeyard.concurrency.v1.Taker
 }
 var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 0: forgeyard.concurrency.v1.Lease.holder:type_name -> forgeyard.concurrency.v1.Holder
-	15, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
-	15, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
-	16, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
-	15, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
-	16, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
+	16, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
+	16, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
+	17, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
+	16, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
+	17, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
 	0,  // 6: forgeyard.concurrency.v1.Lease.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	1,  // 7: forgeyard.concurrency.v1.Lease.origin:type_name -> forgeyard.concurrency.v1.Origin
-	15, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
-	0,  // 9: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	15, // 10: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	16, // 11: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
-	1,  // 12: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	15, // 13: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
-	3,  // 14: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
-	2,  // 15: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	4,  // 16: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	16, // 17: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	16, // 18: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
-	3,  // 19: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	17, // 20: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	18, // 21: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	15, // 22: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	16, // 23: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
-	0,  // 24: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
-	7,  // 25: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	4,  // 26: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	16, // 27: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
-	1,  // 28: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
-	0,  // 29: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	15, // 30: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
-	1,  // 31: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	15, // 32: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	15, // 33: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	12, // 34: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	3,  // 35: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 36: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	14, // 37: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	13, // 38: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	15, // 39: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	3,  // 40: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 41: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	9,  // 42: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	9,  // 43: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	15, // 44: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	10, // 45: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	15, // 46: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	47, // [47:47] is the sub-list for method output_type
-	47, // [47:47] is the sub-list for method input_type
-	47, // [47:47] is the sub-list for extension type_name
-	47, // [47:47] is the sub-list for extension extendee
-	0,  // [0:47] is the sub-list for field type_name
+	16, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
+	15, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
+	0,  // 10: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
+	16, // 11: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	17, // 12: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	1,  // 13: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
+	16, // 14: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	3,  // 15: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
+	2,  // 16: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	4,  // 17: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
+	17, // 18: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	17, // 19: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	3,  // 20: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
+	18, // 21: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	19, // 22: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	16, // 23: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	17, // 24: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	0,  // 25: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
+	7,  // 26: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	4,  // 27: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
+	17, // 28: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	1,  // 29: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
+	0,  // 30: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
+	16, // 31: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	1,  // 32: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
+	16, // 33: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	16, // 34: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	12, // 35: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	3,  // 36: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 37: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	14, // 38: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	13, // 39: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	16, // 40: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	3,  // 41: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 42: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	9,  // 43: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	9,  // 44: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	16, // 45: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	10, // 46: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	16, // 47: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	48, // [48:48] is the sub-list for method output_type
+	48, // [48:48] is the sub-list for method input_type
+	48, // [48:48] is the sub-list for extension type_name
+	48, // [48:48] is the sub-list for extension extendee
+	0,  // [0:48] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
@@ -1981,7 +1995,7 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_lease_proto_rawDesc), len(file_forgeyard_concurrency_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   15,
+			NumMessages:   16,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

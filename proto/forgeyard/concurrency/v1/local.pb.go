@@ -22,6 +22,94 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type TakeOfflineRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // what is wrong with the device; required
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOfflineRequest) Reset() {
+	*x = TakeOfflineRequest{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOfflineRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOfflineRequest) ProtoMessage() {}
+
+func (x *TakeOfflineRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOfflineRequest.ProtoReflect.Descriptor instead.
+func (*TakeOfflineRequest) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *TakeOfflineRequest) GetHoldKey() string {
+	if x != nil {
+		return x.HoldKey
+	}
+	return ""
+}
+
+func (x *TakeOfflineRequest) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
+type TakeOfflineResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TakeOfflineResponse) Reset() {
+	*x = TakeOfflineResponse{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TakeOfflineResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TakeOfflineResponse) ProtoMessage() {}
+
+func (x *TakeOfflineResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TakeOfflineResponse.ProtoReflect.Descriptor instead.
+func (*TakeOfflineResponse) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{1}
+}
+
 type HoldRequest struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
 	Scope           string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
@@ -52,6 +140,9 @@ type HoldRequest struct {
 	// for at most this time. Its answer then has the reason kept, or not-kept with a detail.
 	KeepFor *durationpb.Duration `protobuf:"bytes,40,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
 	IfKept  bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"` // refused as not-kept unless each scope is still kept for the lineage
+	// Instead of scope and more: for each entry any free device that has its labels, all or none. An entry
+	// reads model=pixel8,os=14. On a node of several tenants it begins with one: acme/model=pixel8.
+	Any []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
 	// Hold: the caller answers a grant, an event with a lease in the state acquiring, with
 	// Claim. Without that answer the grant goes back after the claim timeout, so that a
 	// process that stands still keeps no scope. An older sidecar takes the grant by itself.
@@ -73,7 +164,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -85,7 +176,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -98,7 +189,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{0}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *HoldRequest) GetScope() string {
@@ -262,6 +353,13 @@ func (x *HoldRequest) GetIfKept() bool {
 	return false
 }
 
+func (x *HoldRequest) GetAny() []string {
+	if x != nil {
+		return x.Any
+	}
+	return nil
+}
+
 func (x *HoldRequest) GetClaims() bool {
 	if x != nil {
 		return x.Claims
@@ -317,7 +415,7 @@ type HoldAsk struct {
 
 func (x *HoldAsk) Reset() {
 	*x = HoldAsk{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -329,7 +427,7 @@ func (x *HoldAsk) String() string {
 func (*HoldAsk) ProtoMessage() {}
 
 func (x *HoldAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -342,7 +440,7 @@ func (x *HoldAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldAsk.ProtoReflect.Descriptor instead.
 func (*HoldAsk) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{1}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *HoldAsk) GetScope() string {
@@ -424,9 +522,10 @@ type HoldEvent struct {
 	UsualDuration      *durationpb.Duration `protobuf:"bytes,45,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`                  // for which the scope that it waits for is held; absent: not known
 	// In Status, for the caller's own holds:
 	Lineage     string               `protobuf:"bytes,50,opt,name=lineage,proto3" json:"lineage,omitempty"`
-	DetachedFor *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"` // the time left of a hold that is bound to a time; absent for others
-	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                  // the page of the job that has asked for it
-	Site        string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                // with the reason other-site: the one whose sidecar to ask
+	DetachedFor *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"`                                              // the time left of a hold that is bound to a time; absent for others
+	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                                                               // the page of the job that has asked for it
+	Labels      map[string]string    `protobuf:"bytes,53,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of a device in the inventory, once it is granted
+	Site        string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                                                             // with the reason other-site: the one whose sidecar to ask
 	// For a hold with pausable work:
 	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // paused work may wait this long after the hard deadline; absent: not at all
 	UncertainSince int64                `protobuf:"varint,1002,opt,name=uncertain_since,json=uncertainSince,proto3" json:"uncertain_since,omitempty"` // opaque; names the present period of uncertainty
@@ -436,7 +535,7 @@ type HoldEvent struct {
 
 func (x *HoldEvent) Reset() {
 	*x = HoldEvent{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -448,7 +547,7 @@ func (x *HoldEvent) String() string {
 func (*HoldEvent) ProtoMessage() {}
 
 func (x *HoldEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -461,7 +560,7 @@ func (x *HoldEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEvent.ProtoReflect.Descriptor instead.
 func (*HoldEvent) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{2}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HoldEvent) GetHoldKey() string {
@@ -744,6 +843,13 @@ func (x *HoldEvent) GetLink() string {
 	return ""
 }
 
+func (x *HoldEvent) GetLabels() map[string]string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 func (x *HoldEvent) GetSite() string {
 	if x != nil {
 		return x.Site
@@ -781,7 +887,7 @@ type LocalReleaseRequest struct {
 
 func (x *LocalReleaseRequest) Reset() {
 	*x = LocalReleaseRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -793,7 +899,7 @@ func (x *LocalReleaseRequest) String() string {
 func (*LocalReleaseRequest) ProtoMessage() {}
 
 func (x *LocalReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -806,7 +912,7 @@ func (x *LocalReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalReleaseRequest.ProtoReflect.Descriptor instead.
 func (*LocalReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *LocalReleaseRequest) GetHoldKey() string {
@@ -846,7 +952,7 @@ type LocalClaimRequest struct {
 
 func (x *LocalClaimRequest) Reset() {
 	*x = LocalClaimRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -858,7 +964,7 @@ func (x *LocalClaimRequest) String() string {
 func (*LocalClaimRequest) ProtoMessage() {}
 
 func (x *LocalClaimRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -871,7 +977,7 @@ func (x *LocalClaimRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalClaimRequest.ProtoReflect.Descriptor instead.
 func (*LocalClaimRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{4}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *LocalClaimRequest) GetHoldKey() string {
@@ -889,7 +995,7 @@ type LocalClaimResponse struct {
 
 func (x *LocalClaimResponse) Reset() {
 	*x = LocalClaimResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -901,7 +1007,7 @@ func (x *LocalClaimResponse) String() string {
 func (*LocalClaimResponse) ProtoMessage() {}
 
 func (x *LocalClaimResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -914,7 +1020,7 @@ func (x *LocalClaimResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalClaimResponse.ProtoReflect.Descriptor instead.
 func (*LocalClaimResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{5}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{7}
 }
 
 type LocalSettleRequest struct {
@@ -926,7 +1032,7 @@ type LocalSettleRequest struct {
 
 func (x *LocalSettleRequest) Reset() {
 	*x = LocalSettleRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -938,7 +1044,7 @@ func (x *LocalSettleRequest) String() string {
 func (*LocalSettleRequest) ProtoMessage() {}
 
 func (x *LocalSettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -951,7 +1057,7 @@ func (x *LocalSettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettleRequest.ProtoReflect.Descriptor instead.
 func (*LocalSettleRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{6}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LocalSettleRequest) GetHoldKey() string {
@@ -980,7 +1086,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -992,7 +1098,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1005,7 +1111,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{7}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *WorkRequest) GetHoldKey() string {
@@ -1051,7 +1157,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1063,7 +1169,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1076,7 +1182,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 type GiveBackRequest struct {
@@ -1090,7 +1196,7 @@ type GiveBackRequest struct {
 
 func (x *GiveBackRequest) Reset() {
 	*x = GiveBackRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1208,7 @@ func (x *GiveBackRequest) String() string {
 func (*GiveBackRequest) ProtoMessage() {}
 
 func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1221,7 @@ func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBackRequest.ProtoReflect.Descriptor instead.
 func (*GiveBackRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *GiveBackRequest) GetScope() string {
@@ -1148,7 +1254,7 @@ type GiveBackResponse struct {
 
 func (x *GiveBackResponse) Reset() {
 	*x = GiveBackResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1266,7 @@ func (x *GiveBackResponse) String() string {
 func (*GiveBackResponse) ProtoMessage() {}
 
 func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1279,7 @@ func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBackResponse.ProtoReflect.Descriptor instead.
 func (*GiveBackResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *GiveBackResponse) GetGivenBack() bool {
@@ -1194,7 +1300,7 @@ type DetachRequest struct {
 
 func (x *DetachRequest) Reset() {
 	*x = DetachRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1206,7 +1312,7 @@ func (x *DetachRequest) String() string {
 func (*DetachRequest) ProtoMessage() {}
 
 func (x *DetachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1219,7 +1325,7 @@ func (x *DetachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachRequest.ProtoReflect.Descriptor instead.
 func (*DetachRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *DetachRequest) GetHoldKey() string {
@@ -1251,7 +1357,7 @@ type DetachResponse struct {
 
 func (x *DetachResponse) Reset() {
 	*x = DetachResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1263,7 +1369,7 @@ func (x *DetachResponse) String() string {
 func (*DetachResponse) ProtoMessage() {}
 
 func (x *DetachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1276,7 +1382,7 @@ func (x *DetachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachResponse.ProtoReflect.Descriptor instead.
 func (*DetachResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 type StatusRequest struct {
@@ -1287,7 +1393,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1299,7 +1405,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1312,7 +1418,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 type StatusResponse struct {
@@ -1336,7 +1442,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1348,7 +1454,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1361,7 +1467,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *StatusResponse) GetNode() string {
@@ -1464,7 +1570,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1476,7 +1582,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1489,7 +1595,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *WatchRequest) GetHoldKey() string {
@@ -1510,7 +1616,7 @@ type EffectsRequest struct {
 
 func (x *EffectsRequest) Reset() {
 	*x = EffectsRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1628,7 @@ func (x *EffectsRequest) String() string {
 func (*EffectsRequest) ProtoMessage() {}
 
 func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1641,7 @@ func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsRequest.ProtoReflect.Descriptor instead.
 func (*EffectsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *EffectsRequest) GetScope() string {
@@ -1568,7 +1674,7 @@ type EffectsResponse struct {
 
 func (x *EffectsResponse) Reset() {
 	*x = EffectsResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1580,7 +1686,7 @@ func (x *EffectsResponse) String() string {
 func (*EffectsResponse) ProtoMessage() {}
 
 func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1593,7 +1699,7 @@ func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsResponse.ProtoReflect.Descriptor instead.
 func (*EffectsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *EffectsResponse) GetEffects() []*Effect {
@@ -1624,7 +1730,7 @@ type BeginEffectRequest struct {
 
 func (x *BeginEffectRequest) Reset() {
 	*x = BeginEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1742,7 @@ func (x *BeginEffectRequest) String() string {
 func (*BeginEffectRequest) ProtoMessage() {}
 
 func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1755,7 @@ func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectRequest.ProtoReflect.Descriptor instead.
 func (*BeginEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *BeginEffectRequest) GetHoldKey() string {
@@ -1725,7 +1831,7 @@ type BeginEffectResponse struct {
 
 func (x *BeginEffectResponse) Reset() {
 	*x = BeginEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1737,7 +1843,7 @@ func (x *BeginEffectResponse) String() string {
 func (*BeginEffectResponse) ProtoMessage() {}
 
 func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1750,7 +1856,7 @@ func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectResponse.ProtoReflect.Descriptor instead.
 func (*BeginEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *BeginEffectResponse) GetEffect() *Effect {
@@ -1779,7 +1885,7 @@ type FinishEffectRequest struct {
 
 func (x *FinishEffectRequest) Reset() {
 	*x = FinishEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1791,7 +1897,7 @@ func (x *FinishEffectRequest) String() string {
 func (*FinishEffectRequest) ProtoMessage() {}
 
 func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1804,7 +1910,7 @@ func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectRequest.ProtoReflect.Descriptor instead.
 func (*FinishEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FinishEffectRequest) GetHoldKey() string {
@@ -1844,7 +1950,7 @@ type FinishEffectResponse struct {
 
 func (x *FinishEffectResponse) Reset() {
 	*x = FinishEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1856,7 +1962,7 @@ func (x *FinishEffectResponse) String() string {
 func (*FinishEffectResponse) ProtoMessage() {}
 
 func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1869,7 +1975,7 @@ func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectResponse.ProtoReflect.Descriptor instead.
 func (*FinishEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *FinishEffectResponse) GetEffect() *Effect {
@@ -1903,7 +2009,7 @@ type BeginKeyRequest struct {
 
 func (x *BeginKeyRequest) Reset() {
 	*x = BeginKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1915,7 +2021,7 @@ func (x *BeginKeyRequest) String() string {
 func (*BeginKeyRequest) ProtoMessage() {}
 
 func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1928,7 +2034,7 @@ func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyRequest.ProtoReflect.Descriptor instead.
 func (*BeginKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *BeginKeyRequest) GetName() *IdempotencyKey {
@@ -1998,7 +2104,7 @@ type BeginKeyResponse struct {
 
 func (x *BeginKeyResponse) Reset() {
 	*x = BeginKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2010,7 +2116,7 @@ func (x *BeginKeyResponse) String() string {
 func (*BeginKeyResponse) ProtoMessage() {}
 
 func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2023,7 +2129,7 @@ func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyResponse.ProtoReflect.Descriptor instead.
 func (*BeginKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *BeginKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2050,7 +2156,7 @@ type CompleteKeyRequest struct {
 
 func (x *CompleteKeyRequest) Reset() {
 	*x = CompleteKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2062,7 +2168,7 @@ func (x *CompleteKeyRequest) String() string {
 func (*CompleteKeyRequest) ProtoMessage() {}
 
 func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2075,7 +2181,7 @@ func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyRequest.ProtoReflect.Descriptor instead.
 func (*CompleteKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *CompleteKeyRequest) GetName() *IdempotencyKey {
@@ -2152,7 +2258,7 @@ type CompleteKeyResponse struct {
 
 func (x *CompleteKeyResponse) Reset() {
 	*x = CompleteKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2164,7 +2270,7 @@ func (x *CompleteKeyResponse) String() string {
 func (*CompleteKeyResponse) ProtoMessage() {}
 
 func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2177,7 +2283,7 @@ func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyResponse.ProtoReflect.Descriptor instead.
 func (*CompleteKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *CompleteKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2198,7 +2304,7 @@ type InspectKeyRequest struct {
 
 func (x *InspectKeyRequest) Reset() {
 	*x = InspectKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2210,7 +2316,7 @@ func (x *InspectKeyRequest) String() string {
 func (*InspectKeyRequest) ProtoMessage() {}
 
 func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2223,7 +2329,7 @@ func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyRequest.ProtoReflect.Descriptor instead.
 func (*InspectKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *InspectKeyRequest) GetName() *IdempotencyKey {
@@ -2256,7 +2362,7 @@ type InspectKeyResponse struct {
 
 func (x *InspectKeyResponse) Reset() {
 	*x = InspectKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2268,7 +2374,7 @@ func (x *InspectKeyResponse) String() string {
 func (*InspectKeyResponse) ProtoMessage() {}
 
 func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2281,7 +2387,7 @@ func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyResponse.ProtoReflect.Descriptor instead.
 func (*InspectKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *InspectKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2300,7 +2406,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2312,7 +2418,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2325,7 +2431,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *EvidenceRequest) GetScope() string {
@@ -2344,7 +2450,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2356,7 +2462,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2369,7 +2475,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *EvidenceResponse) GetEvidence() *Evidence {
@@ -2392,7 +2498,7 @@ type LocalResolveRequest struct {
 
 func (x *LocalResolveRequest) Reset() {
 	*x = LocalResolveRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2404,7 +2510,7 @@ func (x *LocalResolveRequest) String() string {
 func (*LocalResolveRequest) ProtoMessage() {}
 
 func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2417,7 +2523,7 @@ func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveRequest.ProtoReflect.Descriptor instead.
 func (*LocalResolveRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LocalResolveRequest) GetHoldKey() string {
@@ -2465,7 +2571,7 @@ type LocalResolveResponse struct {
 
 func (x *LocalResolveResponse) Reset() {
 	*x = LocalResolveResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2477,7 +2583,7 @@ func (x *LocalResolveResponse) String() string {
 func (*LocalResolveResponse) ProtoMessage() {}
 
 func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2490,7 +2596,7 @@ func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveResponse.ProtoReflect.Descriptor instead.
 func (*LocalResolveResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *LocalResolveResponse) GetCode() string {
@@ -2516,7 +2622,7 @@ type WatchBlockedRequest struct {
 
 func (x *WatchBlockedRequest) Reset() {
 	*x = WatchBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2528,7 +2634,7 @@ func (x *WatchBlockedRequest) String() string {
 func (*WatchBlockedRequest) ProtoMessage() {}
 
 func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2541,7 +2647,7 @@ func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WatchBlockedRequest) GetKinds() []string {
@@ -2560,7 +2666,7 @@ type WatchBlockedResponse struct {
 
 func (x *WatchBlockedResponse) Reset() {
 	*x = WatchBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2572,7 +2678,7 @@ func (x *WatchBlockedResponse) String() string {
 func (*WatchBlockedResponse) ProtoMessage() {}
 
 func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2585,7 +2691,7 @@ func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *WatchBlockedResponse) GetScopes() []*ClosedState {
@@ -2599,7 +2705,11 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"\xd1\a\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"G\n" +
+	"\x12TakeOfflineRequest\x12\x19\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
+	"\x13TakeOfflineResponse\"\xe3\a\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2625,7 +2735,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\apatient\x18\x12 \x01(\bR\apatient\x12\x12\n" +
 	"\x04heir\x18\x13 \x01(\bR\x04heir\x124\n" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
-	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x17\n" +
+	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
+	"\x03any\x18* \x03(\tR\x03any\x12\x17\n" +
 	"\x06claims\x18\xe8\a \x01(\bR\x06claims\x12\x13\n" +
 	"\x04link\x18\xe9\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xea\a \x01(\tR\x02by\x122\n" +
@@ -2638,7 +2749,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xc0\x0e\n" +
+	"\x11_expected_version\"\xc4\x0f\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2682,7 +2793,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x0eusual_duration\x18- \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x12\x18\n" +
 	"\alineage\x182 \x01(\tR\alineage\x12<\n" +
 	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x12\x12\n" +
-	"\x04link\x184 \x01(\tR\x04link\x12\x13\n" +
+	"\x04link\x184 \x01(\tR\x04link\x12G\n" +
+	"\x06labels\x185 \x03(\v2/.forgeyard.concurrency.v1.HoldEvent.LabelsEntryR\x06labels\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x120\n" +
 	"\x05grace\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12(\n" +
 	"\x0funcertain_since\x18\xea\a \x01(\x03R\x0euncertainSince\x1a;\n" +
@@ -2690,6 +2802,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
 	"\x0eAddressesEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
+	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
@@ -2841,7 +2956,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05Claim\x12+.forgeyard.concurrency.v1.LocalClaimRequest\x1a,.forgeyard.concurrency.v1.LocalClaimResponse\x12U\n" +
 	"\x04Work\x12%.forgeyard.concurrency.v1.WorkRequest\x1a&.forgeyard.concurrency.v1.WorkResponse\x12[\n" +
 	"\x06Detach\x12'.forgeyard.concurrency.v1.DetachRequest\x1a(.forgeyard.concurrency.v1.DetachResponse\x12a\n" +
-	"\bGiveBack\x12).forgeyard.concurrency.v1.GiveBackRequest\x1a*.forgeyard.concurrency.v1.GiveBackResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\bGiveBack\x12).forgeyard.concurrency.v1.GiveBackRequest\x1a*.forgeyard.concurrency.v1.GiveBackResponse2\x7f\n" +
+	"\x11HeldDeviceService\x12j\n" +
+	"\vTakeOffline\x12,.forgeyard.concurrency.v1.TakeOfflineRequest\x1a-.forgeyard.concurrency.v1.TakeOfflineResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_local_proto_rawDescOnce sync.Once
@@ -2855,135 +2972,141 @@ func file_forgeyard_concurrency_v1_local_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 36)
+var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
-	(*HoldRequest)(nil),          // 0: forgeyard.concurrency.v1.HoldRequest
-	(*HoldAsk)(nil),              // 1: forgeyard.concurrency.v1.HoldAsk
-	(*HoldEvent)(nil),            // 2: forgeyard.concurrency.v1.HoldEvent
-	(*LocalReleaseRequest)(nil),  // 3: forgeyard.concurrency.v1.LocalReleaseRequest
-	(*LocalClaimRequest)(nil),    // 4: forgeyard.concurrency.v1.LocalClaimRequest
-	(*LocalClaimResponse)(nil),   // 5: forgeyard.concurrency.v1.LocalClaimResponse
-	(*LocalSettleRequest)(nil),   // 6: forgeyard.concurrency.v1.LocalSettleRequest
-	(*WorkRequest)(nil),          // 7: forgeyard.concurrency.v1.WorkRequest
-	(*WorkResponse)(nil),         // 8: forgeyard.concurrency.v1.WorkResponse
-	(*GiveBackRequest)(nil),      // 9: forgeyard.concurrency.v1.GiveBackRequest
-	(*GiveBackResponse)(nil),     // 10: forgeyard.concurrency.v1.GiveBackResponse
-	(*DetachRequest)(nil),        // 11: forgeyard.concurrency.v1.DetachRequest
-	(*DetachResponse)(nil),       // 12: forgeyard.concurrency.v1.DetachResponse
-	(*StatusRequest)(nil),        // 13: forgeyard.concurrency.v1.StatusRequest
-	(*StatusResponse)(nil),       // 14: forgeyard.concurrency.v1.StatusResponse
-	(*WatchRequest)(nil),         // 15: forgeyard.concurrency.v1.WatchRequest
-	(*EffectsRequest)(nil),       // 16: forgeyard.concurrency.v1.EffectsRequest
-	(*EffectsResponse)(nil),      // 17: forgeyard.concurrency.v1.EffectsResponse
-	(*BeginEffectRequest)(nil),   // 18: forgeyard.concurrency.v1.BeginEffectRequest
-	(*BeginEffectResponse)(nil),  // 19: forgeyard.concurrency.v1.BeginEffectResponse
-	(*FinishEffectRequest)(nil),  // 20: forgeyard.concurrency.v1.FinishEffectRequest
-	(*FinishEffectResponse)(nil), // 21: forgeyard.concurrency.v1.FinishEffectResponse
-	(*BeginKeyRequest)(nil),      // 22: forgeyard.concurrency.v1.BeginKeyRequest
-	(*BeginKeyResponse)(nil),     // 23: forgeyard.concurrency.v1.BeginKeyResponse
-	(*CompleteKeyRequest)(nil),   // 24: forgeyard.concurrency.v1.CompleteKeyRequest
-	(*CompleteKeyResponse)(nil),  // 25: forgeyard.concurrency.v1.CompleteKeyResponse
-	(*InspectKeyRequest)(nil),    // 26: forgeyard.concurrency.v1.InspectKeyRequest
-	(*InspectKeyResponse)(nil),   // 27: forgeyard.concurrency.v1.InspectKeyResponse
-	(*EvidenceRequest)(nil),      // 28: forgeyard.concurrency.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),     // 29: forgeyard.concurrency.v1.EvidenceResponse
-	(*LocalResolveRequest)(nil),  // 30: forgeyard.concurrency.v1.LocalResolveRequest
-	(*LocalResolveResponse)(nil), // 31: forgeyard.concurrency.v1.LocalResolveResponse
-	(*WatchBlockedRequest)(nil),  // 32: forgeyard.concurrency.v1.WatchBlockedRequest
-	(*WatchBlockedResponse)(nil), // 33: forgeyard.concurrency.v1.WatchBlockedResponse
-	nil,                          // 34: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	nil,                          // 35: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	(*Holder)(nil),               // 36: forgeyard.concurrency.v1.Holder
-	(*durationpb.Duration)(nil),  // 37: google.protobuf.Duration
-	(*Summary)(nil),              // 38: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                // 39: forgeyard.concurrency.v1.Ahead
-	(*Effect)(nil),               // 40: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),       // 41: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),    // 42: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),             // 43: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),           // 44: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),          // 45: forgeyard.concurrency.v1.ClosedState
+	(*TakeOfflineRequest)(nil),   // 0: forgeyard.concurrency.v1.TakeOfflineRequest
+	(*TakeOfflineResponse)(nil),  // 1: forgeyard.concurrency.v1.TakeOfflineResponse
+	(*HoldRequest)(nil),          // 2: forgeyard.concurrency.v1.HoldRequest
+	(*HoldAsk)(nil),              // 3: forgeyard.concurrency.v1.HoldAsk
+	(*HoldEvent)(nil),            // 4: forgeyard.concurrency.v1.HoldEvent
+	(*LocalReleaseRequest)(nil),  // 5: forgeyard.concurrency.v1.LocalReleaseRequest
+	(*LocalClaimRequest)(nil),    // 6: forgeyard.concurrency.v1.LocalClaimRequest
+	(*LocalClaimResponse)(nil),   // 7: forgeyard.concurrency.v1.LocalClaimResponse
+	(*LocalSettleRequest)(nil),   // 8: forgeyard.concurrency.v1.LocalSettleRequest
+	(*WorkRequest)(nil),          // 9: forgeyard.concurrency.v1.WorkRequest
+	(*WorkResponse)(nil),         // 10: forgeyard.concurrency.v1.WorkResponse
+	(*GiveBackRequest)(nil),      // 11: forgeyard.concurrency.v1.GiveBackRequest
+	(*GiveBackResponse)(nil),     // 12: forgeyard.concurrency.v1.GiveBackResponse
+	(*DetachRequest)(nil),        // 13: forgeyard.concurrency.v1.DetachRequest
+	(*DetachResponse)(nil),       // 14: forgeyard.concurrency.v1.DetachResponse
+	(*StatusRequest)(nil),        // 15: forgeyard.concurrency.v1.StatusRequest
+	(*StatusResponse)(nil),       // 16: forgeyard.concurrency.v1.StatusResponse
+	(*WatchRequest)(nil),         // 17: forgeyard.concurrency.v1.WatchRequest
+	(*EffectsRequest)(nil),       // 18: forgeyard.concurrency.v1.EffectsRequest
+	(*EffectsResponse)(nil),      // 19: forgeyard.concurrency.v1.EffectsResponse
+	(*BeginEffectRequest)(nil),   // 20: forgeyard.concurrency.v1.BeginEffectRequest
+	(*BeginEffectResponse)(nil),  // 21: forgeyard.concurrency.v1.BeginEffectResponse
+	(*FinishEffectRequest)(nil),  // 22: forgeyard.concurrency.v1.FinishEffectRequest
+	(*FinishEffectResponse)(nil), // 23: forgeyard.concurrency.v1.FinishEffectResponse
+	(*BeginKeyRequest)(nil),      // 24: forgeyard.concurrency.v1.BeginKeyRequest
+	(*BeginKeyResponse)(nil),     // 25: forgeyard.concurrency.v1.BeginKeyResponse
+	(*CompleteKeyRequest)(nil),   // 26: forgeyard.concurrency.v1.CompleteKeyRequest
+	(*CompleteKeyResponse)(nil),  // 27: forgeyard.concurrency.v1.CompleteKeyResponse
+	(*InspectKeyRequest)(nil),    // 28: forgeyard.concurrency.v1.InspectKeyRequest
+	(*InspectKeyResponse)(nil),   // 29: forgeyard.concurrency.v1.InspectKeyResponse
+	(*EvidenceRequest)(nil),      // 30: forgeyard.concurrency.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),     // 31: forgeyard.concurrency.v1.EvidenceResponse
+	(*LocalResolveRequest)(nil),  // 32: forgeyard.concurrency.v1.LocalResolveRequest
+	(*LocalResolveResponse)(nil), // 33: forgeyard.concurrency.v1.LocalResolveResponse
+	(*WatchBlockedRequest)(nil),  // 34: forgeyard.concurrency.v1.WatchBlockedRequest
+	(*WatchBlockedResponse)(nil), // 35: forgeyard.concurrency.v1.WatchBlockedResponse
+	nil,                          // 36: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	nil,                          // 37: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	nil,                          // 38: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	(*Holder)(nil),               // 39: forgeyard.concurrency.v1.Holder
+	(*durationpb.Duration)(nil),  // 40: google.protobuf.Duration
+	(*Summary)(nil),              // 41: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                // 42: forgeyard.concurrency.v1.Ahead
+	(*Effect)(nil),               // 43: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),       // 44: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),    // 45: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),             // 46: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),           // 47: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),          // 48: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
-	36, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
-	37, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
-	37, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
-	1,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
-	37, // 4: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
-	37, // 5: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
-	37, // 6: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	37, // 7: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	38, // 8: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	34, // 9: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	37, // 10: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	36, // 11: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	37, // 12: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	35, // 13: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	39, // 14: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	37, // 15: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
-	2,  // 16: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	36, // 17: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	37, // 18: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
-	37, // 19: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	37, // 20: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
-	37, // 21: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	37, // 22: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	2,  // 23: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	40, // 24: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	40, // 25: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	40, // 26: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	41, // 27: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	42, // 28: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	41, // 29: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	42, // 30: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	41, // 31: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	42, // 32: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	43, // 33: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	44, // 34: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	45, // 35: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	0,  // 36: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	0,  // 37: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	3,  // 38: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	6,  // 39: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	13, // 40: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	15, // 41: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	16, // 42: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	18, // 43: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	20, // 44: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	22, // 45: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	24, // 46: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	26, // 47: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	28, // 48: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	30, // 49: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	32, // 50: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	4,  // 51: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	7,  // 52: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	11, // 53: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	9,  // 54: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	2,  // 55: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 56: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 57: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	2,  // 58: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	14, // 59: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	2,  // 60: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	17, // 61: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	19, // 62: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	21, // 63: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	23, // 64: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	25, // 65: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	27, // 66: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	29, // 67: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	31, // 68: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	33, // 69: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	5,  // 70: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	8,  // 71: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	12, // 72: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	10, // 73: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	55, // [55:74] is the sub-list for method output_type
-	36, // [36:55] is the sub-list for method input_type
-	36, // [36:36] is the sub-list for extension type_name
-	36, // [36:36] is the sub-list for extension extendee
-	0,  // [0:36] is the sub-list for field type_name
+	39, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
+	40, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
+	40, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
+	3,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
+	40, // 4: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
+	40, // 5: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
+	40, // 6: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	40, // 7: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	41, // 8: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	36, // 9: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	40, // 10: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	39, // 11: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	40, // 12: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	37, // 13: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	42, // 14: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	40, // 15: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	4,  // 16: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
+	39, // 17: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	40, // 18: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
+	40, // 19: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	38, // 20: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	40, // 21: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
+	40, // 22: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	40, // 23: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	4,  // 24: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	43, // 25: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	43, // 26: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	43, // 27: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	44, // 28: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	45, // 29: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	44, // 30: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	45, // 31: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	44, // 32: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	45, // 33: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	46, // 34: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	47, // 35: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	48, // 36: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	2,  // 37: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	2,  // 38: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	5,  // 39: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	8,  // 40: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	15, // 41: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	17, // 42: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	18, // 43: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	20, // 44: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	22, // 45: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	24, // 46: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	26, // 47: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	28, // 48: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	30, // 49: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	32, // 50: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	34, // 51: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	6,  // 52: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	9,  // 53: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	13, // 54: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	11, // 55: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	0,  // 56: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	4,  // 57: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 58: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 59: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 60: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	16, // 61: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	4,  // 62: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	19, // 63: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	21, // 64: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	23, // 65: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	25, // 66: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	27, // 67: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	29, // 68: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	31, // 69: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	33, // 70: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	35, // 71: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	7,  // 72: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	10, // 73: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	14, // 74: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	12, // 75: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	1,  // 76: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	57, // [57:77] is the sub-list for method output_type
+	37, // [37:57] is the sub-list for method input_type
+	37, // [37:37] is the sub-list for extension type_name
+	37, // [37:37] is the sub-list for extension extendee
+	0,  // [0:37] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }
@@ -2993,17 +3116,17 @@ func file_forgeyard_concurrency_v1_local_proto_init() {
 	}
 	file_forgeyard_concurrency_v1_idempotency_proto_init()
 	file_forgeyard_concurrency_v1_lease_proto_init()
-	file_forgeyard_concurrency_v1_local_proto_msgTypes[0].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_local_proto_msgTypes[1].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[2].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[3].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_local_proto_rawDesc), len(file_forgeyard_concurrency_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   36,
+			NumMessages:   39,
 			NumExtensions: 0,
-			NumServices:   2,
+			NumServices:   3,
 		},
 		GoTypes:           file_forgeyard_concurrency_v1_local_proto_goTypes,
 		DependencyIndexes: file_forgeyard_concurrency_v1_local_proto_depIdxs,

@@ -529,6 +529,33 @@ func local_request_HoldService_GiveBack_0(ctx context.Context, marshaler runtime
 	return msg, metadata, err
 }
 
+func request_HeldDeviceService_TakeOffline_0(ctx context.Context, marshaler runtime.Marshaler, client HeldDeviceServiceClient, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq TakeOfflineRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	if req.Body != nil {
+		_, _ = io.Copy(io.Discard, req.Body)
+	}
+	msg, err := client.TakeOffline(ctx, &protoReq, grpc.Header(&metadata.HeaderMD), grpc.Trailer(&metadata.TrailerMD))
+	return msg, metadata, err
+}
+
+func local_request_HeldDeviceService_TakeOffline_0(ctx context.Context, marshaler runtime.Marshaler, server HeldDeviceServiceServer, req *http.Request, pathParams map[string]string) (proto.Message, runtime.ServerMetadata, error) {
+	var (
+		protoReq TakeOfflineRequest
+		metadata runtime.ServerMetadata
+	)
+	if err := marshaler.NewDecoder(req.Body).Decode(&protoReq); err != nil && !errors.Is(err, io.EOF) {
+		return nil, metadata, status.Errorf(codes.InvalidArgument, "%v", err)
+	}
+	msg, err := server.TakeOffline(ctx, &protoReq)
+	return msg, metadata, err
+}
+
 // RegisterLocalServiceHandlerServer registers the http handlers for service LocalService to "mux".
 // UnaryRPC     :call LocalServiceServer directly.
 // StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
@@ -864,6 +891,36 @@ func RegisterHoldServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux
 			return
 		}
 		forward_HoldService_GiveBack_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+
+	return nil
+}
+
+// RegisterHeldDeviceServiceHandlerServer registers the http handlers for service HeldDeviceService to "mux".
+// UnaryRPC     :call HeldDeviceServiceServer directly.
+// StreamingRPC :currently unsupported pending https://github.com/grpc/grpc-go/issues/906.
+// Note that using this registration option will cause many gRPC library features to stop working. Consider using RegisterHeldDeviceServiceHandlerFromEndpoint instead.
+// GRPC interceptors will not work for this type of registration. To use interceptors, you must use the "runtime.WithMiddlewares" option in the "runtime.NewServeMux" call.
+func RegisterHeldDeviceServiceHandlerServer(ctx context.Context, mux *runtime.ServeMux, server HeldDeviceServiceServer) error {
+	mux.Handle(http.MethodPost, pattern_HeldDeviceService_TakeOffline_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		var stream runtime.ServerTransportStream
+		ctx = grpc.NewContextWithServerTransportStream(ctx, &stream)
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateIncomingContext(ctx, mux, req, "/forgeyard.concurrency.v1.HeldDeviceService/TakeOffline", runtime.WithHTTPPathPattern("/v1/offline"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := local_request_HeldDeviceService_TakeOffline_0(annotatedContext, inboundMarshaler, server, req, pathParams)
+		md.HeaderMD, md.TrailerMD = metadata.Join(md.HeaderMD, stream.Header()), metadata.Join(md.TrailerMD, stream.Trailer())
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_HeldDeviceService_TakeOffline_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
 	})
 
 	return nil
@@ -1299,4 +1356,68 @@ var (
 	forward_HoldService_Claim_0    = runtime.ForwardResponseMessage
 	forward_HoldService_Detach_0   = runtime.ForwardResponseMessage
 	forward_HoldService_GiveBack_0 = runtime.ForwardResponseMessage
+)
+
+// RegisterHeldDeviceServiceHandlerFromEndpoint is same as RegisterHeldDeviceServiceHandler but
+// automatically dials to "endpoint" and closes the connection when "ctx" gets done.
+func RegisterHeldDeviceServiceHandlerFromEndpoint(ctx context.Context, mux *runtime.ServeMux, endpoint string, opts []grpc.DialOption) (err error) {
+	conn, err := grpc.NewClient(endpoint, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		if err != nil {
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+			return
+		}
+		go func() {
+			<-ctx.Done()
+			if cerr := conn.Close(); cerr != nil {
+				grpclog.Errorf("Failed to close conn to %s: %v", endpoint, cerr)
+			}
+		}()
+	}()
+	return RegisterHeldDeviceServiceHandler(ctx, mux, conn)
+}
+
+// RegisterHeldDeviceServiceHandler registers the http handlers for service HeldDeviceService to "mux".
+// The handlers forward requests to the grpc endpoint over "conn".
+func RegisterHeldDeviceServiceHandler(ctx context.Context, mux *runtime.ServeMux, conn *grpc.ClientConn) error {
+	return RegisterHeldDeviceServiceHandlerClient(ctx, mux, NewHeldDeviceServiceClient(conn))
+}
+
+// RegisterHeldDeviceServiceHandlerClient registers the http handlers for service HeldDeviceService
+// to "mux". The handlers forward requests to the grpc endpoint over the given implementation of "HeldDeviceServiceClient".
+// Note: the gRPC framework executes interceptors within the gRPC handler. If the passed in "HeldDeviceServiceClient"
+// doesn't go through the normal gRPC flow (creating a gRPC client etc.) then it will be up to the passed in
+// "HeldDeviceServiceClient" to call the correct interceptors. This client ignores the HTTP middlewares.
+func RegisterHeldDeviceServiceHandlerClient(ctx context.Context, mux *runtime.ServeMux, client HeldDeviceServiceClient) error {
+	mux.Handle(http.MethodPost, pattern_HeldDeviceService_TakeOffline_0, func(w http.ResponseWriter, req *http.Request, pathParams map[string]string) {
+		ctx, cancel := context.WithCancel(req.Context())
+		defer cancel()
+		inboundMarshaler, outboundMarshaler := runtime.MarshalerForRequest(mux, req)
+		annotatedContext, err := runtime.AnnotateContext(ctx, mux, req, "/forgeyard.concurrency.v1.HeldDeviceService/TakeOffline", runtime.WithHTTPPathPattern("/v1/offline"))
+		if err != nil {
+			runtime.HTTPError(ctx, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		resp, md, err := request_HeldDeviceService_TakeOffline_0(annotatedContext, inboundMarshaler, client, req, pathParams)
+		annotatedContext = runtime.NewServerMetadataContext(annotatedContext, md)
+		if err != nil {
+			runtime.HTTPError(annotatedContext, mux, outboundMarshaler, w, req, err)
+			return
+		}
+		forward_HeldDeviceService_TakeOffline_0(annotatedContext, mux, outboundMarshaler, w, req, resp, mux.GetForwardResponseOptions()...)
+	})
+	return nil
+}
+
+var (
+	pattern_HeldDeviceService_TakeOffline_0 = runtime.MustPattern(runtime.NewPattern(1, []int{2, 0, 2, 1}, []string{"v1", "offline"}, ""))
+)
+
+var (
+	forward_HeldDeviceService_TakeOffline_0 = runtime.ForwardResponseMessage
 )

@@ -959,3 +959,113 @@ var HoldService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "forgeyard/concurrency/v1/local.proto",
 }
+
+const (
+	HeldDeviceService_TakeOffline_FullMethodName = "/forgeyard.concurrency.v1.HeldDeviceService/TakeOffline"
+)
+
+// HeldDeviceServiceClient is the client API for HeldDeviceService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// HeldDeviceService is for the holders of devices.
+type HeldDeviceServiceClient interface {
+	// TakeOffline drains the device of a hold: nobody else gets it until an operator lifts the drain.
+	// The hold goes on. A retry does no harm.
+	TakeOffline(ctx context.Context, in *TakeOfflineRequest, opts ...grpc.CallOption) (*TakeOfflineResponse, error)
+}
+
+type heldDeviceServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewHeldDeviceServiceClient(cc grpc.ClientConnInterface) HeldDeviceServiceClient {
+	return &heldDeviceServiceClient{cc}
+}
+
+func (c *heldDeviceServiceClient) TakeOffline(ctx context.Context, in *TakeOfflineRequest, opts ...grpc.CallOption) (*TakeOfflineResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TakeOfflineResponse)
+	err := c.cc.Invoke(ctx, HeldDeviceService_TakeOffline_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// HeldDeviceServiceServer is the server API for HeldDeviceService service.
+// All implementations must embed UnimplementedHeldDeviceServiceServer
+// for forward compatibility.
+//
+// HeldDeviceService is for the holders of devices.
+type HeldDeviceServiceServer interface {
+	// TakeOffline drains the device of a hold: nobody else gets it until an operator lifts the drain.
+	// The hold goes on. A retry does no harm.
+	TakeOffline(context.Context, *TakeOfflineRequest) (*TakeOfflineResponse, error)
+	mustEmbedUnimplementedHeldDeviceServiceServer()
+}
+
+// UnimplementedHeldDeviceServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedHeldDeviceServiceServer struct{}
+
+func (UnimplementedHeldDeviceServiceServer) TakeOffline(context.Context, *TakeOfflineRequest) (*TakeOfflineResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method TakeOffline not implemented")
+}
+func (UnimplementedHeldDeviceServiceServer) mustEmbedUnimplementedHeldDeviceServiceServer() {}
+func (UnimplementedHeldDeviceServiceServer) testEmbeddedByValue()                           {}
+
+// UnsafeHeldDeviceServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to HeldDeviceServiceServer will
+// result in compilation errors.
+type UnsafeHeldDeviceServiceServer interface {
+	mustEmbedUnimplementedHeldDeviceServiceServer()
+}
+
+func RegisterHeldDeviceServiceServer(s grpc.ServiceRegistrar, srv HeldDeviceServiceServer) {
+	// If the following call panics, it indicates UnimplementedHeldDeviceServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&HeldDeviceService_ServiceDesc, srv)
+}
+
+func _HeldDeviceService_TakeOffline_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TakeOfflineRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HeldDeviceServiceServer).TakeOffline(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HeldDeviceService_TakeOffline_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HeldDeviceServiceServer).TakeOffline(ctx, req.(*TakeOfflineRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// HeldDeviceService_ServiceDesc is the grpc.ServiceDesc for HeldDeviceService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var HeldDeviceService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "forgeyard.concurrency.v1.HeldDeviceService",
+	HandlerType: (*HeldDeviceServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "TakeOffline",
+			Handler:    _HeldDeviceService_TakeOffline_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "forgeyard/concurrency/v1/local.proto",
+}

@@ -1595,6 +1595,7 @@ type Command struct {
 	//	*Command_GiveBack
 	//	*Command_Result
 	//	*Command_Reclaim
+	//	*Command_DrainDevice
 	Action        isCommand_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1767,6 +1768,15 @@ func (x *Command) GetReclaim() *LeaseRef {
 	return nil
 }
 
+func (x *Command) GetDrainDevice() *DrainDevice {
+	if x != nil {
+		if x, ok := x.Action.(*Command_DrainDevice); ok {
+			return x.DrainDevice
+		}
+	}
+	return nil
+}
+
 type isCommand_Action interface {
 	isCommand_Action()
 }
@@ -1822,6 +1832,10 @@ type Command_Reclaim struct {
 	Reclaim *LeaseRef `protobuf:"bytes,26,opt,name=reclaim,proto3,oneof"` // of a lease that drains because of a failover
 }
 
+type Command_DrainDevice struct {
+	DrainDevice *DrainDevice `protobuf:"bytes,27,opt,name=drain_device,json=drainDevice,proto3,oneof"`
+}
+
 func (*Command_Acquire) isCommand_Action() {}
 
 func (*Command_Claim) isCommand_Action() {}
@@ -1845,6 +1859,8 @@ func (*Command_GiveBack) isCommand_Action() {}
 func (*Command_Result) isCommand_Action() {}
 
 func (*Command_Reclaim) isCommand_Action() {}
+
+func (*Command_DrainDevice) isCommand_Action() {}
 
 type Acquire struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1875,9 +1891,12 @@ type Acquire struct {
 	OverrideFreeze string               `protobuf:"bytes,31,opt,name=override_freeze,json=overrideFreeze,proto3" json:"override_freeze,omitempty"` // why no freeze holds for it, for the audit log; empty: they do
 	KeepFor        *durationpb.Duration `protobuf:"bytes,40,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`                      // that its release will ask for; refused if no policy allows it
 	IfKept         bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"`                        // refused unless each scope is kept for the lineage
-	Link           string               `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                                         // as in Origin
-	By             string               `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
-	Live           bool                 `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
+	// For any device: the labels that it must have, for scope and for each of more. These all name the
+	// queue of the tenant's devices, and the leases name the devices.
+	Any  []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
+	Link string   `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"` // as in Origin
+	By   string   `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
+	Live bool     `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
 	// The time since its job first asked. It counts for the queue position. In mode latest, a request
 	// that is sent again replaces none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
@@ -2064,6 +2083,13 @@ func (x *Acquire) GetIfKept() bool {
 		return x.IfKept
 	}
 	return false
+}
+
+func (x *Acquire) GetAny() []string {
+	if x != nil {
+		return x.Any
+	}
+	return nil
 }
 
 func (x *Acquire) GetLink() string {
@@ -2576,6 +2602,59 @@ func (x *GiveBack) GetLineage() string {
 	return ""
 }
 
+// DrainDevice takes the device of a live lease out of service, until an operator lifts the drain.
+type DrainDevice struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         *LeaseRef              `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DrainDevice) Reset() {
+	*x = DrainDevice{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DrainDevice) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DrainDevice) ProtoMessage() {}
+
+func (x *DrainDevice) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DrainDevice.ProtoReflect.Descriptor instead.
+func (*DrainDevice) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
+}
+
+func (x *DrainDevice) GetLease() *LeaseRef {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *DrainDevice) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 // Cleaned is a release by a session that has run the reset hook of the scope
 // under the lease, with its gate closed.
 type Cleaned struct {
@@ -2588,7 +2667,7 @@ type Cleaned struct {
 
 func (x *Cleaned) Reset() {
 	*x = Cleaned{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2600,7 +2679,7 @@ func (x *Cleaned) String() string {
 func (*Cleaned) ProtoMessage() {}
 
 func (x *Cleaned) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2613,7 +2692,7 @@ func (x *Cleaned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cleaned.ProtoReflect.Descriptor instead.
 func (*Cleaned) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Cleaned) GetRelease() *Release {
@@ -2643,7 +2722,7 @@ type LeaseResult struct {
 
 func (x *LeaseResult) Reset() {
 	*x = LeaseResult{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2655,7 +2734,7 @@ func (x *LeaseResult) String() string {
 func (*LeaseResult) ProtoMessage() {}
 
 func (x *LeaseResult) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2668,7 +2747,7 @@ func (x *LeaseResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseResult.ProtoReflect.Descriptor instead.
 func (*LeaseResult) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *LeaseResult) GetLease() *LeaseRef {
@@ -2703,7 +2782,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2715,7 +2794,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2728,7 +2807,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CloseSession) GetNothingLeftIn() uint64 {
@@ -2752,7 +2831,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2843,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2856,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Account) GetLease() *LeaseRef {
@@ -2814,7 +2893,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2826,7 +2905,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2839,7 +2918,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Resolve) GetLease() *LeaseRef {
@@ -2884,7 +2963,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2896,7 +2975,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2909,7 +2988,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Confirm) GetSession() string {
@@ -2949,7 +3028,7 @@ type EvidenceQuery struct {
 
 func (x *EvidenceQuery) Reset() {
 	*x = EvidenceQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2961,7 +3040,7 @@ func (x *EvidenceQuery) String() string {
 func (*EvidenceQuery) ProtoMessage() {}
 
 func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2974,7 +3053,7 @@ func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceQuery.ProtoReflect.Descriptor instead.
 func (*EvidenceQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EvidenceQuery) GetScope() string {
@@ -2995,7 +3074,7 @@ type BlockedQuery struct {
 
 func (x *BlockedQuery) Reset() {
 	*x = BlockedQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3007,7 +3086,7 @@ func (x *BlockedQuery) String() string {
 func (*BlockedQuery) ProtoMessage() {}
 
 func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3020,7 +3099,7 @@ func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedQuery.ProtoReflect.Descriptor instead.
 func (*BlockedQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BlockedQuery) GetKinds() []string {
@@ -3047,7 +3126,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3138,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3151,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -3102,7 +3181,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3114,7 +3193,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3127,7 +3206,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -3227,7 +3306,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3239,7 +3318,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3252,7 +3331,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -3297,7 +3376,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3309,7 +3388,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3322,7 +3401,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -3369,7 +3448,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3381,7 +3460,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3394,7 +3473,7 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
 }
 
 type BlockedScopes struct {
@@ -3406,7 +3485,7 @@ type BlockedScopes struct {
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3418,7 +3497,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3431,7 +3510,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -3572,7 +3651,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\ahistory\x18\xe8\a \x01(\tR\ahistory\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
-	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\xdb\x06\n" +
+	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\xa7\a\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x18\n" +
@@ -3590,8 +3669,9 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\acleaned\x18\x12 \x01(\v2!.forgeyard.concurrency.v1.CleanedH\x00R\acleaned\x12A\n" +
 	"\tgive_back\x18\x13 \x01(\v2\".forgeyard.concurrency.v1.GiveBackH\x00R\bgiveBack\x12?\n" +
 	"\x06result\x18\x19 \x01(\v2%.forgeyard.concurrency.v1.LeaseResultH\x00R\x06result\x12>\n" +
-	"\areclaim\x18\x1a \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\areclaimB\b\n" +
-	"\x06action\"\xc7\a\n" +
+	"\areclaim\x18\x1a \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\areclaim\x12J\n" +
+	"\fdrain_device\x18\x1b \x01(\v2%.forgeyard.concurrency.v1.DrainDeviceH\x00R\vdrainDeviceB\b\n" +
+	"\x06action\"\xd9\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3614,7 +3694,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vreservation\x18\x1e \x01(\tR\vreservation\x12'\n" +
 	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreeze\x124\n" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
-	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x13\n" +
+	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
+	"\x03any\x18* \x03(\tR\x03any\x12\x13\n" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
@@ -3658,7 +3739,10 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\bkeep_for\x18\xe8\a \x01(\v2\x19.google.protobuf.DurationR\akeepFor\":\n" +
 	"\bGiveBack\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
-	"\alineage\x18\x02 \x01(\tR\alineage\"^\n" +
+	"\alineage\x18\x02 \x01(\tR\alineage\"_\n" +
+	"\vDrainDevice\x128\n" +
+	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x16\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"^\n" +
 	"\aCleaned\x12;\n" +
 	"\arelease\x18\x01 \x01(\v2!.forgeyard.concurrency.v1.ReleaseR\arelease\x12\x16\n" +
 	"\x06failed\x18\x02 \x01(\tR\x06failed\"\x84\x01\n" +
@@ -3730,7 +3814,7 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 40)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*VouchRequest)(nil),             // 0: forgeyard.concurrency.v1.VouchRequest
 	(*VouchResponse)(nil),            // 1: forgeyard.concurrency.v1.VouchResponse
@@ -3757,135 +3841,138 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*RenewLease)(nil),               // 22: forgeyard.concurrency.v1.RenewLease
 	(*Release)(nil),                  // 23: forgeyard.concurrency.v1.Release
 	(*GiveBack)(nil),                 // 24: forgeyard.concurrency.v1.GiveBack
-	(*Cleaned)(nil),                  // 25: forgeyard.concurrency.v1.Cleaned
-	(*LeaseResult)(nil),              // 26: forgeyard.concurrency.v1.LeaseResult
-	(*CloseSession)(nil),             // 27: forgeyard.concurrency.v1.CloseSession
-	(*Account)(nil),                  // 28: forgeyard.concurrency.v1.Account
-	(*Resolve)(nil),                  // 29: forgeyard.concurrency.v1.Resolve
-	(*Confirm)(nil),                  // 30: forgeyard.concurrency.v1.Confirm
-	(*EvidenceQuery)(nil),            // 31: forgeyard.concurrency.v1.EvidenceQuery
-	(*BlockedQuery)(nil),             // 32: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),             // 33: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),       // 34: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),             // 35: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),          // 36: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),           // 37: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),            // 38: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),      // 39: google.protobuf.Duration
-	(*CheckOwnerRequest)(nil),        // 40: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*Answer)(nil),                   // 41: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 42: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 43: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),       // 44: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*IdempotencyAnswer)(nil),        // 45: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 46: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 47: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 48: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 49: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 50: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 51: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 52: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 53: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 54: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 55: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 56: forgeyard.concurrency.v1.ClosedState
+	(*DrainDevice)(nil),              // 25: forgeyard.concurrency.v1.DrainDevice
+	(*Cleaned)(nil),                  // 26: forgeyard.concurrency.v1.Cleaned
+	(*LeaseResult)(nil),              // 27: forgeyard.concurrency.v1.LeaseResult
+	(*CloseSession)(nil),             // 28: forgeyard.concurrency.v1.CloseSession
+	(*Account)(nil),                  // 29: forgeyard.concurrency.v1.Account
+	(*Resolve)(nil),                  // 30: forgeyard.concurrency.v1.Resolve
+	(*Confirm)(nil),                  // 31: forgeyard.concurrency.v1.Confirm
+	(*EvidenceQuery)(nil),            // 32: forgeyard.concurrency.v1.EvidenceQuery
+	(*BlockedQuery)(nil),             // 33: forgeyard.concurrency.v1.BlockedQuery
+	(*WaitingQuery)(nil),             // 34: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),       // 35: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),             // 36: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),          // 37: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),           // 38: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),            // 39: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),      // 40: google.protobuf.Duration
+	(*CheckOwnerRequest)(nil),        // 41: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*Answer)(nil),                   // 42: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 43: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 44: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),       // 45: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*IdempotencyAnswer)(nil),        // 46: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 47: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 48: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 49: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 50: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 51: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 52: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 53: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 54: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 55: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 56: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 57: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	21, // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	39, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	40, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
 	6,  // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
 	7,  // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
 	9,  // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
 	11, // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
 	16, // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
 	13, // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
-	30, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
-	31, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
-	32, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	33, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	40, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	34, // 13: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	31, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
+	32, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
+	33, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
+	34, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	41, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	35, // 13: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
 	10, // 14: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
 	12, // 15: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	41, // 16: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	42, // 16: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
 	14, // 17: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
 	8,  // 18: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	42, // 19: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	38, // 20: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	43, // 21: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	43, // 19: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	39, // 20: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	44, // 21: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
 	18, // 22: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	44, // 23: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	45, // 24: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	39, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	39, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	46, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	39, // 28: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	47, // 29: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 30: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	39, // 31: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	47, // 32: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	48, // 33: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	49, // 34: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	47, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	50, // 37: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	47, // 38: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	39, // 39: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	51, // 40: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	45, // 23: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	46, // 24: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	40, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	40, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	47, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	40, // 28: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	48, // 29: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 30: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	40, // 31: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	48, // 32: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	49, // 33: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	50, // 34: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	48, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	51, // 37: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	48, // 38: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 39: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	52, // 40: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
 	15, // 41: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	51, // 42: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	43, // 43: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	51, // 44: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	52, // 45: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	52, // 42: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	44, // 43: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	52, // 44: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	53, // 45: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
 	17, // 46: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
 	21, // 47: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
 	22, // 48: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
 	23, // 49: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	27, // 50: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	28, // 51: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	29, // 52: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	28, // 50: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	29, // 51: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	30, // 52: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
 	20, // 53: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	25, // 54: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	26, // 54: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
 	24, // 55: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	26, // 56: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	27, // 56: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
 	21, // 57: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	53, // 58: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 59: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	39, // 60: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 61: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	39, // 62: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	39, // 63: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	47, // 64: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	41, // 65: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 66: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	39, // 67: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 68: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 69: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	39, // 70: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	23, // 71: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 72: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	21, // 73: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 74: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 75: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	54, // 76: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 77: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48, // 78: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	55, // 79: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	35, // 80: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	36, // 81: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	37, // 82: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	56, // 83: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 84: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 85: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 86: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 87: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 88: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 89: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	87, // [87:90] is the sub-list for method output_type
-	84, // [84:87] is the sub-list for method input_type
-	84, // [84:84] is the sub-list for extension type_name
-	84, // [84:84] is the sub-list for extension extendee
-	0,  // [0:84] is the sub-list for field type_name
+	25, // 58: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	54, // 59: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 60: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	40, // 61: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 62: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	40, // 63: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	40, // 64: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	48, // 65: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	42, // 66: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 67: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	40, // 68: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 69: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	49, // 70: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	40, // 71: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	21, // 72: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	23, // 73: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 74: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	21, // 75: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	49, // 76: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 77: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	55, // 78: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 79: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	49, // 80: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	56, // 81: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	36, // 82: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	37, // 83: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	38, // 84: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	57, // 85: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 86: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 87: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 88: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 89: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 90: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 91: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	89, // [89:92] is the sub-list for method output_type
+	86, // [86:89] is the sub-list for method input_type
+	86, // [86:86] is the sub-list for extension type_name
+	86, // [86:86] is the sub-list for extension extendee
+	0,  // [0:86] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -3935,10 +4022,11 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_GiveBack)(nil),
 		(*Command_Result)(nil),
 		(*Command_Reclaim)(nil),
+		(*Command_DrainDevice)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[34].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[35].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -3949,7 +4037,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   40,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,64 @@
+package coordinator
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// lastUseTimeout bounds the read of ReplaceDevices.
+const lastUseTimeout = 10 * time.Second
+
+// Inventory returns the devices in force.
+func (c *Core) Inventory() *inventory.Inventory { return c.cfg.Devices.Load() }
+
+// DeviceRules returns the rules that say which devices a request may have.
+func (c *Core) DeviceRules() inventory.Rules {
+	return inventory.Rules{PolicyOf: func(s scope.Scope) lease.Policy { return c.cfg.Policies.Find(s).Policy }, MayAcquire: c.cfg.NodeGrants.MayAcquire}
+}
+
+// CheckMayAcquire fails if the grants of a node do not cover s, or if s is a device of other nodes.
+func (c *Core) CheckMayAcquire(node string, s scope.Scope) error {
+	if d := c.Inventory().Find(s); d != nil {
+		if err := d.CheckReachable(node); err != nil {
+			return err
+		}
+	}
+	return c.cfg.NodeGrants.MayAcquire(node, s)
+}
+
+// ReplaceDevices puts valid devices in force. It blocks while it reads when each was last used. If that
+// fails, they are first used in the given order.
+func (c *Core) ReplaceDevices(ctx context.Context, devices []*inventory.Device) {
+	if len(devices) == 0 {
+		c.cfg.Devices.Store(nil)
+		return
+	}
+	scopes := make([]scope.Scope, len(devices))
+	for i, d := range devices {
+		scopes[i] = d.Scope
+	}
+	ctx, cancel := context.WithTimeout(ctx, lastUseTimeout)
+	defer cancel()
+	last, err := c.cfg.Store.LastLeases(ctx, scopes, 1)
+	if err != nil {
+		c.cfg.Log.Warn("cannot read when the devices were last used: they are first used in the order of the configuration", zap.Error(err))
+	}
+	usedAt := func(d *inventory.Device) time.Time {
+		switch leases := last[d.Scope]; {
+		case len(leases) == 0:
+			return time.Time{}
+		case leases[0].EndedAt.IsZero():
+			return c.cfg.Engine.StoreNow().Add(time.Hour) // after all others
+		default:
+			return leases[0].EndedAt
+		}
+	}
+	c.cfg.Devices.Store(inventory.New(slices.SortedStableFunc(slices.Values(devices), func(a, b *inventory.Device) int { return usedAt(a).Compare(usedAt(b)) })))
+}

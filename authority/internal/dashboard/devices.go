@@ -1,0 +1,36 @@
+package dashboard
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+)
+
+type devicesData struct {
+	Rows      []operator.Device
+	Pager     pager
+	All, Free int
+}
+
+func (d *Dashboard) showDevicesPage(r *request) (view, error) {
+	q, err := r.parseSearch()
+	if err != nil {
+		return view{}, err
+	}
+	all, err := d.Operator.Devices(r.Context(), r.Person, operator.DeviceQuery{})
+	if err != nil {
+		return view{}, err
+	}
+	data := devicesData{All: all.Total, Free: len(filterRows(all.Rows, func(d operator.Device) bool { return d.State == operator.DeviceFree }))}
+	data.Rows, data.Pager = paginateRows(r, filterRows(all.Rows, func(d operator.Device) bool {
+		texts := slices.Concat(d.Nodes, []string{d.Scope.String(), string(d.Labels), string(d.State)})
+		for _, l := range d.Leases {
+			texts = append(texts, l.Holder.String(), l.Node)
+		}
+		return q.matchesAny(texts...)
+	}))
+	return view{Template: "devices", Nav: "devices", Shape: "devices", Data: data}, nil
+}
+
+// HasDevices reports whether the menu leads to the page of devices.
+func (r *request) HasDevices() bool { return r.d.Operator.HasDevices(r.Person) }

@@ -1,0 +1,176 @@
+package decide
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// poolRecheck is how often all devices are locked while requests wait for any of them. That finds what
+// no transaction reports: expired holders, lifted freezes, and what the free list has missed.
+const poolRecheck = 2 * time.Second
+
+// submitDeviceRequest grants devices to a new request, queues it, or returns the refusal.
+func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
+	queue := w.Asks[0].Scope
+	if refused := cmp.Or(s.checkOwnedHere(f, w), lease.Admissible(s.policyOf(queue), s.buildCase(Action{Scope: queue, Session: w.Session}), w.Request(w.Asks[0]))); refused != nil {
+		return *refused
+	}
+	w.Nested = s.nestingDepth(operationOf(w)) > 0
+	noWait := s.checkMayWait(w, r, 0)
+	s.queues.newRequests[w.ID] = true
+	s.queues.changed.put(w.ID, w)
+	s.serveDeviceQueue(f, queue)
+	w, _ = s.lookupWaiter(w.ID)
+	a := s.responseForWaiter(f, w)
+	switch {
+	case len(s.missingLocks) > 0: // never sent. w stays, so that later requests of the batch choose other devices
+		return a
+	case w.State != waitqueue.Waiting:
+		s.queues.changed.drop(w.ID)
+		return a
+	case r.Wait > 0 && noWait == nil && (r.Patient || w.Parked == ""):
+		s.enqueueWaiter(f, w)
+		return a
+	case !s.isPoolLocked(queue) || !s.isWholeQueueLoaded(queue): // a refusal does not rely on the free list
+		s.missingLocks = append(append(s.missingLocks, queue), s.decider.Devices.scopesOfPool(queue)...)
+		s.missingQueues = append(s.missingQueues, queue)
+	}
+	s.queues.changed.drop(w.ID)
+	return *cmp.Or(noWait, new(noWaitRefusal(w, a)))
+}
+
+// serveDeviceQueues serves the locked queues of devices, unless nothing has changed since the last time.
+func (s *txState) serveDeviceQueues(f lease.Facts) {
+	if s.queues.devicesServed {
+		return
+	}
+	for _, queue := range s.devices.queues {
+		s.serveDeviceQueue(f, queue)
+	}
+	s.queues.devicesServed = true
+}
+
+// serveDeviceQueue gives each waiter, in queue order, the first offered devices that fit (DESIGN 3, Devices).
+func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope) {
+	waiting := s.listDeviceWaiters(f, queue)
+	if len(waiting) == 0 && s.isWholeQueueLoaded(queue) {
+		return
+	}
+	offered, isWhole := s.listOfferedDevices(f, queue), s.isWholeQueueLoaded(queue)
+	assigned := map[*inventory.Device]bool{} // to a waiter that will soon be granted
+	reserved := map[*inventory.Device]bool{} // for a waiter that lacks another device
+	for _, w := range waiting {
+		choice := inventory.Match(w.Devices, offered, func(d *inventory.Device) bool {
+			return !assigned[d] && (!reserved[d] || w.Nested) && s.mayTakeDevice(f, w, d) // the others may wait for what a nested one holds
+		})
+		switch {
+		case choice.IsComplete() && s.tryGrantDevices(f, w, choice, isWhole):
+		case choice.IsComplete():
+			addDevices(assigned, choice)
+		case s.keepWaitingForDevices(f, w):
+			addDevices(reserved, choice)
+		}
+	}
+	if !isWhole {
+		s.offerToUnloadedWaiters(f, queue, func(d *inventory.Device) bool { return !assigned[d] && slices.Contains(offered, d) })
+	}
+}
+
+func addDevices(to map[*inventory.Device]bool, choice inventory.Choice) {
+	for _, d := range choice {
+		to[d] = true
+	}
+}
+
+// listDeviceWaiters returns the loaded requests that still wait for devices, in queue order.
+func (s *txState) listDeviceWaiters(f lease.Facts, queue scope.Scope) []waitqueue.Waiter {
+	var out []waitqueue.Waiter
+	for _, w := range s.waitersFor([]scope.Scope{queue}) {
+		if w.AsksForDevices() {
+			if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting {
+				out = append(out, w)
+			}
+		}
+	}
+	slices.SortFunc(out, func(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key()) })
+	return out
+}
+
+func (s *txState) isWholeQueueLoaded(queue scope.Scope) bool {
+	id := s.scopeID(queue)
+	return len(s.loaded.Queues[id].Next)+len(s.loaded.Queues[id].Parked) >= s.loaded.Scopes[id].Queued
+}
+
+// tryGrantDevices grants the chosen devices, or requests a transaction that can.
+func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inventory.Choice, isWholeQueue bool) bool {
+	queue := w.Asks[0].Scope
+	head := s.loaded.Queues[s.scopeID(queue)]
+	isInOrder := isWholeQueue || slices.Contains(head.Next, w.ID)
+	isLocked := !slices.ContainsFunc(choice, func(d *inventory.Device) bool { return !s.isLocked(d) })
+	needs := append([]scope.Scope{queue}, scopesOfDevices(choice)...)
+	switch v, _ := s.lookupSession(w.Session); {
+	case !f.Alive(v): // a heartbeat may renew its session
+	case isLocked && isInOrder:
+		w.Devices = slices.Clone(w.Devices)
+		for i, d := range choice {
+			w.Devices[i].Scope = d.Scope
+		}
+		s.grantAllScopes(f, w)
+		return true
+	case !s.queues.newRequests[w.ID]:
+		s.addFollowUp(needs)
+	default:
+		if s.missingLocks = append(s.missingLocks, needs...); !isWholeQueue {
+			s.missingQueues = append(s.missingQueues, queue)
+		}
+	}
+	return false
+}
+
+// keepWaitingForDevices handles a waiter that lacks a device, and reports whether it can expect one. With
+// all devices locked, it parks a waiter that depends on an operator, and refuses one whose devices are gone.
+func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool {
+	queue := w.Asks[0].Scope
+	s.queues.answers[w.ID] = []lease.Answer{{Code: lease.Busy, Detail: "no device with " + describeSelectors(w) + " is free"}}
+	if !s.isPoolLocked(queue) {
+		return w.Parked == ""
+	}
+	if err := s.decider.Devices.CheckSatisfiable(s.inventory(), w); err != nil {
+		s.refuseWaiter(f, w, lease.Answer{Code: lease.Rejected, Reason: lease.NeverFits, Detail: err.Error()})
+		return false
+	}
+	next := w.Unpark()
+	if closed := s.checkDevicesOpen(f, w); closed != nil {
+		s.queues.answers[w.ID], next = []lease.Answer{*closed}, w.ParkClosed(queue, closed.Reason, closed.Detail)
+	}
+	s.storeParking(w, next)
+	return next.Parked == ""
+}
+
+// offerToUnloadedWaiters requests a transaction with the whole queue, if this one has changed a device
+// that no loaded waiter has taken.
+func (s *txState) offerToUnloadedWaiters(f lease.Facts, queue scope.Scope, isLeft func(*inventory.Device) bool) {
+	for _, d := range s.devices.byQueue[queue] {
+		if s.queues.changedScopes[s.scopeID(d.Scope)] && isLeft(d) && s.mayHaveRoom(f, d) {
+			s.addFollowUp([]scope.Scope{queue, d.Scope})
+		}
+	}
+}
+
+// schedulePoolRecheck keeps a queue of devices due for as long as requests wait in it.
+func (s *txState) schedulePoolRecheck(f lease.Facts, queue scope.Scope) {
+	if s.scopeRecord(queue).Queued == 0 {
+		return
+	}
+	s.scheduleQueueCheck(queue, f.Now.Add(poolRecheck))
+	if !s.isPoolLocked(queue) || !s.isWholeQueueLoaded(queue) {
+		s.scheduleQueueCheck(queue, cmp.Or(s.loaded.Scopes[s.scopeID(queue)].DueAt, store.AtOnce()))
+	}
+}

@@ -1,0 +1,161 @@
+package decide
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// lockedDevices has the locked queues of devices and the locked devices, each in the order of their names.
+type lockedDevices struct {
+	queues  []scope.Scope
+	byQueue map[scope.Scope][]*inventory.Device
+}
+
+func (s *txState) indexLockedDevices() {
+	inv := s.inventory()
+	for sc := range s.ids {
+		if device.IsQueue(sc) {
+			s.devices.queues = append(s.devices.queues, sc)
+		} else if d := inv.Find(sc); d != nil {
+			if s.devices.byQueue == nil {
+				s.devices.byQueue = map[scope.Scope][]*inventory.Device{}
+			}
+			s.devices.byQueue[inv.QueueOf(d)] = append(s.devices.byQueue[inv.QueueOf(d)], d)
+		}
+	}
+	slices.SortFunc(s.devices.queues, scope.Scope.Compare)
+	for _, locked := range s.devices.byQueue {
+		slices.SortFunc(locked, func(a, b *inventory.Device) int { return a.Scope.Compare(b.Scope) })
+	}
+}
+
+func (s *txState) inventory() *inventory.Inventory { return s.decider.Devices.Free.Inventory() }
+
+func (s *txState) isLocked(d *inventory.Device) bool {
+	_, locked := s.ids[d.Scope]
+	return locked
+}
+
+// isPoolLocked reports whether the transaction knows the state of every device of a queue.
+func (s *txState) isPoolLocked(queue scope.Scope) bool {
+	return len(s.devices.byQueue[queue]) == len(s.inventory().Pool(queue))
+}
+
+// listOfferedDevices returns the devices that may be free, the least recently used first: those of the
+// free list unless they are known to be taken, then those that have become free since.
+func (s *txState) listOfferedDevices(f lease.Facts, queue scope.Scope) []*inventory.Device {
+	free := s.decider.Devices.Free
+	offered := slices.DeleteFunc(slices.Clone(free.Of(queue)), func(d *inventory.Device) bool { return s.isLocked(d) && !s.mayHaveRoom(f, d) })
+	for _, d := range s.devices.byQueue[queue] {
+		if !free.Has(d) && s.mayHaveRoom(f, d) {
+			offered = append(offered, d)
+		}
+	}
+	return offered
+}
+
+// mayHaveRoom reports whether some request might be granted a locked device. It is a quick test that
+// saves asking Admit for each waiter.
+func (s *txState) mayHaveRoom(f lease.Facts, d *inventory.Device) bool {
+	c, units := s.settleScope(f, d.Scope, ""), 0
+	for _, l := range c.Leases {
+		if f.Alive(c.Sessions[l.Session]) || l.IsKeep() { // the lease of a paused job ends for a request
+			units += l.Units()
+		}
+	}
+	return c.Scope.State == lease.Open && units < s.policyOf(d.Scope).Slots() && !s.isDrainedOrFrozen(f, waitqueue.Ask{Scope: d.Scope})
+}
+
+// mayTakeDevice reports whether w would be granted d. For a device that is not locked it trusts the free list.
+func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.Device) bool {
+	request := w.Request(waitqueue.Ask{Scope: d.Scope, Units: 1})
+	if s.decider.Devices.CheckUsable(w, d) != nil || f.Barred(d.Scope.String(), request.Finishing) != nil {
+		return false
+	}
+	if !s.isLocked(d) {
+		return true
+	}
+	if first := s.firstWaiter(d.Scope); first != nil && isEarlierKey(first.Key(), w.Key()) { // it asks for d by name
+		return false
+	}
+	_, ok := f.Admit(s.policyOf(d.Scope), s.settleScope(f, d.Scope, w.Session), request)
+	return ok
+}
+
+// observeDevices returns the state of the locked devices, for the free list.
+func (s *txState) observeDevices(f lease.Facts) []inventory.Observation {
+	isActive := func(r reservation.Reservation) bool { return r.At(f.Now).State == reservation.Active }
+	var out []inventory.Observation
+	for _, queue := range s.devices.queues {
+		for _, d := range s.devices.byQueue[queue] {
+			c, units := s.buildCase(Action{Scope: d.Scope}), 0
+			for _, l := range c.Leases {
+				units += l.Units()
+			}
+			free := c.Scope.State == lease.Open && c.Scope.Queued == 0 && units < s.policyOf(d.Scope).Slots() && !slices.ContainsFunc(c.Promises, isActive)
+			out = append(out, inventory.Observation{Device: d, Free: free, Epoch: c.Scope.Epoch})
+		}
+	}
+	return out
+}
+
+// checkDevicesHere returns the refusal of w if too few of its devices belong to this site.
+func (s *txState) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+	var elsewhere *lease.Answer
+	choice := inventory.Match(w.Devices, s.inventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
+		if s.decider.Devices.CheckUsable(w, d) != nil {
+			return false
+		}
+		refused := f.Elsewhere(d.Scope)
+		elsewhere = cmp.Or(elsewhere, refused)
+		return refused == nil
+	})
+	if choice.IsComplete() {
+		return nil
+	}
+	return elsewhere
+}
+
+// checkDevicesOpen returns the refusal of w if it needs a device that only an operator can open. All
+// devices of its queue must be locked.
+func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
+	var closed *inventory.Device
+	choice := inventory.Match(w.Devices, s.inventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
+		if s.decider.Devices.CheckUsable(w, d) != nil || f.Elsewhere(d.Scope) != nil {
+			return false
+		}
+		opens := s.opensWithoutOperator(f, waitqueue.Waiter{Asks: []waitqueue.Ask{{Scope: d.Scope}}})
+		if !opens {
+			closed = cmp.Or(closed, d)
+		}
+		return opens
+	})
+	if choice.IsComplete() || closed == nil {
+		return nil
+	}
+	a, _ := f.Admit(s.policyOf(closed.Scope), s.settleScope(f, closed.Scope, w.Session), w.Request(waitqueue.Ask{Scope: closed.Scope, Units: 1}))
+	if !a.Closed() {
+		return nil
+	}
+	return &lease.Answer{
+		Code: lease.Rejected, Reason: a.Reason,
+		Detail: fmt.Sprintf("too few devices with %s are in service; %s is %s: %s", describeSelectors(w), closed.Scope, a.Reason, a.Detail),
+	}
+}
+
+func describeSelectors(w waitqueue.Waiter) string {
+	var all []string
+	for _, d := range w.Devices {
+		all = append(all, string(d.Labels))
+	}
+	return strings.Join(slices.Compact(all), " and ")
+}

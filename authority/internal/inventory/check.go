@@ -1,0 +1,113 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// maxListed bounds the names or values in a message.
+const maxListed = 20
+
+// Rules says which devices a request may have, whatever their state.
+type Rules struct {
+	PolicyOf   func(scope.Scope) lease.Policy
+	MayAcquire func(node string, s scope.Scope) error
+}
+
+// CheckUsable says why w can never have d.
+func (r Rules) CheckUsable(w waitqueue.Waiter, d *Device) error {
+	if err := d.CheckReachable(w.Node); err != nil {
+		return err
+	}
+	if err := r.MayAcquire(w.Node, d.Scope); err != nil {
+		return err
+	}
+	switch p := r.PolicyOf(d.Scope); {
+	case p.Slots() == 0:
+		return fmt.Errorf("%s has the requirement %s, so it is never held", d.Scope, p.Requirement)
+	case p.ConfinedOnly && !w.Confined:
+		return fmt.Errorf("%s is only for confined jobs; start the job with `forgeyard run --confine`", d.Scope)
+	}
+	return nil
+}
+
+// CheckSatisfiable fails if w could not be granted even when all devices are free.
+func (r Rules) CheckSatisfiable(inv *Inventory, w waitqueue.Waiter) error {
+	pool := inv.Pool(w.Asks[0].Scope)
+	if len(pool) == 0 {
+		return fmt.Errorf("tenant %s has no devices; list them under `devices` in the configuration of the authority", w.Asks[0].Scope.Tenant())
+	}
+	var unusable error
+	missing := slices.Index(Match(w.Devices, pool, func(d *Device) bool {
+		err := r.CheckUsable(w, d)
+		if unusable == nil {
+			unusable = err
+		}
+		return err == nil
+	}), nil)
+	if missing < 0 {
+		return nil
+	}
+	wanted := w.Devices[missing].Labels
+	switch {
+	case !slices.ContainsFunc(pool, func(d *Device) bool { return d.Labels.Contains(wanted) }):
+		return fmt.Errorf("no device has %s; %s", wanted, describeLabels(pool, wanted))
+	case unusable != nil:
+		return fmt.Errorf("this job may not use enough devices with %s: %w", wanted, unusable)
+	}
+	return fmt.Errorf("the request needs %d different devices, and too few have %s", len(w.Devices), wanted)
+}
+
+// describeLabels lists the values that the devices have for the wanted names, or the names that they have.
+func describeLabels(pool []*Device, wanted device.Labels) string {
+	var names, pairs []string
+	for _, d := range pool {
+		for name, value := range d.Labels.All() {
+			if names = append(names, name); wanted.Value(name) != "" {
+				pairs = append(pairs, name+"="+value)
+			}
+		}
+	}
+	for name := range wanted.All() {
+		if !slices.Contains(names, name) {
+			return "the labels of the devices are: " + joinDistinct(names)
+		}
+	}
+	return "there are devices with: " + joinDistinct(pairs)
+}
+
+func joinDistinct(words []string) string {
+	slices.Sort(words)
+	switch words = slices.Compact(words); {
+	case len(words) == 0:
+		return "none"
+	case len(words) > maxListed:
+		return fmt.Sprintf("%s and %d more; see `forgeyard devices`", strings.Join(words[:maxListed], ", "), len(words)-maxListed)
+	}
+	return strings.Join(words, ", ")
+}
+
+// FindBlockingDevice returns the function that waitqueue.FindDeadlock needs.
+func (r Rules) FindBlockingDevice(inv *Inventory) waitqueue.BlockingDeviceFunc {
+	return func(w waitqueue.Waiter, isTaken func(scope.Scope) bool) (blocking scope.Scope) {
+		choice := Match(w.Devices, inv.Pool(w.Asks[0].Scope), func(d *Device) bool {
+			if r.CheckUsable(w, d) != nil {
+				return false
+			}
+			if isTaken(d.Scope) {
+				blocking = d.Scope
+			}
+			return blocking != d.Scope
+		})
+		if choice.IsComplete() {
+			return scope.Scope{}
+		}
+		return blocking
+	}
+}

@@ -1,0 +1,50 @@
+package inventory
+
+import (
+	"fmt"
+
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// maxDevices bounds the devices of one tenant, because one transaction may lock them all.
+const maxDevices = 2000
+
+// Entry is a device in the configuration.
+type Entry struct {
+	Scope  string            `config:"scope"`  // of the kind device
+	Labels map[string]string `config:"labels"` // by which jobs select the device
+	Nodes  []string          `config:"nodes"`  // patterns of the nodes that can reach it; none: all
+}
+
+// Parse returns the devices of a configuration, and its problems by paths such as devices[0].scope.
+func Parse(entries []Entry) (devices []*Device, problems []policy.Problem) {
+	seen, count := map[scope.Scope]int{}, map[string]int{}
+	for i, e := range entries {
+		add := func(key, format string, args ...any) {
+			problems = append(problems, policy.Problem{Path: fmt.Sprintf("devices[%d].%s", i, key), Text: fmt.Sprintf(format, args...)})
+		}
+		s, err := scope.Parse(e.Scope)
+		first, twice := seen[s]
+		count[s.Tenant()]++
+		switch {
+		case err != nil:
+			add("scope", "%v", err)
+		case s.Kind() != scope.Device || device.IsQueue(s):
+			add("scope", "%q: must name one device, for example %s/device:rack-1", e.Scope, s.Tenant())
+		case twice:
+			add("scope", "%q: is listed in devices[%d] already", e.Scope, first)
+		case count[s.Tenant()] == maxDevices+1:
+			add("scope", "%q: a tenant can have at most %d devices", e.Scope, maxDevices)
+		default:
+			seen[s] = i
+		}
+		labels, err := device.NewLabels(e.Labels)
+		if err != nil {
+			add("labels", "%v", err)
+		}
+		devices = append(devices, &Device{Scope: s, Labels: labels, Nodes: e.Nodes})
+	}
+	return devices, problems
+}

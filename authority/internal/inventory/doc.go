@@ -1,0 +1,13 @@
+// Package inventory knows the devices of the configuration, and chooses among them (DESIGN 3, Devices).
+// It has no clock and no I/O, and grants nothing: package decide checks each choice under the lock of
+// the device.
+//
+// # Guarantees
+//
+//   - If the offered devices can satisfy all selectors of a request, Match finds such a choice
+//     (TestMatchIsCompleteWheneverAChoiceExists).
+//   - A request that no state of the lab can satisfy is rejected with what exists
+//     (TestARequestThatNoDeviceFitsNamesWhatExists).
+//
+// Not guaranteed: that a FreeList is true. It has only what the transactions of one replica have seen.
+package inventory

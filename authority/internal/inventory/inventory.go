@@ -1,0 +1,83 @@
+package inventory
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync/atomic"
+
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Device is a scope with labels. It never changes.
+type Device struct {
+	Scope  scope.Scope
+	Labels device.Labels
+	Nodes  []string // patterns; none: all
+}
+
+// CheckReachable fails if the device is attached to other nodes only.
+func (d *Device) CheckReachable(node string) error {
+	if len(d.Nodes) == 0 || slices.ContainsFunc(d.Nodes, func(pattern string) bool { return scope.Match(pattern, node) }) {
+		return nil
+	}
+	return fmt.Errorf("node %s cannot reach %s: the inventory lists it for the nodes %s", node, d.Scope, strings.Join(d.Nodes, ", "))
+}
+
+// Inventory is the devices of one configuration. It never changes. A nil Inventory has none.
+type Inventory struct {
+	all     []*Device
+	byScope map[scope.Scope]*Device
+	queues  map[string]scope.Scope // by tenant
+	pools   map[scope.Scope][]*Device
+}
+
+// New returns an inventory of valid devices, which are ordered by their last use, the oldest first.
+func New(devices []*Device) *Inventory {
+	inv := &Inventory{all: devices, byScope: map[scope.Scope]*Device{}, queues: map[string]scope.Scope{}, pools: map[scope.Scope][]*Device{}}
+	for _, d := range devices {
+		queue, _ := device.Queue(d.Scope.Tenant()) // the tenant of a scope is valid
+		inv.byScope[d.Scope], inv.queues[d.Scope.Tenant()] = d, queue
+		inv.pools[queue] = append(inv.pools[queue], d)
+	}
+	return inv
+}
+
+// All returns every device. The caller must not change the list.
+func (inv *Inventory) All() []*Device {
+	if inv == nil {
+		return nil
+	}
+	return inv.all
+}
+
+// Find returns the device with that scope, or nil.
+func (inv *Inventory) Find(s scope.Scope) *Device {
+	if inv == nil {
+		return nil
+	}
+	return inv.byScope[s]
+}
+
+// LabelsOf returns the labels of a scope. One that is not in the inventory has none.
+func (inv *Inventory) LabelsOf(s scope.Scope) device.Labels {
+	if d := inv.Find(s); d != nil {
+		return d.Labels
+	}
+	return ""
+}
+
+// QueueOf returns the queue of the requests that may get d.
+func (inv *Inventory) QueueOf(d *Device) scope.Scope { return inv.queues[d.Scope.Tenant()] }
+
+// Pool returns the devices for which the requests of a queue wait. The caller must not change the list.
+func (inv *Inventory) Pool(queue scope.Scope) []*Device {
+	if inv == nil {
+		return nil
+	}
+	return inv.pools[queue]
+}
+
+// Current holds the inventory in force. It is safe for concurrent use.
+type Current = atomic.Pointer[Inventory]
