@@ -32,13 +32,11 @@ type upstreams struct {
 func (c Config) buildProviders() (upstreams, error) {
 	var p conffile.Problems
 	var out upstreams
-	names := map[string]bool{}
 	for i, conf := range c.Providers {
 		at := fmt.Sprintf("[%d]", i)
-		if names[conf.Name] {
-			p.Addf(at+".name", "%q: is given twice", conf.Name)
+		if slices.ContainsFunc(c.Providers[:i], conf.hasConflictingName) {
+			p.Addf(at+".name", "%q: is given twice; only tcp:// and unix:// providers with separate scopes can share a name", conf.Name)
 		}
-		names[conf.Name] = true
 		p.Add(at+".name", conf.checkEnvVarConflicts(c.Providers[:i]))
 		scopes, err := parseScopePatterns(conf.Scopes)
 		p.Add(at+".scopes", err)
@@ -60,6 +58,30 @@ func (c Config) buildProviders() (upstreams, error) {
 		}
 	}
 	return out, p.Err()
+}
+
+// hasConflictingName reports whether the name of c would not say which of the two providers is meant.
+func (c ProviderConfig) hasConflictingName(other ProviderConfig) bool {
+	ours, _ := parseScopePatterns(c.Scopes) // an error is reported as a problem of the scopes
+	theirs, _ := parseScopePatterns(other.Scopes)
+	isForwarded := func(p ProviderConfig) bool { return p.isRaw() && !strings.HasPrefix(p.URL, "connect://") }
+	return c.Name == other.Name && (!isForwarded(c) || !isForwarded(other) || ours.Overlap(theirs))
+}
+
+// CheckIneffective returns the settings that are valid and cannot work as they are written. A sidecar
+// starts with them, and logs a warning.
+func (c Config) CheckIneffective() error {
+	var p conffile.Problems
+	for i, conf := range c.Providers {
+		at := fmt.Sprintf("providers[%d].url", i)
+		switch unknown := (forward.Provider{URL: conf.URL}).UnknownPlaceholder(); {
+		case !conf.isRaw() && strings.Contains(conf.URL, "{"):
+			p.Addf(at, "%q: only tcp:// and unix:// providers have placeholders; use one of those, or write a brace as %%7B", conf.URL)
+		case unknown != "":
+			p.Addf(at, "%q: %s is not replaced; the placeholders are {name} and {labels.NAME}", conf.URL, unknown)
+		}
+	}
+	return p.Err()
 }
 
 // checkEnvVarConflicts refuses a name that leads a command to a variable of another provider: the

@@ -70,6 +70,9 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, err
 	}
+	if err := cfg.CheckIneffective(); err != nil {
+		log.Warn("a setting cannot work as it is written", zap.Error(err))
+	}
 	if name := cfg.nodeName(); name != cfg.Node {
 		log.Info("the node name is too long, and was shortened", zap.String("node", name), zap.String("configured", cfg.Node))
 		cfg.Node = name
@@ -242,7 +245,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 		startServer(server.Serve)
 	}
 	startServer(func(ctx context.Context) error { return s.resetHooks.Watch(ctx, up, s.keeper) })
-	startServer(func(ctx context.Context) error { return s.newLocalAPI(up).Serve(ctx, l.local) })
+	startServer(func(ctx context.Context) error { return s.newLocalAPI(up, cred).Serve(ctx, l.local) })
 	if l.ops != nil {
 		startServer(func(ctx context.Context) error { return s.serveOps(ctx, l.ops) })
 	}
@@ -313,10 +316,10 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 	}), cred, nil
 }
 
-func (s *Sidecar) newLocalAPI(up *uplink.Uplink) *localapi.Server {
+func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *localapi.Server {
 	server := localapi.New(localapi.Config{
 		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses,
-		CheckOwner: up.CheckOwner, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
+		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

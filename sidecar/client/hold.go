@@ -75,6 +75,7 @@ func (h *Hold) Context() context.Context { return h.ctx }
 
 func (h *Hold) recordEvent(m *pb.HoldEvent) Event {
 	e := h.c.eventFromProto(m)
+	first := e.Scope
 	for _, other := range m.GetMore() {
 		e = e.mergeWorst(h.c.eventFromProto(other))
 	}
@@ -83,6 +84,9 @@ func (h *Hold) recordEvent(m *pb.HoldEvent) Event {
 	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if len(h.request.GetAny()) > 0 && !h.owned { // it stays as it is once Acquire can return
+		h.scope = first
+	}
 	h.last, h.event = m, e
 	h.owned = h.owned || e.State == ownership.Owned
 	return e
@@ -95,14 +99,14 @@ func (h *Hold) unblockAcquire() { h.readyOnce.Do(func() { close(h.ready) }) }
 func (h *Hold) endHold(reason ownership.Reason, detail string, successor *lease.Summary) {
 	h.markEnded()
 	h.mu.Lock()
-	released, e := h.released, h.last.GetEpoch()
+	released, s, e := h.released, h.scope, h.last.GetEpoch()
 	h.mu.Unlock()
 	if released {
 		h.cancelContext(nil)
 		return
 	}
 	defer h.cancel() // nothing is waited for any more
-	h.cancelContext(&LostError{Scope: h.scope.String(), Epoch: e, Reason: string(reason), Detail: detail, Successor: successor})
+	h.cancelContext(&LostError{Scope: s.String(), Epoch: e, Reason: string(reason), Detail: detail, Successor: successor})
 }
 
 func (h *Hold) markEnded() { h.doneOnce.Do(func() { close(h.done) }) }

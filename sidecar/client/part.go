@@ -25,6 +25,18 @@ func (h *Hold) Of(s scope.Scope) (Part, error) {
 	return p, nil
 }
 
+// Parts returns the part of each scope, in the order of the request.
+func (h *Hold) Parts() []Part {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	parts := []Part{h.Part}
+	for _, m := range h.last.GetMore() {
+		s, _ := scope.Parse(m.GetScope()) // the sidecar has checked it
+		parts = append(parts, Part{hold: h, scope: s})
+	}
+	return parts
+}
+
 // lastEvent is what the sidecar said last of the scope; nil when it said nothing.
 func (p Part) lastEvent() *pb.HoldEvent {
 	p.hold.mu.Lock()

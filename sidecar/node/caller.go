@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -35,6 +36,10 @@ type Ask struct {
 	Expected *epoch.Epoch // that the caller has read; nil: any
 
 	Reservation string // that becomes the lease; empty: none
+
+	// Labels ask for any device that has them. Scope is then the device.Queue of the tenant, and all
+	// asks of the request must be of this kind.
+	Labels device.Labels
 }
 
 // Manner holds the options of a request: how it waits, and what it belongs to.

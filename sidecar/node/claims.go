@@ -5,6 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -42,6 +43,7 @@ func (n *claims) recordGrant(h *hold, l *lease.Lease, v lease.SetVersion, limite
 	}
 	r, t := h.request, &h.term
 	h.setStage(offered)
+	n.bindDevice(h, l.Scope)
 	h.version, h.since, h.limitedBy = v, l.AcquiredAt, limitedBy
 	h.options.Protected = !l.Supersedable
 	t.Lease, t.Epoch, t.Confirm, t.Grant, t.Place, t.Successor = l.ID, l.Epoch, l.Confirm, ownership.GrantOf(*l), nil, nil
@@ -56,6 +58,15 @@ func (n *claims) recordGrant(h *hold, l *lease.Lease, v lease.SetVersion, limite
 		n.storeHold(h)
 	} else if l.State == lease.Live { // the authority does not take it back
 		n.timers.set(h, offerTimeout, n.fromNow(max(l.ClaimBy.Sub(l.AcquiredAt), minRetryDelay)))
+	}
+}
+
+// bindDevice gives a hold for any device the scope that the authority has chosen, or that of the queue again.
+func (n *claims) bindDevice(h *hold, s scope.Scope) {
+	if h.wanted.Labels != "" {
+		n.sharing.unindexHold(h)
+		h.wanted.Scope, h.term.Scope = s, s
+		n.sharing.indexHold(h)
 	}
 }
 
@@ -208,6 +219,7 @@ func (n *claims) releaseUnusedGrant(h *hold, why lease.EndReason) {
 
 // discardGrant forgets an unused grant without releasing it.
 func (n *claims) discardGrant(h *hold) {
+	n.bindDevice(h, h.request.Scope)
 	n.holds.unassignLease(h)
 	if t := h.term; h.stage != asked {
 		h.setStage(asked)

@@ -24,6 +24,7 @@ type Command struct {
 	Result   *ResultCommand
 	Resolve  *ResolveCommand
 	GiveBack *GiveBackCommand
+	Drain    *DrainCommand
 	Close    bool // ends the session, and every hold of the node with it
 
 	// NothingLeftIn goes with Close: in this generation the node has nothing more to report. 0: it may have.
@@ -84,6 +85,22 @@ type ReleaseCommand struct {
 type GiveBackCommand struct {
 	Scope   scope.Scope
 	Lineage string
+}
+
+// DrainCommand takes the device of a lease out of service.
+type DrainCommand struct {
+	LeaseRef
+	Reason string
+}
+
+// Selectors returns the labels of each ask of a request for any device, or nil.
+func (c AcquireCommand) Selectors() (all []string) {
+	for _, a := range c.Asks {
+		if a.Labels != "" {
+			all = append(all, string(a.Labels))
+		}
+	}
+	return all
 }
 
 // CleanedCommand is a release after the reset hook has run.

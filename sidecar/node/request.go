@@ -82,6 +82,9 @@ func (r *Request) digest() string {
 		if a.Expected != nil {
 			fmt.Fprintf(h, " if %d", *a.Expected)
 		}
+		if a.Labels != "" {
+			fmt.Fprintf(h, " any %q", a.Labels)
+		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
 }

@@ -132,7 +132,7 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	}
 	h := n.holds.addHold(r, Ask{Scope: c.Scope}, ownership.Term{
 		Key: key, Scope: c.Scope, Holder: c.Holder, UID: c.UID, Purpose: c.Purpose, Lease: c.Lease, Epoch: c.Epoch, Confirm: c.Confirm, Settling: c.Settling, Trace: c.Trace,
-		Grant: ownership.Grant{Fence: cmp.Or(ownership.Fence(c.Fence), ownership.FenceToken), Slots: ownership.Slots(c.Slots)},
+		Grant: ownership.Grant{Fence: cmp.Or(ownership.Fence(c.Fence), ownership.FenceToken), Slots: ownership.Slots(c.Slots), Labels: c.Labels},
 		State: ownership.Uncertain, Reason: ownership.Restarted, Detail: restarted,
 	})
 	h.setStage(restored)

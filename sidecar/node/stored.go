@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -86,6 +87,7 @@ type HoldRecord struct {
 	Confirm   bool          `json:"confirm,omitempty"`  // of its lease
 	Fence     string        `json:"fence,omitempty"`    // of its lease; empty: a token
 	Slots     string        `json:"slots,omitempty"`    // of its lease
+	Labels    device.Labels `json:"labels,omitempty"`   // of its lease
 	Settling  bool          `json:"settling,omitempty"` // no effect starts any more
 	UID       uint32        `json:"uid"`
 	Binding   Binding       `json:"binding"`

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -22,23 +23,24 @@ const (
 
 // Grant is what a lease has of its scope.
 type Grant struct {
-	Fence Fence
-	Slots Slots
+	Fence  Fence
+	Slots  Slots
+	Labels device.Labels // of a device in the inventory
 }
 
 // GrantOf returns the Grant of a lease.
 func GrantOf(l lease.Lease) Grant {
 	switch {
 	case l.Exclusive:
-		return Grant{Fence: FenceToken}
+		return Grant{Fence: FenceToken, Labels: l.Labels}
 	case l.Units() == 0:
-		return Grant{Fence: FenceNone}
+		return Grant{Fence: FenceNone, Labels: l.Labels}
 	}
 	var all []string
 	for _, slot := range l.Slots {
 		all = append(all, strconv.Itoa(slot))
 	}
-	return Grant{Fence: FenceSlot, Slots: Slots(strings.Join(all, ","))}
+	return Grant{Fence: FenceSlot, Slots: Slots(strings.Join(all, ",")), Labels: l.Labels}
 }
 
 // Slots are the numbers of the slots that a lease has in a scope with a

@@ -196,13 +196,14 @@ class Hold:
     epoch: int  # the fencing token
     lease: str
     slots: list[int]  # of a scope with a capacity
+    labels: dict[str, str]  # of a device in the inventory
     base_urls: dict[str, str]  # by provider; they contain the hold key, which is a secret
     addresses: dict[str, str]  # by provider: host:port or the path of a socket
     unknown_effects: int  # after the release: requests with an unknown outcome
 
     def __init__(self, sidecar: _Sidecar, request: _Message, on_stop: Callable[[Error], object] | None) -> None:
-        self.scope, self.epoch, self.lease, self.slots = request["scope"], 0, "", []
-        self.base_urls, self.addresses, self.unknown_effects = {}, {}, 0
+        self.scope, self.epoch, self.lease, self.slots = request.get("scope") or request["any"][0], 0, "", []
+        self.labels, self.base_urls, self.addresses, self.unknown_effects = {}, {}, {}, 0
         self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
         self._pid, self._started_at = os.getpid(), _read_clock()
         self._claimed = ""  # the last lease that was claimed
@@ -286,7 +287,7 @@ class Hold:
             if state == "owned":
                 self._granted, self.epoch, self.lease = True, int(event["epoch"]), event["lease"]
                 self.base_urls, self.addresses = event.get("base_urls", {}), event.get("addresses", {})
-                self.slots = event.get("slots", [])
+                self.scope, self.slots, self.labels = event["scope"], event.get("slots", []), event.get("labels", {})
             if self._granted and (state == "owned" or "deadline_in" in event):
                 self._set_deadlines(event)
             if not self._granted:
@@ -443,6 +444,7 @@ def hold(
 ) -> Iterator[Hold]:
     """Acquire a scope for a with block, and release it at the end, also after an exception.
 
+    Labels in place of the scope, such as "model=pixel8", ask for any free device that has them.
     wait is how many seconds to wait for a busy scope, and with patient for a closed one too. holder is the
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
@@ -450,7 +452,8 @@ def hold(
     Entering raises BusyError, RefusedError, UnreachableError, or an error of Hold.check. Leaving raises
     LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
     """
-    request = {"scope": scope, "wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
+    request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
+    request.update({"any": [scope]} if "=" in scope else {"scope": scope})  # no scope has that character
     if holder is not None:
         kind, _, name = holder.partition(":")
         request["holder"] = {"kind": kind, "id": name}

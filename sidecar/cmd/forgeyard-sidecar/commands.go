@@ -145,7 +145,7 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 			if err := cfg.Validate(); err != nil {
 				return err
 			}
-			if err := cfg.CheckFiles(); err != nil {
+			if err := errors.Join(cfg.CheckFiles(), cfg.CheckIneffective()); err != nil {
 				return err
 			}
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")

@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/effect"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/giveback"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/offline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/once"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/release"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
@@ -18,6 +19,6 @@ func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		local.NewCommand(a), wrap.WithExitReporting(a, run.NewCommand(a)), wrap.WithExitReporting(a, effect.NewCommand(a)), wrap.WithExitReporting(a, once.NewCommand(a)),
 		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)),
-		giveback.NewCommand(a), wrap.NewSuperviseCommand(a), wrap.NewWatchCommand(a),
+		giveback.NewCommand(a), offline.NewCommand(a), wrap.NewSuperviseCommand(a), wrap.NewWatchCommand(a),
 	}
 }

@@ -20,6 +20,7 @@ func localCommands(*cli.App) []*cobra.Command {
 		newLinuxOnlyCommand("release", "Release what `forgeyard acquire` holds"),
 		newLinuxOnlyCommand("effect", "Run a command that changes something outside this machine"),
 		newLinuxOnlyCommand("give-back", "Give back the scopes that a pipeline has kept"),
+		newLinuxOnlyCommand("offline", "Take the device of this job out of service"),
 		newLinuxOnlyCommand("once", "Run a command unless somebody has, on whatever machine"),
 	}
 }

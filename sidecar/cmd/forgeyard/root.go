@@ -48,7 +48,7 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 		root.AddCommand(cli.NeedsSidecar(c))
 	}
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		root.AddCommand(operator.ConcurrencyCommand(a), operator.TokenCommand(a), guards.NewCommand(a), convert.Command(a))
+		root.AddCommand(operator.ConcurrencyCommand(a), operator.DevicesCommand(a), operator.TokenCommand(a), guards.NewCommand(a), convert.Command(a))
 		root.AddCommand(sites.Commands(a)...)
 	}
 	addTracingToCommands(a, root)

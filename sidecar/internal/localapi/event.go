@@ -1,6 +1,7 @@
 package localapi
 
 import (
+	"maps"
 	"os"
 	"sort"
 	"syscall"
@@ -50,6 +51,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		e.Fence = string(t.Grant.Fence)
 		for _, slot := range t.Grant.Slots.List() {
 			e.Slots = append(e.Slots, int32(slot))
+		}
+		if t.Grant.Labels != "" {
+			e.Labels = maps.Collect(t.Grant.Labels.All())
 		}
 		if t.GraceUntil != 0 {
 			e.Grace, e.UncertainSince = durationpb.New(t.GraceUntil.Sub(t.Deadline)), int64(t.UncertainSince)

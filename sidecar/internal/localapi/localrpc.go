@@ -18,6 +18,7 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	calls := &line.Server{MaxRequest: maxBody, Context: s.callContext, Check: func(m proto.Message) error { return ability.Receive(ability.Sidecar, m) }}
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
+	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != line.Path {
 			others.ServeHTTP(w, r)

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
@@ -30,7 +31,12 @@ func (v *service) CheckOwner(ctx context.Context, r *pb.CheckOwnerRequest) (*pb.
 	}
 	ctx, cancel := context.WithTimeout(ctx, ownerTimeout)
 	defer cancel()
-	owner, whyNot, err := v.s.cfg.CheckOwner(ctx, r.GetScopes())
+	scopes := r.GetScopes()
+	if tenants := v.s.cfg.Tenants(); len(scopes) == 0 && len(tenants) == 1 { // a request for any device
+		queue, _ := device.Queue(tenants[0]) // a certificate has valid tenants
+		scopes = []string{queue.String()}
+	}
+	owner, whyNot, err := v.s.cfg.CheckOwner(ctx, scopes)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return nil, status.Errorf(codes.Unavailable, "its authority did not respond within %s", ownerTimeout)
 	}

@@ -39,7 +39,11 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if err := checkTextLengths(r); err != nil {
 		return out, err
 	}
-	scopes, err := parseScopes(r)
+	parse := parseScopes
+	if len(r.GetAny()) > 0 {
+		parse = v.parseDeviceAsks
+	}
+	scopes, err := parse(r)
 	if err != nil {
 		return out, err
 	}

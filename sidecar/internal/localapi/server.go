@@ -53,6 +53,7 @@ type Keeper interface {
 	ReplayRelease(ctx context.Context, ended *node.EndedHold, again node.Ending) (node.Notice, error)
 	ResolveOnce(ctx context.Context, commandID string, key ownership.Key, f node.Finding) (lease.Answer, error)
 	GiveBackOnce(ctx context.Context, commandID string, c node.GiveBackCommand) (lease.Answer, error)
+	DrainDevice(ctx context.Context, c node.DrainCommand) error
 }
 
 // Authority is what reconcilers ask through the server.
@@ -85,6 +86,7 @@ type Config struct {
 	Uplink    func() string                         // address of the connected replica, or empty
 	Site      func() string                         // of the authority; may be nil
 	Warning   func() string                         // what operators must know about this sidecar, or empty; may be nil
+	Tenants   func() []string                       // of the node
 	Authority Authority
 	Tracer    *tracing.Tracer // nil: off
 	Clock     clock.Clock
@@ -168,6 +170,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	svc := &service{s: s}
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
+	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	pb.RegisterOwnerServiceServer(calls, svc)
 	json, err := s.newJSONHandler(ctx, svc)
 	if err != nil {
@@ -196,7 +199,9 @@ func (s *Server) newJSONHandler(ctx context.Context, svc *service) (http.Handler
 	mux := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{
 		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true},
 	}}))
-	if err := errors.Join(pb.RegisterLocalServiceHandlerServer(ctx, mux, svc), pb.RegisterHoldServiceHandlerServer(ctx, mux, svc)); err != nil {
+	if err := errors.Join(
+		pb.RegisterLocalServiceHandlerServer(ctx, mux, svc), pb.RegisterHoldServiceHandlerServer(ctx, mux, svc), pb.RegisterHeldDeviceServiceHandlerServer(ctx, mux, svc),
+	); err != nil {
 		return nil, err
 	}
 	top := http.NewServeMux()

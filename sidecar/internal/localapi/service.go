@@ -22,6 +22,7 @@ import (
 type service struct {
 	pb.UnsafeLocalServiceServer
 	pb.UnsafeHoldServiceServer
+	pb.UnsafeHeldDeviceServiceServer
 	pb.UnsafeOwnerServiceServer
 	s *Server
 }

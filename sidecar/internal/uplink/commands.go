@@ -42,6 +42,8 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 		}}
 	case c.GiveBack != nil:
 		out.Action = &pb.Command_GiveBack{GiveBack: &pb.GiveBack{Scope: c.GiveBack.Scope.String(), Lineage: c.GiveBack.Lineage}}
+	case c.Drain != nil:
+		out.Action = &pb.Command_DrainDevice{DrainDevice: &pb.DrainDevice{Lease: toRef(c.Drain.LeaseRef), Reason: c.Drain.Reason}}
 	case c.Close:
 		out.Action = &pb.Command_Close{Close: &pb.CloseSession{NothingLeftIn: uint64(c.NothingLeftIn)}}
 	default:
@@ -67,7 +69,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live,
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
 		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept, Confined: c.Confined,
-		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn,
+		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(),
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)

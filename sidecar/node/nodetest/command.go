@@ -47,6 +47,8 @@ func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Ans
 		return to.Resolve(ctx, c.caller, toRef(r, f.LeaseRef), inmemory.Finding{Resolutions: f.Resolutions, Reopen: f.Reopen, Seen: f.Seen})
 	case cmd.GiveBack != nil:
 		return to.GiveBack(ctx, c.caller, r, cmd.GiveBack.Scope.String(), cmd.GiveBack.Lineage)
+	case cmd.Drain != nil:
+		return to.DrainDevice(ctx, c.caller, toRef(r, cmd.Drain.LeaseRef), cmd.Drain.Reason)
 	case cmd.Close:
 		return to.CloseAndReport(ctx, c.caller, r, cmd.NothingLeftIn)
 	}
@@ -58,7 +60,7 @@ func toAcquisition(r inmemory.Request, c *node.AcquireCommand) inmemory.Acquisit
 		Request: r, ID: cmp.Or(c.Request, c.Asks[0].Lease), Holder: c.Holder, Purpose: cmp.Or(c.Purpose, lease.Work),
 		Wait: max(c.Wait, 0), Waited: c.Waited, Patient: c.Patient, Mode: c.Mode, Priority: c.Priority, Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: c.Operation, Heir: c.Heir, Live: c.Live, Override: strings.TrimSpace(c.Override), Origin: c.Origin,
-		KeepFor: c.KeepFor, IfKept: c.IfKept, Confined: c.Confined, FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn,
+		KeepFor: c.KeepFor, IfKept: c.IfKept, Confined: c.Confined, FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(),
 		Asks: mapSlice(c.Asks, func(a node.LeaseAsk) inmemory.Ask {
 			return inmemory.Ask{Scope: a.Scope.String(), Units: a.Units, Lease: a.Lease, Expected: a.Expected, Reservation: a.Reservation}
 		}),

@@ -184,7 +184,7 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 			proxy.targets = append(proxy.targets, p)
 			continue
 		}
-		network, address, err := p.dialAddress(t.Scope.Name())
+		network, address, err := p.dialAddress(t)
 		if err != nil {
 			f.logListenFailure(t, p.Name, err)
 			continue

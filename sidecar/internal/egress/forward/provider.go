@@ -17,7 +17,7 @@ import (
 // Provider is one upstream that raw connections go to.
 type Provider struct {
 	Name   string
-	URL    string         // tcp://host:port or unix:///path; {name} stands for the name of the scope. Or connect://host:port, see ProxyName
+	URL    string         // tcp://host:port or unix:///path; see placeholder. Or connect://host:port, see ProxyName
 	Scopes scope.Patterns // that may use it; empty: all
 	// Networks are where the names of a connect:// provider may lead to; empty:
 	// anywhere but to this machine and its link.
@@ -32,8 +32,8 @@ type Provider struct {
 // Schemes are how the URL of a Provider starts.
 func Schemes() []string { return []string{"tcp://", "unix://", connectScheme} }
 
-// placeholder is what the name of the scope takes the place of.
-const placeholder = "{name}"
+// placeholder matches {name}, the name of the scope, and {labels.NAME}, a label of the device.
+var placeholder = regexp.MustCompile(`\{(name|labels\.([a-z][a-z0-9_]*))\}`)
 
 // addressSafeName matches names that are one host, or one element of a path.
 var addressSafeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
@@ -55,10 +55,11 @@ func (p Provider) Validate() error {
 	if p.Take != nil {
 		return nil
 	}
-	if _, _, err := p.dialAddress("name"); err != nil {
+	if _, _, err := p.parseAddress(placeholder.ReplaceAllString(p.URL, "1")); err != nil {
 		return err
 	}
-	if !strings.Contains(p.URL, placeholder) {
+	first := placeholder.FindString(p.URL)
+	if first == "" {
 		return nil
 	}
 	// acme/device:a and other/device:a are two scopes: both would own one address.
@@ -66,28 +67,47 @@ func (p Provider) Validate() error {
 	for i, pattern := range p.Scopes {
 		of, _, ok := strings.Cut(pattern.String(), ":")
 		if !ok || strings.Contains(of, "*") || (i > 0 && of != owner) {
-			return fmt.Errorf("scopes %q: beside %s in the url all of them must start with one tenant/kind: in full", p.Scopes, placeholder)
+			return fmt.Errorf("scopes %q: beside %s in the url all of them must start with one tenant/kind: in full", p.Scopes, first)
 		}
 		owner = of
 	}
 	if owner == "" {
-		return fmt.Errorf("scopes: must say which scopes %s in the url %q is the name of, for example acme/device:*", placeholder, p.URL)
+		return fmt.Errorf("scopes: must say which scopes %s in the url %q is about, for example acme/device:*", first, p.URL)
 	}
 	return nil
 }
 
-// dialAddress is where the connections of a scope of this name go.
-func (p Provider) dialAddress(name string) (network, address string, err error) {
+// UnknownPlaceholder returns the first text in braces that stays in the URL as it is, or "".
+func (p Provider) UnknownPlaceholder() string {
+	return regexp.MustCompile(`\{[^}]*\}?`).FindString(placeholder.ReplaceAllString(p.URL, ""))
+}
+
+// dialAddress is where the connections of a hold go.
+func (p Provider) dialAddress(t ownership.Term) (network, address string, err error) {
 	switch {
 	case p.Take != nil && p.Socket:
 		return "unix", "", nil
 	case p.Take != nil:
 		return "tcp", "", nil
 	}
-	if strings.Contains(p.URL, placeholder) && !addressSafeName.MatchString(name) {
-		return "", "", fmt.Errorf("scope name %q: cannot be part of an address", name)
+	full := placeholder.ReplaceAllStringFunc(p.URL, func(found string) string {
+		what, value := "scope name", t.Scope.Name()
+		if label := placeholder.FindStringSubmatch(found)[2]; label != "" {
+			what, value = "label "+label, t.Grant.Labels.Value(label)
+		}
+		if !addressSafeName.MatchString(value) {
+			err = fmt.Errorf("%s %q: cannot be part of an address", what, value)
+		}
+		return value
+	})
+	if err != nil {
+		return "", "", err
 	}
-	full := strings.ReplaceAll(p.URL, placeholder, name)
+	return p.parseAddress(full)
+}
+
+// parseAddress reads the URL with its placeholders replaced.
+func (p Provider) parseAddress(full string) (network, address string, err error) {
 	if path, ok := strings.CutPrefix(full, "unix://"); ok {
 		if !filepath.IsAbs(path) || filepath.Clean(path) != path {
 			return "", "", fmt.Errorf("url %q: must read unix:///path", p.URL)

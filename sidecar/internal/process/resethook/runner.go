@@ -124,6 +124,9 @@ func (c *Runner) runHook(ctx context.Context, h Hook, t ownership.Term, out *tai
 	cmd.Args[0] = os.Args[0]
 	cmd.Env = append(os.Environ(), "FORGEYARD_SCOPE="+t.Scope.String(), "FORGEYARD_LEASE="+t.Lease, "FORGEYARD_EPOCH="+t.Epoch.String(),
 		"FORGEYARD_SLOTS="+strings.ReplaceAll(string(t.Grant.Slots), ",", " "))
+	for name, value := range t.Grant.Labels.Variables("FORGEYARD_") {
+		cmd.Env = append(cmd.Env, name+"="+value)
+	}
 	cmd.Stdout, cmd.Stderr = out, out
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }

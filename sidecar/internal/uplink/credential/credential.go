@@ -175,6 +175,17 @@ func (c *Credential) ClientTLS(serverName string) *tls.Config {
 	return identity.ClientTLS(&pair, c.roots, serverName)
 }
 
+// Tenants returns the tenants that the certificate names.
+func (c *Credential) Tenants() []string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.pair.Leaf == nil || len(c.pair.Leaf.URIs) == 0 {
+		return nil
+	}
+	node, _ := identity.NodeOf(c.pair.Leaf, c.pair.Leaf.URIs[0].Host) // the authority checks the certificate
+	return node.Tenants
+}
+
 // Problem says what is wrong with the certificate by this node's clock; it is
 // empty while nothing is.
 func (c *Credential) Problem() string {

@@ -2,6 +2,7 @@ package show
 
 import (
 	"strconv"
+	"strings"
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -49,3 +50,6 @@ func Number(n int32) string {
 
 // ShortDuration shows a duration for users: whole seconds, without zeros at its end.
 func ShortDuration(d time.Duration) string { return moment.Short(d.Round(time.Second)) }
+
+// QuoteForShell returns text as it is typed into a shell.
+func QuoteForShell(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }

@@ -139,11 +139,6 @@ func parsePastTime(flag, text string) (*timestamppb.Timestamp, error) {
 	return timestamppb.New(t), nil
 }
 
-// quoteForShell returns a pattern as it is typed into a shell.
-func quoteForShell(pattern string) string {
-	return "'" + strings.ReplaceAll(pattern, "'", `'\''`) + "'"
-}
-
 func formatCount(n int, what string) string {
 	if n == 1 {
 		return "1 " + what

@@ -85,7 +85,7 @@ func (h *handover) checkFlags() error {
 	switch r := &h.request; {
 	case h.cancel:
 		if r.GetSite() != "" || r.GetReason() != "" || r.GetOffline() || r.GetIgnorePolicies() || r.GetDropReservations() || h.noWait || h.timeout != 0 {
-			return newUsageError("--cancel takes only the pattern: forgeyard handover %s --cancel", quoteForShell(r.GetPattern()))
+			return newUsageError("--cancel takes only the pattern: forgeyard handover %s --cancel", show.QuoteForShell(r.GetPattern()))
 		}
 	case h.timeout < 0:
 		return newUsageError("--timeout %s: must not be negative", h.timeout)
@@ -105,7 +105,7 @@ func (h *handover) cancelHandover(ctx context.Context, c client) error {
 	d := got.GetDomain()
 	if to := d.GetHandoverTo(); to != "" {
 		return newRefusedError("%s is a part of %s, which is being handed over to %s; cancel that as a whole: forgeyard handover %s --cancel",
-			h.request.GetPattern(), d.GetPattern(), to, quoteForShell(d.GetPattern()))
+			h.request.GetPattern(), d.GetPattern(), to, show.QuoteForShell(d.GetPattern()))
 	}
 	return h.Print(got, func(g *show.Grid) {
 		writeDomainRows(g, d)
@@ -123,7 +123,7 @@ func (h *handover) startAndFollow(ctx context.Context, c client) error {
 		return err
 	}
 	if d := got.GetDomain(); d.GetHandoverTo() != "" && !h.noWait {
-		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), quoteForShell(d.GetPattern()))
+		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), show.QuoteForShell(d.GetPattern()))
 	}
 	for pause := firstPollPause; ; pause = min(2*pause, maxPollPause) {
 		end, err := h.finalOutputIfDone(ctx, c, got.GetDomain())
@@ -149,7 +149,7 @@ func (h *handover) finalOutputIfDone(ctx context.Context, c client, d *pb.Domain
 	case !moved && d.GetHandoverTo() != to:
 		return nil, newRefusedError("the handover was cancelled: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
 	case h.noWait:
-		return newLinesWriter(append(describeHandoverProgress(d), "The handover goes on. See how far it is with: forgeyard domains "+quoteForShell(d.GetPattern()))...), nil
+		return newLinesWriter(append(describeHandoverProgress(d), "The handover goes on. See how far it is with: forgeyard domains "+show.QuoteForShell(d.GetPattern()))...), nil
 	case !moved:
 		return nil, nil
 	}
@@ -211,7 +211,7 @@ func describeHandoverProgress(d *pb.Domain) []string {
 		out = append(out, "  "+formatLease(l))
 	}
 	if more := int(left.GetLeaseCount()) - maxNamedObstacles; more > 0 {
-		out = append(out, fmt.Sprintf("  and %d more: forgeyard concurrency leases --scope %s", more, quoteForShell(d.GetPattern())))
+		out = append(out, fmt.Sprintf("  and %d more: forgeyard concurrency leases --scope %s", more, show.QuoteForShell(d.GetPattern())))
 	}
 	for _, o := range obstacles[:min(len(obstacles), maxNamedObstacles)] {
 		out = append(out, fmt.Sprintf("in the way: %s (%s)", o.GetName(), o.GetDetail()))

@@ -83,7 +83,7 @@ func writeTakeOverResult(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverRe
 		g.Line("`forgeyard once` is refused for keys that are not known here, until you add --keys to the next command.")
 	}
 	g.Line("When %s grants, look at what was under way, and type:", site)
-	g.Line("  forgeyard domains open %s --seen \"...\"", quoteForShell(r.GetPattern()))
+	g.Line("  forgeyard domains open %s --seen \"...\"", show.QuoteForShell(r.GetPattern()))
 }
 
 // writeCopyTimes says up to when this site has the state of the other one. Domains with the same time share a line.

@@ -3,6 +3,7 @@
 package run
 
 import (
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -18,10 +19,11 @@ import (
 func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
 	own := r.holdVariables(parts)
 	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
+	hasOuterScope := r.app.Env(cli.OwnPrefix+"SCOPE", "") != ""
 	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
 		name, _, _ := strings.Cut(line, "=")
 		_, replaced := own[name]
-		return replaced || isExtraScopeVariable(name)
+		return replaced || isExtraScopeVariable(name) || isLabelVariable(name) && hasOuterScope
 	})
 	for name, value := range own {
 		env = append(env, name+"="+value)
@@ -51,6 +53,7 @@ func addScopeVariables(own map[string]string, prefix string, p client.Part) {
 		slots = append(slots, strconv.Itoa(slot))
 	}
 	own[prefix+"SLOTS"] = strings.Join(slots, " ")
+	maps.Insert(own, p.Labels().Variables(prefix))
 	for provider, url := range p.BaseURLs() {
 		own[prefix+"URL_"+places.Variable(provider)] = url
 	}
@@ -65,3 +68,5 @@ func isExtraScopeVariable(name string) bool {
 	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
 	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
 }
+
+func isLabelVariable(name string) bool { return strings.HasPrefix(trimVariablePrefix(name), "LABEL_") }

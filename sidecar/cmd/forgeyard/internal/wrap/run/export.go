@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
 
@@ -120,7 +121,7 @@ func isSecretVariable(name string) bool {
 // isOptionalHoldVariable reports whether a variable describes a hold, and may be absent for another one.
 func isOptionalHoldVariable(name string) bool {
 	part := trimVariablePrefix(name)
-	return isSecretVariable(name) || part == "SLOTS" || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
+	return isSecretVariable(name) || part == "SLOTS" || isLabelVariable(name) || strings.HasPrefix(part, "ADDR_") || part != "" && isExtraScopeVariable(name)
 }
 
 func (f *exportFlags) writeVariables(a *cli.App, variables map[string]string, parts []client.Part) error {
@@ -134,7 +135,7 @@ func (f *exportFlags) writeVariables(a *cli.App, variables map[string]string, pa
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		switch value := variables[name]; {
 		case form == shellFormat:
-			fmt.Fprintf(&text, "export %s='%s'\n", name, strings.ReplaceAll(value, "'", `'\''`))
+			fmt.Fprintf(&text, "export %s=%s\n", name, show.QuoteForShell(value))
 		case strings.ContainsAny(value, "\r\n"): // the rest would be read as another variable
 			return fmt.Errorf("%s %q: must be one line for --format %s", name, value, form)
 		default:

@@ -24,9 +24,10 @@ import (
 
 // runFlags holds the flags of `forgeyard run`.
 type runFlags struct {
-	scopes []scopeArg
-	wait   cli.Period
-	skip   skipFlags
+	scopes    []scopeArg
+	selectors []string // of --any
+	wait      cli.Period
+	skip      skipFlags
 
 	mode     lease.Mode
 	priority int
@@ -42,12 +43,13 @@ type runFlags struct {
 	handOnTo  string
 	keep      keepFlags
 
-	killGrace  cli.Period
-	freeze     bool
-	confine    bool
-	check      string
-	statusFile string
-	verbose    bool
+	killGrace     cli.Period
+	keepOnFailure cli.Period
+	freeze        bool
+	confine       bool
+	check         string
+	statusFile    string
+	verbose       bool
 }
 
 // addFlags adds the flags, in the order in which users look for them.
@@ -70,7 +72,8 @@ func addFlagGroup(set *pflag.FlagSet, title string, add func(*pflag.FlagSet)) {
 }
 
 func (f *runFlags) addScopeFlags(set *pflag.FlagSet) {
-	set.Func("scope", "scope to hold, as `tenant/kind:name` (required); several scopes are granted together or not at all", f.addScope)
+	set.Func("scope", "scope to hold, as `tenant/kind:name`; several scopes are granted together or not at all", f.addScope)
+	set.Func("any", "instead of --scope: any free device with these `labels`, such as model=pixel8,os=14; once for each device", f.addSelector)
 	set.Func("units", "`number` of units of the preceding --scope, if it has a capacity (default 1)", f.setUnits)
 	set.Func("reservation", "`id` of the reservation to use for the preceding --scope", f.setReservation)
 	set.Func("expected-version", "last known `epoch` of the preceding --scope; the run is refused if the scope was held since", f.setExpectedEpoch)
@@ -102,6 +105,8 @@ func (f *runFlags) addCommandFlags(set *pflag.FlagSet) {
 	set.BoolVar(&f.freeze, "freeze-on-uncertain", false, "pause the command while the lease cannot be confirmed")
 	set.BoolVar(&f.confine, "confine", false, "give the command a network in which only the sidecar answers")
 	set.StringVar(&f.check, "check", "", "shell `command` that gets the evidence of a blocked scope as JSON; exit code 0 reopens the scope, if its policy allows that")
+	f.keepOnFailure = cli.Period{Longest: maxDetach}
+	set.Var(&f.keepOnFailure, "keep-on-failure", "if the command fails, hold the scopes this long for debugging, before any reset; at most 24h")
 	set.StringVar(&f.statusFile, "status-file", "", "`file` to write lease, epoch and outcome to, as JSON")
 	set.BoolVarP(&f.verbose, "verbose", "v", false, "report the epoch and the cgroup of the command on standard error")
 }

@@ -71,9 +71,9 @@ func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, on
 	if r.mayBeAfterScript() {
 		parent = r.findKeyOfSameJob(ctx, c)
 	}
-	h, err := c.Acquire(ctx, r.request.scopes[0], append(options, client.Parent(parent))...)
+	h, err := r.request.send(ctx, c, append(options, client.Parent(parent))...)
 	if refused, ok := errors.AsType[*client.RefusedError](err); ok && refused.Scope == "" && parent != "" && isUnknownKey(ctx, c, parent) {
-		return c.Acquire(ctx, r.request.scopes[0], options...)
+		return r.request.send(ctx, c, options...)
 	}
 	return h, err
 }

@@ -3,6 +3,7 @@
 package run
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"os"
@@ -98,7 +99,7 @@ func (p *waitProgress) printReasonIfChanged() {
 	p.printWaitLine(what)
 	if p.live {
 		if first {
-			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain %s`\n", p.request.scopes[0])
+			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain %s`\n", cmp.Or(p.request.firstName(), p.event.Place.Request))
 		}
 		p.drawStatusLines()
 	}
@@ -152,6 +153,8 @@ func describeWaitReason(e client.Event, a scopeRequest) string {
 		return a.String() + " cannot be granted yet: " + reasonToPhrase.Replace(e.Place.Parked)
 	case e.Successor != nil:
 		return (&client.BusyError{Scope: e.Successor.Scope.String(), Holder: *e.Successor}).Error()
+	case e.Detail != "" && len(a.selectors) > 0: // it names them
+		return e.Detail
 	case e.Detail != "":
 		return a.String() + ": " + e.Detail
 	}

@@ -40,7 +40,7 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, foreignTenant))
 	case err.Reason != string(ownership.Blocked):
 		return fmt.Sprintf("%s was not granted: %s. See `forgeyard concurrency explain %s`", a, reasonToPhrase.Replace(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
-	case len(a.scopes) > 1: // the response does not say which of them is closed
+	case len(a.scopes) != 1: // the response does not say which of them is closed
 		return fmt.Sprintf("%s was not granted: %s. `forgeyard concurrency blocked` lists the closed scopes%s", a, err.Detail, formatExplainHint(err))
 	}
 	return fmt.Sprintf("%s is %s. See why with `forgeyard concurrency evidence %[1]s`. "+

@@ -24,15 +24,29 @@ import (
 
 // scopeRequest is a request to the authority, read from the flags.
 type scopeRequest struct {
-	scopes  []scope.Scope // the first stands for all
-	wait    time.Duration
-	lineage string
-	holder  lease.Holder
-	options []client.Option
+	scopes    []scope.Scope // the first stands for all. With selectors: none until they are granted
+	selectors []string
+	wait      time.Duration
+	lineage   string
+	holder    lease.Holder
+	options   []client.Option
 }
 
 // String returns the names of all scopes.
-func (a scopeRequest) String() string { return strings.Join(a.scopeNames(), " + ") }
+func (a scopeRequest) String() string {
+	if len(a.scopes) == 0 {
+		return a.describeSelectors()
+	}
+	return strings.Join(a.scopeNames(), " + ")
+}
+
+// firstName returns the name of the first scope, or "" until devices are chosen.
+func (a scopeRequest) firstName() string {
+	if len(a.scopes) == 0 {
+		return ""
+	}
+	return a.scopes[0].String()
+}
 
 func (a scopeRequest) scopeNames() []string {
 	texts := make([]string, len(a.scopes))
@@ -85,6 +99,9 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 
 // parseScopes reads the scopes with the flags of each.
 func (f *runFlags) parseScopes(a *scopeRequest) error {
+	if a.selectors = f.selectors; len(a.selectors) > 0 {
+		return f.checkDeviceFlags()
+	}
 	if len(f.scopes) == 0 || f.scopes[0].scope == "" {
 		return errors.New("--scope: must be given before the command, as tenant/kind:name, for example acme/environment:prod")
 	}

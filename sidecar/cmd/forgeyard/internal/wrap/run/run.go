@@ -46,19 +46,20 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app      *cli.App
-	flags    runFlags
-	request  scopeRequest
-	args     []string
-	clock    clock.Clock
-	secrets  redact.Process
-	network  *confine.Network // of the command; nil without a namespace of its own
-	status   Status
-	parent   string // secret: the key of the hold in which the run is nested; empty: none
-	awaited  bool   // the sidecar knows of the command, and waits for its end
-	killed   bool   // the command, because the hold had ended
-	mayCheck bool   // --check runs if a scope is blocked
-	unkept   error  // why the release has made no keep, if the sidecar has said so
+	app         *cli.App
+	flags       runFlags
+	request     scopeRequest
+	args        []string
+	clock       clock.Clock
+	secrets     redact.Process
+	network     *confine.Network // of the command; nil without a namespace of its own
+	status      Status
+	parent      string // secret: the key of the hold in which the run is nested; empty: none
+	awaited     bool   // the sidecar knows of the command, and waits for its end
+	killed      bool   // the command, because the hold had ended
+	interrupted bool   // a signal was passed on to the command
+	mayCheck    bool   // --check runs if a scope is blocked
+	unkept      error  // why the release has made no keep, if the sidecar has said so
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -76,7 +77,7 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	}
 	asked.options = append(asked.options, client.Origin(origin))
 	r := &scopeRun{app: a, flags: f, request: asked, args: args, clock: clock.System(), secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}}
-	r.status = Status{Scope: asked.scopes[0].String(), Reason: "waiting"}
+	r.status = Status{Scope: asked.firstName(), Reason: "waiting"}
 	if err := r.writeStatusFile(); err != nil {
 		return nil, fmt.Errorf("--status-file %q: must be a file that can be written: %w", f.statusFile, err)
 	}
@@ -126,7 +127,8 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 		}
 		return r.finishLost(err)
 	}
-	if !isKilledExitCode(group.Code()) || r.recordUnknownOutcome(ctx, at.Client, parts, group.Code()) {
+	kept := err == nil && !isKilledExitCode(group.Code()) && r.keepAfterFailure(ctx, hold, group.Code())
+	if !kept && (!isKilledExitCode(group.Code()) || r.recordUnknownOutcome(ctx, at.Client, parts, group.Code())) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, group.Code())...)
 	}
 	switch {
@@ -155,7 +157,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	}
 	w.Watch()
 	r.drainNetwork(h)
-	r.killed = w.Killed
+	r.killed, r.interrupted = w.Killed, w.Asked != ""
 	return w.Verdict()
 }
 
@@ -187,6 +189,7 @@ func (r *scopeRun) registerCommand(h *client.Hold, signals <-chan os.Signal) err
 // collectGrantedScopes records the lease and the epoch of each scope.
 func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 	var parts []client.Part
+	r.recordChosenDevices(h)
 	for i, s := range r.request.scopes {
 		part, err := h.Of(s)
 		if err != nil {

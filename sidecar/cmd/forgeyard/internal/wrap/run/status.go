@@ -110,7 +110,7 @@ func (r *scopeRun) finishRefused(err error) error {
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
 		return r.finishWaitTimeout(err, busy.Scope)
 	case errors.As(err, &refused) && refused.Reason == string(ownership.WaitTimeout):
-		return r.finishWaitTimeout(err, r.request.scopes[0].String())
+		return r.finishWaitTimeout(err, cmp.Or(r.request.firstName(), r.request.String()))
 	case errors.As(err, &refused) && refused.Reason == string(ownership.Blocked):
 		return r.finishWithStatus(cli.ExitBlocked, refused.Reason, formatRefusal(r.request, refused))
 	case errors.As(err, &refused) && refused.Reason == string(ownership.Superseded):

@@ -1,0 +1,50 @@
+package client
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// AcquireAny is Acquire for devices that the authority chooses: one for each selector, all or none.
+// A selector lists labels, as in "model=pixel8,os=14". On a node of several tenants it begins with one, as
+// in "acme/model=pixel8". Hold.Parts has the devices in the order of the selectors.
+//
+// Options that are about a named scope, its ordinal, its mode or its keep are refused.
+func (c *Client) AcquireAny(ctx context.Context, selectors []string, opts ...Option) (*Hold, error) {
+	return c.Acquire(ctx, scope.Scope{}, append([]Option{func(o *options) { o.request.Any = selectors }}, opts...)...)
+}
+
+// Labels returns the labels of a device in the inventory, however it was acquired. Other scopes have none.
+func (p Part) Labels() device.Labels {
+	labels, _ := device.NewLabels(p.lastEvent().GetLabels()) // the sidecar has checked them
+	return labels
+}
+
+// TakeOffline drains the device: nobody else gets it until an operator lifts the drain. The hold goes on.
+// A retry does no harm. Errors: *RefusedError, ErrUnreachable.
+func (p Part) TakeOffline(ctx context.Context, reason string) error {
+	if err := p.hold.c.TakeOffline(ctx, p.Key(), reason); err != nil {
+		return fmt.Errorf("take %s offline: %w", p.scope, err)
+	}
+	return nil
+}
+
+// TakeOffline is Part.TakeOffline for the hold with this key, which another process of the user may have.
+func (c *Client) TakeOffline(ctx context.Context, key, reason string) error {
+	_, err := pb.NewHeldDeviceServiceClient(c.conn).TakeOffline(ctx, &pb.TakeOfflineRequest{HoldKey: key, Reason: reason})
+	if status.Code(err) == codes.Unimplemented {
+		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to take a device offline (" + string(ability.Devices) + ")"}
+	}
+	if err != nil {
+		return toClientError(err)
+	}
+	return nil
+}

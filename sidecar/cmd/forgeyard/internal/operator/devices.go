@@ -1,0 +1,61 @@
+package operator
+
+import (
+	"strings"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// DevicesCommand returns `forgeyard devices`.
+func DevicesCommand(a *cli.App) *cobra.Command {
+	r := &pb.ListDevicesRequest{}
+	var pages cli.Pages
+	cmd := &cobra.Command{
+		Use: "devices", Short: "List the devices with their labels, state and holder", Args: cobra.NoArgs,
+		Long: "List the devices of the inventory. HOST is the node of the holder, or else the nodes that\ncan reach the device.",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewDeviceServiceClient(conn).ListDevices)
+				if status.Code(err) == codes.Unimplemented {
+					return &ability.OutdatedError{Side: ability.Authority, Unknown: "an inventory (" + string(ability.Devices) + ")"}
+				}
+				if err != nil {
+					return err
+				}
+				if cli.Empty(list) && r.GetScope() == "" && r.GetLabels() == "" {
+					a.Say("you can see no device; the inventory is under `devices` in the configuration of the authority")
+				}
+				return a.PrintList(pages, list, func(g *show.Grid) { writeDeviceRows(g, list.GetDevices()) })
+			})
+		},
+	}
+	cmd.Flags().StringVar(&r.Scope, "scope", "", "only this device, or those that match a pattern such as 'acme/device:rack-*'")
+	cmd.Flags().StringVar(&r.Labels, "any", "", "only devices with these `labels`, such as model=pixel8")
+	pages.Flags(cmd, "devices")
+	cli.ListsAnySite(cmd)
+	return cmd
+}
+
+func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
+	g.Row("DEVICE", "LABELS", "STATE", "HOLDER", "HOST", "WHY")
+	for _, d := range devices {
+		var holders, hosts []string
+		for _, l := range d.GetLeases() {
+			holders, hosts = append(holders, show.Holder(l.GetHolder())), append(hosts, l.GetNode())
+		}
+		if len(hosts) == 0 {
+			hosts = d.GetNodes()
+		}
+		labels, _ := device.NewLabels(d.GetLabels()) // the authority has checked them
+		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), d.GetReason())
+	}
+}
