@@ -98,11 +98,22 @@ func (g *waitGraph) findObstacles(j *machine.Job) (stuck []bool) {
 			stuck = append(stuck, g.stuck[g.world.jobs[waiter.Holder.ID]])
 		}
 		return stuck
+	case len(j.Plan().Any) > 0:
+		return []bool{slices.ContainsFunc(j.Plan().Any, func(model string) bool { return g.lacksDevices(j, model) })}
 	}
 	for _, name := range j.Plan().Scopes {
 		stuck = append(stuck, g.findScopeObstacles(j, name)...)
 	}
 	return stuck
+}
+
+// lacksDevices reports whether too few devices of a model are left for a job, beside those that are stuck.
+func (g *waitGraph) lacksDevices(j *machine.Job, model string) bool {
+	left := slices.DeleteFunc(g.site.Devices(model), func(name string) bool {
+		obstacles := g.findScopeObstacles(j, name)
+		return len(obstacles) > 0 && !slices.Contains(obstacles, false)
+	})
+	return len(left) < len(slices.DeleteFunc(slices.Clone(j.Plan().Any), func(other string) bool { return other != model }))
 }
 
 func (g *waitGraph) findScopeObstacles(j *machine.Job, name string) (stuck []bool) {

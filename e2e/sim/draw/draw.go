@@ -61,6 +61,9 @@ func Story(seed uint64) story.Story {
 	if seed >= firstWithGrace {
 		a.useGrace()
 	}
+	if seed >= firstWithDevices && a.OneIn(3) {
+		a.useDevices()
+	}
 	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines

@@ -60,6 +60,9 @@ func Sites(seed uint64) story.Story {
 	} else {
 		a.useOldReplicas()
 	}
+	if seed >= firstSitesWithDevices && a.OneIn(3) {
+		a.useDevices()
+	}
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }

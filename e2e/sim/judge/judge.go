@@ -68,6 +68,9 @@ func (g *Grant) String() string {
 	return fmt.Sprintf("lease %d of %s%s", g.number, g.lease.Scope.Name(), g.of.at)
 }
 
+// Scope returns what was granted.
+func (g *Grant) Scope() scope.Scope { return g.lease.Scope }
+
 // ledger is the truth about one scope.
 type ledger struct {
 	policy  lease.Policy

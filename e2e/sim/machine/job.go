@@ -62,7 +62,7 @@ func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.onDeadline}
 	j.pause.due = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.updatePause}
 	switch {
-	case m.kernel.Dead() || len(plan.Scopes) == 0 && plan.Key == "":
+	case m.kernel.Dead() || len(plan.Scopes)+len(plan.Any) == 0 && plan.Key == "":
 		j.conclude(Refused)
 		return j
 	case related != nil && plan.After != "":

@@ -1,7 +1,11 @@
 package machine
 
 import (
+	"slices"
+
 	"github.com/forgeyard/concurrency/e2e/sim/site"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -10,9 +14,9 @@ import (
 // request returns what a job asks for.
 func (j *Job) request() node.Start {
 	plan := &j.plan
-	scopeRequests, keys := make([]node.Ask, len(plan.Scopes)), make([]ownership.Key, len(plan.Scopes))
-	for i, name := range plan.Scopes {
-		scopeRequests[i].Scope = site.Scope(name)
+	scopeRequests := j.asks()
+	keys := make([]ownership.Key, len(scopeRequests))
+	for i := range keys {
 		copy(keys[i][:], j.host.newName())
 	}
 	scopeRequests[0].Units, scopeRequests[0].Reservation = plan.Units, j.host.Site.Person.Reservation(plan.Reservation)
@@ -41,6 +45,29 @@ func (j *Job) request() node.Start {
 		r.Lineage = plan.Job // a request without a lineage is in no search for deadlocks
 	}
 	return node.Start{Request: r, Keys: keys}
+}
+
+func (j *Job) asks() (all []node.Ask) {
+	queue, _ := device.Queue(site.Tenant)
+	for _, model := range j.plan.Any {
+		all = append(all, node.Ask{Scope: queue, Labels: device.Labels("model=" + model)})
+	}
+	for _, name := range j.plan.Scopes {
+		all = append(all, node.Ask{Scope: site.Scope(name)})
+	}
+	return all
+}
+
+// checkDevices judges that a job has the devices that it has asked for. Its plan names them from now on.
+func (j *Job) checkDevices() {
+	for i, model := range j.plan.Any {
+		name := site.NameOf(j.grants[i].Scope())
+		if !slices.Contains(j.host.Site.Devices(model), name) || slices.Contains(j.plan.Scopes, name) {
+			j.host.judge.Break("I8", "%s has asked for another device of the model %s, and has got %s", j, model, j.grants[i])
+		}
+		j.host.notes.Count(story.DeviceChosen)
+		j.plan.Scopes = append(j.plan.Scopes, name)
+	}
 }
 
 func (j *Job) binding(work string) node.Binding {

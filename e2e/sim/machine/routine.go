@@ -18,6 +18,7 @@ func (j *Job) beginWork() {
 		g.CheckOrdinal(j.plan, j.startedAt)
 		j.grants = append(j.grants, g)
 	}
+	j.checkDevices()
 	j.checkAlone()
 	j.work()
 }

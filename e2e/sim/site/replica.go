@@ -41,7 +41,7 @@ func (s *Site) startReplica(number int, files *disk) {
 	}
 	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, disk: files}
 	r.Replica = must(inmemory.New(inmemory.Config{
-		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Outside: &files.outside,
+		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Devices: s.devices, Outside: &files.outside,
 		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.checkDefects,
 		Site: s.Judge.Site, Link: link{r}, Domains: files.domains, Recovers: number >= s.old, Lossless: s.lossless,
 	}))

@@ -32,6 +32,7 @@ type Site struct {
 	dice     agenda.Dice
 	policy   policy.Config
 	quotas   inmemory.Quotas
+	devices  []inmemory.Device
 	scopes   []scope.Scope // of the story
 	timing   inmemory.Timing
 	database database
@@ -50,7 +51,9 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
 	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
 	for _, sc := range scopes {
-		s.scopes = append(s.scopes, Scope(sc.Name))
+		if s.scopes = append(s.scopes, Scope(sc.Name)); sc.Model != "" {
+			s.devices = append(s.devices, inmemory.Device{Scope: Scope(sc.Name).String(), Labels: map[string]string{"model": sc.Model}})
+		}
 	}
 	if as.Site {
 		s.becomeSite()
@@ -100,6 +103,16 @@ func must[T any](value T, err error) T {
 		panic(err)
 	}
 	return value
+}
+
+// Devices returns the names of the devices of a model.
+func (s *Site) Devices(model string) (names []string) {
+	for _, d := range s.devices {
+		if d.Labels["model"] == model {
+			names = append(names, strings.TrimPrefix(d.Scope, Tenant+"/"))
+		}
+	}
+	return names
 }
 
 // Replica returns the present process of a replica. Numbers wrap around.

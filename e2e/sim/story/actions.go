@@ -51,6 +51,7 @@ const (
 	HoldSuspended    = "hold suspended"
 	CommandResumed   = "suspended, resumed"
 	PausedKilled     = "suspended, killed"
+	DeviceChosen     = "device chosen"
 )
 
 func actionVerbs() []Verb {
@@ -62,5 +63,5 @@ func Actions() []string {
 	return append(Names(actionVerbs()),
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, QuotaRejected,
-		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled)
+		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, DeviceChosen)
 }

@@ -29,6 +29,7 @@ type (
 		PassFor          time.Duration // needs MaxHold
 		Hard             bool          // reservations
 		Reconcile        bool          // after an unclean end, whatever its kind
+		Model            string        // puts a device into the inventory, with this value of the label model
 	}
 	// Node starts a machine with a sidecar.
 	Node struct {
@@ -47,7 +48,8 @@ type (
 		Job         string
 		On          string // a node
 		Scopes      []string
-		Units       int // of the first scope
+		Any         []string // instead of Scopes: the model of each device, which the authority chooses
+		Units       int      // of the first scope
 		Wait        time.Duration
 		Patient     bool
 		Priority    int

@@ -1,0 +1,46 @@
+package draw
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+)
+
+// The first seeds whose stories can have an inventory.
+const firstWithDevices, firstSitesWithDevices = 680, 140
+
+// useDevices adds three devices of two models. It changes most jobs so that they ask for any of them or
+// name one, and turns some decisions of operators to them.
+func (a *author) useDevices() {
+	devices := []story.Scope{{Name: "device:a1", Model: "a"}, {Name: "device:a2", Model: "a"}, {Name: "device:b1", Model: "b"}}
+	for i, line := range a.lines {
+		name := oneOf(a, devices...).Name
+		switch v := line.Do.(type) {
+		case story.Run:
+			a.lines[i].Do = a.wantDevices(v, name)
+		case story.ForceRelease:
+			v.Scope = oneOf(a, v.Scope, name)
+			a.lines[i].Do = v
+		case story.Drain:
+			v.Scope = oneOf(a, v.Scope, name)
+			a.lines[i].Do = v
+		}
+	}
+	for _, d := range devices {
+		d.MaxHold = rarely(a, 8, 25*time.Second)
+		a.add(0, d)
+	}
+}
+
+func (a *author) wantDevices(v story.Run, name string) story.Run {
+	isPlain := v.Key == "" && v.Reservation == "" && v.After == "" && v.KeepFor == 0 && !v.IfKept && v.Ordinal == 0 && !v.Override
+	switch {
+	case !isPlain || a.OneIn(4):
+	case a.OneIn(4):
+		v.Scopes, v.Units = append([]string{name}, v.Scopes[1:]...), 0
+	default:
+		v.Any = oneOf(a, []string{"a"}, []string{"a"}, []string{"b"}, []string{"a", "a"}, []string{"b", "a"})
+		v.Scopes, v.Units, v.Supersede, v.Latest = nil, 0, false, false
+	}
+	return v
+}
