@@ -30,59 +30,59 @@ const losslessFailover = "lossless"
 // Config is the authority's configuration, as file, environment and flags give
 // it.
 type Config struct {
-	Store          StoreConfig        `config:"store"`
-	Listen         ListenConfig       `config:"listen"`
-	TLS            TLSConfig          `config:"tls"`
-	ReceiptKeyFile string             `config:"receipt_key_file"` // 64 hexadecimal digits, the same for all replicas
-	Signing        SigningConfig      `config:"signing"`
-	Site           SiteConfig         `config:"site"`
-	Timing         TimingConfig       `config:"timing"`
-	Policy         policy.Config      `config:"policy"`
-	People         PeopleConfig       `config:"people"`
-	Nodes          []access.NodeGrant `config:"nodes"`
-	Join           []join.Rule        `config:"join"`       // who may join with an identity token
-	RolesFile      string             `config:"roles_file"` // more entries for users and nodes
-	Quotas         quota.Config       `config:"quotas"`
-	Retention      KeepConfig         `config:"retention"`
-	Dashboard      DashboardConfig    `config:"dashboard"`
-	Doctor         DoctorConfig       `config:"doctor"`
-	Tracing        otlp.Config        `config:"tracing"`
-	Log            LogConfig          `config:"log"`
-	Profiling      bool               `config:"profiling"` // serve /debug/pprof/ at listen.ops
+	Store          StoreConfig        `config:"store"`            // database of the leases
+	Listen         ListenConfig       `config:"listen"`           // addresses of the listeners
+	TLS            TLSConfig          `config:"tls"`              // certificates and keys, as PEM files
+	ReceiptKeyFile string             `config:"receipt_key_file"` // file with a secret of 64 hexadecimal digits, the same on all replicas; required
+	Signing        SigningConfig      `config:"signing"`          // signed fencing tokens
+	Site           SiteConfig         `config:"site"`             // this authority as one of several sites, the same on all replicas
+	Timing         TimingConfig       `config:"timing"`           // timeouts and intervals
+	Policy         policy.Config      `config:"policy"`           // rules for scopes and for idempotency keys
+	People         PeopleConfig       `config:"people"`           // users of the operator API and their roles
+	Nodes          []access.NodeGrant `config:"nodes"`            // scopes that nodes may acquire. A node that no entry matches is limited to its tenants only
+	Join           []join.Rule        `config:"join"`             // rules by which pods and CI jobs join with an identity token
+	RolesFile      string             `config:"roles_file"`       // YAML file with more entries under `people` and `nodes`
+	Quotas         quota.Config       `config:"quotas"`           // quotas and rate limits. The last rule that matches decides
+	Retention      KeepConfig         `config:"retention"`        // how long records are kept
+	Dashboard      DashboardConfig    `config:"dashboard"`        // web pages on `listen.people`
+	Doctor         DoctorConfig       `config:"doctor"`           // thresholds of the health checks
+	Tracing        otlp.Config        `config:"tracing"`          // export of spans over OTLP/HTTP
+	Log            LogConfig          `config:"log"`              // logging
+	Profiling      bool               `config:"profiling"`        // serve `/debug/pprof/` on `listen.ops`, without authentication
 }
 
 // StoreConfig says where the records are.
 type StoreConfig struct {
-	Kind       string `config:"kind"`
-	Path       string `config:"path"`        // sqlite
-	MemoryPath string `config:"memory_path"` // restore marker: never restored together with the database
-	URL        string `config:"url"`         // postgres; holds a password, never printed
-	ListenURL  string `config:"listen_url"`  // postgres, bypassing any pooler: for notices of other replicas; empty: url
-	MaxConns   int    `config:"max_conns"`   // postgres
-	Failover   string `config:"failover"`    // postgres; "lossless" declares that every failover has every commit
+	Kind       string `config:"kind"`        // kind of database; one of: sqlite, postgres
+	Path       string `config:"path"`        // database file, required for SQLite
+	MemoryPath string `config:"memory_path"` // restore marker file, never restored with the database. SQLite requires it, in another directory than `store.path`
+	URL        string `config:"url"`         // connection URL, required for Postgres. It is never printed
+	ListenURL  string `config:"listen_url"`  // Postgres URL that bypasses a pooler, for notifications between replicas; default: `store.url`
+	MaxConns   int    `config:"max_conns"`   // maximum number of connections to Postgres, at least 2
+	Failover   string `config:"failover"`    // declares that no failover of Postgres loses a commit; one of: lossless
 }
 
 // ListenConfig holds one address for each kind of caller.
 type ListenConfig struct {
-	Nodes  string `config:"nodes"`  // sidecars: mutual TLS
-	People string `config:"people"` // operator API: gRPC and JSON over TLS
-	Ops    string `config:"ops"`    // plain HTTP: health and metrics
+	Nodes  string `config:"nodes"`  // host:port for sidecars, with mutual TLS
+	People string `config:"people"` // host:port of the operator API and the dashboard, with TLS
+	Ops    string `config:"ops"`    // host:port for health checks and metrics, without TLS or authentication
 }
 
 // TLSConfig names PEM files.
 type TLSConfig struct {
-	Certificate string        `config:"certificate"` // of the server
-	Key         string        `config:"key"`
-	CA          string        `config:"ca"`          // that nodes' certificates are checked against
-	NodeCAKey   string        `config:"node_ca_key"` // key of ca, for enrolment; empty: nodes cannot enrol here
-	TrustDomain string        `config:"trust_domain"`
-	NodeLife    time.Duration `config:"node_certificate_life"`
+	Certificate string        `config:"certificate"`           // server certificate; required
+	Key         string        `config:"key"`                   // private key of the server certificate; required
+	CA          string        `config:"ca"`                    // CA that verifies the certificates of nodes; required
+	NodeCAKey   string        `config:"node_ca_key"`           // private key of `tls.ca`. Without it, nodes cannot enrol here
+	TrustDomain string        `config:"trust_domain"`          // trust domain in the certificates of nodes
+	NodeLife    time.Duration `config:"node_certificate_life"` // lifetime of a node's certificate, at least 1h
 }
 
 // SigningConfig is for guards that trust signed tokens only.
 type SigningConfig struct {
-	KeyFile string        `config:"key_file"` // of package signed, the same for all replicas; empty: nothing is signed
-	Life    time.Duration `config:"life"`     // of each token
+	KeyFile string        `config:"key_file"` // Ed25519 private keys as PEM, the same on all replicas. The first one signs. Without it, no token is signed
+	Life    time.Duration `config:"life"`     // lifetime of a signed token, at least 1m
 }
 
 // TimingConfig holds the figures of DESIGN 4 that are the authority's.
@@ -90,9 +90,9 @@ type TimingConfig = replica.Timing
 
 // PeopleConfig lists the users of the operator API.
 type PeopleConfig struct {
-	Tokens []access.Token  `config:"tokens"`
-	Users  []access.Member `config:"users"`
-	Groups []access.Member `config:"groups"`
+	Tokens []access.Token  `config:"tokens"` // bearer tokens
+	Users  []access.Member `config:"users"`  // users of the identity provider
+	Groups []access.Member `config:"groups"` // groups of the identity provider
 }
 
 // KeepConfig is the retention: it says how long rows are kept.
@@ -100,8 +100,8 @@ type KeepConfig = replica.Retention
 
 // LogConfig says what is logged and how.
 type LogConfig struct {
-	Level  string `config:"level"`
-	Format string `config:"format"`
+	Level  string `config:"level"`  // lowest level that is logged; one of: debug, info, warn, error
+	Format string `config:"format"` // format of log lines; one of: json, console
 }
 
 // DefaultConfig holds the defaults of DESIGN 4; addresses are loopback.

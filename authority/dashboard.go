@@ -24,21 +24,21 @@ const providerTimeout = 10 * time.Second
 
 // DashboardConfig is for the pages on the port of the operator API.
 type DashboardConfig struct {
-	Enabled bool       `config:"enabled"`
-	URL     string     `config:"url"`      // at which browsers reach it; needed for oidc
-	EmbedIn []string   `config:"embed_in"` // origins whose pages may frame the page of a job
-	OIDC    OIDCConfig `config:"oidc"`
+	Enabled bool       `config:"enabled"`  // serve the dashboard
+	URL     string     `config:"url"`      // URL at which browsers reach the dashboard, required for `dashboard.oidc`
+	EmbedIn []string   `config:"embed_in"` // origins that may embed the page of a job in a frame
+	OIDC    OIDCConfig `config:"oidc"`     // sign-in with OpenID Connect
 }
 
 // OIDCConfig names an OpenID Connect provider. Without an issuer, users sign in with tokens only.
 type OIDCConfig struct {
-	Issuer           string   `config:"issuer"`
-	ClientID         string   `config:"client_id"`
-	ClientSecretFile string   `config:"client_secret_file"` // empty: a public client
-	CA               string   `config:"ca"`                 // of the provider; empty: those of the system
-	Scopes           []string `config:"scopes"`             // beside openid; none: email and profile
-	NameClaim        string   `config:"name_claim"`         // empty: email
-	GroupsClaim      string   `config:"groups_claim"`       // empty: groups
+	Issuer           string   `config:"issuer"`             // URL of the identity provider. Without it, users sign in with tokens only
+	ClientID         string   `config:"client_id"`          // client id of the dashboard at the identity provider
+	ClientSecretFile string   `config:"client_secret_file"` // file with the client secret. Without it, the client is public
+	CA               string   `config:"ca"`                 // PEM file that verifies the identity provider; default: system CAs
+	Scopes           []string `config:"scopes"`             // OAuth scopes to request besides `openid`; default: `[email, profile]`
+	NameClaim        string   `config:"name_claim"`         // claim with the name of the user; default: `email`
+	GroupsClaim      string   `config:"groups_claim"`       // claim with the groups of the user; default: `groups`
 }
 
 func (c DashboardConfig) validate(p *conffile.Problems) {

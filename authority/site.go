@@ -33,10 +33,10 @@ const (
 
 // SiteConfig makes the authority one of several sites. It is the same for all replicas.
 type SiteConfig struct {
-	Name    string        `config:"name"`     // empty: the authority is no site
-	KeyFile string        `config:"key_file"` // of package signed
-	DownFor time.Duration `config:"down_for"` // how long another site must have been down before a takeover
-	CAFile  string        `config:"ca_file"`  // further roots for the listeners of other sites
+	Name    string        `config:"name"`     // name of this site. Without it, the authority is not a site
+	KeyFile string        `config:"key_file"` // private key of this site, from `forgeyard-authority site-key`
+	DownFor time.Duration `config:"down_for"` // how long another site must have been down before a takeover, at least 10s
+	CAFile  string        `config:"ca_file"`  // PEM file with more CAs that verify other sites
 }
 
 func (c SiteConfig) validate(p *conffile.Problems) {

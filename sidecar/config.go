@@ -28,92 +28,87 @@ const Software = "forgeyard-sidecar"
 // Config is the sidecar's configuration, as file, environment and flags give
 // it.
 type Config struct {
-	Node          string           `config:"node"`
-	Place         string           `config:"place"`    // for users: the zone, rack or lab; optional
-	DataDir       string           `config:"data_dir"` // private; one sidecar has it
-	Authority     AuthorityConfig  `config:"authority"`
-	Session       SessionConfig    `config:"session"`
-	SettleTimeout time.Duration    `config:"settle_timeout"` // for outcomes, before a release says "unknown"
-	Local         LocalConfig      `config:"local"`
-	Proxy         ProxyConfig      `config:"proxy"`
-	Providers     []ProviderConfig `config:"providers"`
-	Cleaning      []CleaningConfig `config:"cleaning"`
-	Ops           OpsConfig        `config:"ops"`
-	Log           LogConfig        `config:"log"`
-	Tracing       otlp.Config      `config:"tracing"`
-	ReleaseOnStop bool             `config:"release_on_stop"`
-	Job           JobConfig        `config:"job"`
-	Profiling     bool             `config:"profiling"` // serve /debug/pprof/ at ops.listen
+	Node          string           `config:"node"`            // name of this node; required
+	Place         string           `config:"place"`           // zone, rack or lab, shown with the health of the node
+	DataDir       string           `config:"data_dir"`        // private directory of this sidecar. Never copy or share it; required
+	Authority     AuthorityConfig  `config:"authority"`       // connection to the authority
+	Session       SessionConfig    `config:"session"`         // timeouts of the session that renews all leases of this node
+	SettleTimeout time.Duration    `config:"settle_timeout"`  // how long a release waits for requests in flight before their outcome is unknown
+	Local         LocalConfig      `config:"local"`           // local API for jobs
+	Proxy         ProxyConfig      `config:"proxy"`           // proxy that fences requests to providers
+	Providers     []ProviderConfig `config:"providers"`       // services that jobs reach through the sidecar
+	Cleaning      []CleaningConfig `config:"cleaning"`        // reset hooks, for scopes with `on_unclean_end: clean`
+	Ops           OpsConfig        `config:"ops"`             // listener for health checks and metrics
+	Log           LogConfig        `config:"log"`             // logging
+	Tracing       otlp.Config      `config:"tracing"`         // export of spans over OTLP/HTTP
+	ReleaseOnStop bool             `config:"release_on_stop"` // release all leases on SIGTERM, instead of keeping them for a restart
+	Job           JobConfig        `config:"job"`             // a sidecar for one job, in a pod or on a hosted runner
+	Profiling     bool             `config:"profiling"`       // serve `/debug/pprof/` on `ops.listen`, without authentication
 }
 
 // AuthorityConfig says where the authority is and how this node proves itself.
 type AuthorityConfig struct {
-	Addresses       []string `config:"addresses"`        // host:port of the node listeners of all replicas, tried in turn, in a random order
-	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, for enrolment
-	Site            string   `config:"site"`             // the only one to work with; empty: any
-	CAFile          string   `config:"ca_file"`          // trusted for the authority
-	JoinTokenFile   string   `config:"join_token_file"`  // a join token, or the identity token of a pod or a CI job
-	CertificateFile string   `config:"certificate_file"` // given, instead of enrolment
-	KeyFile         string   `config:"key_file"`
+	Addresses       []string `config:"addresses"`        // host:port of `listen.nodes` of each replica, tried in random order; required
+	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, required for enrolment
+	Site            string   `config:"site"`             // name of the only site to connect to; default: any
+	CAFile          string   `config:"ca_file"`          // PEM file that verifies the authority; required
+	JoinTokenFile   string   `config:"join_token_file"`  // file with a join token, or the identity token of a pod or CI job, required for enrolment
+	CertificateFile string   `config:"certificate_file"` // certificate of this node as PEM, instead of enrolment. It is read for each connection
+	KeyFile         string   `config:"key_file"`         // private key of `authority.certificate_file`
 }
 
 // SessionConfig is the budget of DESIGN 4.6; the lock delay is the authority's.
 type SessionConfig struct {
-	TTL            time.Duration `config:"ttl"`
-	Interval       time.Duration `config:"interval"`
-	UncertainAfter time.Duration `config:"uncertain_after"`
-	KillGrace      time.Duration `config:"kill_grace"`
-	Margin         time.Duration `config:"margin"`
-	// Grace is how long after the hard deadline the paused command of `forgeyard run` may still continue.
-	Grace time.Duration `config:"grace"`
+	TTL            time.Duration `config:"ttl"`             // time after the last heartbeat at which the session expires
+	Interval       time.Duration `config:"interval"`        // time between heartbeats, below `session.uncertain_after`
+	UncertainAfter time.Duration `config:"uncertain_after"` // time without a confirmed heartbeat after which new mutations are rejected. With `kill_grace` it must be below `ttl` - `margin`
+	KillGrace      time.Duration `config:"kill_grace"`      // time between SIGTERM and the hard deadline, at which a command gets SIGKILL
+	Margin         time.Duration `config:"margin"`          // time between the hard deadline and the expiry, at least 500ms. With `timing.lock_delay` it must reach 500ms + `ttl` / 5
+	Grace          time.Duration `config:"grace"`           // how long after the hard deadline a paused command may still resume. With 0 it is ended instead of paused
 }
 
 // LocalConfig is the local API, which controllers call.
 type LocalConfig struct {
-	Socket string `config:"socket"` // default: sidecar.sock in data_dir, which callers of the same user find by themselves
+	Socket string `config:"socket"` // path of the unix socket; default: `sidecar.sock` in `data_dir`
 }
 
 // ProxyConfig is the base-URL listener.
 type ProxyConfig struct {
-	Listen    string        `config:"listen"` // loopback only
-	CallLimit time.Duration `config:"call_limit"`
-	BodyLimit int64         `config:"body_limit"` // bytes
-	// Where the certificate is written that clients of intercepted providers have to
-	// trust. It is good for these providers alone.
-	CAFile string `config:"ca_file"`
+	Listen    string        `config:"listen"`     // loopback host:port of the base URLs. Port 0 picks a free one, which restarts reuse
+	CallLimit time.Duration `config:"call_limit"` // timeout for a provider's response, or for the start of a stream
+	BodyLimit int64         `config:"body_limit"` // maximum body of a mutation, in bytes
+	CAFile    string        `config:"ca_file"`    // file to which the sidecar writes the CA that clients of intercepted providers must trust
 }
 
 // OpsConfig is the listener for metrics and readiness; empty: none.
 type OpsConfig struct {
-	Listen string `config:"listen"`
+	Listen string `config:"listen"` // host:port, without TLS or authentication; default: no listener
 }
 
 // LogConfig says what is logged and how.
 type LogConfig struct {
-	Level  string `config:"level"`
-	Format string `config:"format"`
+	Level  string `config:"level"`  // lowest level that is logged; one of: debug, info, warn, error
+	Format string `config:"format"` // format of log lines; one of: json, console
 }
 
 // ProviderConfig is one upstream. One that speaks HTTP has routes; raw
 // connections go to a tcp:// or unix:// one.
 type ProviderConfig struct {
-	Name    string   `config:"name"`
-	URL     string   `config:"url"`
-	Aliases []string `config:"aliases"` // what it calls itself in its responses, where that is not url
-	Scopes  []string `config:"scopes"`  // patterns of those that may use it; empty: all
-	// Each hold gets an address of its own for it, with nothing in front of the
-	// provider's paths: for clients that take a host and no URL.
-	OwnAddress bool          `config:"own_address"`
-	OwnSocket  bool          `config:"own_socket"` // the same as a unix socket
-	Intercept  bool          `config:"intercept"`  // also intercept TLS that comes over HTTPS_PROXY for its hosts, with a certificate of this machine
-	Networks   []string      `config:"networks"`   // of a connect:// provider: where its names may lead to
-	CAFile     string        `config:"ca_file"`    // empty: the system's roots
-	Profile    string        `config:"profile"`    // of package profile: what is known of its operations
-	Routes     []route.Route `config:"routes"`     // matched before the profile's
+	Name       string        `config:"name"`        // name in base URLs and in `FORGEYARD_URL_<NAME>`; required
+	URL        string        `config:"url"`         // address of the service: `http://`, `https://`, `tcp://`, `unix://` or `connect://`; required
+	Aliases    []string      `config:"aliases"`     // other URLs that the provider uses for itself in responses
+	Scopes     []string      `config:"scopes"`      // patterns of the scopes whose holders may use the provider; default: all
+	OwnAddress bool          `config:"own_address"` // give each hold its own host:port for the provider, for clients that take no URL
+	OwnSocket  bool          `config:"own_socket"`  // like `own_address`, with a unix socket
+	Intercept  bool          `config:"intercept"`   // terminate TLS that arrives through `HTTPS_PROXY` for this host, to fence each request
+	Networks   []string      `config:"networks"`    // CIDR ranges to which the names of a `connect://` provider may resolve
+	CAFile     string        `config:"ca_file"`     // PEM file that verifies the provider; default: system CAs
+	Profile    string        `config:"profile"`     // built-in routes of a known API, such as `kubernetes` or `s3`
+	Routes     []route.Route `config:"routes"`      // routes that are matched before those of the profile. The first match decides
 
-	FencingSignature bool `config:"fencing_signature"` // it accepts only tokens that the authority has signed
+	FencingSignature bool `config:"fencing_signature"` // send signed fencing tokens. The authority needs `signing.key_file`
 
-	Leader *leader.Settings `config:"leader"` // of profile kubernetes: fences a controller by its Lease
+	Leader *leader.Settings `config:"leader"` // fence a Kubernetes controller by its Lease. It needs `profile: kubernetes`
 }
 
 // DefaultConfig holds the defaults of DESIGN 4.

@@ -20,10 +20,10 @@ import (
 
 // JobConfig makes a sidecar serve one job and end with it, as in a pod or on a hosted runner.
 type JobConfig struct {
-	Enabled      bool          `config:"enabled"`
-	PIDFile      string        `config:"pid_file"`      // the job writes the id of its process there; empty: only a signal ends the sidecar
-	StartTimeout time.Duration `config:"start_timeout"` // for pid_file to be written
-	StopTimeout  time.Duration `config:"stop_timeout"`  // for the last calls of the job, after a signal or the end of its process
+	Enabled      bool          `config:"enabled"`       // serve one job, and exit with it
+	PIDFile      string        `config:"pid_file"`      // file to which the job writes its process id. Without it, only a signal stops the sidecar
+	StartTimeout time.Duration `config:"start_timeout"` // timeout for the job to write `job.pid_file`
+	StopTimeout  time.Duration `config:"stop_timeout"`  // timeout for the last requests of the job, after a signal or the exit of its process
 }
 
 func (j JobConfig) validate(p *conffile.Problems) {

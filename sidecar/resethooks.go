@@ -17,9 +17,9 @@ import (
 // CleaningConfig is a reset hook: a command that returns a scope to the state that its next holder
 // expects.
 type CleaningConfig struct {
-	Match   string        `config:"match"`   // pattern of scopes; the first that matches counts
-	Command []string      `config:"command"` // program and arguments
-	Timeout time.Duration `config:"timeout"` // then it has failed, and the scope is quarantined
+	Match   string        `config:"match"`   // scope pattern. The first hook that matches runs; required
+	Command []string      `config:"command"` // program and arguments; required
+	Timeout time.Duration `config:"timeout"` // time after which the hook has failed and the scope is quarantined; required
 }
 
 func (c Config) parseResetHooks() ([]resethook.Hook, error) {

@@ -11,10 +11,9 @@ import (
 
 // Config is the policy section of a configuration.
 type Config struct {
-	Version uint64 `config:"version"`
-	Rules   []Rule `config:"rules"`
-	// Operations are about idempotency keys.
-	Operations []OperationRule `config:"operations"`
+	Version    uint64          `config:"version"`    // version of the policy. Raise it with each change
+	Rules      []Rule          `config:"rules"`      // rules for scopes. If several matching rules set a key, the last one wins
+	Operations []OperationRule `config:"operations"` // rules for idempotency keys. If several matching rules set a key, the last one wins
 }
 
 // DefaultConfig has no rules: the defaults of the kinds apply.

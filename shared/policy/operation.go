@@ -11,11 +11,11 @@ import (
 // OperationRule changes how operations treat their idempotency keys. Empty fields
 // leave what was there.
 type OperationRule struct {
-	Match       string                `config:"match"`        // tenant/operation, with * for any run of characters
-	Why         string                `config:"why"`          // for users
-	Retention   time.Duration         `config:"retention"`    // how long an outcome is returned for its key, at least
-	RetryFailed *bool                 `config:"retry_failed"` // whether a failed request executes again; absent: only if the caller asks for it
-	OnDuplicate idempotency.Duplicate `config:"on_duplicate"` // attach or reject
+	Match       string                `config:"match"`        // `tenant/operation`, with `*` for any characters; required
+	Why         string                `config:"why"`          // reason for the rule, shown to users
+	Retention   time.Duration         `config:"retention"`    // minimum time for which the outcome of a key is kept, 1m to 9600h
+	RetryFailed *bool                 `config:"retry_failed"` // whether a retry executes a failed request again; default: if the caller asks
+	OnDuplicate idempotency.Duplicate `config:"on_duplicate"` // whether a retry gets the first outcome or is rejected
 }
 
 // Operation is how an operation of a tenant treats its keys; later rules override

@@ -10,36 +10,36 @@ import (
 // Rule changes the policy of the scopes that it matches. Empty fields leave
 // what was there.
 type Rule struct {
-	Match        string             `config:"match"` // tenant/kind:name, with * for any run of characters
-	Why          string             `config:"why"`   // for users
-	Requirement  lease.Requirement  `config:"requirement"`
-	Capacity     int                `config:"capacity"`     // makes the requirement capacity
-	MaxParallel  int                `config:"max_parallel"` // the same, as workflow groups call it
-	MinTTL       time.Duration      `config:"min_ttl"`
-	MaxTTL       time.Duration      `config:"max_ttl"`
-	LockDelay    time.Duration      `config:"lock_delay"`
-	ClaimTimeout time.Duration      `config:"claim_timeout"`
-	MaxHold      time.Duration      `config:"max_hold"`
-	MaxKeep      time.Duration      `config:"max_keep"`
-	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`
-	Confirm      Confirm            `config:"confirm"`
-	Confine      Confine            `config:"confine" json:",omitempty"`
-	Check        Check              `config:"check" json:",omitempty"`
+	Match        string             `config:"match"`                     // `tenant/kind:name`, with `*` for any characters; required
+	Why          string             `config:"why"`                       // reason for the rule, shown to users
+	Requirement  lease.Requirement  `config:"requirement"`               // how many jobs may hold the scope: any number, any number that know its epoch, one, or `capacity`
+	Capacity     int                `config:"capacity"`                  // number of units, 1 to 10,000. It implies `requirement: capacity`
+	MaxParallel  int                `config:"max_parallel"`              // another name for `capacity`
+	MinTTL       time.Duration      `config:"min_ttl"`                   // minimum `session.ttl` of a holder's sidecar
+	MaxTTL       time.Duration      `config:"max_ttl"`                   // maximum `session.ttl` of a holder's sidecar, capped by `timing.max_ttl`
+	LockDelay    time.Duration      `config:"lock_delay"`                // time from the expiry of a lease to the next grant, at least `timing.lock_delay`
+	ClaimTimeout time.Duration      `config:"claim_timeout"`             // time for a job to claim a granted lease, before the next request is served
+	MaxHold      time.Duration      `config:"max_hold"`                  // maximum time that a job holds the scope; default: no limit
+	MaxKeep      time.Duration      `config:"max_keep"`                  // maximum time that a pipeline keeps the scope between two jobs; default: `max_hold`, or `24h`
+	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`            // after an unclean end: block the scope, grant it again, or run a reset hook; default: `reconcile`, `free` or `clean`, by kind
+	Confirm      Confirm            `config:"confirm"`                   // record each request to a provider at the authority before it is sent. It needs `on_unclean_end: reconcile`
+	Confine      Confine            `config:"confine" json:",omitempty"` // whether jobs must run under `forgeyard run --confine`; default: `optional`
+	Check        Check              `config:"check" json:",omitempty"`   // whether `forgeyard run --check` may reopen the blocked scope; default: `forbidden`
 
-	Mode             lease.Mode     `config:"mode"`
-	Supersedable     *bool          `config:"supersedable"`
-	SupersedeTimeout time.Duration  `config:"supersede_timeout"`
-	QueueLimit       int            `config:"queue_limit"`
-	WaitTimeout      time.Duration  `config:"wait_timeout"`
-	MaxPriority      *int           `config:"max_priority"`
-	PassFor          *time.Duration `config:"pass_for"` // 0s unsets what an earlier rule has set
+	Mode             lease.Mode     `config:"mode"`              // what a request that names no mode does if the scope is busy
+	Supersedable     *bool          `config:"supersedable"`      // whether a newer request can replace an older one; default: `true` for workflow groups only
+	SupersedeTimeout time.Duration  `config:"supersede_timeout"` // time for a superseded job to stop
+	QueueLimit       int            `config:"queue_limit"`       // maximum number of waiting requests
+	WaitTimeout      time.Duration  `config:"wait_timeout"`      // maximum wait that a request can ask for
+	MaxPriority      *int           `config:"max_priority"`      // maximum priority that a request can ask for
+	PassFor          *time.Duration `config:"pass_for"`          // how long jobs for this scope alone may pass a waiting request for several scopes. It needs `max_hold`; default: `0s`
 
-	Reservations   Reservations  `config:"reservations"`
-	Overbook       *int          `config:"overbook"`
-	MaxReservation time.Duration `config:"max_reservation"`
+	Reservations   Reservations  `config:"reservations"`    // whether new leases must end before a reservation starts (`hard`); default: `soft`
+	Overbook       *int          `config:"overbook"`        // units that can be reserved above the capacity; default: `0`
+	MaxReservation time.Duration `config:"max_reservation"` // maximum length of a reservation
 
-	ForceReleasePeople int           `config:"force_release_people"`
-	SecondPersonWithin time.Duration `config:"second_person_within"`
+	ForceReleasePeople int           `config:"force_release_people"` // number of operators that a force release needs, 1 or 2; default: `1`
+	SecondPersonWithin time.Duration `config:"second_person_within"` // time for the second operator to approve, 1m to 24h; default: `15m`
 }
 
 // Confirm says what a sidecar asks the authority before it sends an effect.

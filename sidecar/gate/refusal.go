@@ -12,21 +12,21 @@ type Code string
 
 // The codes that this package and the proxy respond with.
 const (
-	CodeUncertain           Code = "uncertain"
-	CodeLost                Code = "lost"
-	CodeSuperseded          Code = "superseded"
-	CodeStaleEpoch          Code = "stale-epoch"
-	CodeNoHold              Code = "no-hold"
-	CodeEffectUnknown       Code = "effect-unknown"
-	CodeEffectRunning       Code = "effect-running"
-	CodeEffectDone          Code = "effect-done"
-	CodeKeyConflict         Code = "key-conflict"
-	CodeBlocked             Code = "blocked"
-	CodeRouteDenied         Code = "route-denied"
-	CodeWrongScope          Code = "wrong-scope"
-	CodeBadRequest          Code = "bad-request"
-	CodeProviderUnreachable Code = "provider-unreachable"
-	CodeOutcomeUnknown      Code = "outcome-unknown"
+	CodeUncertain           Code = "uncertain"            // the authority has not confirmed the lease in time, or the sidecar cannot record the request
+	CodeLost                Code = "lost"                 // the lease has ended
+	CodeSuperseded          Code = "superseded"           // another job holds the scope, or a newer request is replacing this one
+	CodeStaleEpoch          Code = "stale-epoch"          // a guarded service has seen a newer fencing token. The sidecar itself does not use this code
+	CodeNoHold              Code = "no-hold"              // no hold has this key, or the hold is not granted yet or is being released
+	CodeEffectUnknown       Code = "effect-unknown"       // an earlier attempt with this idempotency key has an unknown outcome
+	CodeEffectRunning       Code = "effect-running"       // an earlier attempt with this idempotency key is still running
+	CodeEffectDone          Code = "effect-done"          // an earlier attempt has succeeded, and its response was not kept
+	CodeKeyConflict         Code = "key-conflict"         // the idempotency key belongs to another request
+	CodeBlocked             Code = "blocked"              // reserved
+	CodeRouteDenied         Code = "route-denied"         // the provider is not configured, or the request or its caller is not allowed
+	CodeWrongScope          Code = "wrong-scope"          // the provider's `scopes` do not include this scope
+	CodeBadRequest          Code = "bad-request"          // the request is malformed or too large
+	CodeProviderUnreachable Code = "provider-unreachable" // the provider did not accept a connection, or did not respond to a read
+	CodeOutcomeUnknown      Code = "outcome-unknown"      // the request was sent, and no response came
 )
 
 // Status is the HTTP status of a code: never one that SDKs retry, except the

@@ -33,46 +33,44 @@ type Reason string
 // The typed reasons of DESIGN 6.1 (FC-27).
 const (
 	NoReason             Reason = ""
-	Expired              Reason = "expired"
-	Superseded           Reason = "superseded"
-	Revoked              Reason = "revoked"
-	AuthorityUnreachable Reason = "authority-unreachable"
-	StoodStill           Reason = "stood-still" // the sidecar did not run in time to renew
-	SlowDisk             Reason = "slow-disk"   // the write before a heartbeat was slow or failed
-	ClockEvent           Reason = "clock-event"
-	CacheDamaged         Reason = "cache-damaged"
-	Restarted            Reason = "restarted"
-	CallerGone           Reason = "caller-gone"
-	Refused              Reason = "refused"
-	Blocked              Reason = "blocked" // the scope waits for reconciliation, or is quarantined
-	WaitTimeout          Reason = "wait-timeout"
-	ReleasedByCaller     Reason = "released"
+	Expired              Reason = "expired"               // the lease was not renewed in time
+	Superseded           Reason = "superseded"            // a newer request replaced this one
+	Revoked              Reason = "revoked"               // the authority ended the lease early, as after a force release or a data loss
+	AuthorityUnreachable Reason = "authority-unreachable" // the authority does not respond
+	StoodStill           Reason = "stood-still"           // the sidecar was paused, and could not renew in time
+	SlowDisk             Reason = "slow-disk"             // the disk write before a heartbeat was slow or failed
+	ClockEvent           Reason = "clock-event"           // the clock jumped, or the machine was suspended
+	CacheDamaged         Reason = "cache-damaged"         // reserved
+	Restarted            Reason = "restarted"             // the sidecar restarted, and has not confirmed the lease since or no longer knows it
+	CallerGone           Reason = "caller-gone"           // the process or connection that owned the hold ended
+	Refused              Reason = "refused"               // the scope is busy or closed, or the request is not allowed. The detail says which
+	Blocked              Reason = "blocked"               // the scope is blocked until it is reconciled, or is quarantined
+	WaitTimeout          Reason = "wait-timeout"          // the scope stayed busy, or a quota stayed full, for the whole wait
+	ReleasedByCaller     Reason = "released"              // the holder released the lease
 
 	// Why a request is not granted, in the authority's words.
-	Cancelled       Reason = "cancelled"
-	Deadlock        Reason = "deadlock"
-	SelfDeadlock    Reason = "self-deadlock" // its own operation holds the scope elsewhere
-	QueueFull       Reason = "queue-full"
-	GroupBusy       Reason = "group-busy"
-	NotSupersedable Reason = "not-supersedable"
-	Outdated        Reason = "outdated"
-	NeverFits       Reason = "never-fits"
-	VersionConflict Reason = "version-conflict"
-	UpgradeNeeded   Reason = "upgrade-needed" // sidecar or authority is too old for it; the detail says which
+	Cancelled       Reason = "cancelled"        // the waiting request was cancelled
+	Deadlock        Reason = "deadlock"         // waiting would cause a deadlock
+	SelfDeadlock    Reason = "self-deadlock"    // another run of the same lineage holds the scope
+	QueueFull       Reason = "queue-full"       // the queue has reached `queue_limit`
+	GroupBusy       Reason = "group-busy"       // the mode is `reject-new`, and another request runs or waits
+	NotSupersedable Reason = "not-supersedable" // the mode is `cancel-previous`, and another request cannot be superseded
+	Outdated        Reason = "outdated"         // a run with a higher ordinal has succeeded
+	NeverFits       Reason = "never-fits"       // the request asks for more units than the scope has
+	VersionConflict Reason = "version-conflict" // the scope was acquired since the expected version
+	UpgradeNeeded   Reason = "upgrade-needed"   // the sidecar or the authority is too old for the request. The detail says which
 
 	// The reasons that sites add.
-	OtherSite       Reason = "other-site"       // the request is refused; Term.Site owns the scope
-	SiteWaits       Reason = "site-waits"       // the hold is uncertain: its site does not know yet what it owns
-	Moved           Reason = "moved"            // the hold is lost: another site owns the scope now
-	SiteUnconfirmed Reason = "site-unconfirmed" // the hold is lost: another site may own the scope now
+	OtherSite       Reason = "other-site"       // the request is rejected, because another site owns the scope
+	SiteWaits       Reason = "site-waits"       // the hold is uncertain, because its site does not know yet which scopes it owns
+	Moved           Reason = "moved"            // the hold is lost, because another site owns the scope now
+	SiteUnconfirmed Reason = "site-unconfirmed" // the hold is lost, because another site may own the scope now
 
-	// NoSuccessor is the reason of a release whose HandOnTo request no longer waited.
-	NoSuccessor Reason = "no-successor"
+	NoSuccessor Reason = "no-successor" // the request that was to get the scope at the release no longer waited
 
-	// Kept is the reason of a release that has kept the scope for its pipeline. Successor is that keep.
-	Kept Reason = "kept"
-	// NotKept refuses a request that demands a keep. It is also the reason of a release that has made none.
-	NotKept Reason = "not-kept"
+	// The reasons that pipelines add. With Kept, Term.Successor is that keep.
+	Kept    Reason = "kept"     // the release has kept the scope for its pipeline
+	NotKept Reason = "not-kept" // the request demands a kept scope that is not kept, or the release could not keep it
 )
 
 // Key is the secret of a hold: 128 bits that name it in base URLs. It is never

@@ -17,17 +17,17 @@ type Directory struct {
 // Token gives rights to the caller that shows a bearer token. Roles and Tenants are one
 // grant.
 type Token struct {
-	Name    string   `config:"name"`
-	SHA256  string   `config:"sha256"` // hexadecimal, of the token's text
-	Roles   []Role   `config:"roles"`
-	Tenants []string `config:"tenants"` // "*": all
-	Grants  []Grant  `config:"grants"`
+	Name    string   `config:"name"`    // name of the user, as the audit log shows it; required
+	SHA256  string   `config:"sha256"`  // SHA-256 of the token, in hexadecimal; required
+	Roles   []Role   `config:"roles"`   // roles on the whole of `tenants`
+	Tenants []string `config:"tenants"` // tenants that `roles` apply to, or `*` for all
+	Grants  []Grant  `config:"grants"`  // more roles, on other tenants or scopes
 }
 
 // Member gives rights to a user or a group of an identity provider.
 type Member struct {
-	Name   string  `config:"name"`
-	Grants []Grant `config:"grants"`
+	Name   string  `config:"name"`   // name at the identity provider; required
+	Grants []Grant `config:"grants"` // roles of this user or group
 }
 
 // Problem is one thing that is wrong with a configuration.

@@ -13,9 +13,9 @@ const AllTenants = "*"
 
 // Grant gives roles on whole tenants, and on the scopes that match patterns.
 type Grant struct {
-	Roles   []Role   `config:"roles"`
-	Tenants []string `config:"tenants"` // "*": all
-	Scopes  []string `config:"scopes"`  // patterns, each of one tenant
+	Roles   []Role   `config:"roles"`   // roles to grant; required
+	Tenants []string `config:"tenants"` // tenants that the roles apply to, or `*` for all
+	Scopes  []string `config:"scopes"`  // scope patterns that the roles apply to, each within one tenant
 }
 
 // WholeTenant returns the pattern that matches every scope of a tenant, or of AllTenants.

@@ -12,8 +12,8 @@ import (
 
 // NodeGrant gives the role Acquire to the nodes whose name matches.
 type NodeGrant struct {
-	Match   string   `config:"match"`   // name of a node, with * for any run of characters
-	Acquire []string `config:"acquire"` // patterns, each of one tenant; none: nothing
+	Match   string   `config:"match"`   // node name, with `*` for any characters; required
+	Acquire []string `config:"acquire"` // scope patterns that these nodes may acquire, each within one tenant. An empty list allows none
 }
 
 // NodeProblems lists what is wrong with grants, by paths such as nodes[0].match.

@@ -7,13 +7,13 @@ import (
 
 // Limits are the part "doctor" of the configuration: from when on something is a finding.
 type Limits struct {
-	LongWait          time.Duration `config:"long_wait"`          // of a request in a queue
-	QueueWindow       time.Duration `config:"queue_window"`       // for how long a queue must grow
-	UnusedReservation time.Duration `config:"unused_reservation"` // since its start
-	Certificate       time.Duration `config:"certificate"`        // until it expires
-	SlowStore         time.Duration `config:"slow_store"`         // for a statement that touches one row
-	LongTransaction   time.Duration `config:"long_transaction"`   // of another client of the database
-	Ignore            []string      `config:"ignore"`             // ids of checks that are switched off
+	LongWait          time.Duration `config:"long_wait"`          // warn when a request has waited, or a handover has lasted, this long
+	QueueWindow       time.Duration `config:"queue_window"`       // warn when a queue has grown for this long
+	UnusedReservation time.Duration `config:"unused_reservation"` // warn when a reservation is unused this long after its start
+	Certificate       time.Duration `config:"certificate"`        // warn when a certificate expires within this time
+	SlowStore         time.Duration `config:"slow_store"`         // warn when a statement on one row takes longer
+	LongTransaction   time.Duration `config:"long_transaction"`   // warn when another client of the database has a transaction open this long
+	Ignore            []string      `config:"ignore"`             // ids of the checks to disable
 }
 
 // DefaultLimits returns the defaults.

@@ -22,16 +22,15 @@ const (
 
 // Rule lets the holders of certain identity tokens join.
 type Rule struct {
-	Issuer   string            `config:"issuer"`    // the claim iss; without keys_file, the keys are fetched from it
-	CA       string            `config:"ca"`        // of the issuer; empty: those of the system
-	KeysFile string            `config:"keys_file"` // JSON Web Key Set, read for each token
-	Audience string            `config:"audience"`
-	Claims   map[string]string `config:"claims"` // all must match; * is any run of characters
-	Tenants  []string          `config:"tenants"`
-	Nodes    []string          `config:"nodes"` // patterns of names, which no join token of these tenants may take
-	// NodeFromClaims is the one name that a token may take, with {claim} for the value of a claim.
-	NodeFromClaims  string        `config:"node_from_claims"`
-	CertificateLife time.Duration `config:"certificate_life"` // 0: defaultLife
+	Issuer          string            `config:"issuer"`           // value of the claim `iss`. Without `keys_file`, the keys are fetched from this URL
+	CA              string            `config:"ca"`               // PEM file that verifies the issuer; default: system CAs
+	KeysFile        string            `config:"keys_file"`        // JSON Web Key Set of the issuer, read for each token
+	Audience        string            `config:"audience"`         // value of the claim `aud`; required
+	Claims          map[string]string `config:"claims"`           // claims that must all match, with `*` for any characters; required
+	Tenants         []string          `config:"tenants"`          // tenants that the node joins; required
+	Nodes           []string          `config:"nodes"`            // patterns of the allowed node names. No join token of these tenants can take them; required
+	NodeFromClaims  string            `config:"node_from_claims"` // the only name that a token may take, with `{claim}` for the value of a claim
+	CertificateLife time.Duration     `config:"certificate_life"` // lifetime of the node's certificate, at most `tls.node_certificate_life`; default: `12h`
 }
 
 // Problems lists what is wrong with rules, by paths such as join[0].audience. It reads the files that

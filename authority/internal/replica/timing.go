@@ -8,12 +8,12 @@ import (
 
 // Timing holds the figures of DESIGN 4 that are the authority's.
 type Timing struct {
-	MaxTTL     time.Duration `config:"max_ttl"`    // of any session
-	LockDelay  time.Duration `config:"lock_delay"` // after an expiry, for sessions as such
-	Interval   time.Duration `config:"interval"`   // without a commit for longer, an expiry pause begins
-	Sweep      time.Duration `config:"sweep"`
-	SweepGrace time.Duration `config:"sweep_grace"` // before the sweeper stores an expiry that no request has met
-	Aging      time.Duration `config:"aging"`       // how much earlier a step of priority counts in the queues
+	MaxTTL     time.Duration `config:"max_ttl"`     // maximum `session.ttl` of any sidecar
+	LockDelay  time.Duration `config:"lock_delay"`  // minimum time from the expiry of a session to the next grant of its scopes
+	Interval   time.Duration `config:"interval"`    // an expiry pause begins after this long without a commit
+	Sweep      time.Duration `config:"sweep"`       // interval of background work, below `timing.interval`
+	SweepGrace time.Duration `config:"sweep_grace"` // delay before the sweeper records an expiry that no request has noticed
+	Aging      time.Duration `config:"aging"`       // waiting time that one step of priority is worth in a queue
 }
 
 // DefaultTiming returns the defaults of DESIGN 4.
@@ -30,9 +30,9 @@ func (t Timing) Live() time.Duration { return 10 * t.Sweep }
 
 // Retention says how long rows are kept.
 type Retention struct {
-	Commands time.Duration `config:"commands"`
-	Ended    time.Duration `config:"ended"`
-	Audit    time.Duration `config:"audit"`
+	Commands time.Duration `config:"commands"` // retention of the responses that retries get, at least 1h
+	Ended    time.Duration `config:"ended"`    // retention of ended leases, requests and reservations, at least `retention.commands`
+	Audit    time.Duration `config:"audit"`    // retention of the audit log, at least `retention.ended`, the same on all replicas
 }
 
 // DefaultRetention returns the defaults.

@@ -17,10 +17,10 @@ import (
 
 // Config is the section `tracing` of a daemon.
 type Config struct {
-	Endpoint      string `config:"endpoint"`       // base URL of a collector; empty: tracing is off
-	CAFile        string `config:"ca_file"`        // empty: the system's roots
-	HeadersFile   string `config:"headers_file"`   // lines of "name: value", sent with each export
-	SamplePercent int    `config:"sample_percent"` // of the traces that begin here; others follow their caller
+	Endpoint      string `config:"endpoint"`       // base URL of an OpenTelemetry collector. Without it, tracing is off
+	CAFile        string `config:"ca_file"`        // PEM file that verifies the collector; default: system CAs
+	HeadersFile   string `config:"headers_file"`   // file with lines of `name: value`, sent as headers with each export
+	SamplePercent int    `config:"sample_percent"` // percentage of new traces to sample. Other traces follow their caller
 }
 
 // DefaultConfig is off.

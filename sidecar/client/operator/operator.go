@@ -20,12 +20,12 @@ import (
 
 // config is the file that says how to reach the authority.
 type config struct {
-	Address   string `config:"address"`    // host:port of the operator API
-	CA        string `config:"ca"`         // PEM
-	TokenFile string `config:"token_file"` // holds the bearer token
+	Address   string `config:"address"`    // host:port of the operator API; required
+	CA        string `config:"ca"`         // PEM file that verifies the authority; required
+	TokenFile string `config:"token_file"` // file with the bearer token; required
 
-	Socket string            `config:"socket"` // of this site's sidecar on this machine
-	Sites  map[string]string `config:"sites"`  // the files of other sites, by name
+	Socket string            `config:"socket"` // socket of this site's sidecar on this machine, used with `--site` or after a redirect
+	Sites  map[string]string `config:"sites"`  // paths of such files for other sites, by site name
 }
 
 // Authority is an authority as the owner of a token sees it.

@@ -28,16 +28,21 @@ import (
 func runCLI(ctx context.Context, args, environ []string, out io.Writer) error {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	root := &cobra.Command{
-		Use: "forgeyard-sidecar", Short: "Keeps leases beside controllers and fences what they send",
-		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(sidecar.Software),
-	}
-	root.AddCommand(newRunCommand(environ), newDevCommand(environ), newCheckConfigCommand(environ), newStatusCommand(environ), newSuperviseHookCommand(environ))
+	root := newRootCommand(environ)
 	if err := cmdline.SetArgs(root, args); err != nil {
 		return err
 	}
 	root.SetOut(out)
 	return root.ExecuteContext(ctx)
+}
+
+func newRootCommand(environ []string) *cobra.Command {
+	root := &cobra.Command{
+		Use: "forgeyard-sidecar", Short: "Keeps leases beside controllers and fences what they send",
+		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(sidecar.Software),
+	}
+	root.AddCommand(newRunCommand(environ), newDevCommand(environ), newCheckConfigCommand(environ), newStatusCommand(environ), newSuperviseHookCommand(environ))
+	return root
 }
 
 func loadConfig(cmd *cobra.Command, environ []string) (sidecar.Config, error) {

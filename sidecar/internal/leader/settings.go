@@ -16,19 +16,19 @@ import (
 
 // Settings are the key leader of a provider.
 type Settings struct {
-	Lease       string         `config:"lease"`        // namespace/name of the controller's Lease
-	Scope       string         `config:"scope"`        // that the leader holds
-	Listen      string         `config:"listen"`       // the API server's address for the controller; loopback only
-	Dir         string         `config:"dir"`          // for the kubeconfig and the in-cluster files
-	TokenFile   string         `config:"token_file"`   // as the controller sees it; default: that of a pod
-	ProxyListen string         `config:"proxy_listen"` // for the other providers; loopback only; empty: none
+	Lease       string         `config:"lease"`        // `namespace/name` of the controller's Lease; required
+	Scope       string         `config:"scope"`        // scope that the leader holds; required
+	Listen      string         `config:"listen"`       // loopback address with a fixed port, which the controller uses as its API server; required
+	Dir         string         `config:"dir"`          // directory to which the sidecar writes the kubeconfig and the in-cluster files; required
+	TokenFile   string         `config:"token_file"`   // path of the service account token, as the controller sees it; default: that of a pod
+	ProxyListen string         `config:"proxy_listen"` // loopback address with a fixed port, at which the controller reaches other providers
 	Standby     []StandbyRoute `config:"standby"`      // writes to the API server that are not fenced
 }
 
 // StandbyRoute names writes that pass without the scope. Path is that of a route.Route.
 type StandbyRoute struct {
-	Methods []string `config:"methods"`
-	Path    string   `config:"path"`
+	Methods []string `config:"methods"` // any of `POST`, `PUT`, `PATCH` and `DELETE`; required
+	Path    string   `config:"path"`    // path pattern, as in a route; required
 }
 
 const podTokenFile = "/var/run/secrets/kubernetes.io/serviceaccount/token"

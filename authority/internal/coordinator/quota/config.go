@@ -12,18 +12,18 @@ import (
 
 // Config is the section quotas of a configuration.
 type Config struct {
-	Tenants []Rule `config:"tenants"`
-	Nodes   []Rule `config:"nodes"`
+	Tenants []Rule `config:"tenants"` // limits for each tenant
+	Nodes   []Rule `config:"nodes"`   // limits for each node
 }
 
 // Rule limits each tenant or node whose name matches. The last rule that matches decides alone.
 // A nil field sets no limit.
 type Rule struct {
-	Match      string   `config:"match"`       // with * for any run of characters
-	MaxLeases  *int     `config:"max_leases"`  // held, and asked for by requests that wait
-	MaxWaiting *int     `config:"max_waiting"` // requests
-	Rate       *float64 `config:"rate"`        // requests a second
-	Burst      *int     `config:"burst"`       // requests at once; nil: the rate, rounded up
+	Match      string   `config:"match"`       // name of a tenant or node, with `*` for any characters; required
+	MaxLeases  *int     `config:"max_leases"`  // maximum number of leases, held or waited for; default: no limit
+	MaxWaiting *int     `config:"max_waiting"` // maximum number of waiting requests; default: no limit
+	Rate       *float64 `config:"rate"`        // requests per second, at each replica; default: no limit
+	Burst      *int     `config:"burst"`       // requests that may arrive at once; default: `rate`, rounded up
 }
 
 // Bounds of a rule.

@@ -31,10 +31,10 @@ func (r Request) valueAt(at Place) (string, bool, error) {
 // Condition limits a route to requests with a value in their header, body or path. It does not
 // hold if the value is missing or cannot be read, so the request goes on to the later routes.
 type Condition struct {
-	At      Place    `config:"at"`
-	Segment string   `config:"segment"` // a name of the route's path, in place of At
-	Is      []string `config:"is"`      // the values that are accepted; empty: any
-	IsNot   []string `config:"is_not"`  // the values that are not
+	At      Place    `config:"at"`      // place in the request to test
+	Segment string   `config:"segment"` // name of a path parameter to test, instead of `at`
+	Is      []string `config:"is"`      // values that match; default: any
+	IsNot   []string `config:"is_not"`  // values that do not match
 }
 
 // String describes the condition for users.

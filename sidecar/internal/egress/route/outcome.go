@@ -22,13 +22,13 @@ import (
 // A route has such rules, and so has a profile for all its mutations, named or not. The route's
 // come first, and the first rule that fits decides.
 type Outcome struct {
-	Status int            `config:"status"`
-	At     Place          `config:"at"`   // of the response; it must be there
-	Is     Template       `config:"is"`   // the value there, with places of the request in braces; empty: any
-	Has    string         `config:"has"`  // in place of Is: the text of at least one of the XML elements there
-	Says   effect.Verdict `config:"says"` // done, not-begun, failed or unknown
-	Why    string         `config:"why"`  // the reason for users, which the journal keeps
-	Source string         `config:"source"`
+	Status int            `config:"status"` // HTTP status of the response; required
+	At     Place          `config:"at"`     // place that must exist in the response
+	Is     Template       `config:"is"`     // value at that place, with places of the request in braces; default: any
+	Has    string         `config:"has"`    // text of at least one XML element at that place, instead of `is`
+	Says   effect.Verdict `config:"says"`   // outcome of the request; required
+	Why    string         `config:"why"`    // reason that is recorded with the outcome
+	Source string         `config:"source"` // documentation that supports this rule
 }
 
 // Separator stands between the different texts of the XML elements at one place. XML cannot contain it.

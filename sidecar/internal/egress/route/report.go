@@ -16,11 +16,11 @@ const (
 // Report says that the body of a 2xx response tells what was done, in a format that package protocol
 // reads. The zero value: the status tells it.
 type Report struct {
-	Format string `config:"format"`
+	Format string `config:"format"` // format of the body; one of: graphql, git-push, batch
 	// GraphQL errors of this provider, each by its type, its extensions.code or the beginning of
 	// its message. Any other error of a mutation leaves the outcome unknown.
-	Rejected []string `config:"rejected"`  // the mutation changed nothing
-	NotBegun []string `config:"not_begun"` // the provider executed nothing
+	Rejected []string `config:"rejected"`  // GraphQL errors which mean that the mutation changed nothing
+	NotBegun []string `config:"not_begun"` // GraphQL errors which mean that the provider executed nothing
 }
 
 func (r Report) check(kind Kind) error {

@@ -12,12 +12,12 @@ import (
 
 // Token is how a provider recognises a retry. The zero value: it does not.
 type Token struct {
-	Header    string        `config:"header"`
-	MaxLength int           `config:"max_length"` // in characters
-	Lifetime  time.Duration `config:"lifetime"`   // how long the provider knows it
+	Header    string        `config:"header"`     // request header that carries the key
+	MaxLength int           `config:"max_length"` // maximum length of the key, in characters
+	Lifetime  time.Duration `config:"lifetime"`   // how long the provider remembers a key
 	Replays   bool          `config:"replays"`    // the provider replays its first response to a retry
-	Account   []string      `config:"account"`    // headers that name the account: each account has its own tokens
-	Source    string        `config:"source"`
+	Account   []string      `config:"account"`    // headers that name the account, if each account has its own keys
+	Source    string        `config:"source"`     // documentation that supports these values
 }
 
 // Refuse is what Precondition.Missing says when a request must not leave
@@ -27,30 +27,30 @@ const Refuse = "refuse"
 // Precondition names the version that a request changes, so that it cannot
 // change another. The zero value: nothing is asked for.
 type Precondition struct {
-	OneOf   []Place  `config:"one_of"`
+	OneOf   []Place  `config:"one_of"`  // places of which one must name a version, such as `header:If-Match`
 	None    []string `config:"none"`    // values that name no version
-	Missing string   `config:"missing"` // without any of them: Refuse, the default, or the retry safety that is left
-	Source  string   `config:"source"`
+	Missing string   `config:"missing"` // `refuse`, or the `retry_safety` of a request that names no version; default: `refuse`
+	Source  string   `config:"source"`  // documentation that supports these values
 }
 
 // Probe is how to find out what became of a request whose response is missing.
 // The zero value: an operator must.
 type Probe struct {
-	Method    string              `config:"method"`     // GET, the default, or HEAD
-	Path      Template            `config:"path"`       // below the provider's name
-	SameQuery bool                `config:"same_query"` // the query of the request is part of the address
-	Headers   map[string]Template `config:"headers"`
-	Answers   []Answer            `config:"answers"` // the first match decides
-	Window    time.Duration       `config:"window"`  // see effect.Terms
-	Source    string              `config:"source"`
+	Method    string              `config:"method"`     // HTTP method; one of: GET, HEAD; default: `GET`
+	Path      Template            `config:"path"`       // path to read, with path parameters and places of the request in braces
+	SameQuery bool                `config:"same_query"` // add the query of the request
+	Headers   map[string]Template `config:"headers"`    // headers to send, with places of the request in braces
+	Answers   []Answer            `config:"answers"`    // what each response to the probe means. The first match decides
+	Window    time.Duration       `config:"window"`     // maximum time until a probe sees a change. Only then does `absent` prove a failure
+	Source    string              `config:"source"`     // documentation that supports these values
 }
 
 // Answer is one rule for interpreting the response to a probe. All its conditions must match.
 type Answer struct {
-	Status int          `config:"status"`
-	At     Template     `config:"at"` // a Place of the response, which must be there
-	Is     Template     `config:"is"` // the value at that place; empty: any
-	Says   effect.Sight `config:"says"`
+	Status int          `config:"status"` // HTTP status of the response; default: any
+	At     Template     `config:"at"`     // place that must exist in the response
+	Is     Template     `config:"is"`     // value at that place, with places of the request in braces; default: any
+	Says   effect.Sight `config:"says"`   // what the response shows of the change; one of: applied, absent, differs; required
 }
 
 func (t Token) isSet() bool {

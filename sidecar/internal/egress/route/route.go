@@ -28,29 +28,29 @@ const GateAll = "all"
 // "**" any rest. A slash at the end makes no difference, and HEAD is found under
 // GET, since most servers treat them alike.
 type Route struct {
-	Name    string            `config:"name"`
-	Methods []string          `config:"methods"` // upper case; empty: every method
-	Path    string            `config:"path"`
-	Query   map[string]string `config:"query"` // keys that must be there, each with its value or "*"
-	When    []Condition       `config:"when"`  // all must hold
-	Kind    Kind              `config:"kind"`
-	Safety  effect.Safety     `config:"retry_safety"` // of a mutation; default manual-only
-	Gate    string            `config:"gate"`         // GateAll or empty
-	Upgrade bool              `config:"upgrade"`      // a mutation that may become a tunnel, which lasts as long as the hold
+	Name    string            `config:"name"`         // name of the operation, shown to users; required
+	Methods []string          `config:"methods"`      // HTTP methods in upper case. `GET` includes `HEAD`; default: all
+	Path    string            `config:"path"`         // path pattern: `{name}` or `*` is one segment, `{name...}` one or more, a final `**` the rest; required
+	Query   map[string]string `config:"query"`        // query parameters that must be present, each with its value or `*`
+	When    []Condition       `config:"when"`         // conditions that must all hold
+	Kind    Kind              `config:"kind"`         // whether the request changes something; required
+	Safety  effect.Safety     `config:"retry_safety"` // whether a mutation with an unknown outcome may be retried; default: `manual-only`
+	Gate    string            `config:"gate"`         // fence a read too, so that it passes only while the scope is held; one of: all
+	Upgrade bool              `config:"upgrade"`      // the mutation may become a tunnel, which is closed when the hold ends
 
-	Harmless  bool `config:"harmless"`   // it leaves nothing that others use, so an unknown outcome counts as failed
-	Large     bool `config:"large"`      // its body can be far above the usual limit
-	QuotesURL bool `config:"quotes_url"` // the client writes the URL that it calls into the body
+	Harmless  bool `config:"harmless"`   // the mutation leaves nothing that others use, so an unknown outcome counts as failed
+	Large     bool `config:"large"`      // allow a body of 32 GiB, unless `proxy.body_limit` was changed
+	QuotesURL bool `config:"quotes_url"` // the client writes the URL that it calls into the body, where the sidecar replaces it
 
-	Links        []string     `config:"links"`    // members of a JSON response, at any depth, with addresses that the client will call
-	Done         []int        `config:"done"`     // statuses by which the provider says that it was done, where that is not plain: 202, 308
-	Outcomes     Outcomes     `config:"outcomes"` // rules for responses whose status alone would be misread
-	Report       Report       `config:"report"`   // the format in which the body of a 2xx says what was done
-	Token        Token        `config:"token"`
-	Precondition Precondition `config:"precondition"`
-	Probe        Probe        `config:"probe"`
-	Note         string       `config:"note"`   // additional advice for users
-	Source       string       `config:"source"` // the documents that support this route
+	Links        []string     `config:"links"`        // members of a JSON response, at any depth, with URLs that the client will call
+	Done         []int        `config:"done"`         // more statuses that mean success, such as 202
+	Outcomes     Outcomes     `config:"outcomes"`     // rules for responses whose status alone is misleading. The first match decides
+	Report       Report       `config:"report"`       // how the body of a 2xx response reports the outcome
+	Token        Token        `config:"token"`        // idempotency key by which the provider recognises a retry
+	Precondition Precondition `config:"precondition"` // version that the request must name
+	Probe        Probe        `config:"probe"`        // read that resolves an unknown outcome
+	Note         string       `config:"note"`         // advice that is shown to users
+	Source       string       `config:"source"`       // documentation that supports this route
 }
 
 // Operation is what a request was found to be.

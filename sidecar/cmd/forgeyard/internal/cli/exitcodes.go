@@ -9,16 +9,16 @@ import (
 // The exit codes of DESIGN 6.10. `forgeyard run` ends with the command's own
 // below and above these; the other commands use usage, unreachable and refused.
 const (
-	ExitUsage         = 2
-	ExitWaitTimeout   = 113
-	ExitSuperseded    = 114
-	ExitLost          = 115
-	ExitUnreachable   = 116
-	ExitRefused       = 117
-	ExitBlocked       = 118
-	ExitNeedsApproval = 119 // of force-release: it was recorded as a request
-	ExitNotStarted    = 127
-	ExitInterrupted   = 130
+	ExitUsage         = 2   // an argument is invalid
+	ExitWaitTimeout   = 113 // the scope stayed busy, or a quota stayed full, for all of `--wait`. `once`: another process still runs the request, or may
+	ExitSuperseded    = 114 // a newer run replaced this one
+	ExitLost          = 115 // the lease was lost or not confirmed in time, and the command was stopped
+	ExitUnreachable   = 116 // the sidecar or the authority did not respond. Check `forgeyard sidecar status`
+	ExitRefused       = 117 // the request was rejected, for example by a freeze, a missing role or another site. `once`: also if the key belongs to another request
+	ExitBlocked       = 118 // the scope is blocked or quarantined. `once`, `effect`: the outcome is unknown. `reopen`: a scope stays closed
+	ExitNeedsApproval = 119 // `force-release`: the request was recorded, and needs a second operator
+	ExitNotStarted    = 127 // the command was not found or could not start
+	ExitInterrupted   = 130 // interrupted before the command started
 )
 
 // exitMeanings says what each code of `forgeyard run` means, in the order in

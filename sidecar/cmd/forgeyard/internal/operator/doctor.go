@@ -17,9 +17,9 @@ import (
 
 // The exit codes of doctor. 1, 2, 116 and 117 mean what they mean for every command.
 const (
-	exitWarning  = 3
-	exitUnknown  = 4
-	exitCritical = 5
+	exitWarning  = 3 // `doctor`: the worst result is a warning
+	exitUnknown  = 4 // `doctor`: a check could not run, and none is critical
+	exitCritical = 5 // `doctor`: a check is critical
 )
 
 const doctorExits = `Exit codes:
