@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"regexp"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -243,7 +245,11 @@ func TestTheManualDescribesEveryCheck(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../docs/reference/doctor.md")
 	require.NoError(t, err)
-	for _, id := range IDs() {
-		require.Contains(t, string(text), "| `"+id+"` |")
+	_, table, _ := strings.Cut(string(text), "\n| id |")
+	table, _, _ = strings.Cut(table, "\n\n")
+	var described []string
+	for _, row := range regexp.MustCompile("(?m)^\\| `([^`]+)` \\|").FindAllStringSubmatch(table, -1) {
+		described = append(described, row[1])
 	}
+	require.ElementsMatch(t, IDs(), described)
 }
