@@ -148,16 +148,20 @@ vuln: ## Look for known vulnerabilities in what the programs call (VULNDB=URL of
 		$(GO) tool -modfile=deploy/tools/govulncheck/go.mod govulncheck -db $(VULNDB) ./...; \
 	else echo "skipped: govulncheck cannot reach its database $(VULNDB)"; fi
 
+# Their tests write the reference, one at a time because the programs share a page.
+GENERATORS := ./internal/referencetest ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
+GENERATED  := proto deploy/man 'deploy/config/*.schema.json' $(addprefix docs/reference/,commands.md configuration.md codes.md)
 .PHONY: generate
-generate: ## Regenerate code and the OpenAPI documents from proto/
+generate: ## Regenerate code and the OpenAPI documents from proto/, and the reference, schemas and man pages from the code
 	cd proto && $(GO) tool -modfile=../deploy/tools/go.mod buf generate
 	$(GO) run ./proto/internal/openapi authority bin/apidocs.swagger.json proto/openapi.base.yaml proto/openapi.json
 	$(GO) run ./proto/internal/openapi local bin/apidocs.swagger.json proto/local.openapi.base.yaml proto/local.openapi.json
+	$(GO) test -p=1 -vet=off -run=^TestGeneratedReference $(GENERATORS) -update
 
 .PHONY: verify
 verify: generate ## Regenerate, then fail when the tree differs or go.mod is untidy
-	git diff --exit-code -- proto
-	@new=$$(git ls-files --others --exclude-standard -- proto); if [ -n "$$new" ]; then echo "generated, but not committed: $$new"; exit 1; fi
+	git diff --exit-code -- $(GENERATED)
+	@new=$$(git ls-files --others --exclude-standard -- $(GENERATED)); if [ -n "$$new" ]; then echo "generated, but not committed: $$new"; exit 1; fi
 	$(GO) mod tidy -diff
 	for module in deploy/tools $(MODULES); do $(GO) -C $$module mod tidy -diff; done
 	$(GO) mod verify

@@ -12,7 +12,7 @@ import (
 type Rule struct {
 	Match        string             `config:"match"`                     // `tenant/kind:name`, with `*` for any characters; required
 	Why          string             `config:"why"`                       // reason for the rule, shown to users
-	Requirement  lease.Requirement  `config:"requirement"`               // how many jobs may hold the scope: any number, any number that know its epoch, one, or `capacity`
+	Requirement  lease.Requirement  `config:"requirement"`               // how many jobs may hold the scope. `none`: any number. `optimistic`: any number, each with the current epoch. `exclusive`: one. `capacity`: as many as it has units
 	Capacity     int                `config:"capacity"`                  // number of units, 1 to 10,000. It implies `requirement: capacity`
 	MaxParallel  int                `config:"max_parallel"`              // another name for `capacity`
 	MinTTL       time.Duration      `config:"min_ttl"`                   // minimum `session.ttl` of a holder's sidecar
@@ -21,7 +21,7 @@ type Rule struct {
 	ClaimTimeout time.Duration      `config:"claim_timeout"`             // time for a job to claim a granted lease, before the next request is served
 	MaxHold      time.Duration      `config:"max_hold"`                  // maximum time that a job holds the scope; default: no limit
 	MaxKeep      time.Duration      `config:"max_keep"`                  // maximum time that a pipeline keeps the scope between two jobs; default: `max_hold`, or `24h`
-	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`            // after an unclean end: block the scope, grant it again, or run a reset hook; default: `reconcile`, `free` or `clean`, by kind
+	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`            // what follows an unclean end. `reconcile` blocks the scope, `free` grants it again, `clean` runs a reset hook; default: by the kind of the scope
 	Confirm      Confirm            `config:"confirm"`                   // record each request to a provider at the authority before it is sent. It needs `on_unclean_end: reconcile`
 	Confine      Confine            `config:"confine" json:",omitempty"` // whether jobs must run under `forgeyard run --confine`; default: `optional`
 	Check        Check              `config:"check" json:",omitempty"`   // whether `forgeyard run --check` may reopen the blocked scope; default: `forbidden`

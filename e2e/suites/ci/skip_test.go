@@ -54,6 +54,8 @@ func TestACheckRunsAgainWhenAnInputHasChanged(t *testing.T) {
 		{"code", "true", skipped},
 		{"code", "touch rules/rules.go", skipped},
 		{"code", "echo x >>docs/read.md", skipped},
+		{"code docs", "echo x >>docs/read.md", "ran"},
+		{"code docs", "echo x >>deploy/runbook/nodes.md", skipped},
 		{"code", "echo >>rules/rules_test.go", "ran"},
 		{"code", "echo x >>rules/testdata/golden.md", "ran"},
 		{"code", "touch 'a new file.txt'", "ran"},

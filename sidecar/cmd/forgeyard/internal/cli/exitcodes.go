@@ -10,7 +10,7 @@ import (
 // below and above these; the other commands use usage, unreachable and refused.
 const (
 	ExitUsage         = 2   // an argument is invalid
-	ExitWaitTimeout   = 113 // the scope stayed busy, or a quota stayed full, for all of `--wait`. `once`: another process still runs the request, or may
+	ExitWaitTimeout   = 113 // the scope stayed busy, or a quota stayed full, for all of `--wait`. `once`: another process may still be running the request
 	ExitSuperseded    = 114 // a newer run replaced this one
 	ExitLost          = 115 // the lease was lost or not confirmed in time, and the command was stopped
 	ExitUnreachable   = 116 // the sidecar or the authority did not respond. Check `forgeyard sidecar status`

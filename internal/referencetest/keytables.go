@@ -1,0 +1,103 @@
+package referencetest
+
+import (
+	"cmp"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/conffile"
+)
+
+// keyTable lists the keys of a file, or those of each entry of a list in it.
+type keyTable struct {
+	Paths []string // of the lists with such entries; none for the file
+	Rows  []keyRow
+	entry reflect.Type
+}
+
+type keyRow struct{ Path, Type, Default, Variable, Meaning string }
+
+// HasVariables reports whether the environment can set any key of the table.
+func (t keyTable) HasVariables() bool {
+	return slices.ContainsFunc(t.Rows, func(r keyRow) bool { return r.Variable != "" })
+}
+
+// fileTables are the tables of one file.
+type fileTables struct {
+	tables    []*keyTable
+	file      *key
+	envPrefix string   // empty: the file has no variables
+	omitted   []string // sections that have tables of their own
+}
+
+func buildTables(file *key, envPrefix string, omitted ...string) []*keyTable {
+	f := &fileTables{tables: []*keyTable{{}}, file: file, envPrefix: envPrefix, omitted: omitted}
+	f.addRows(f.tables[0], file, "")
+	return f.tables
+}
+
+func (f *fileTables) addRows(table *keyTable, section *key, prefix string) {
+	for _, k := range section.keys {
+		path := prefix + k.name
+		row := keyRow{Path: path, Type: k.describeType(), Default: k.describeDefault(), Meaning: k.meaning}
+		fullPath := path
+		if len(table.Paths) > 0 {
+			fullPath = table.Paths[0] + "." + path
+		} else {
+			row.Variable = f.findVariable(path)
+		}
+		table.Rows = append(table.Rows, row)
+		switch {
+		case slices.Contains(f.omitted, fullPath):
+		case k.kind == typeSection:
+			f.addRows(table, k, path+".")
+		case k.element != nil && k.element.kind == typeSection:
+			f.addEntryTable(k.element, fullPath+map[string]string{typeList: "[]", typeMap: ".*"}[k.kind])
+		}
+	}
+}
+
+// addEntryTable adds a table, or the path to the table that has these keys already.
+func (f *fileTables) addEntryTable(entry *key, path string) {
+	table := &keyTable{Paths: []string{path}, entry: entry.goType}
+	if i := slices.IndexFunc(f.tables, func(t *keyTable) bool { return t.entry == entry.goType }); i >= 0 {
+		f.tables[i].Paths = append(f.tables[i].Paths, path)
+	} else {
+		f.tables = append(f.tables, table)
+	}
+	f.addRows(table, entry, "") // in both cases, for the paths of the lists in it
+}
+
+// findVariable returns the environment variable of a key, if the loader accepts one.
+func (f *fileTables) findVariable(path string) string {
+	if f.envPrefix == "" {
+		return ""
+	}
+	name := f.envPrefix + "_" + strings.ToUpper(strings.ReplaceAll(path, ".", "_"))
+	// 0 is a valid string, duration, boolean, integer and list.
+	if conffile.Load(reflect.New(f.file.goType).Interface(), conffile.Sources{EnvPrefix: f.envPrefix, Environ: []string{name + "=0"}}) != nil {
+		return ""
+	}
+	return name
+}
+
+func (k *key) describeType() string {
+	switch {
+	case len(k.values) > 0:
+		return "`" + strings.Join(k.values, "`, `") + "`"
+	case k.element != nil && len(k.element.values) > 0:
+		return k.kind + " of " + k.element.describeType()
+	case k.element != nil:
+		return k.kind + " of " + k.element.describeType() + "s"
+	}
+	return k.kind
+}
+
+func (k *key) describeDefault() string {
+	if value := k.plainDefault(); value != nil {
+		return fmt.Sprintf("`%v`", value)
+	}
+	return cmp.Or(k.defaultText, map[string]string{typeBoolean: "`false`"}[k.kind])
+}

@@ -1,0 +1,94 @@
+package referencetest
+
+import (
+	"cmp"
+	"flag"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar"
+	"github.com/forgeyard/concurrency/sidecar/client/operator"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+)
+
+const root = "../.."
+
+var update = flag.Bool("update", false, "write the generated files")
+
+func TestGeneratedReferenceOfKeys(t *testing.T) {
+	authorityDefaults := authority.DefaultConfig()
+	authorityDefaults.Policy = policyDefaults()
+	operatorFile, ok := reflect.TypeFor[operator.Site]().FieldByName("config")
+	require.True(t, ok)
+	files := map[string]*key{}
+	for name, defaults := range map[string]any{
+		"authority": authorityDefaults, "policy": policyDefaults(), "sidecar": sidecar.DefaultConfig(),
+		"operator": reflect.Zero(operatorFile.Type).Interface(),
+	} {
+		file, err := readKeys(root, defaults)
+		require.NoError(t, err)
+		text, err := formatSchema(file, "Forgeyard "+name+".yaml")
+		require.NoError(t, err)
+		checkFile(t, schemaPath(name), text, *update)
+		files[name] = file
+	}
+	checkFile(t, root+"/docs/reference/configuration.md", render(t, "configuration.tmpl", map[string][]*keyTable{
+		"authority": buildTables(files["authority"], authority.EnvPrefix, "policy"),
+		"policy":    buildTables(files["policy"], ""),
+		"sidecar":   buildTables(files["sidecar"], sidecar.EnvPrefix),
+		"operator":  buildTables(files["operator"], ""),
+	}), *update)
+}
+
+func schemaPath(name string) string { return root + "/deploy/config/" + name + ".schema.json" }
+
+// policyDefaults has one rule of each list, with the values that apply to every kind of scope without a rule.
+func policyDefaults() policy.Config {
+	c, p, keys := policy.DefaultConfig(), policy.Default(scope.Custom), idempotency.DefaultPolicy()
+	c.Rules = []policy.Rule{{
+		Requirement: p.Requirement, MinTTL: p.MinTTL, MaxTTL: p.MaxTTL, LockDelay: p.LockDelay, ClaimTimeout: p.ClaimTimeout,
+		Mode: p.Mode, SupersedeTimeout: p.SupersedeTimeout, QueueLimit: p.QueueLimit, WaitTimeout: p.WaitTimeout,
+		MaxPriority: &p.MaxPriority, MaxReservation: p.MaxReservation,
+	}}
+	c.Operations = []policy.OperationRule{{Retention: keys.Retention, OnDuplicate: keys.OnDuplicate}}
+	return c
+}
+
+func TestGeneratedReferenceOfCodes(t *testing.T) {
+	readCodes := func(dir string, matches func(constant) bool) []constant {
+		s, err := parseSource(filepath.Join(root, dir))
+		require.NoError(t, err)
+		codes, err := s.selectCodes(matches)
+		require.NoError(t, err, dir)
+		require.NotEmpty(t, codes, dir)
+		return codes
+	}
+	isExitCode := func(c constant) bool {
+		_, err := strconv.Atoi(c.Value)
+		return err == nil && strings.HasPrefix(strings.ToLower(c.Name), "exit")
+	}
+	exits := append(readCodes("sidecar/cmd/forgeyard/internal/cli", isExitCode), readCodes("sidecar/cmd/forgeyard/internal/operator", isExitCode)...)
+	slices.SortStableFunc(exits, func(a, b constant) int { return cmp.Or(len(a.Value)-len(b.Value), cmp.Compare(a.Value, b.Value)) })
+
+	refusals := readCodes("sidecar/gate", func(c constant) bool { return c.Type == "Code" })
+	reasons := readCodes("sidecar/ownership", func(c constant) bool { return c.Type == "Reason" })
+	for _, codes := range [][]constant{refusals, reasons} {
+		slices.SortFunc(codes, func(a, b constant) int { return cmp.Compare(a.Value, b.Value) })
+	}
+	statuses := map[string]int{}
+	for _, c := range refusals {
+		statuses[c.Value] = gate.Code(c.Value).Status()
+	}
+	page := render(t, "codes.tmpl", map[string]any{"exits": exits, "refusals": refusals, "statuses": statuses, "reasons": reasons})
+	checkFile(t, root+"/docs/reference/codes.md", page, *update)
+}

@@ -1,0 +1,13 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/forgeyard/concurrency/internal/referencetest"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+func TestGeneratedReference(t *testing.T) {
+	t.Parallel()
+	referencetest.CheckProgram(t, "../../..", newRootCommand(&cli.App{}), *update)
+}
