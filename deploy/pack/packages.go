@@ -40,6 +40,11 @@ func writePackage(b build, path, format, into string) error {
 	if err != nil {
 		return err
 	}
+	help, err := writeHelpFiles(info.Name, format, b.dir+"-help")
+	if err != nil {
+		return err
+	}
+	info.Contents = append(info.Contents, help...)
 	info.MTime = b.at
 	info.RPM.BuildHost = "localhost" // else the name of this machine
 	packager, err := nfpm.Get(format)

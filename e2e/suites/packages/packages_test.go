@@ -44,6 +44,7 @@ func TestDebianPackagesServe(t *testing.T) {
 	}
 	s := site{T: t, root: files, authority: accountOf(t, files, "forgeyard-authority"), sidecar: accountOf(t, files, "forgeyard")}
 	s.hasPrivateFiles()
+	s.hasCompletions()
 
 	url, got := provider(t)
 	s.configure("forgeyard-authority", url)
@@ -139,6 +140,23 @@ func (s site) hasPrivateFiles() {
 		require.Equal(s, want.uid, owner.Uid, name)
 		require.Equal(s, want.gid, owner.Gid, name)
 		require.Equal(s, want.mode, info.Mode(), name)
+	}
+}
+
+// hasCompletions checks that the installed scripts are those of the programs, and that the
+// programs respond to the request of such a script.
+func (s site) hasCompletions() {
+	s.Helper()
+	for _, program := range []string{"forgeyard", "forgeyard-authority", "forgeyard-sidecar"} {
+		for shell, path := range map[string]string{
+			"bash": "bash-completion/completions/" + program, "zsh": "zsh/vendor-completions/_" + program, "fish": "fish/vendor_completions.d/" + program + ".fish",
+		} {
+			installed, err := os.ReadFile(s.path("usr/share/" + path))
+			require.NoError(s, err)
+			printed := s.command(root(), "/usr/bin/"+program, "completion", shell)
+			require.Equal(s, strings.TrimSpace(printed), strings.TrimSpace(string(installed)), "deploy/pack needs the version of cobra that the programs have")
+		}
+		require.Contains(s, s.command(root(), "/usr/bin/"+program, "__complete", "comp"), "completion\t")
 	}
 }
 
