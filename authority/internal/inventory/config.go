@@ -13,9 +13,9 @@ const maxDevices = 2000
 
 // Entry is a device in the configuration.
 type Entry struct {
-	Scope  string            `config:"scope"`  // of the kind device
-	Labels map[string]string `config:"labels"` // by which jobs select the device
-	Nodes  []string          `config:"nodes"`  // patterns of the nodes that can reach it; none: all
+	Scope  string            `config:"scope"`  // the device, such as `acme/device:rack-1`; required
+	Labels map[string]string `config:"labels"` // names and values by which jobs select the device
+	Nodes  []string          `config:"nodes"`  // patterns of the nodes that may acquire and reset it; default: all
 }
 
 // Parse returns the devices of a configuration, and its problems by paths such as devices[0].scope.
