@@ -81,3 +81,29 @@ func TestProvidersOfOneScopeHaveVariablesOfTheirOwn(t *testing.T) {
 		require.ErrorContains(t, err, fmt.Sprintf("[1].name: %q: must be changed, because provider %q has the same variable %s", c.latter.Name, c.former.Name, c.variable), name)
 	}
 }
+
+func TestAPlaceholderThatIsNotReplacedIsReportedAndStopsNoSidecar(t *testing.T) {
+	t.Parallel()
+	for url, want := range map[string]string{
+		"tcp://{slot}.lab:5555":           `providers[0].url: "tcp://{slot}.lab:5555": {slot} is not replaced`,
+		"unix:///dev/{labels.Tty}":        "{labels.Tty} is not replaced",
+		"https://lab.example/{name}/boot": "only tcp:// and unix:// providers have placeholders",
+	} {
+		c := config(t, sidecar.ProviderConfig{Name: "board", URL: url, Scopes: []string{"acme/device:*"}})
+		c.DataDir = "/var/lib/forgeyard"
+		require.NoError(t, c.Validate())
+		require.ErrorContains(t, c.CheckIneffective(), want)
+	}
+	require.NoError(t, config(t, sidecar.ProviderConfig{Name: "board", URL: "tcp://{name}:{labels.port}"}).CheckIneffective())
+}
+
+func TestRawProvidersWithSeparateScopesCanShareAName(t *testing.T) {
+	t.Parallel()
+	console := func(url, scopes string) sidecar.ProviderConfig {
+		return sidecar.ProviderConfig{Name: "console", URL: url, Scopes: []string{scopes}}
+	}
+	first := console("tcp://lab:4001", "acme/device:a")
+	require.NoError(t, config(t, first, console("tcp://lab:4002", "acme/device:b")).Validate())
+	require.ErrorContains(t, config(t, first, console("tcp://lab:4002", "acme/device:*")).Validate(), "is given twice")
+	require.ErrorContains(t, config(t, first, console("https://lab", "acme/device:b")).Validate(), "is given twice")
+}

@@ -16,7 +16,7 @@ func pages() []string {
 	return []string{
 		"/", "/find?q=o", "/scope?s=" + prod, "/leases", "/leases?state=ended", "/leases?as=csv", "/waiting", "/blocked", "/reservations", "/calls", "/nodes",
 		"/node?n=node-a", "/audit", "/audit?by=everybody", "/audit?as=text", "/authority", "/legend", "/force-release?s=" + prod,
-		"/open-unchecked?s=" + billing, "/scope?s=" + billing, "/freeze?on=acme/*", "/reserve", "/revoke?n=node-a", "/sites",
+		"/open-unchecked?s=" + billing, "/scope?s=" + billing, "/freeze?on=acme/*", "/reserve", "/revoke?n=node-a", "/sites", "/devices",
 	}
 }
 

@@ -82,6 +82,13 @@ func TestTwoPytestWorkersShareOneBoard(t *testing.T) {
 	}), "one reset after each test")
 }
 
+func TestATestAsksForABoardByItsLabels(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "clean")
+	node, _ := s.startLab()
+	require.Contains(t, s.startPython(node.Socket, "-m", "pytest", "test_board.py::test_gets_any_board").wait(), " 1 passed in ")
+}
+
 func TestAForceReleaseFailsOnlyTheTestThatHeldTheBoard(t *testing.T) {
 	t.Parallel()
 	for name, workers := range map[string]string{"alone": "0", "in a worker": "1"} {

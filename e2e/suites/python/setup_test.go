@@ -97,6 +97,7 @@ func startStack(t *testing.T, onUncleanEnd string) *stack {
 	rule := map[string]any{"match": "acme/device:*", "why": "test", "on_unclean_end": onUncleanEnd}
 	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, cluster.Serving{
 		Policy: map[string]any{"version": 1, "rules": []any{rule}}, Timing: map[string]any{"lock_delay": "3s"},
+		More: map[string]any{"devices": []any{map[string]any{"scope": board, "labels": map[string]any{"model": "imx8", "port": 4001}}}},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = s.authority.Stop() })

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/device"
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -20,7 +21,7 @@ var anHour = []string{"--wait", "1h"}
 // A day in a device lab, told in testdata/lab.txt: whatever happens, a board has one
 // writer at a time, and is reset before the next one.
 func TestFC25_FC40_FC80_FC81_FC82_FC83_ADayInTheDeviceLab(t *testing.T) {
-	if !inOwnNetwork(t) {
+	if !ownnet.Enter(t, programs) {
 		return
 	}
 	l := startLab(t)

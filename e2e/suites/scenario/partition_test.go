@@ -1,7 +1,6 @@
 package scenario_test
 
 import (
-	"context"
 	"io"
 	"net"
 	"net/http"
@@ -10,7 +9,6 @@ import (
 	"os/exec"
 	"slices"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -18,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/provider"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -26,7 +25,7 @@ import (
 // refused, while a long upload runs through its proxy. The provider must have
 // received the last byte before the authority grants the scope again.
 func TestI5_FC20_FC65_TimeToSilenceUnderADropPartition(t *testing.T) {
-	if !inOwnNetwork(t) {
+	if !ownnet.Enter(t, programs) {
 		return
 	}
 	b := start(t, "sqlite")
@@ -151,31 +150,4 @@ func nft(t *testing.T, rule string) {
 	t.Helper()
 	out, err := exec.Command("nft", rule).CombinedOutput()
 	require.NoError(t, err, "nft %s: %s", rule, out)
-}
-
-// inOwnNetwork runs the test again in a process with a network and mounts of its
-// own, and reports whether this is that process. Needs root, which CI must have.
-func inOwnNetwork(t *testing.T) bool {
-	t.Helper()
-	const mark = "FORGEYARD_OWN_NETWORK"
-	if os.Getenv(mark) != "" {
-		out, err := exec.Command("ip", "link", "set", "lo", "up").CombinedOutput()
-		require.NoError(t, err, "%s", out)
-		return true
-	}
-	if os.Geteuid() != 0 {
-		if os.Getenv("CI") != "" {
-			t.Fatal("network namespaces need root, and CI=true makes this test required")
-		}
-		t.Skip("network namespaces need root")
-	}
-	bin, err := programs()
-	require.NoError(t, err)
-	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=30m")
-	cmd.Env = append(os.Environ(), mark+"=1", cluster.EnvBin+"="+bin)
-	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}
-	out, err := cmd.CombinedOutput()
-	t.Logf("%s", out)
-	require.NoError(t, err)
-	return false
 }

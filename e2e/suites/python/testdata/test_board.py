@@ -58,3 +58,8 @@ def test_loses_its_connection(forgeyard_hold: Acquire) -> None:
 
 def test_loses_nothing(forgeyard_hold: Acquire) -> None:
     assert not forgeyard_hold(BOARD).uncertain
+
+
+def test_gets_any_board(forgeyard_hold: Acquire) -> None:
+    board = forgeyard_hold("model=imx8")
+    assert (board.scope, board.labels) == (BOARD, {"model": "imx8", "port": "4001"})

@@ -1,0 +1,18 @@
+package mutants_test
+
+// deviceRules keep requests for any device in order, and away from devices that they may not have.
+func deviceRules() []mutant {
+	const (
+		decide = "authority/internal/engine/decide/"
+		lab    = "./authority/inmemory -run=Device|ByLabel"
+	)
+	return []mutant{
+		{"a request for a device overtakes none that was not loaded", decide + "devicequeue.go", "case isLocked && isInOrder:", "case isLocked && (isInOrder || true):", lab},
+		{"a refusal does not rely on the free list", decide + "devicequeue.go", "case !s.isPoolLocked(queue) || !s.isWholeQueueLoaded(queue):", "case false:", lab},
+		{"I9: a freed device is offered beyond the head of the queue", decide + "devicequeue.go", "if !isWhole {", "if false {", lab},
+		{"a request by label overtakes none by name", decide + "devicestate.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
+		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "addDevices(reserved, choice)", "", story("devices-in-order")},
+		{"a nested job passes a job for several devices", decide + "devicequeue.go", " || w.Nested", "", story("devices-nested-passes")},
+		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},
+	}
+}

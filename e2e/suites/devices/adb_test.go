@@ -1,0 +1,140 @@
+package devices_test
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
+)
+
+// askDevice prints the serial number of the label, of the phone behind adb, and of the board behind ser2net.
+const askDevice = `
+adb connect "$FORGEYARD_ADDR_ADB" >/dev/null
+phone=$(adb -s "$FORGEYARD_ADDR_ADB" shell getprop ro.serialno </dev/null)
+adb disconnect "$FORGEYARD_ADDR_ADB" >/dev/null
+exec 3<>"/dev/tcp/${FORGEYARD_ADDR_CONSOLE/://}"
+echo >&3
+read -r board <&3
+exec 3>&-
+echo "$FORGEYARD_LABEL_SERIAL $phone $board"`
+
+func requireProgram(t *testing.T, name string) string {
+	t.Helper()
+	for _, path := range []string{name, "/usr/sbin/" + name} {
+		if found, err := exec.LookPath(path); err == nil {
+			return found
+		}
+	}
+	require.NotEqual(t, "true", os.Getenv("CI"), "%s is missing: run `make deps`", name)
+	t.Skipf("needs %s: `make deps` installs it", name)
+	return ""
+}
+
+// startServer starts an outside program, and waits until it listens.
+func (l *lab) startServer(port int, path string, args ...string) {
+	l.t.Helper()
+	cmd := exec.Command(path, args...)
+	cmd.Env = []string{"HOME=" + l.opts.Dir, "TMPDIR=" + l.opts.Dir}
+	require.NoError(l.t, cmd.Start())
+	l.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
+	l.await(path+" listens", func() bool {
+		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
+		return err == nil && conn.Close() == nil
+	})
+}
+
+// startPhoneLab has three phones with a serial console each, and two nodes that reach them.
+func startPhoneLab(t *testing.T, adb, ser2net string) (*lab, []*cluster.Sidecar) {
+	out, err := exec.Command("ip", "address", "add", "127.0.0.2/8", "dev", "lo").CombinedOutput() // or ser2net resolves no address
+	require.NoError(t, err, "%s", out)
+	var devices []map[string]any
+	var consoles strings.Builder
+	for n := 1; n <= 3; n++ {
+		serial := fmt.Sprint("P8-", n)
+		devices = append(devices, phone(n, "adb_port", servePhone(t, serial), "console_port", 4000+n))
+		fmt.Fprintf(&consoles, "connection: &board%d\n  accepter: tcp,127.0.0.1,%d\n  connector: serialdev,%s,115200n81,local\n  options: {kickolduser: true}\n", n, 4000+n, serveConsole(t, serial))
+	}
+	l := startLab(t, cluster.Serving{}, devices...)
+	config := filepath.Join(l.opts.Dir, "ser2net.yaml")
+	require.NoError(t, os.WriteFile(config, []byte(consoles.String()), 0o600))
+	l.startServer(4003, ser2net, "-n", "-u", "-c", config, "-P", filepath.Join(l.opts.Dir, "ser2net.pid"))
+	l.startServer(5037, adb, "nodaemon", "server")
+	providers := []cluster.Provider{
+		{Name: "adb", URL: "tcp://127.0.0.1:{labels.adb_port}", Scopes: []string{"acme/device:*"}},
+		{Name: "console", URL: "tcp://127.0.0.1:{labels.console_port}", Scopes: []string{"acme/device:*"}},
+	}
+	return l, []*cluster.Sidecar{
+		l.startNode(cluster.SidecarConfig{Node: "lab-1", Providers: providers}), l.startNode(cluster.SidecarConfig{Node: "lab-2", Providers: providers}),
+	}
+}
+
+func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
+	t.Parallel()
+	adb, ser2net := requireProgram(t, "adb"), requireProgram(t, "ser2net")
+	if !ownnet.Enter(t, programs) { // adb has a fixed port, and scans for emulators
+		return
+	}
+	l, nodes := startPhoneLab(t, adb, ser2net)
+	reaches := func(j *job, n int) {
+		t.Helper()
+		require.Equal(t, fmt.Sprintf("P8-%d P8-%[1]d P8-%[1]d", n), j.line())
+	}
+
+	var jobs []*job
+	for i := range 9 {
+		if jobs = append(jobs, l.startJob(nodes[i%2], askDevice, "--any", "model=pixel8")); i < 3 {
+			reaches(jobs[i], i+1)
+		} else {
+			require.Contains(t, jobs[i].awaitQueued(), "no device with model=pixel8 is free")
+		}
+	}
+	for i, j := range jobs {
+		if j.finish(); i+3 < len(jobs) {
+			reaches(jobs[i+3], i%3+1)
+		}
+	}
+	l.awaitStates("free free free")
+	require.Len(t, l.resets(), 9)
+	t.Logf("9 jobs on 2 nodes got 3 phones in their order, each reached the phone and the console of its labels; resets: %v", l.resets())
+
+	var pairs errgroup.Group
+	for _, node := range nodes {
+		pairs.Go(func() error {
+			for range 10 {
+				cmd := l.command(node, "run", "--wait", "2m", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `test "$FORGEYARD_LABEL_SERIAL" != "${FORGEYARD_2_LABEL_SERIAL:?}"`)
+				if out, err := cmd.CombinedOutput(); err != nil {
+					return fmt.Errorf("%w: %s", err, out)
+				}
+			}
+			return nil
+		})
+	}
+	require.NoError(t, pairs.Wait())
+	l.awaitStates("free free free")
+	t.Log("2 nodes ran 10 jobs each that need 2 of the 3 phones, without a deadlock")
+
+	require.NoError(t, os.WriteFile(filepath.Join(l.opts.Dir, "broken-P8-2"), nil, 0o600))
+	l.run(nodes[0], 0, "run", "--any", "serial=P8-2", "--", "true")
+	l.awaitStates("free quarantined free")
+	served := map[string]int{}
+	for i := range 4 {
+		j := l.startJob(nodes[i%2], askDevice, "--any", "model=pixel8")
+		served[j.line()]++
+		j.finish()
+	}
+	require.Equal(t, []string{"P8-1 P8-1 P8-1", "P8-3 P8-3 P8-3"}, slices.Sorted(maps.Keys(served)))
+	l.awaitStates("free quarantined free")
+	t.Logf("after a failed reset the other two served on: %v\n%s", served, l.run(nil, 0, "devices"))
+	require.Contains(t, l.run(nodes[0], 118, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true"), "acme/device:rack-2 is quarantined")
+}

@@ -1,0 +1,105 @@
+package devices_test
+
+import (
+	"os/exec"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+func TestAWrongRequestIsRejectedAtOnceWithTheReason(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	node, both := l.startNode(cluster.SidecarConfig{Node: "lab-1"}), l.startNode(cluster.SidecarConfig{Node: "lab-2", Tenants: []string{"acme", "globex"}})
+	run := func(on *cluster.Sidecar, code int, flags ...string) string {
+		return l.run(on, code, append(append([]string{"run", "--wait", "1h"}, flags...), "--", "true")...)
+	}
+	require.Contains(t, run(node, 117, "--any", "model=pixel9"), "no device has model=pixel9; there are devices with: model=pixel8")
+	require.Contains(t, run(node, 117, "--any", "model=pixel8", "--any", "model=pixel8"), "needs 2 different devices")
+	require.Contains(t, run(node, 117, "--any", "globex/model=pixel8"), "globex")
+	require.Contains(t, run(node, 2, "--any", "pixel8"), "must read name=value")
+	require.Contains(t, run(node, 2, "--any", "model=pixel8", "--scope", "acme/environment:prod"), "cannot be combined with --scope")
+	require.Contains(t, run(node, 2, "--any", "model=pixel8", "--ordinal", "4"), "cannot be combined with --ordinal")
+	require.Contains(t, run(both, 117, "--any", "model=pixel8"), "must begin with the tenant")
+	run(both, 0, "--any", "acme/model=pixel8")
+}
+
+func TestAReloadServesAWaitingJobWithANewDevice(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	first := l.startJob(node, `echo "$FORGEYARD_SCOPE"`, "--any", "model=pixel8")
+	require.Equal(t, "acme/device:rack-1", first.line())
+	require.Contains(t, l.run(node, 113, "run", "--any", "model=pixel8", "--", "true"), "no device with model=pixel8 is free")
+	second := l.startJob(node, `echo "$FORGEYARD_SCOPE"`, "--any", "model=pixel8")
+	second.awaitQueued()
+	require.NoError(t, l.authority.Reconfigure("devices", []any{phone(1), phone(2)}))
+	require.Equal(t, "acme/device:rack-2", second.line())
+	first.finish()
+	second.finish()
+}
+
+func TestAJobTakesItsDeviceOffline(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1), phone(2))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	l.run(node, 0, "run", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `forgeyard offline --scope "$FORGEYARD_2_SCOPE" --reason "no screen"`)
+	l.awaitStates("free drained")
+	require.Regexp(t, `rack-2 +model=pixel8,serial=P8-2 +drained .*no screen`, l.run(nil, 0, "devices"))
+	require.Contains(t, l.run(node, 117, "run", "--any", "serial=P8-2", "--", "true"), "no screen")
+	require.Contains(t, l.run(node, 117, "run", "--scope", "acme/environment:prod", "--", "forgeyard", "offline", "--reason", "no"), "must be a device")
+	l.run(nil, 0, "concurrency", "undrain", "acme/device:rack-2", "--reason", "new screen")
+	l.run(node, 0, "run", "--any", "serial=P8-2", "--", "true")
+}
+
+func TestADeviceIsKeptUnresetAfterAFailure(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	out := l.run(node, 3, "run", "--any", "model=pixel8", "--keep-on-failure", "1h", "--", "sh", "-c", "exit 3")
+	paste := func(what string) string {
+		found := regexp.MustCompile(`to ` + what + ` it: (.*)`).FindStringSubmatch(out)
+		require.NotNil(t, found, out)
+		cmd := exec.Command("sh", "-c", regexp.MustCompile("COMMAND$").ReplaceAllString(found[1], "printenv FORGEYARD_LABEL_SERIAL"))
+		cmd.Env = l.command(node).Env
+		text, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", text)
+		return string(text)
+	}
+	require.Equal(t, "P8-1\n", paste("use"))
+	require.Equal(t, "held", l.states())
+	require.Empty(t, l.resets())
+	paste("end")
+	l.awaitStates("free")
+	require.Len(t, l.resets(), 1)
+
+	l.run(node, 3, "run", "--any", "model=pixel8", "--keep-on-failure", "1s", "--", "sh", "-c", "exit 3")
+	l.run(node, 0, "run", "--any", "model=pixel8", "--wait", "2m", "--keep-on-failure", "1h", "--", "true")
+	l.awaitStates("free")
+	require.Len(t, l.resets(), 3)
+}
+
+func TestAnAcquiredDeviceKeepsItsLabelsThroughARestart(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1, "note", "it's new"), phone(2))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	variables, err := l.command(node, "acquire", "--any", "model=pixel8", "--for", "1h").Output()
+	require.NoError(t, err)
+	require.NoError(t, node.Stop())
+	require.NoError(t, node.Restart(t.Context()))
+	steps := exec.Command("sh", "-ec", string(variables)+`
+echo "$FORGEYARD_LABEL_NOTE"
+forgeyard run --scope "$FORGEYARD_SCOPE" -- printenv FORGEYARD_LABEL_SERIAL
+forgeyard run --any model=pixel8 -- sh -c 'echo "$FORGEYARD_LABEL_SERIAL ${FORGEYARD_LABEL_NOTE-none}"'
+forgeyard offline --reason "no screen"
+forgeyard release`)
+	steps.Env = l.command(node).Env
+	out, err := steps.Output()
+	require.NoError(t, err)
+	require.Equal(t, "it's new\nP8-1\nP8-2 none\n", string(out))
+	l.awaitStates("drained free")
+	require.ElementsMatch(t, []string{"P8-1", "P8-2"}, l.resets())
+}

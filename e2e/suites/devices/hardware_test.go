@@ -1,0 +1,83 @@
+package devices_test
+
+import (
+	"bufio"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"net"
+	"os"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+)
+
+// adbHeader begins each message of adb's transport.
+type adbHeader struct {
+	Command                            [4]byte
+	Arg0, Arg1, Length, Check, Inverse uint32
+}
+
+// servePhone listens as a phone does for adb over TCP, and returns its port. Every shell command prints
+// the serial number.
+func servePhone(t *testing.T, serial string) int {
+	t.Helper()
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			conn, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go respondToADB(conn, serial)
+		}
+	}()
+	return listener.Addr().(*net.TCPAddr).Port
+}
+
+func respondToADB(conn net.Conn, serial string) {
+	defer conn.Close()
+	send := func(command string, arg0, arg1 uint32, data string) {
+		h := adbHeader{Command: [4]byte([]byte(command)), Arg0: arg0, Arg1: arg1, Length: uint32(len(data)), Inverse: ^binary.LittleEndian.Uint32([]byte(command))}
+		for _, b := range []byte(data) {
+			h.Check += uint32(b)
+		}
+		_ = binary.Write(conn, binary.LittleEndian, h) // the next read fails too
+		_, _ = io.WriteString(conn, data)
+	}
+	for h := (adbHeader{}); binary.Read(conn, binary.LittleEndian, &h) == nil; {
+		_, _ = io.CopyN(io.Discard, conn, int64(h.Length))
+		switch string(h.Command[:]) {
+		case "CNXN":
+			send("CNXN", 0x01000000, 4096, "device::")
+		case "OPEN":
+			send("OKAY", 1, h.Arg0, "")
+			send("WRTE", 1, h.Arg0, serial+"\n")
+			send("CLSE", 1, h.Arg0, "")
+		}
+	}
+}
+
+// serveConsole returns the path of a serial line, at whose other end a board responds to each line with
+// its serial number.
+func serveConsole(t *testing.T, serial string) string {
+	t.Helper()
+	board, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	require.NoError(t, err)
+	require.NoError(t, unix.IoctlSetPointerInt(int(board.Fd()), unix.TIOCSPTLCK, 0))
+	number, err := unix.IoctlGetInt(int(board.Fd()), unix.TIOCGPTN)
+	require.NoError(t, err)
+	path := fmt.Sprint("/dev/pts/", number)
+	line, err := os.OpenFile(path, os.O_RDWR|unix.O_NOCTTY, 0) // the line stays up between two users
+	require.NoError(t, err)
+	t.Cleanup(func() { line.Close(); board.Close() })
+	go func() {
+		for in := bufio.NewScanner(board); in.Scan(); {
+			fmt.Fprintln(board, serial)
+		}
+	}()
+	return path
+}
