@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The three commands of the README. The service of a test has another port, since
+// The three commands that the dev programs print. The service of a test has another port, since
 // somebody else's may be on this one.
 const (
 	authority = `forgeyard-authority dev`
