@@ -181,7 +181,7 @@ e2e-harnesses: PKG = $(addsuffix ...,$(filter-out ./e2e/suites/ ./e2e/bench/,$(w
 e2e-harnesses: e2e ## The part of `make e2e` that tests what the suites are built with
 
 .PHONY: clients
-clients: build bin/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/guides/providers.md)
+clients: build bin/demo ## kubectl, aws, git, npm, others and deploy/jobs against real servers (LONG=1: Go libraries and zot too; UPDATE=1: write the table of docs/internals/details/proxy.md)
 	@deploy/deps install clients
 	@deploy/clients ready
 	@$(if $(LONG),GO="$(GO)" deploy/clients built && cd e2e/suites/clients/libraries && $(GO) vet . && $(GO) mod tidy -diff)
@@ -211,7 +211,7 @@ $(BENCH)/etcdctl:
 	@$(GO) -C e2e/bench build -o $@ go.etcd.io/etcd/etcdctl/v3
 
 .PHONY: bench
-bench: bench-peers bench-scale ## All figures of docs/reference/performance.md, as Markdown
+bench: bench-peers bench-scale ## All figures of docs/internals/benchmarks.md, as Markdown
 
 .PHONY: bench-peers
 bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx: 8 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)

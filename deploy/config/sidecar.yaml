@@ -133,7 +133,7 @@ tracing:
   # headers_file: /etc/forgeyard/collector.headers
   sample_percent: 100
 
-# Serve profiles for `go tool pprof` at ops.listen, without authentication. See docs/reference/performance.md.
+# Serve profiles for `go tool pprof` at ops.listen, without authentication. See docs/operate/monitoring.md.
 profiling: false
 
 log:

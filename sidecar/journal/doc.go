@@ -47,5 +47,5 @@
 //
 // Not guaranteed: the outcome of a request whose response was not read, and the detection of a
 // copy that was restored under the same inode. Open takes longer the more effects are kept
-// (docs/reference/performance.md has figures). The file shrinks only at Open.
+// (docs/internals/benchmarks.md has figures). The file shrinks only at Open.
 package journal

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The deployment page is run as it is printed: each shell block, in order, as root of a
-// machine that exists for this test only. systemd does not run there, so that
-// `systemctl start` is played by starting the ExecStart of the unit as its User; see
+// The pages on deployment, backup, upgrade and certificates are run as printed: each shell block,
+// in order, as root of a machine that exists for this test only. systemd does not run there,
+// so `systemctl start` is played by starting the ExecStart of the unit as its User; see
 // testdata/systemctl.
 func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 	t.Parallel()
@@ -24,15 +24,12 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 		}
 		t.Skip("the deployment page is for root")
 	}
-	page, err := os.ReadFile("../../../docs/operate/deploy.md")
-	require.NoError(t, err)
 	repository, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	for store, other := range map[string]string{"With Postgres": "With the embedded store", "With the embedded store": "With Postgres"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			steps := blocks(string(page), other)
-			require.Greater(t, len(steps), 10)
+			steps := readSteps(t, repository, other)
 			dir := t.TempDir()
 			for i, step := range steps {
 				step = strings.ReplaceAll(step, "authority.example.com", "machine-1") // its name, see testdata/root
@@ -48,6 +45,19 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// readSteps returns the shell blocks of the pages. A reader begins each page in the checkout.
+func readSteps(t *testing.T, repository, except string) (steps []string) {
+	t.Helper()
+	for _, name := range []string{"docs/operate/deploy.md", "docs/operate/backup.md", "docs/operate/upgrade.md", "docs/operate/nodes.md"} {
+		page, err := os.ReadFile(filepath.Join(repository, name))
+		require.NoError(t, err)
+		found := blocks(string(page), except)
+		require.GreaterOrEqual(t, len(found), 2, name)
+		steps = append(append(steps, "cd "+repository+"\n"), found...)
+	}
+	return steps
 }
 
 var (

@@ -1,6 +1,6 @@
 // Package scale measures how the product behaves with much of something: sidecars, leases, scopes,
 // waiters and effects. It has benchmarks only, which `make bench-scale` runs. At their end they print
-// each figure beside its target, as Markdown for docs/reference/performance.md.
+// each figure beside its target, as Markdown for docs/internals/benchmarks.md.
 //
 // A benchmark fails when a result is wrong, for example when a lease is lost. It does not fail when a
 // figure misses its target, because figures depend on the machine.
