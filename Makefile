@@ -149,7 +149,7 @@ vuln: ## Look for known vulnerabilities in what the programs call (VULNDB=URL of
 	else echo "skipped: govulncheck cannot reach its database $(VULNDB)"; fi
 
 # Their tests write the reference, one at a time because the programs share a page.
-GENERATORS := ./internal/referencetest ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
+GENERATORS := ./deploy/referencetest ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
 GENERATED  := proto deploy/man 'deploy/config/*.schema.json' $(addprefix docs/reference/,commands.md configuration.md codes.md)
 .PHONY: generate
 generate: ## Regenerate code and the OpenAPI documents from proto/, and the reference, schemas and man pages from the code

@@ -138,6 +138,12 @@ people:
 #     - match: runner-*
 #       max_leases: 20
 
+# The inventory, from which jobs get any free device: forgeyard run --any model=pixel8
+# devices:
+#   - scope: acme/device:rack-1
+#     labels: {model: pixel8, serial: P8-001}
+#     nodes: [lab-1]
+
 retention:
   commands: 24h
   ended: 720h

@@ -15,9 +15,10 @@ import (
 
 // Options are common to the processes of one cluster.
 type Options struct {
-	Bin      string // directory of the three programs
-	Dir      string // for data, logs and configuration
-	Detached bool   // processes outlive the parent
+	Bin       string // directory of the three programs
+	Dir       string // for data, logs and configuration
+	Detached  bool   // processes outlive the parent
+	DevConfig string // YAML for the configuration of StartAuthority; empty: none
 }
 
 func (o Options) program(name string) string { return filepath.Join(o.Bin, name) }
@@ -52,6 +53,13 @@ func StartAuthority(ctx context.Context, opts Options, policy string) (*Authorit
 			return nil, fmt.Errorf("start authority: %w", err)
 		}
 		a.args = append(a.args, "--policy-file", file)
+	}
+	if opts.DevConfig != "" {
+		file := filepath.Join(opts.Dir, "dev.yaml")
+		if err := os.WriteFile(file, []byte(opts.DevConfig), 0o600); err != nil {
+			return nil, fmt.Errorf("start authority: %w", err)
+		}
+		a.args = append(a.args, "--config", file)
 	}
 	if err := a.start(ctx, a.args); err != nil {
 		return nil, err

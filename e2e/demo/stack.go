@@ -92,6 +92,9 @@ type upstreams struct {
 // its holders.
 func (s *stack) start(ctx context.Context, to upstreams, policy string) error {
 	var err error
+	if to.Board != "" {
+		s.opts.DevConfig = "devices:\n  - {scope: " + board + ", labels: {model: demo, serial: B-001}}\n"
+	}
 	if s.authority, err = cluster.StartAuthority(ctx, s.opts, policy); err != nil {
 		return err
 	}

@@ -30,3 +30,11 @@ func (w Waiter) LeaseAsks() []Ask {
 	}
 	return out
 }
+
+// Selectors returns the labels of each device that w asks for.
+func (w Waiter) Selectors() (all []string) {
+	for _, d := range w.Devices {
+		all = append(all, string(d.Labels))
+	}
+	return all
+}

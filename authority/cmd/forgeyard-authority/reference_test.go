@@ -4,7 +4,7 @@ import (
 	"flag"
 	"testing"
 
-	"github.com/forgeyard/concurrency/internal/referencetest"
+	"github.com/forgeyard/concurrency/deploy/referencetest"
 )
 
 var update = flag.Bool("update", false, "write the generated files")

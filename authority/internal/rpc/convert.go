@@ -18,7 +18,7 @@ func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
 		Request: w.ID, State: string(w.State), Reason: string(w.Reason), Detail: w.Detail, Parked: w.Parked, ParkedReason: string(w.ParkedFor), Mode: string(w.Mode),
 		Priority: int32(w.Priority), Since: wire.ToTime(w.EnqueuedAt), Holder: wire.ToHolder(w.Holder), Node: w.Node, Lineage: w.Lineage,
 		WaitRemaining: durationpb.New(max(w.WaitUntil.Sub(now), 0)), Position: int32(p.Position),
-		HeldBy: wire.ToSummary(p.HeldBy), Scopes: operator.ScopesOf(p), Origin: wire.ToOrigin(w.Origin), Site: w.Site,
+		HeldBy: wire.ToSummary(p.HeldBy), Scopes: operator.ScopesOf(p), Origin: wire.ToOrigin(w.Origin), Site: w.Site, Any: w.Selectors(),
 	}
 	if p.Usual > 0 {
 		out.UsualDuration = durationpb.New(p.Usual)

@@ -3,7 +3,7 @@ package main
 import (
 	"testing"
 
-	"github.com/forgeyard/concurrency/internal/referencetest"
+	"github.com/forgeyard/concurrency/deploy/referencetest"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 

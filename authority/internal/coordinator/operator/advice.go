@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
@@ -210,6 +211,9 @@ func reconcileCommandLine(x Explanation) string {
 }
 
 func adviseFree(x Explanation) []string {
+	if device.IsQueue(x.Scope) {
+		return []string{"Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices"}
+	}
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
 	if x.First != nil {
 		out = append(out, adviseFirstWaiter(x, *x.First))

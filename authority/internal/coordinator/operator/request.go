@@ -132,6 +132,9 @@ func (c *Coordinator) describeWaitingRequest(ctx context.Context, w waitqueue.Wa
 	r := Request{State: RequestWaiting, Pictured: true, WaitUntil: w.WaitUntil, Record: refusal.Record{
 		Job: refusal.Requester(w), Scopes: w.Scopes(), Scope: w.ParkedBy, Reason: w.ParkedFor, Detail: strings.TrimPrefix(w.Parked, string(w.ParkedFor)+": "),
 	}}
+	if w.AsksForDevices() && w.Parked == "" {
+		r.Detail = "it needs a device with " + strings.Join(w.Selectors(), " and one with ")
+	}
 	var err error
 	r.Picture, r.Position, err = c.core.Refusals().Draw(ctx, w, coordinator.MostAhead)
 	return r, err

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -54,6 +55,9 @@ type Scope struct {
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
 	Usual   coordinator.Usual
 }
+
+// IsDeviceQueue reports whether requests for any device wait here.
+func (s *Scope) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
 
 // Held is a lease that has not ended.
 type Held struct {

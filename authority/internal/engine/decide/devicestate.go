@@ -153,9 +153,5 @@ func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 }
 
 func describeSelectors(w waitqueue.Waiter) string {
-	var all []string
-	for _, d := range w.Devices {
-		all = append(all, string(d.Labels))
-	}
-	return strings.Join(slices.Compact(all), " and ")
+	return strings.Join(slices.Compact(w.Selectors()), " and ")
 }

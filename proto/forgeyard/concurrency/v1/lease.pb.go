@@ -782,6 +782,7 @@ type Waiting struct {
 	// enough leases were released.
 	UsualDuration *durationpb.Duration `protobuf:"bytes,25,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`
 	Origin        *Origin              `protobuf:"bytes,30,opt,name=origin,proto3" json:"origin,omitempty"` // The page of the job and the person who started it, if the job has told them.
+	Any           []string             `protobuf:"bytes,31,rep,name=any,proto3" json:"any,omitempty"`       // Of a request for any device: the labels of each device.
 	Site          string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`   // With the reason other-site: the name of the site to ask.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -946,6 +947,13 @@ func (x *Waiting) GetUsualDuration() *durationpb.Duration {
 func (x *Waiting) GetOrigin() *Origin {
 	if x != nil {
 		return x.Origin
+	}
+	return nil
+}
+
+func (x *Waiting) GetAny() []string {
+	if x != nil {
+		return x.Any
 	}
 	return nil
 }
@@ -1792,7 +1800,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\breceipts\x18\r \x03(\fR\breceipts\x12G\n" +
 	"\vreservation\x18\x14 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\x125\n" +
 	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\x12\x13\n" +
-	"\x04site\x18\xe8\a \x01(\tR\x04site\"\xea\x05\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"\xfc\x05\n" +
 	"\aWaiting\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x16\n" +
 	"\x06scopes\x18\x02 \x03(\tR\x06scopes\x12\x14\n" +
@@ -1813,7 +1821,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\aheld_by\x18\x10 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\x06heldBy\x12#\n" +
 	"\rparked_reason\x18\x11 \x01(\tR\fparkedReason\x12@\n" +
 	"\x0eusual_duration\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x128\n" +
-	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x12\x13\n" +
+	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x12\x10\n" +
+	"\x03any\x18\x1f \x03(\tR\x03any\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\"\x8b\x02\n" +
 	"\x05Ahead\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x128\n" +

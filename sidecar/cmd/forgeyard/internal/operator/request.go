@@ -10,8 +10,10 @@ import (
 	"google.golang.org/grpc"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -46,7 +48,9 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 	case "waiting":
 		g.Line("%s waits for %s since %s", formatJob(job), scopes, show.When(job.GetSince()))
 		g.Line("  position %d with priority %d; it gives up at %s", x.GetPosition(), job.GetPriority(), show.When(x.GetWaitUntil()))
-		if x.GetDetail() != "" {
+		if s, _ := scope.Parse(scopes); device.IsQueue(s) && x.GetReason() == "" {
+			g.Line("  %s", x.GetDetail())
+		} else if x.GetDetail() != "" {
 			g.Line("  others may pass it: %s", strings.TrimPrefix(x.GetReason()+": "+x.GetDetail(), ": "))
 		}
 	default:

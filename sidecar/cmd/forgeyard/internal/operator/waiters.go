@@ -37,9 +37,14 @@ func writeWaiterRows(g *show.Grid, waiters []*pb.Waiting, origins originColumns)
 	origins.writeHeader(g, "POS", "SCOPES", "HOLDER", "NODE", "MODE", "PRIORITY", "SINCE", "GIVES UP IN", "STATE", "REQUEST")
 	for _, w := range waiters {
 		givesUp := show.Yes(w.GetState() == string(waitqueue.Waiting), show.Span(w.GetWaitRemaining()), "")
-		origins.writeRow(g, w.GetOrigin(), show.Number(w.GetPosition()), strings.Join(w.GetScopes(), " + "), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
+		origins.writeRow(g, w.GetOrigin(), show.Number(w.GetPosition()), formatWanted(w), show.Holder(w.GetHolder()), w.GetNode(), w.GetMode(), w.GetPriority(),
 			show.When(w.GetSince()), givesUp, formatWaiterState(w), w.GetRequest())
 	}
+}
+
+// formatWanted returns the scopes of a request, with the labels of the devices that it waits for.
+func formatWanted(w *pb.Waiting) string {
+	return strings.TrimSpace(strings.Join(w.GetScopes(), " + ") + " " + strings.Join(w.GetAny(), " + "))
 }
 
 // formatWaiterState returns the state of a request, with the reason.

@@ -17,7 +17,7 @@ type example struct {
 // writeSource returns a module in which this package has only this code.
 func writeSource(t *testing.T, code string) (module, dir string) {
 	module = t.TempDir()
-	dir = filepath.Join(module, "internal/referencetest")
+	dir = filepath.Join(module, "deploy/referencetest")
 	require.NoError(t, os.MkdirAll(dir, 0o755))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "example.go"), []byte("package referencetest\n"+code), 0o600))
 	return module, dir
