@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/device"
 )
 
 type devicesData struct {
@@ -34,3 +35,6 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 
 // HasDevices reports whether the menu leads to the page of devices.
 func (r *request) HasDevices() bool { return r.d.Operator.HasDevices(r.Person) }
+
+// IsDeviceQueue reports whether requests for any device wait here.
+func (s *scopeData) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
