@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -140,6 +141,48 @@ func TestRequestsByNameAndByLabelShareOneOrder(t *testing.T) {
 		require.Equal(t, map[string]string{"a1": fmt.Sprint(i)}, s.holders())
 		s.release(&s.set().Leases[0])
 	}
+}
+
+func TestAWrongFreeListLetsNoJobOvertake(t *testing.T) {
+	t.Parallel()
+	for _, second := range []string{"a", "a2"} {
+		w := newWorld(t)
+		s, other := w.register(w.start(labOf("a1", "a2")), "lab"), w.start(labOf("a1", "a2"))
+		s.acquireDevices("holder", 0, "a1")
+		held := s.acquireDevices("holder", 0, "a2").Lease
+		s.acquireDevices("first", time.Hour, "a")
+		w.clock.Advance(time.Millisecond)
+		s.acquireDevices("second", time.Hour, second)
+		s.at = other // it takes a1 for free
+		s.release(held)
+		require.Equal(t, map[string]string{"a1": "holder", "a2": "first"}, s.holders(), "the second job asks for %s", second)
+	}
+}
+
+func TestAJobFarBackInTheQueueGoesBeforeALaterOneThatNamesItsDevice(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := w.register(w.start(labOf("a1", "b1")), "lab")
+	s.acquireDevices("holder", 0, "a")
+	held := s.acquireDevices("holder", 0, "b").Lease
+	for i := range store.Heads {
+		s.acquireDevices(fmt.Sprint(i), time.Hour, "a")
+	}
+	for _, job := range [][2]string{{"first", "b"}, {"second", "b1"}} {
+		w.clock.Advance(time.Millisecond)
+		s.acquireDevices(job[0], time.Hour, job[1])
+	}
+	s.release(held)
+	require.Equal(t, "first", s.holders()["b1"])
+}
+
+func TestTheQueueOfAnInventoryCannotBeHeld(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := w.register(w.start(labOf("a1")), "lab")
+	require.Contains(t, s.acquireDevices("job", 0, "@any").Detail, "ask with labels")
+	s.at = w.start(labOf())
+	require.Equal(t, lease.Acquired, s.acquireDevices("job", 0, "@any").Code, "without an inventory it is an ordinary scope")
 }
 
 func TestAJobForSeveralDevicesKeepsOnlyThoseThatItNeeds(t *testing.T) {

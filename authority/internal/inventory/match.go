@@ -3,6 +3,7 @@ package inventory
 import (
 	"slices"
 
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -20,6 +21,20 @@ func Match(selectors []waitqueue.DeviceAsk, offered []*Device, usable func(*Devi
 		m.assign(i, make([]bool, len(selectors)))
 	}
 	return m.chosen
+}
+
+// NewFitTest returns a function that reports whether any offered device has the labels of a selector. It
+// searches once for each distinct selector.
+func NewFitTest(offered []*Device) func(waitqueue.DeviceAsk) bool {
+	known := map[device.Labels]bool{}
+	return func(a waitqueue.DeviceAsk) bool {
+		fits, ok := known[a.Labels]
+		if !ok {
+			fits = slices.ContainsFunc(offered, func(d *Device) bool { return d.Labels.Contains(a.Labels) })
+			known[a.Labels] = fits
+		}
+		return fits
+	}
 }
 
 type matcher struct {

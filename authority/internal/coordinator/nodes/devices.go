@@ -41,6 +41,16 @@ func (r Acquisition) checkDeviceOptions() error {
 	return nil
 }
 
+// checkNamesNoDeviceQueue rejects a job that names the queue of an inventory: it would hold no device.
+func (c *Coordinator) checkNamesNoDeviceQueue(w waitqueue.Waiter) error {
+	for _, s := range w.Scopes() {
+		if w.Purpose == lease.Work && len(c.core.Inventory().Pool(s)) > 0 {
+			return &policy.InvalidError{Field: "scope", Value: s.String(), Allowed: "is the queue of the requests for any device; ask with labels instead, as in --any model=pixel8"}
+		}
+	}
+	return nil
+}
+
 // addDeviceAsks turns a waiter for the queue of devices into one for the devices. It fails with
 // *policy.InvalidError if no state of the devices can satisfy the request.
 func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueue.Waiter, error) {

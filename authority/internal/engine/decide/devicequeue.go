@@ -26,7 +26,7 @@ func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submi
 	noWait := s.checkMayWait(w, r, 0)
 	s.queues.newRequests[w.ID] = true
 	s.queues.changed.put(w.ID, w)
-	s.serveDeviceQueue(f, queue)
+	s.serveDeviceQueue(f, queue, func(other waitqueue.Waiter) bool { return other.ID == w.ID })
 	w, _ = s.lookupWaiter(w.ID)
 	a := s.responseForWaiter(f, w)
 	switch {
@@ -46,30 +46,49 @@ func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submi
 	return *cmp.Or(noWait, new(noWaitRefusal(w, a)))
 }
 
-// serveDeviceQueues serves the locked queues of devices, unless nothing has changed since the last time.
-func (s *txState) serveDeviceQueues(f lease.Facts) {
+// grantFreeDevices gives the free devices to their waiters, unless nothing has changed since the last time.
+func (s *txState) grantFreeDevices(f lease.Facts) {
 	if s.queues.devicesServed {
 		return
 	}
 	for _, queue := range s.devices.queues {
-		s.serveDeviceQueue(f, queue)
+		s.serveDeviceQueue(f, queue, func(waitqueue.Waiter) bool { return false })
 	}
 	s.queues.devicesServed = true
 }
 
+// serveDeviceQueues is grantFreeDevices that also parks and refuses the other waiters.
+func (s *txState) serveDeviceQueues(f lease.Facts) {
+	for _, queue := range s.devices.queues {
+		s.serveDeviceQueue(f, queue, func(waitqueue.Waiter) bool { return true })
+	}
+}
+
 // serveDeviceQueue gives each waiter, in queue order, the first offered devices that fit (DESIGN 3, Devices).
-func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope) {
-	waiting := s.listDeviceWaiters(f, queue)
-	if len(waiting) == 0 && s.isWholeQueueLoaded(queue) {
+// It runs for each request of a batch, so it skips a waiter that no offered device fits, unless mustDecide.
+func (s *txState) serveDeviceQueue(f lease.Facts, queue scope.Scope, mustDecide func(waitqueue.Waiter) bool) {
+	waiting, isWhole := s.waitersFor([]scope.Scope{queue}), s.isWholeQueueLoaded(queue)
+	if len(waiting) == 0 && isWhole {
 		return
 	}
-	offered, isWhole := s.listOfferedDevices(f, queue), s.isWholeQueueLoaded(queue)
+	offered := s.listOfferedDevices(f, queue)
+	locked := slices.DeleteFunc(slices.Clone(offered), func(d *inventory.Device) bool { return !s.isLocked(d) })
+	fitsAny := inventory.NewFitTest(offered)
+	waiting = slices.DeleteFunc(waiting, func(w waitqueue.Waiter) bool {
+		return !w.AsksForDevices() || !mustDecide(w) && !slices.ContainsFunc(w.Devices, fitsAny)
+	})
 	assigned := map[*inventory.Device]bool{} // to a waiter that will soon be granted
 	reserved := map[*inventory.Device]bool{} // for a waiter that lacks another device
-	for _, w := range waiting {
-		choice := inventory.Match(w.Devices, offered, func(d *inventory.Device) bool {
+	for _, w := range s.orderDeviceWaiters(f, waiting) {
+		isUsable := func(d *inventory.Device) bool {
 			return !assigned[d] && (!reserved[d] || w.Nested) && s.mayTakeDevice(f, w, d) // the others may wait for what a nested one holds
-		})
+		}
+		choice := inventory.Match(w.Devices, offered, isUsable)
+		if choice.IsComplete() && !s.queues.newRequests[w.ID] { // if the free list is wrong, a later waiter would get the locked ones
+			if certain := inventory.Match(w.Devices, locked, isUsable); certain.IsComplete() {
+				choice = certain
+			}
+		}
 		switch {
 		case choice.IsComplete() && s.tryGrantDevices(f, w, choice, isWhole):
 		case choice.IsComplete():
@@ -89,14 +108,12 @@ func addDevices(to map[*inventory.Device]bool, choice inventory.Choice) {
 	}
 }
 
-// listDeviceWaiters returns the loaded requests that still wait for devices, in queue order.
-func (s *txState) listDeviceWaiters(f lease.Facts, queue scope.Scope) []waitqueue.Waiter {
+// orderDeviceWaiters returns those that still wait, in queue order.
+func (s *txState) orderDeviceWaiters(f lease.Facts, waiting []waitqueue.Waiter) []waitqueue.Waiter {
 	var out []waitqueue.Waiter
-	for _, w := range s.waitersFor([]scope.Scope{queue}) {
-		if w.AsksForDevices() {
-			if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting {
-				out = append(out, w)
-			}
+	for _, w := range waiting {
+		if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting {
+			out = append(out, w)
 		}
 	}
 	slices.SortFunc(out, func(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key()) })
@@ -155,13 +172,21 @@ func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool 
 }
 
 // offerToUnloadedWaiters requests a transaction with the whole queue, if this one has changed a device
-// that no loaded waiter has taken.
+// that no loaded waiter has taken. Requests that name the device wait for that one, because they may be later.
 func (s *txState) offerToUnloadedWaiters(f lease.Facts, queue scope.Scope, isLeft func(*inventory.Device) bool) {
 	for _, d := range s.devices.byQueue[queue] {
 		if s.queues.changedScopes[s.scopeID(d.Scope)] && isLeft(d) && s.mayHaveRoom(f, d) {
 			s.addFollowUp([]scope.Scope{queue, d.Scope})
+			if s.firstWaiter(d.Scope) != nil {
+				s.queues.deferredDevices[d.Scope], s.queues.dueNow[s.scopeID(d.Scope)] = true, true
+			}
 		}
 	}
+}
+
+// namesDeferredDevice reports whether w names a device that offerToUnloadedWaiters has left to the next transaction.
+func (s *txState) namesDeferredDevice(w waitqueue.Waiter) bool {
+	return slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return w.Takes(a) && s.queues.deferredDevices[a.Scope] })
 }
 
 // schedulePoolRecheck keeps a queue of devices due for as long as requests wait in it.

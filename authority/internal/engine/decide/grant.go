@@ -30,7 +30,7 @@ func (s *txState) tryGrant(f lease.Facts, w waitqueue.Waiter) waitqueue.Turn {
 	switch {
 	case w.Parked != "":
 		return waitqueue.Passes
-	case ok && s.areEarlierWaitersLoaded(w):
+	case ok && s.areEarlierWaitersLoaded(w) && !s.namesDeferredDevice(w):
 		s.grantAllScopes(f, w)
 		s.recordPassedSet(w)
 		return waitqueue.Done

@@ -25,12 +25,14 @@ type queues struct {
 	undecided     map[string]bool           // sets that may be next, which a transaction with all of their locks decides
 	passed        []Passed
 	devicesServed bool // nothing has changed since the queues of devices were served
+
+	deferredDevices map[scope.Scope]bool // free ones that a request which was not loaded may get first
 }
 
 func newQueues() queues {
 	return queues{
 		newRequests: map[string]bool{}, answers: map[string][]lease.Answer{}, dueNow: map[scope.ID]bool{}, dueAt: map[scope.ID]time.Time{},
-		changedScopes: map[scope.ID]bool{}, heads: map[scope.ID]queueHead{}, undecided: map[string]bool{},
+		changedScopes: map[scope.ID]bool{}, heads: map[scope.ID]queueHead{}, undecided: map[string]bool{}, deferredDevices: map[scope.Scope]bool{},
 	}
 }
 
@@ -135,7 +137,7 @@ func (s *txState) expireOverdueWaiters(f lease.Facts, scopes []scope.Scope) {
 
 // serveQueues grants the scopes to the requests that wait for them, in order.
 func (s *txState) serveQueues(f lease.Facts, scopes []scope.Scope) {
-	s.serveDeviceQueues(f) // a request for any device goes before later ones that name it
+	s.grantFreeDevices(f) // a request for any device goes before later ones that name it
 	var waiting []waitqueue.Waiter
 	for _, w := range s.waitersFor(scopes) {
 		if w = s.expireOrPark(f, w); w.State == waitqueue.Waiting && !w.AsksForDevices() {
