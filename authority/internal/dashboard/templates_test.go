@@ -24,7 +24,8 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 	t.Parallel()
 	data := map[string]any{
 		"audit": typeChecked[*auditData]{}, "authority": frame{}, "blocked": typeChecked[blockedData]{}, "calls": typeChecked[callsData]{}, "error": frame{},
-		"find": typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
+		"devices": typeChecked[devicesData]{},
+		"find":    typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
 		"freeze": typeChecked[*freezeData]{}, "home": typeChecked[homeData]{}, "job": typeChecked[jobData]{}, "job-ended": typeChecked[jobData]{},
 		"key": typeChecked[idempotency.Record]{}, "leases": typeChecked[*leasesData]{}, "legend": frame{}, "lift": typeChecked[liftData]{},
 		"message": typeChecked[message]{}, "node": typeChecked[nodeData]{}, "nodes": typeChecked[nodesData]{}, "open-unchecked": typeChecked[*scopeData]{},
