@@ -22,8 +22,8 @@ const help = `Take the device of this job out of service. Run it inside ` + "`fo
 The job keeps the device until it ends. Nobody else gets it until an operator runs
 ` + "`forgeyard concurrency undrain`" + `.
 
-Exit codes: 0 also if it was offline already, 115 if the job has lost the device, 116 if the
-sidecar or the authority did not respond, 117 if the request was refused.`
+Exit codes: 0 also if it was offline already, 115 if the acquired lease has ended, 116 if the
+sidecar or the authority did not respond, 117 if the request was refused, as after the loss of a run.`
 
 // NewCommand returns `forgeyard offline`.
 func NewCommand(a *cli.App) *cobra.Command {
