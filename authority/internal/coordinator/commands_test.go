@@ -157,6 +157,11 @@ func nodeCommands() map[string]sendCommand {
 		"give-back": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			return r.Nodes.GiveBack(ctx, pinnedCaller(), pinnedRef(id).Request, pinnedScope, "pipeline")
 		},
+		"drain-device": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
+			ref := pinnedRef(id)
+			ref.Scope = "acme/device:rack-1"
+			return r.Nodes.DrainDevice(ctx, pinnedCaller(), ref, "no screen")
+		},
 		"account": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			return r.Nodes.Account(ctx, pinnedCaller(), pinnedRef(id), pinnedEnding().Quiescence)
 		},

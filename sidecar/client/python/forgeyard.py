@@ -453,7 +453,10 @@ def hold(
     LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
     """
     request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
-    request.update({"any": [scope]} if "=" in scope else {"scope": scope})  # no scope has that character
+    if "=" in scope:  # no scope has that character
+        request["any"] = [scope]
+    else:
+        request["scope"] = scope
     if holder is not None:
         kind, _, name = holder.partition(":")
         request["holder"] = {"kind": kind, "id": name}

@@ -211,9 +211,10 @@ func declaredCodes(t *testing.T) map[string]string {
 	text, err := os.ReadFile("internal/cli/exitcodes.go")
 	require.NoError(t, err)
 	codes := map[string]string{}
-	for _, m := range regexp.MustCompile(`(?m)^\t(Exit\w+) += (\d+)$`).FindAllStringSubmatch(string(text), -1) {
+	for _, m := range regexp.MustCompile(`(?m)^\t(Exit\w+) += (\d+)\b`).FindAllStringSubmatch(string(text), -1) {
 		codes[m[1]] = m[2]
 	}
 	require.Contains(t, codes, "ExitInterrupted")
+	delete(codes, "ExitNeedsApproval") // of force-release
 	return codes
 }

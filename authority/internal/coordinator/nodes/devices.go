@@ -87,6 +87,6 @@ func (c *Coordinator) DrainDevice(ctx context.Context, caller Caller, r Ref, why
 		return lease.Answer{}, false, err
 	}
 	id := c.cfg.NewID()
-	return c.Run(ctx, c.planScopeCommand(caller, r.Request, r.Scope, coordinator.Digest("drain-device", []any{r.Session, r.Lease, r.Epoch, why}),
+	return c.Run(ctx, c.planScopeCommand(caller, r.Request, r.Scope, coordinator.Digest("drain-device", []any{r.Session, r.Scope, r.Lease, r.Epoch, why}),
 		func(s scope.Scope) decide.Action { return decide.DrainByHolder(s, r.toLeaseRef(), id, why) }))
 }
