@@ -7,7 +7,7 @@ func deviceRules() []mutant {
 		lab    = "./authority/inmemory -run=Device|ByLabel"
 	)
 	return []mutant{
-		{"a request for a device overtakes none that was not loaded", decide + "devicequeue.go", "case isLocked && isInOrder:", "case isLocked && (isInOrder || true):", lab},
+		{"a request for a device overtakes none that was not loaded", decide + "devicequeue.go", "case isLocked && isInOrder:", "case isLocked && (isInOrder || true):", "./authority/internal/engine/decide -run=TestANewRequestTakesNoDevice"},
 		{"a refusal does not rely on the free list", decide + "devicequeue.go", "case !s.isPoolLocked(queue) || !s.isWholeQueueLoaded(queue):", "case false:", lab},
 		{"I9: a freed device is offered beyond the head of the queue", decide + "devicequeue.go", "if !isWhole {", "if false {", lab},
 		{"a request by label overtakes none by name", decide + "devicestate.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},

@@ -16,6 +16,7 @@ leases:
             id: web-42
             kind: deployment
         id: 01JF8Z6M000000000000000001
+        labels: {}
         lineage: ""
         max_remaining: null
         max_until: null
