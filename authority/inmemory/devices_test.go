@@ -30,6 +30,10 @@ func labOf(names ...string) inmemory.Config {
 
 // acquireDevices asks for any device of each model. A name of several letters asks for that device.
 func (s session) acquireDevices(job string, wait time.Duration, models ...string) lease.Answer {
+	return s.acquireAsGiven(s.deviceRequest(job, wait, models...))
+}
+
+func (s session) deviceRequest(job string, wait time.Duration, models ...string) inmemory.Acquisition {
 	r := inmemory.Acquisition{Request: s.request(), ID: s.at.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: job}, Wait: wait, Live: true}
 	for _, model := range models {
 		name := model
@@ -38,6 +42,10 @@ func (s session) acquireDevices(job string, wait time.Duration, models ...string
 		}
 		r.Asks = append(r.Asks, inmemory.Ask{Scope: "acme/device:" + name, Lease: s.at.NewID()})
 	}
+	return r
+}
+
+func (s session) acquireAsGiven(r inmemory.Acquisition) lease.Answer {
 	a, _, err := s.at.Nodes.Acquire(s.t.Context(), s.caller, r)
 	require.NoError(s.t, err)
 	return a
@@ -278,4 +286,71 @@ func TestOnlyTheHolderTakesADeviceOffline(t *testing.T) {
 	s.release(l)
 	require.Equal(t, lease.Lost, drain(s))
 	require.Contains(t, s.acquireDevices("next", 0, "a").Detail, "no screen")
+}
+
+// acquireInLineage asks for any device of the model a, and waits.
+func (s session) acquireInLineage(job, lineage string, enclosed bool) lease.Answer {
+	r := s.deviceRequest(job, time.Hour, "a")
+	r.Lineage, r.Enclosed = lineage, enclosed
+	return s.acquireAsGiven(r)
+}
+
+func TestOnlyANestedJobDeadlocksOnTheDeviceOfItsLineage(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := w.register(w.start(labOf("a1")), "lab")
+	first := s.acquireInLineage("first", "pipeline", false)
+	require.Equal(t, lease.Deadlock, s.acquireInLineage("part", "pipeline/part", false).Reason)
+	require.Equal(t, lease.Deadlock, s.acquireInLineage("inner", "pipeline", true).Reason)
+
+	require.Equal(t, lease.Queued, s.acquireInLineage("parallel", "pipeline", false).Code)
+	s.release(first.Lease)
+	require.Equal(t, map[string]string{"a1": "parallel"}, s.holders())
+}
+
+func TestAParallelJobLeavesTheDevicesThatAnEarlierJobWaitsFor(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := w.register(w.start(labOf("a1", "a2")), "lab")
+	first := s.acquireInLineage("first", "pipeline", false)
+	s.acquireDevices("both", time.Hour, "a", "a")
+	s.acquireInLineage("parallel", "pipeline", false)
+	s.release(first.Lease)
+	require.Equal(t, map[string]string{"a1": "both", "a2": "both"}, s.holders())
+}
+
+func TestANestedJobIsRefusedIfItsOtherDevicesAreDrained(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	s := w.register(w.start(labOf("a1", "a2")), "lab")
+	s.drain("a2")
+	s.acquireInLineage("outer", "pipeline", false)
+	s.acquireInLineage("inner", "pipeline/part", false)
+	s.acquireInLineage("parallel", "pipeline", false)
+	for range 3 {
+		w.second(s)
+	}
+	parked := map[string]string{}
+	for _, waiter := range s.set().Waiters {
+		parked[waiter.Holder.ID] = waiter.Parked
+	}
+	require.Contains(t, parked["inner"], "acme/device:a2 is drained")
+	require.Empty(t, parked["parallel"])
+}
+
+func TestARequestIsRefusedIfNoDeviceAllowsItsSessionTTL(t *testing.T) {
+	t.Parallel()
+	w := newWorld(t)
+	cfg := labOf("a1")
+	cfg.Policy.Rules = append(cfg.Policy.Rules, policy.Rule{Match: "acme/device:a1", MinTTL: 50 * time.Second})
+	s := w.register(w.start(cfg), "lab")
+	a := s.acquireDevices("job", 0, "a")
+	require.Equal(t, lease.NeverFits, a.Reason)
+	require.Contains(t, a.Detail, "acme/device:a1 allows a session ttl of 50s")
+
+	s.acquireDevices("patient", time.Hour, "a")
+	for range 3 {
+		w.second(s)
+	}
+	require.Empty(t, s.set().Waiters)
 }

@@ -13,6 +13,7 @@ func deviceRules() []mutant {
 		{"a request by label overtakes none by name", decide + "devicestate.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
 		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "addDevices(reserved, choice)", "", story("devices-in-order")},
 		{"a nested job passes a job for several devices", decide + "devicequeue.go", " || w.Nested", "", story("devices-nested-passes")},
+		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},
 	}
 }

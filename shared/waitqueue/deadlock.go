@@ -76,13 +76,13 @@ type waitGraph struct {
 	remaining map[string]int                // waiters of a party, and of its parts
 	holds     []lease.Lease                 // of those parties
 	held      map[scope.Scope]int           // units, by parties that are left
-	keeps     map[scope.Scope][]lease.Lease // among holds
+	byScope   map[scope.Scope][]lease.Lease // of holds
 
 	blockingDevice BlockingDeviceFunc
 }
 
 func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int) *waitGraph {
-	g := &waitGraph{units: units, queues: map[scope.Scope][]int{}, remaining: map[string]int{}, held: map[scope.Scope]int{}, keeps: map[scope.Scope][]lease.Lease{}}
+	g := &waitGraph{units: units, queues: map[scope.Scope][]int{}, remaining: map[string]int{}, held: map[scope.Scope]int{}, byScope: map[scope.Scope][]lease.Lease{}}
 	// A parked waiter waits for no lease to end.
 	g.waiters = sortedByQueueOrder(slices.DeleteFunc(slices.Clone(waiters), func(w Waiter) bool { return w.Parked != "" }))
 	g.removed = make([]bool, len(g.waiters))
@@ -100,9 +100,7 @@ func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) 
 		if l.Lineage != "" && g.remaining[l.Lineage] > 0 {
 			g.holds = append(g.holds, l)
 			g.held[l.Scope] += l.Units()
-			if l.IsKeep() {
-				g.keeps[l.Scope] = append(g.keeps[l.Scope], l)
-			}
+			g.byScope[l.Scope] = append(g.byScope[l.Scope], l)
 		}
 	}
 	return g
@@ -187,15 +185,16 @@ func (g *waitGraph) partyBefore(i int, d scope.Scope) string {
 	if first, waits := g.firstRemainingWaiter(d); waits && first < i {
 		return g.waiters[first].Party()
 	}
-	if g.held[d] > 0 && g.held[d] >= g.units(d) {
-		return g.holdingParty(d, g.waiters[i].Party())
+	w := g.waiters[i]
+	if g.held[d] == 0 || g.held[d] < g.units(d) || slices.ContainsFunc(g.byScope[d], w.IsPeerOf) {
+		return ""
 	}
-	return ""
+	return g.holdingParty(d, w.Party())
 }
 
 // unitsKeptFor returns the units of a scope that are kept for w, and counted as held.
 func (g *waitGraph) unitsKeptFor(w Waiter, sc scope.Scope) (units int) {
-	for _, l := range g.keeps[sc] {
+	for _, l := range g.byScope[sc] {
 		if l.KeptFor(w.Lineage) {
 			units = max(units, l.Units())
 		}
@@ -205,8 +204,8 @@ func (g *waitGraph) unitsKeptFor(w Waiter, sc scope.Scope) (units int) {
 
 // holdingParty names who has units of a scope, another one than party if there is any.
 func (g *waitGraph) holdingParty(sc scope.Scope, party string) string {
-	for _, l := range g.holds {
-		if l.Scope == sc && l.Units() > 0 && g.remaining[l.Lineage] > 0 && l.Lineage != party {
+	for _, l := range g.byScope[sc] {
+		if l.Units() > 0 && g.remaining[l.Lineage] > 0 && l.Lineage != party {
 			return l.Lineage
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 
 	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -17,6 +18,12 @@ type DeviceAsk struct {
 // AsksForDevices reports whether the authority chooses the scopes of w. Its only Ask then names the
 // queue of its tenant's devices, and takes no unit.
 func (w Waiter) AsksForDevices() bool { return len(w.Devices) > 0 }
+
+// IsPeerOf reports whether l is a device of a job that runs beside w, and so ends without w. The parallel
+// jobs of a pipeline have one lineage. A job inside another one has a part of it, or is Enclosed.
+func (w Waiter) IsPeerOf(l lease.Lease) bool {
+	return w.AsksForDevices() && !w.Enclosed && l.Lineage == w.Lineage && l.Scope.Kind() == scope.Device && !l.IsKeep()
+}
 
 // LeaseAsks returns an Ask for each lease that w gets. A device that is not chosen yet has the scope
 // of the queue.

@@ -41,11 +41,12 @@ type Waiter struct {
 	Finishing bool `json:"finishing,omitempty"`
 	// Live: its sidecar takes a grant that needs no claim.
 	Live bool `json:"live,omitempty"`
-	// Devices are chosen by the authority; see AsksForDevices. Only such a request has Nested, which says
-	// that its operation held something when it came, and Confined.
-	Devices  []DeviceAsk `json:"devices,omitempty"`
-	Nested   bool        `json:"nested,omitempty"`
-	Confined bool        `json:"confined,omitempty"`
+	// Devices are chosen by the authority; see AsksForDevices. Only such a request has the next four fields.
+	Devices    []DeviceAsk   `json:"devices,omitempty"`
+	Enclosed   bool          `json:"enclosed,omitempty"` // its sidecar knows a hold around it
+	Nested     bool          `json:"nested,omitempty"`   // when it came, a holder may have been waiting for it
+	Confined   bool          `json:"confined,omitempty"`
+	SessionTTL time.Duration `json:"session_ttl,omitempty"`
 
 	EnqueuedAt time.Time `json:"enqueued_at"`
 	// AskedAt is when its job first asked, if the request was sent again later; else zero.

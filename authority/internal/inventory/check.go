@@ -33,6 +33,8 @@ func (r Rules) CheckUsable(w waitqueue.Waiter, d *Device) error {
 		return fmt.Errorf("%s has the requirement %s, so it is never held", d.Scope, p.Requirement)
 	case p.ConfinedOnly && !w.Confined:
 		return fmt.Errorf("%s is only for confined jobs; start the job with `forgeyard run --confine`", d.Scope)
+	case w.SessionTTL != 0 && (w.SessionTTL < p.MinTTL || w.SessionTTL > p.MaxTTL): // the first check of a request lacks it
+		return fmt.Errorf("%s allows a session ttl of %s to %s; change session.ttl of the sidecar, which is %s", d.Scope, p.MinTTL, p.MaxTTL, w.SessionTTL)
 	}
 	return nil
 }

@@ -69,7 +69,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Lineage: c.Lineage, Operation: string(c.Operation), Heir: c.Heir, Live: c.Live,
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
 		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept, Confined: c.Confined,
-		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(),
+		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(), Enclosed: c.Enclosed,
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)

@@ -60,7 +60,7 @@ func toAcquisition(r inmemory.Request, c *node.AcquireCommand) inmemory.Acquisit
 		Request: r, ID: cmp.Or(c.Request, c.Asks[0].Lease), Holder: c.Holder, Purpose: cmp.Or(c.Purpose, lease.Work),
 		Wait: max(c.Wait, 0), Waited: c.Waited, Patient: c.Patient, Mode: c.Mode, Priority: c.Priority, Ordinal: c.Ordinal,
 		Lineage: c.Lineage, Operation: c.Operation, Heir: c.Heir, Live: c.Live, Override: strings.TrimSpace(c.Override), Origin: c.Origin,
-		KeepFor: c.KeepFor, IfKept: c.IfKept, Confined: c.Confined, FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(),
+		KeepFor: c.KeepFor, IfKept: c.IfKept, Confined: c.Confined, FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(), Enclosed: c.Enclosed,
 		Asks: mapSlice(c.Asks, func(a node.LeaseAsk) inmemory.Ask {
 			return inmemory.Ask{Scope: a.Scope.String(), Units: a.Units, Lease: a.Lease, Expected: a.Expected, Reservation: a.Reservation}
 		}),

@@ -60,7 +60,7 @@ func (c *Coordinator) addDeviceAsks(w waitqueue.Waiter, r Acquisition) (waitqueu
 	}
 	// A replica of an earlier release grants the queue itself. No hold has that lease id, so the
 	// sidecar releases the lease and asks again.
-	w.Asks, w.Confined = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}, r.Confined
+	w.Asks, w.Confined, w.Enclosed = []waitqueue.Ask{{Scope: queue, Lease: w.ID}}, r.Confined, r.Enclosed
 	for i, text := range r.Any {
 		labels, err := device.ParseLabels(text)
 		if err != nil {

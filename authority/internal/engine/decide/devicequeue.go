@@ -22,7 +22,8 @@ func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submi
 	if refused := cmp.Or(s.checkOwnedHere(f, w), lease.Admissible(s.policyOf(queue), s.buildCase(Action{Scope: queue, Session: w.Session}), w.Request(w.Asks[0]))); refused != nil {
 		return *refused
 	}
-	w.Nested = s.nestingDepth(operationOf(w)) > 0
+	session, _ := s.lookupSession(w.Session)
+	w.SessionTTL, w.Nested = session.TTL, slices.ContainsFunc(s.lineageLeases(), newEnclosureTest(w))
 	noWait := s.checkMayWait(w, r, 0)
 	s.queues.newRequests[w.ID] = true
 	s.queues.changed.put(w.ID, w)
@@ -48,19 +49,16 @@ func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submi
 
 // grantFreeDevices gives the free devices to their waiters, unless nothing has changed since the last time.
 func (s *txState) grantFreeDevices(f lease.Facts) {
-	if s.queues.devicesServed {
-		return
+	if !s.queues.devicesServed {
+		s.serveDeviceQueues(f, false)
+		s.queues.devicesServed = true
 	}
-	for _, queue := range s.devices.queues {
-		s.serveDeviceQueue(f, queue, func(waitqueue.Waiter) bool { return false })
-	}
-	s.queues.devicesServed = true
 }
 
-// serveDeviceQueues is grantFreeDevices that also parks and refuses the other waiters.
-func (s *txState) serveDeviceQueues(f lease.Facts) {
+// serveDeviceQueues serves each locked queue. With decidesAll it also parks and refuses the waiters that get nothing.
+func (s *txState) serveDeviceQueues(f lease.Facts, decidesAll bool) {
 	for _, queue := range s.devices.queues {
-		s.serveDeviceQueue(f, queue, func(waitqueue.Waiter) bool { return true })
+		s.serveDeviceQueue(f, queue, func(waitqueue.Waiter) bool { return decidesAll })
 	}
 }
 

@@ -129,8 +129,9 @@ func (s *txState) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 // devices of its queue must be locked.
 func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	var closed *inventory.Device
+	encloses := newEnclosureTest(w)
 	choice := inventory.Match(w.Devices, s.inventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
-		if s.decider.Devices.CheckUsable(w, d) != nil || f.Elsewhere(d.Scope) != nil {
+		if s.decider.Devices.CheckUsable(w, d) != nil || f.Elsewhere(d.Scope) != nil || s.isFullOf(d, encloses) {
 			return false
 		}
 		opens := s.opensWithoutOperator(f, waitqueue.Waiter{Asks: []waitqueue.Ask{{Scope: d.Scope}}})
@@ -150,6 +151,23 @@ func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 		Code: lease.Rejected, Reason: a.Reason,
 		Detail: fmt.Sprintf("too few devices with %s are in service; %s is %s: %s", describeSelectors(w), closed.Scope, a.Reason, a.Detail),
 	}
+}
+
+// newEnclosureTest returns a function that reports whether the holder of a lease may wait for w.
+func newEnclosureTest(w waitqueue.Waiter) func(lease.Lease) bool {
+	o := operationOf(w)
+	return func(l lease.Lease) bool { return o.holds(l) && !w.IsPeerOf(l) }
+}
+
+// isFullOf reports whether running jobs whose leases fit have all units of a locked device.
+func (s *txState) isFullOf(d *inventory.Device, fits func(lease.Lease) bool) bool {
+	units := 0
+	for _, l := range s.leasesOf(s.scopeID(d.Scope)) {
+		if l.State == lease.Live && !l.IsKeep() && fits(l) {
+			units += l.Units()
+		}
+	}
+	return units >= s.policyOf(d.Scope).Slots()
 }
 
 func describeSelectors(w waitqueue.Waiter) string {

@@ -173,7 +173,7 @@ func (s *txState) serveAllQueues(f lease.Facts) {
 	clear(s.queues.dueAt)
 	s.expireOverdueWaiters(f, queued)
 	s.serveQueues(f, queued)
-	s.serveDeviceQueues(f) // a request that has left may have kept a device from them
+	s.serveDeviceQueues(f, true) // a request that has left may have kept a device from them
 	for _, sc := range queued {
 		s.storeQueueDueTime(f, sc)
 	}

@@ -1893,10 +1893,11 @@ type Acquire struct {
 	IfKept         bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"`                        // refused unless each scope is kept for the lineage
 	// For any device: the labels that it must have, for scope and for each of more. These all name the
 	// queue of the tenant's devices, and the leases name the devices.
-	Any  []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
-	Link string   `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"` // as in Origin
-	By   string   `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
-	Live bool     `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
+	Any      []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
+	Enclosed bool     `protobuf:"varint,43,opt,name=enclosed,proto3" json:"enclosed,omitempty"` // with any: its job runs inside another hold, which may have the same lineage
+	Link     string   `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`        // as in Origin
+	By       string   `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
+	Live     bool     `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
 	// The time since its job first asked. It counts for the queue position. In mode latest, a request
 	// that is sent again replaces none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
@@ -2090,6 +2091,13 @@ func (x *Acquire) GetAny() []string {
 		return x.Any
 	}
 	return nil
+}
+
+func (x *Acquire) GetEnclosed() bool {
+	if x != nil {
+		return x.Enclosed
+	}
+	return false
 }
 
 func (x *Acquire) GetLink() string {
@@ -3671,7 +3679,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06result\x18\x19 \x01(\v2%.forgeyard.concurrency.v1.LeaseResultH\x00R\x06result\x12>\n" +
 	"\areclaim\x18\x1a \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\areclaim\x12J\n" +
 	"\fdrain_device\x18\x1b \x01(\v2%.forgeyard.concurrency.v1.DrainDeviceH\x00R\vdrainDeviceB\b\n" +
-	"\x06action\"\xd9\a\n" +
+	"\x06action\"\xf5\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3695,7 +3703,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreeze\x124\n" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
 	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
-	"\x03any\x18* \x03(\tR\x03any\x12\x13\n" +
+	"\x03any\x18* \x03(\tR\x03any\x12\x1a\n" +
+	"\benclosed\x18+ \x01(\bR\benclosed\x12\x13\n" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
