@@ -3,7 +3,9 @@ name: Forgeyard lease
 description: Hold scopes from this step until the job ends
 inputs:
   scope:
-    description: The scopes, as tenant/kind:name, between spaces or line breaks. Without one, the action only starts a sidecar
+    description: The scopes, as tenant/kind:name, between spaces or line breaks. Without this input and any, the action only starts a sidecar
+  any:
+    description: In place of scope, the labels of any free device, as model=pixel8,os=14. One line for each device
   wait:
     description: The longest wait for the scopes
     default: 1h

@@ -22,10 +22,12 @@ function chooseLineage() {
 
 await runStep(async (cancel) => {
   const scopes = readInput("scope").split(/\s+/).filter(Boolean);
+  const devices = readInput("any").split("\n").map((labels) => labels.trim()).filter(Boolean);
+  const wanted = [...scopes.map((scope) => `--scope=${scope}`), ...devices.map((labels) => `--any=${labels}`)];
   const config = readInput("sidecar-config");
   const audience = readInput("audience");
   if (process.platform !== "linux") throw new StepError(`the runner has ${process.platform}: jobs need Linux`, 2);
-  if (scopes.length === 0 && !config) throw new StepError("scope: must be given, for example acme/environment:prod", 2);
+  if (wanted.length === 0 && !config) throw new StepError("scope or any: must be given, for example acme/environment:prod", 2);
   if (audience && !config) throw new StepError(`audience ${JSON.stringify(audience)}: needs sidecar-config`, 2);
 
   const runner = findRunner();
@@ -34,10 +36,10 @@ await runStep(async (cancel) => {
   } else if (config) {
     await startSidecar({ config, audience, nodePrefix: readInput("node-prefix"), runner }, cancel);
   }
-  if (scopes.length === 0) return;
+  if (wanted.length === 0) return;
 
   const args = ["acquire", "--format=github", "--with-key", `--lineage=${chooseLineage()}`, `--wait=${readInput("wait")}`, `--for=${readInput("for")}`];
-  args.push(...scopes.map((scope) => `--scope=${scope}`));
+  args.push(...wanted);
   if (runner) {
     args.push(`--pid=${runner.pid}`);
   } else {

@@ -6,6 +6,10 @@ spec:
       default: .lease
     scope:
       description: The scopes, as tenant/kind:name, between spaces
+      default: ""
+    any:
+      description: In place of scope, the labels of any free device, as model=pixel8,os=14. One line for each device
+      default: ""
     wait:
       description: The longest wait for the scopes
       default: 1h
@@ -17,14 +21,17 @@ spec:
   # The inputs are variables, so that the shell never reads a branch name in them as code.
   variables:
     FORGEYARD_JOB_SCOPE: "$[[ inputs.scope ]]"
+    FORGEYARD_JOB_ANY: "$[[ inputs.any ]]"
     FORGEYARD_JOB_WAIT: "$[[ inputs.wait ]]"
     FORGEYARD_JOB_FOR: "$[[ inputs.for ]]"
   before_script:
     - |
-      forgeyard_acquire() ( # holds $FORGEYARD_JOB_SCOPE until the job ends
+      forgeyard_acquire() ( # holds the scopes or devices until the job ends
         set -f --
         limit=${FORGEYARD_JOB_FOR:-${CI_JOB_TIMEOUT:-21600}s}
         for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done
+        IFS=$(printf '\n\t')
+        for labels in $FORGEYARD_JOB_ANY; do set -- "$@" "--any=$labels"; done
         # The shell of this script ends before after_script, so the lease is bound to the runner.
         pid=$$
         while [ -r "/proc/$pid/comm" ] && [ "$(cat "/proc/$pid/comm")" != gitlab-runner ]; do

@@ -16,7 +16,7 @@ func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 	runners := map[string]func(j *job, scope string) *job{
 		"act":    func(j *job, scope string) *job { return j.startAct(inputs{"scope": scope}) },
 		"github": func(j *job, scope string) *job { return j.startWorker([]inputs{{"scope": scope}}, work) },
-		"gitlab": func(j *job, scope string) *job { return j.startGitLab(scope, nil) },
+		"gitlab": func(j *job, scope string) *job { return j.startGitLab(inputs{"scope": scope}, nil) },
 	}
 	ends := map[string]func(*job){
 		"success": func(j *job) { j.finishWork(0) },
@@ -97,6 +97,27 @@ func TestOneJobUsesTheActionSeveralTimes(t *testing.T) {
 	}
 }
 
+func TestAJobHoldsAnyFreeDevicesUntilItEnds(t *testing.T) {
+	t.Parallel()
+	with := inputs{"any": "model=Pixel 8\nmodel=Pixel 8\n"}
+	for name, start := range map[string]func(*job) *job{
+		"action":    func(j *job) *job { return j.startWorker([]inputs{with}, work) },
+		"component": func(j *job) *job { return j.startGitLab(with, nil) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newLab(t)
+			j := start(s.newJob(t)).awaitLog(holding)
+			s.requireHeld(t, "acme/device:rack-1")
+			s.requireHeld(t, "acme/device:rack-2")
+			j.finishWork(0)
+			require.True(t, j.awaitExit())
+			s.requireFree(t, "acme/device:rack-1")
+			s.requireFree(t, "acme/device:rack-2")
+		})
+	}
+}
+
 func TestThePostStepFailsAfterALostLease(t *testing.T) {
 	t.Parallel()
 	j := newSite(t).newJob(t).startWorker([]inputs{{"scope": "acme/environment:prod", "for": "1ms"}}, "while forgeyard run --scope acme/environment:prod -- true; do sleep 0.1; done")
@@ -116,7 +137,7 @@ func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
 		require.NoError(t, yaml.Unmarshal([]byte(text), &document))
 		keys[key] = document.Content[0]
 	}
-	j := s.newJob(t).startGitLab("acme/environment:$TARGET acme/environment:shared", keys).awaitLog(holding)
+	j := s.newJob(t).startGitLab(inputs{"scope": "acme/environment:$TARGET acme/environment:shared"}, keys).awaitLog(holding)
 	s.requireHeld(t, "acme/environment:shared")
 	j.finishWork(0)
 	require.True(t, j.awaitExit())
@@ -126,7 +147,7 @@ func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
 
 func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
 	t.Parallel()
-	j := newSite(t).newJob(t).startGitLab("prod", nil)
+	j := newSite(t).newJob(t).startGitLab(inputs{"scope": "prod"}, nil)
 	require.False(t, j.awaitExit())
 	require.Contains(t, j.log(), `"prod"`)
 	require.NotContains(t, j.log(), "> holds with epoch")
@@ -134,7 +155,7 @@ func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
 
 func TestAGitLabLeaseLastsForTheTimeoutOfItsJob(t *testing.T) {
 	t.Parallel()
-	j := newSite(t).newJob(t).startGitLab("acme/environment:prod", map[string]any{"variables": map[string]string{"CI_JOB_TIMEOUT": "600"}})
+	j := newSite(t).newJob(t).startGitLab(inputs{"scope": "acme/environment:prod"}, map[string]any{"variables": map[string]string{"CI_JOB_TIMEOUT": "600"}})
 	j.awaitLog("for at most 10m").finishWork(0)
 	require.True(t, j.awaitExit())
 }

@@ -41,10 +41,30 @@ type site struct {
 
 func newSite(t *testing.T) *site {
 	t.Helper()
+	return newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
+		return cluster.StartAuthority(t.Context(), opts, "")
+	})
+}
+
+// newLab has the devices rack-1 and rack-2. Their model has a space.
+func newLab(t *testing.T) *site {
+	t.Helper()
+	var devices []map[string]any
+	for _, name := range []string{"rack-1", "rack-2"} {
+		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]string{"model": "Pixel 8"}})
+	}
+	free := map[string]any{"rules": []any{map[string]string{"match": "acme/device:*", "on_unclean_end": "free"}}}
+	return newSiteWith(t, func(opts cluster.Options) (*cluster.Authority, error) {
+		return cluster.ServeAuthority(t.Context(), opts, cluster.Serving{More: map[string]any{"devices": devices, "policy": free}})
+	})
+}
+
+func newSiteWith(t *testing.T, startAuthority func(cluster.Options) (*cluster.Authority, error)) *site {
+	t.Helper()
 	bin, err := cluster.Programs(t.TempDir())
 	require.NoError(t, err)
 	s, opts := &site{bin: bin}, cluster.Options{Bin: bin, Dir: shortdir.New(t)}
-	s.authority, err = cluster.StartAuthority(t.Context(), opts, "")
+	s.authority, err = startAuthority(opts)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = s.authority.Stop() })
 	start := func(node string) *cluster.Sidecar {
@@ -198,7 +218,7 @@ func (j *job) awaitExit() bool {
 	return j.cmd.ProcessState.Success()
 }
 
-// inputs are those of one use of the action.
+// inputs are those of one use of the action or the component.
 type inputs map[string]string
 
 // startWorker runs the action and the scripts under the stand-in for GitHub's runner.
@@ -239,14 +259,14 @@ func (j *job) startAct(with inputs) *job {
 }
 
 // startGitLab runs gitlab-ci-local under the process name of GitLab's runner.
-func (j *job) startGitLab(scope string, keys map[string]any) *job {
+func (j *job) startGitLab(with inputs, keys map[string]any) *job {
 	j.t.Helper()
 	local := findProgram(j.t, "gitlab-ci-local")
 	require.NoError(j.t, os.Symlink(findProgram(j.t, "node"), j.path("gitlab-runner")))
 	deploy := map[string]any{"extends": ".lease", "script": []string{work}}
 	maps.Copy(deploy, keys)
 	j.writeYAML("repo/.gitlab-ci.yml", map[string]any{
-		"include": []any{map[string]any{"local": "gitlab/templates/lease.yml", "inputs": inputs{"scope": scope}}}, "deploy": deploy,
+		"include": []any{map[string]any{"local": "gitlab/templates/lease.yml", "inputs": with}}, "deploy": deploy,
 	})
 	j.commit("gitlab")
 	return j.start(j.path("gitlab-runner"), local, "--force-shell-executor", "deploy")
