@@ -30,20 +30,20 @@ func CheckProgram(t *testing.T, root string, program *cobra.Command, update bool
 	t.Helper()
 	commands, err := listCommands(program)
 	require.NoError(t, err)
-	checkFile(t, filepath.Join(root, "deploy/man", program.Name()+".1"), render(t, "man.tmpl", commands), update)
+	checkFile(t, filepath.Join(root, "deploy/man", program.Name()+".1"), renderTemplate(t, "man.tmpl", commands), update)
 
 	path := filepath.Join(root, "docs/reference/commands.md")
 	old, err := os.ReadFile(path)
 	if !errors.Is(err, os.ErrNotExist) {
 		require.NoError(t, err)
 	}
-	page := render(t, "commands.tmpl", nil)
+	page := renderTemplate(t, "commands.tmpl", nil)
 	for _, name := range []string{"forgeyard", "forgeyard-authority", "forgeyard-sidecar"} {
 		heading := "\n## " + name + "\n"
 		_, section, _ := strings.Cut(string(old), heading)
 		section, _, _ = strings.Cut(section, "\n## ")
 		if name == program.Name() {
-			section = render(t, "program", commands)
+			section = renderTemplate(t, "program", commands)
 		}
 		page += heading + section
 	}

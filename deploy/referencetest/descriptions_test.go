@@ -65,7 +65,7 @@ func TestACommandWithTwoPathsIsDescribedOnce(t *testing.T) {
 	program := newCommand("program", "Do it", newCommand("leases", "List"), newCommand("admin", "Manage", newCommand("leases", "List")))
 	commands, err := listCommands(program)
 	require.NoError(t, err)
-	require.Contains(t, render(t, "program", commands), "### program admin leases\n\nThe same as `program leases`.\n")
+	require.Contains(t, renderTemplate(t, "program", commands), "### program admin leases\n\nThe same as `program leases`.\n")
 }
 
 func TestHelpTextsStayLiteral(t *testing.T) {

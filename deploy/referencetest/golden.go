@@ -40,8 +40,8 @@ func findFirstDifference(want, got string) string {
 	return "(the end of the file)"
 }
 
-// render executes a template of the folder templates.
-func render(t *testing.T, name string, data any) string {
+// renderTemplate executes a template of the folder templates.
+func renderTemplate(t *testing.T, name string, data any) string {
 	t.Helper()
 	parsed, err := template.New("").Funcs(template.FuncMap{
 		"markdown": escapeMarkdown, "roff": escapeRoff, "paragraphs": formatRoffParagraphs, "upper": strings.ToUpper,

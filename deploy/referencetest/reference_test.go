@@ -42,7 +42,7 @@ func TestGeneratedReferenceOfKeys(t *testing.T) {
 		checkFile(t, schemaPath(name), text, *update)
 		files[name] = file
 	}
-	checkFile(t, root+"/docs/reference/configuration.md", render(t, "configuration.tmpl", map[string][]*keyTable{
+	checkFile(t, root+"/docs/reference/configuration.md", renderTemplate(t, "configuration.tmpl", map[string][]*keyTable{
 		"authority": buildTables(files["authority"], authority.EnvPrefix, "policy"),
 		"policy":    buildTables(files["policy"], ""),
 		"sidecar":   buildTables(files["sidecar"], sidecar.EnvPrefix),
@@ -89,6 +89,6 @@ func TestGeneratedReferenceOfCodes(t *testing.T) {
 	for _, c := range refusals {
 		statuses[c.Value] = gate.Code(c.Value).Status()
 	}
-	page := render(t, "codes.tmpl", map[string]any{"exits": exits, "refusals": refusals, "statuses": statuses, "reasons": reasons})
+	page := renderTemplate(t, "codes.tmpl", map[string]any{"exits": exits, "refusals": refusals, "statuses": statuses, "reasons": reasons})
 	checkFile(t, root+"/docs/reference/codes.md", page, *update)
 }

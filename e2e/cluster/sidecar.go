@@ -31,6 +31,11 @@ type Session struct {
 	Grace          time.Duration `yaml:"grace,omitempty"` // earlier releases reject the key
 }
 
+// LongSession is the longest that an authority accepts by default, so that a busy machine ends no hold.
+func LongSession() Session {
+	return Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: 2 * time.Second, Margin: 13 * time.Second}
+}
+
 // Provider is one upstream of a sidecar's proxy.
 type Provider struct {
 	Name    string   `yaml:"name"`

@@ -26,9 +26,7 @@ func (c *Core) DeviceRules() inventory.Rules {
 // CheckMayAcquire fails if the grants of a node do not cover s, or if s is a device of other nodes.
 func (c *Core) CheckMayAcquire(node string, s scope.Scope) error {
 	if d := c.Inventory().Find(s); d != nil {
-		if err := d.CheckReachable(node); err != nil {
-			return err
-		}
+		return c.DeviceRules().CheckNode(node, d)
 	}
 	return c.cfg.NodeGrants.MayAcquire(node, s)
 }
@@ -40,22 +38,19 @@ func (c *Core) ReplaceDevices(ctx context.Context, devices []*inventory.Device) 
 		c.cfg.Devices.Store(nil)
 		return
 	}
-	scopes := make([]scope.Scope, len(devices))
-	for i, d := range devices {
-		scopes[i] = d.Scope
-	}
 	ctx, cancel := context.WithTimeout(ctx, lastUseTimeout)
 	defer cancel()
-	last, err := c.cfg.Store.LastLeases(ctx, scopes, 1)
+	last, err := c.cfg.Store.LastLeases(ctx, inventory.ScopesOf(devices), 1)
 	if err != nil {
 		c.cfg.Log.Warn("cannot read when the devices were last used: they are first used in the order of the configuration", zap.Error(err))
 	}
+	afterAll := c.cfg.Engine.StoreNow().Add(time.Hour)
 	usedAt := func(d *inventory.Device) time.Time {
 		switch leases := last[d.Scope]; {
 		case len(leases) == 0:
 			return time.Time{}
 		case leases[0].EndedAt.IsZero():
-			return c.cfg.Engine.StoreNow().Add(time.Hour) // after all others
+			return afterAll
 		default:
 			return leases[0].EndedAt
 		}

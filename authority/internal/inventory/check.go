@@ -20,12 +20,17 @@ type Rules struct {
 	MayAcquire func(node string, s scope.Scope) error
 }
 
-// CheckUsable says why w can never have d.
-func (r Rules) CheckUsable(w waitqueue.Waiter, d *Device) error {
-	if err := d.CheckReachable(w.Node); err != nil {
+// CheckNode fails if d is a device of other nodes, or the grants of the node do not cover it.
+func (r Rules) CheckNode(node string, d *Device) error {
+	if err := d.CheckReachable(node); err != nil {
 		return err
 	}
-	if err := r.MayAcquire(w.Node, d.Scope); err != nil {
+	return r.MayAcquire(node, d.Scope)
+}
+
+// CheckUsable says why w can never have d.
+func (r Rules) CheckUsable(w waitqueue.Waiter, d *Device) error {
+	if err := r.CheckNode(w.Node, d); err != nil {
 		return err
 	}
 	switch p := r.PolicyOf(d.Scope); {

@@ -81,3 +81,12 @@ func (inv *Inventory) Pool(queue scope.Scope) []*Device {
 
 // Current holds the inventory in force. It is safe for concurrent use.
 type Current = atomic.Pointer[Inventory]
+
+// ScopesOf returns the scope of each device.
+func ScopesOf(devices []*Device) []scope.Scope {
+	out := make([]scope.Scope, len(devices))
+	for i, d := range devices {
+		out[i] = d.Scope
+	}
+	return out
+}

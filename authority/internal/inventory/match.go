@@ -18,7 +18,7 @@ func (c Choice) IsComplete() bool { return !slices.Contains(c, nil) }
 func Match(selectors []waitqueue.DeviceAsk, offered []*Device, usable func(*Device) bool) Choice {
 	m := matcher{selectors: selectors, offered: offered, usable: usable, chosen: make(Choice, len(selectors))}
 	for i := range selectors {
-		m.assign(i, make([]bool, len(selectors)))
+		m.findDeviceFor(i, make([]bool, len(selectors)))
 	}
 	return m.chosen
 }
@@ -44,9 +44,9 @@ type matcher struct {
 	chosen    Choice
 }
 
-// assign finds a device for a selector: an unused one, or that of another selector which can take a
+// findDeviceFor finds a device for a selector: an unused one, or that of another selector which can take a
 // different one. This is the search for an augmenting path in a bipartite graph.
-func (m *matcher) assign(i int, visited []bool) bool {
+func (m *matcher) findDeviceFor(i int, visited []bool) bool {
 	visited[i] = true
 	fits := func(d *Device) bool { return d != nil && d.Labels.Contains(m.selectors[i].Labels) }
 	for _, d := range m.offered {
@@ -56,7 +56,7 @@ func (m *matcher) assign(i int, visited []bool) bool {
 		}
 	}
 	for other, d := range m.chosen {
-		if !visited[other] && fits(d) && m.assign(other, visited) {
+		if !visited[other] && fits(d) && m.findDeviceFor(other, visited) {
 			m.chosen[i] = d
 			return true
 		}

@@ -14,7 +14,7 @@ import (
 // request returns what a job asks for.
 func (j *Job) request() node.Start {
 	plan := &j.plan
-	scopeRequests := j.asks()
+	scopeRequests := j.listAsks()
 	keys := make([]ownership.Key, len(scopeRequests))
 	for i := range keys {
 		copy(keys[i][:], j.host.newName())
@@ -47,7 +47,7 @@ func (j *Job) request() node.Start {
 	return node.Start{Request: r, Keys: keys}
 }
 
-func (j *Job) asks() (all []node.Ask) {
+func (j *Job) listAsks() (all []node.Ask) {
 	queue, _ := device.Queue(site.Tenant)
 	for _, model := range j.plan.Any {
 		all = append(all, node.Ask{Scope: queue, Labels: device.Labels("model=" + model)})

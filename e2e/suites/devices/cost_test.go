@@ -28,7 +28,7 @@ func TestAnyOf500DevicesCostsAtMostThreeTimesANamedOne(t *testing.T) {
 				devices = append(devices, phone(n))
 			}
 			l := startLab(t, serving, devices...)
-			node, err := cluster.StartSidecar(t.Context(), l.opts, l.authority, cluster.SidecarConfig{Node: "lab-1", Session: longSession()})
+			node, err := cluster.StartSidecar(t.Context(), l.opts, l.authority, cluster.SidecarConfig{Node: "lab-1", Session: cluster.LongSession()})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = node.Kill() })
 			c, err := client.Dial(node.Socket)

@@ -66,15 +66,10 @@ func phone(n int, more ...any) map[string]any {
 	return map[string]any{"scope": fmt.Sprint("acme/device:rack-", n), "labels": labels}
 }
 
-// longSession lets no busy machine end a hold.
-func longSession() cluster.Session {
-	return cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: 2 * time.Second, Margin: 13 * time.Second}
-}
-
 // startNode starts a sidecar whose reset hook notes the serial number, and fails if a file names it as broken.
 func (l *lab) startNode(c cluster.SidecarConfig) *cluster.Sidecar {
 	l.t.Helper()
-	c.Session = longSession()
+	c.Session = cluster.LongSession()
 	c.Cleaning = []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{
 		"/bin/sh", "-c", `cd "$0" && echo "$FORGEYARD_LABEL_SERIAL" >>resets && ! test -e "broken-$FORGEYARD_LABEL_SERIAL"`, l.opts.Dir,
 	}}}

@@ -67,11 +67,6 @@ func installClient() (string, error) {
 	return installed, os.RemoveAll(source)
 }
 
-// longSession is the longest that an authority accepts by default, so that a busy machine ends no hold.
-func longSession() cluster.Session {
-	return cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: 2 * time.Second, Margin: 13 * time.Second}
-}
-
 // stack is an authority, and a folder in which Python runs.
 type stack struct {
 	t         *testing.T
@@ -107,7 +102,7 @@ func startStack(t *testing.T, onUncleanEnd string) *stack {
 func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	s.t.Helper()
 	if c.Session == (cluster.Session{}) {
-		c.Session = longSession()
+		c.Session = cluster.LongSession()
 	}
 	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, c)
 	require.NoError(s.t, err)

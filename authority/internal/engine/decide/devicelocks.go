@@ -54,15 +54,7 @@ func (d Devices) addQueues(b *store.Batch) {
 }
 
 func (d Devices) scopesOfPool(queue scope.Scope) []scope.Scope {
-	return scopesOfDevices(d.Free.Inventory().Pool(queue))
-}
-
-func scopesOfDevices(devices []*inventory.Device) []scope.Scope {
-	out := make([]scope.Scope, len(devices))
-	for i, d := range devices {
-		out[i] = d.Scope
-	}
-	return out
+	return inventory.ScopesOf(d.Free.Inventory().Pool(queue))
 }
 
 func appendMissing(to []scope.Scope, more ...scope.Scope) []scope.Scope {

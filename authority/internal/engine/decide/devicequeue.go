@@ -129,7 +129,7 @@ func (s *txState) tryGrantDevices(f lease.Facts, w waitqueue.Waiter, choice inve
 	head := s.loaded.Queues[s.scopeID(queue)]
 	isInOrder := isWholeQueue || slices.Contains(head.Next, w.ID)
 	isLocked := !slices.ContainsFunc(choice, func(d *inventory.Device) bool { return !s.isLocked(d) })
-	needs := append([]scope.Scope{queue}, scopesOfDevices(choice)...)
+	needs := append([]scope.Scope{queue}, inventory.ScopesOf(choice)...)
 	switch v, _ := s.lookupSession(w.Session); {
 	case !f.Alive(v): // a heartbeat may renew its session
 	case isLocked && isInOrder:
@@ -157,7 +157,7 @@ func (s *txState) keepWaitingForDevices(f lease.Facts, w waitqueue.Waiter) bool 
 	if !s.isPoolLocked(queue) {
 		return w.Parked == ""
 	}
-	if err := s.decider.Devices.CheckSatisfiable(s.inventory(), w); err != nil {
+	if err := s.decider.Devices.CheckSatisfiable(s.currentInventory(), w); err != nil {
 		s.refuseWaiter(f, w, lease.Answer{Code: lease.Rejected, Reason: lease.NeverFits, Detail: err.Error()})
 		return false
 	}

@@ -21,7 +21,7 @@ type lockedDevices struct {
 }
 
 func (s *txState) indexLockedDevices() {
-	inv := s.inventory()
+	inv := s.currentInventory()
 	for sc := range s.ids {
 		if device.IsQueue(sc) {
 			s.devices.queues = append(s.devices.queues, sc)
@@ -38,7 +38,7 @@ func (s *txState) indexLockedDevices() {
 	}
 }
 
-func (s *txState) inventory() *inventory.Inventory { return s.decider.Devices.Free.Inventory() }
+func (s *txState) currentInventory() *inventory.Inventory { return s.decider.Devices.Free.Inventory() }
 
 func (s *txState) isLocked(d *inventory.Device) bool {
 	_, locked := s.ids[d.Scope]
@@ -47,7 +47,7 @@ func (s *txState) isLocked(d *inventory.Device) bool {
 
 // isPoolLocked reports whether the transaction knows the state of every device of a queue.
 func (s *txState) isPoolLocked(queue scope.Scope) bool {
-	return len(s.devices.byQueue[queue]) == len(s.inventory().Pool(queue))
+	return len(s.devices.byQueue[queue]) == len(s.currentInventory().Pool(queue))
 }
 
 // listOfferedDevices returns the devices that may be free, the least recently used first: those of the
@@ -111,7 +111,7 @@ func (s *txState) observeDevices(f lease.Facts) []inventory.Observation {
 // checkDevicesHere returns the refusal of w if too few of its devices belong to this site.
 func (s *txState) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	var elsewhere *lease.Answer
-	choice := inventory.Match(w.Devices, s.inventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
+	choice := inventory.Match(w.Devices, s.currentInventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
 		if s.decider.Devices.CheckUsable(w, d) != nil {
 			return false
 		}
@@ -130,7 +130,7 @@ func (s *txState) checkDevicesHere(f lease.Facts, w waitqueue.Waiter) *lease.Ans
 func (s *txState) checkDevicesOpen(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	var closed *inventory.Device
 	encloses := newEnclosureTest(w)
-	choice := inventory.Match(w.Devices, s.inventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
+	choice := inventory.Match(w.Devices, s.currentInventory().Pool(w.Asks[0].Scope), func(d *inventory.Device) bool {
 		if s.decider.Devices.CheckUsable(w, d) != nil || f.Elsewhere(d.Scope) != nil || s.isFullOf(d, encloses) {
 			return false
 		}

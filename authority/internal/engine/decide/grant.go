@@ -286,7 +286,7 @@ func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session,
 	if s.isLeaseIDTaken(a.Lease.ID) {
 		return validatedChange{}, &lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: fmt.Sprintf("lease_id %s belongs to another lease; use a new ULID", a.Lease.ID)}
 	}
-	a.Receipt, a.Lease.Labels = s.decider.sealReceipt(*a.Lease), s.inventory().LabelsOf(sc)
+	a.Receipt, a.Lease.Labels = s.decider.sealReceipt(*a.Lease), s.currentInventory().LabelsOf(sc)
 	return s.validateChange(sc, c, ch, a)
 }
 

@@ -77,9 +77,11 @@ func (p Provider) Validate() error {
 	return nil
 }
 
+var textInBraces = regexp.MustCompile(`\{[^}]*\}?`)
+
 // UnknownPlaceholder returns the first text in braces that stays in the URL as it is, or "".
 func (p Provider) UnknownPlaceholder() string {
-	return regexp.MustCompile(`\{[^}]*\}?`).FindString(placeholder.ReplaceAllString(p.URL, ""))
+	return textInBraces.FindString(placeholder.ReplaceAllString(p.URL, ""))
 }
 
 // dialAddress is where the connections of a hold go.
