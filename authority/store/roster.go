@@ -51,6 +51,9 @@ type Roster struct {
 	Registered   Identity // of the database at the last Enlist
 	Replicas     []ReplicaRow
 	Acknowledged int64 // commits of this process, counted before the read
+	// Ended is the replica that wrote the restore marker of this process, if that is known to have ended.
+	// Only ReadRoster sets it, and only before the first Enlist.
+	Ended string
 }
 
 // Recovered names a timeline that has everything again that was told under a generation.

@@ -8,7 +8,13 @@ import (
 
 // ReadRoster implements store.Recovery.
 func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
-	return runRead(ctx, s, "ReadRoster", func(*Database) store.Roster { return s.roster() })
+	return runRead(ctx, s, "ReadRoster", func(*Database) store.Roster {
+		r := s.roster()
+		if s.own.Replica == "" { // two processes never share a marker here
+			r.Ended = s.lastMarker().Replica
+		}
+		return r
+	})
 }
 
 func (s *Store) roster() store.Roster {

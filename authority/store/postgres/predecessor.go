@@ -59,6 +59,16 @@ func (o *replicaState) isSuccessorOf(k restoreMarker) bool {
 	return k.Lock != "" && k.Lock == o.lockName
 }
 
+// findEndedPredecessor returns the replica that the restore marker names, or "" if that may still run.
+func (o *replicaState) findEndedPredecessor() string {
+	o.tryLockMarker()
+	last, _, _ := o.loadLastMarker() // Enlist reports a problem
+	if !o.isSuccessorOf(last) {
+		return ""
+	}
+	return last.Replica
+}
+
 // canRaiseOnRestart reports whether a quick restart may raise the generation.
 func canRaiseOnRestart(f enlist.Found) bool {
 	limit, err := epoch.Raise(0, 0, f.Now.Add(maxGenerationLead))

@@ -66,3 +66,18 @@ func TestEpoch3_ACrashLoopDoesNotUseTheGenerationsUp(t *testing.T) {
 	_, st := r.start("I2")
 	require.Equal(t, first.Generation+60, st.Generation)
 }
+
+func TestTheRosterNamesAPredecessorOnlyWhenItHasEnded(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t)
+	first, _ := r.start("I1")
+	next := r.open()
+	readEnded := func() string {
+		roster, err := next.ReadRoster(t.Context())
+		require.NoError(t, err)
+		return roster.Ended
+	}
+	require.Empty(t, readEnded())
+	require.NoError(t, first.Close())
+	require.Equal(t, "I1", readEnded())
+}

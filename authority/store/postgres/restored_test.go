@@ -40,12 +40,18 @@ func (r restorable) sql(statement string) {
 	require.NoError(r.t, err)
 }
 
-// start is one process that registers.
-func (r restorable) start(id string) (*postgres.Store, store.Standing) {
+func (r restorable) open() *postgres.Store {
 	r.t.Helper()
 	s, err := postgres.Open(r.t.Context(), postgres.Config{URL: r.url, MaxTTL: time.Minute, MaxPause: time.Minute, MemoryPath: r.markerPath})
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { s.Close() })
+	return s
+}
+
+// start is one process that registers.
+func (r restorable) start(id string) (*postgres.Store, store.Standing) {
+	r.t.Helper()
+	s := r.open()
 	st, err := s.Enlist(r.t.Context(), store.Incarnation{ID: id, Live: time.Minute})
 	require.NoError(r.t, err)
 	return s, st

@@ -26,9 +26,13 @@ const rosterQuery = `SELECT ` + statusColumns + `, a.system_id, a.timeline, coal
 func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	acknowledged := s.self.currentRow().commits
+	own := s.self.currentRow()
 	rows, err := s.pool.Query(ctx, rosterQuery)
-	return collectRoster(rows, err, acknowledged)
+	r, err := collectRoster(rows, err, own.commits)
+	if err == nil && own.replica == "" {
+		r.Ended = s.self.findEndedPredecessor()
+	}
+	return r, err
 }
 
 func collectRoster(rows pgx.Rows, err error, acknowledged int64) (store.Roster, error) {

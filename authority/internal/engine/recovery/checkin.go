@@ -48,7 +48,7 @@ func IsFailover(r store.Roster) bool {
 
 // HasMembers reports whether a replica may be there to complete a recovery.
 func HasMembers(r store.Roster) bool {
-	return slices.ContainsFunc(r.Replicas, isMember)
+	return slices.ContainsFunc(r.Replicas, func(row store.ReplicaRow) bool { return isMember(row) && row.ID != r.Ended })
 }
 
 // Witness is what a replica knows when it checks in. It must tell nothing of its generation afterwards.
