@@ -65,7 +65,7 @@ func TestASiteWithAnotherKeyIsRefusedUntilItIsAddedAgain(t *testing.T) {
 			}
 		})
 		require.Equal(t, "unconfirmed", east.acme(t).GetCondition())
-		require.NotZero(t, east.logs.FilterMessage("a site does not answer").Len())
+		require.NotZero(t, east.logs.FilterMessage("a site does not respond").Len())
 		west.add(east)
 		east.awaitServing()
 	})
@@ -89,7 +89,7 @@ func TestOnlyAWholeQuestionOfAKnownSiteIsAnswered(t *testing.T) {
 			{west, question, "", http.StatusOK},
 			{east, question, "does not know a site", http.StatusForbidden},
 			{west, head + ".AAAA" + rest, "changed after site east signed it", http.StatusForbidden},
-			{west, "", "no question or answer", http.StatusForbidden},
+			{west, "", "not a message of a site", http.StatusForbidden},
 			{west, question + strings.Repeat(" ", 64<<10), "65536 without the header", http.StatusRequestEntityTooLarge},
 			{west, east.answer(west.question()), "a question was expected", http.StatusConflict},
 		} {

@@ -61,7 +61,7 @@ func TestS3_WithoutAnAnswerOnlyTheLeasesOfThatDomainEnd(t *testing.T) {
 	c.cut = true
 	east.up()
 	c.pass(4 * time.Second)
-	require.ErrorContains(t, e.beat(), "east came back and has no answer from west")
+	require.ErrorContains(t, e.beat(), "east came back and has no response from west")
 	c.pass(5 * time.Second)
 	set, err := east.Nodes.FetchSet(t.Context(), e.caller, e.id, "nonce", nil)
 	require.NoError(t, err)
@@ -96,7 +96,7 @@ func TestS8_ATakeOverWaitsClosesAndTheOldSiteYields(t *testing.T) {
 	require.Equal(t, domain.StillUp, refusal(t, west.takeOver("acme/*", false)))
 	east.down()
 	c.pass(30 * time.Second)
-	require.ErrorContains(t, west.takeOver("acme/*", false), "was heard")
+	require.ErrorContains(t, west.takeOver("acme/*", false), "responded")
 	c.pass(31 * time.Second)
 	require.NoError(t, west.takeOver("acme/*", false))
 	c.pass(time.Minute)

@@ -153,7 +153,7 @@ func TestWarningsTellOfPoliciesAndNodesOfOwnTenantsOnly(t *testing.T) {
 	c.cut = true
 	got, err := east.Sites.Warnings(t.Context(), reader)
 	require.NoError(t, err)
-	require.Equal(t, []sites.Warning{{Pattern: "acme/*", Text: "policies and nodes could not be compared, because west does not answer"}}, got)
+	require.Equal(t, []sites.Warning{{Pattern: "acme/*", Text: "policies and nodes could not be compared, because west does not respond"}}, got)
 }
 
 func TestAHandoverBeforeTheJoinSaysThatPoliciesWereNotCompared(t *testing.T) {

@@ -121,7 +121,7 @@ func TestAReplicaWithoutItsDatabaseTellsNodesSo(t *testing.T) {
 	c.clock.Advance(domain.InFor)
 	require.Error(t, east.Sites.Attend(t.Context()))
 	require.True(t, inmemory.SiteWaits(n.beat()))
-	require.ErrorContains(t, n.beat(), "no answer from its database")
+	require.ErrorContains(t, n.beat(), "no response from its database")
 }
 
 func TestI10_ANodeIsNotToldTheDomainThatHoldsItsSiteUp(t *testing.T) {
@@ -134,6 +134,6 @@ func TestI10_ANodeIsNotToldTheDomainThatHoldsItsSiteUp(t *testing.T) {
 	east.up()
 	c.pass(4 * time.Second)
 	told := coordinator.PublicErrorText(n.beat())
-	require.Contains(t, told, "east came back and has no answer from west")
+	require.Contains(t, told, "east came back and has no response from west")
 	require.NotContains(t, told, "globex")
 }

@@ -309,7 +309,7 @@ func TestS16_AFreezeAtAnOwnerThatWaitsForItsStandbySaysThatItMayNotHold(t *testi
 	c, east, _ := ownerAndStandby(t)
 	c.cut = true
 	east.restart()
-	require.Contains(t, east.reserve(reservation.Freeze, prod).Detail, "freeze there too: east came back and has no answer from west")
+	require.Contains(t, east.reserve(reservation.Freeze, prod).Detail, "freeze there too: east came back and has no response from west")
 }
 
 func TestS7_AHandoverWaitsForWhatNodesReportAfterARestore(t *testing.T) {

@@ -75,7 +75,7 @@ func (e *stateEdit) markToAskRestoredOwner(from string, r Row, d Entry) Row {
 func (e *stateEdit) cedeToRequester(q Message, r Row, d Entry) (waits string) {
 	switch {
 	case r.Generation < d.Generation:
-		return e.Site + " has just heard that the domain is its own, and asks first"
+		return e.Site + " has just learned that it owns the domain, and confirms that first"
 	case r.Exit != ExitDone:
 		return e.Site + " still has leases in the domain"
 	case r.Pause.For > 0 || e.f.Pausing:

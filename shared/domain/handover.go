@@ -57,9 +57,9 @@ func (e *stateEdit) checkCanShareDomain(r Row, w Wanted) (Claim, error) {
 	case err != nil:
 		return Claim{}, err
 	case r.Restored.Has(w.Site):
-		return Claim{}, Refuse(WasRestored, "%s was restored and has no answer from %s yet", e.Site, w.Site)
+		return Claim{}, Refuse(WasRestored, "%s was restored and has no response from %s yet", e.Site, w.Site)
 	case r.Pause.For > 0: // after a further takeover that site would not wait for them
-		return Claim{}, Refuse(NotNow, "holders of the former site may still act in %s, for up to %s after the take-over; try again after that", r.Pattern, r.Pause.For)
+		return Claim{}, Refuse(NotNow, "holders of the former site may still act in %s, for up to %s after the takeover; try again after that", r.Pattern, r.Pause.For)
 	}
 	return e.checkClocks(r.Claim, w)
 }
@@ -134,7 +134,7 @@ func (s State) BeginHandover(f Facts, w Wanted) (Change, error) {
 	case r.Handover.To != "":
 		return Change{}, Refuse(NotNow, "%s is being handed over to %s; cancel that first", r.Pattern, r.Handover.To)
 	case r.Unseen != 0 || r.UnseenKeys:
-		return Change{}, Refuse(NotNow, "nobody has opened %s since its take-over; use `forgeyard domains open`", r.Pattern)
+		return Change{}, Refuse(NotNow, "%s has not been opened since its takeover; use `forgeyard domains open`", r.Pattern)
 	}
 	if r.Claim, err = e.checkCanShareDomain(r, w); err != nil {
 		return Change{}, err

@@ -91,9 +91,9 @@ func (s State) CheckHistories(m Message) error {
 	p, _ := s.Peer(m.From)
 	switch {
 	case s.Missing != 0 || !s.History.covers(m.Heard):
-		return Refuse(WasRestored, "%s was put back to an earlier state, and treats that as a data loss; ask again in a few seconds", s.Site)
+		return Refuse(WasRestored, "%s was restored to an earlier state, and treats that as a data loss; ask again in a few seconds", s.Site)
 	case !m.History.covers(p.Heard) && !p.Heard.covers(m.History):
-		return Refuse(WasRestored, "%s was put back to an earlier state, and this message lacks what %s has heard of it; ask again", m.From, s.Site)
+		return Refuse(WasRestored, "%s was restored to an earlier state, and this message lacks changes that %s knows of; ask again", m.From, s.Site)
 	}
 	return nil
 }
@@ -120,7 +120,7 @@ func (e *stateEdit) markPutBack(m Message) {
 	for _, r := range e.Rows {
 		e.putRow(e.markRowAfterDataLoss(r, true))
 	}
-	e.addEvent(PutBack, "", "", "%s has heard of change %d of site %s, and the database lacks it", m.From, e.Missing, e.Site)
+	e.addEvent(PutBack, "", "", "%s knows of change %d of site %s, and the database lacks it", m.From, e.Missing, e.Site)
 }
 
 // recordPeerHistory never replaces what shows a snapshot, so a lost response does no harm.

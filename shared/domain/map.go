@@ -107,7 +107,7 @@ func (s State) describeMissingResponse(r Row) string {
 }
 
 func (s State) describeAwaitedSites(r Row) string {
-	return fmt.Sprintf("%s came back and has no answer from %s", s.Site, strings.Join(r.Awaits(), " or "))
+	return fmt.Sprintf("%s came back and has no response from %s", s.Site, strings.Join(r.Awaits(), " or "))
 }
 
 // Elsewhere says to which other site a scope or pattern in the domain r belongs.

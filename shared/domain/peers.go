@@ -131,7 +131,7 @@ func (s State) Join(f Facts, m Meeting, a Message) (Change, error) {
 		e.putRowWithNewNonce(r)
 	}
 	if _, ok := e.Row(Rest); !ok {
-		return Change{}, Refuse(NotNow, "the answer of %s lacks the domain %s", a.From, Rest)
+		return Change{}, Refuse(NotNow, "the response of %s lacks the domain %s", a.From, Rest)
 	}
 	e.History, e.Unheard, e.Serial = nil, "", max(e.Serial, a.Heard.Serial())
 	e.appendStart(true) // other sites may have heard of an earlier authority of this name
@@ -183,7 +183,7 @@ func (s State) RemoveSite(f Facts, name, by string) (Change, error) {
 	e := s.beginEdit(f)
 	for _, r := range s.Rows {
 		if r.Involves(name) || r.Handover.To == name || slices.Contains(r.Awaits(), name) {
-			return Change{}, Refuse(NotNow, "%s has a part in the domain %s, or its answer is awaited there", name, r.Pattern)
+			return Change{}, Refuse(NotNow, "%s has a part in the domain %s, or its response is awaited there", name, r.Pattern)
 		}
 		e.putRow(r.afterResponseFrom(name))
 	}

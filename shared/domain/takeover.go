@@ -136,7 +136,7 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 			continue
 		}
 		if found = true; r.Pause.For > 0 {
-			return Change{}, Refuse(NotNow, "holders of the other site may still act in %s, for up to %s after the take-over; look after that", r.Pattern, r.Pause.For)
+			return Change{}, Refuse(NotNow, "holders of the other site may still act in %s, for up to %s after the takeover; check the scopes after that", r.Pattern, r.Pause.For)
 		}
 		if o.Scopes && r.Unseen != 0 {
 			r.Unseen = 0

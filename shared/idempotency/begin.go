@@ -47,7 +47,7 @@ func Begin(f lease.Facts, p Policy, c Case, r BeginRequest) (Change, Answer) {
 	case rec.State != "" && (rec.Attempt == r.Attempt || !canExecuteAgain(p, rec) || r.Running && r.Attempt < rec.Attempt):
 		return ch, duplicateAnswer(p, rec)
 	case f.Switchover: // what is written now may be missing in the next database
-		return ch, Answer{Code: Rejected, Reason: lease.Switchover, Detail: "a planned switchover of the database is under way: no request begins until it is over"}
+		return ch, Answer{Code: Rejected, Reason: lease.Switchover, Detail: "a planned switchover of the database is in progress: no request begins until it has ended"}
 	case !r.Running && f.Forgotten() > 0:
 		return ch, dataLossRejection(f.Forgotten())
 	}
@@ -98,12 +98,12 @@ func duplicateAnswer(p Policy, rec Record) Answer {
 	switch retry := p.forRetryOfFailure(); {
 	case rec.State != FailedTerminal || canExecuteAgain(retry, rec):
 	case retry.RetryFailed:
-		a.Detail = "its node reported a success after a person had resolved it as failed"
+		a.Detail = "its node reported a success after an operator had resolved it as failed"
 	default:
 		a.Detail = "the policy of this operation forbids retries"
 	}
 	if p.OnDuplicate == Reject && a.Code != IsUnknown {
-		a.Code, a.Detail = IsDuplicate, fmt.Sprintf("the policy of this operation refuses repeats; the first request is %s", rec.State)
+		a.Code, a.Detail = IsDuplicate, fmt.Sprintf("the policy of this operation rejects retries; the first request is %s", rec.State)
 	}
 	return a
 }

@@ -92,7 +92,7 @@ func recordLateOutcome(f lease.Facts, noticed Change, rec Record, said Outcome) 
 		noticed.Record = &rec
 		noticed.Audit = append(noticed.Audit, newAuditLine(f, rec, nodeActor(rec.Node), "late", fmt.Sprintf("attempt %s is %s: %q", rec.Attempt, said.State, said.Ref)))
 	}
-	return noticed, Answer{Code: Observed, Record: &rec, Detail: "the outcome had been recorded as unknown before; a person must resolve it"}
+	return noticed, Answer{Code: Observed, Record: &rec, Detail: "the outcome had been recorded as unknown before; an operator must resolve it"}
 }
 
 func (r Record) outcome() Outcome {

@@ -51,7 +51,7 @@ func (r ResolveRequest) checkFields() *Answer {
 	case err != nil:
 		a = errorToRejection(err)
 	case r.Actor == "":
-		a = invalidFieldAnswer("actor", r.Actor, "must name the person who resolves it")
+		a = invalidFieldAnswer("actor", r.Actor, "must name the operator who resolves it")
 	case strings.TrimSpace(r.Seen) == "":
 		a = invalidFieldAnswer("seen", r.Seen, "must say what you saw")
 	default:

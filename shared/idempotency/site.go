@@ -35,7 +35,7 @@ func checkDomainAllowsBegin(f lease.Facts, n Name, finishing bool) *Answer {
 	}
 	if d := f.Domains.Of(tenant); d != nil && d.UnseenKeys {
 		return &Answer{Code: Rejected, Reason: KeysUnseen, Detail: fmt.Sprintf("%s was taken over, and the other site may have executed this request; "+
-			"an admin who has looked allows requests again: forgeyard domains open '%s' --keys --seen \"<what you saw>\"", d.Pattern, d.Pattern)}
+			"after a check, an administrator allows requests again: forgeyard domains open '%s' --keys --seen \"<what you saw>\"", d.Pattern, d.Pattern)}
 	}
 	return nil
 }

@@ -196,7 +196,7 @@ func (f Facts) checkMustWait(p Policy, c Case, r AcquireRequest) (Answer, bool) 
 	if f.Switchover {
 		return Answer{
 			Code: Busy, Reason: Switchover, Epoch: c.Scope.Epoch, RetryAfter: f.MaxTTL,
-			Detail: "a planned switchover of the database is under way: no leases are granted until it is over",
+			Detail: "a planned switchover of the database is in progress: no lease is granted until it has ended",
 		}, true
 	}
 	return f.checkDataLossWait(p, c.Scope)
@@ -211,7 +211,7 @@ func (f Facts) checkDataLossWait(p Policy, r Record) (Answer, bool) {
 	}
 	return Answer{
 		Code: Busy, Reason: HistoryCut, Epoch: r.Epoch, RetryAfter: left,
-		Detail: "the store may have lost some of its history: a holder that it no longer knows may still act for " + left.String(),
+		Detail: "the database may have lost data: a holder that it no longer knows may still act for " + left.String(),
 	}, true
 }
 

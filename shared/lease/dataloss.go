@@ -61,7 +61,7 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
 	if f.mayBeUncheckedSinceTakeover(p, c.Scope, Lease{}) {
-		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "nobody has opened its domain since the take-over"}
+		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "its domain has not been opened since the takeover"}
 	}
 	return ch.merge(f.openScope(c, Authority, "scope-reopened", "every node has reported, and no effect is without an outcome")), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }

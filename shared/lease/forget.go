@@ -8,7 +8,7 @@ import (
 
 // mayBeLost ends the audit line that reopens a scope after a data loss. The reason of the scope stays as
 // releases have printed it.
-const mayBeLost = "recent freezes may be lost, and so may ordinals that no node repeats"
+const mayBeLost = "recent freezes may be lost, and so may ordinals that no node reports again"
 
 // Forget is what a data loss of the store does to one scope (DESIGN 5.8):
 // every lease from before becomes Draining, since its holder may be one that

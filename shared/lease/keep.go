@@ -89,7 +89,7 @@ func (f Facts) buildKeep(p Policy, before, after Case, l Lease, r KeepRequest) (
 	case l.Purpose != Work || l.Lineage == "" || l.Units() == 0:
 		return Lease{}, "only a lease for work that has a lineage and takes units can be kept"
 	case l.EndReason != Released || !claimed:
-		return Lease{}, "the lease was not released in order: " + joinDetail(string(l.EndReason), l.EndDetail)
+		return Lease{}, "the lease was not released cleanly: " + joinDetail(string(l.EndReason), l.EndDetail)
 	case l.Unknown > 0 || !l.Accounted:
 		return Lease{}, l.EndDetail
 	case was.GivenBackBy() != "":

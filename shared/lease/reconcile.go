@@ -89,5 +89,5 @@ func (f Facts) expireOperatorLease(p Policy, c Case, l Lease) Change {
 	if !f.isPastMaxUntil(l, Session{}) {
 		return Change{}
 	}
-	return f.endLease(p, c, l, Session{}, Expired, endDetails{by: Authority, detail: "the time for reconciling the scope is over", clean: true})
+	return f.endLease(p, c, l, Session{}, Expired, endDetails{by: Authority, detail: "the claim to reconcile the scope has timed out", clean: true})
 }

@@ -38,7 +38,7 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 	case c.Scope.Epoch != r.Epoch:
 		return Answer{
 			Code: Rejected, Reason: WrongEpoch, Epoch: c.Scope.Epoch,
-			Detail: fmt.Sprintf("epoch %d %s; the scope has epoch %d now, so look at it again", r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), c.Scope.Epoch),
+			Detail: fmt.Sprintf("epoch %d %s; the scope has epoch %d now, so check it again", r.Epoch, describeWrongEpoch(c.Scope, r.Epoch), c.Scope.Epoch),
 		}, false
 	}
 	claimed, a := ReconcileByPerson(f, p, c, r.Claim())

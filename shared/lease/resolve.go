@@ -178,7 +178,7 @@ func checkCanReopen(c Case, r ResolveRequest) *Answer {
 	case strings.TrimSpace(r.Seen) == "":
 		a = newRejection(InvalidRequest, "seen: must say what you saw, because the reports of nodes may be incomplete")
 	case c.Scope.Forgotten && !c.Scope.ForgottenAt.Equal(r.ForgottenAt):
-		a = newRejection(Unresolved, "the history was cut again; look at the evidence again")
+		a = newRejection(Unresolved, "the database has lost data again; check the new evidence")
 	case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:
 		a = newRejection(Unresolved, "these nodes have not reported since the failover: "+strings.Join(r.unwaivedSilentNodes(), ", ")+
 			"; wait for them, or name them with --without to reopen the scope without their reports")

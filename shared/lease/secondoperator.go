@@ -67,7 +67,7 @@ func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, line
 		ch, own = ch.merge(Change{Audit: []Audit{line}}), new(pendingForceFromAudit(p, target.Scope, line))
 	}
 	return ch, Answer{Code: Rejected, Reason: SecondPersonNeeded, Epoch: c.Scope.Epoch, Detail: fmt.Sprintf(
-		"nothing was released: this scope needs two people. The request of %s is recorded until %s. Another person confirms it with: %s",
+		"nothing was released: this scope needs two operators. The request of %s is recorded until %s. Another operator confirms it with: %s",
 		own.Actor, own.Until.UTC().Format(time.RFC3339), own.Command())}
 }
 

@@ -158,7 +158,7 @@ func Outdate(f Facts, s Session, nonce string) (Change, Answer) {
 		return Change{}, Answer{Code: AlreadyEnded}
 	}
 	s.End, s.EndedAt = SessionReplaced, f.Now
-	line := Audit{At: f.Stamp(), Actor: Authority, Action: "session-replaced", Node: s.Node, Reason: "session " + s.ID + " is of a history that the store has lost"}
+	line := Audit{At: f.Stamp(), Actor: Authority, Action: "session-replaced", Node: s.Node, Reason: "session " + s.ID + " is from data that the database has lost"}
 	return Change{Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Done}
 }
 

@@ -12,7 +12,7 @@ import (
 
 var (
 	errOlderServer = errors.New("the server does not know the protocol")
-	errNoResponse  = errors.New("the connection has ended without an answer")
+	errNoResponse  = errors.New("the connection has ended without a response")
 )
 
 // The first bytes of a connection.

@@ -126,7 +126,7 @@ func (t *Tunnel) pingIfSilent(conn *framedConn, opts Options) time.Duration {
 	}
 	if _, err := t.session.Ping(); err != nil {
 		if !t.session.IsClosed() {
-			opts.Logger.Info("tunnel closed: the peer does not answer", zap.Stringer("remote", t.remote), zap.Error(err))
+			opts.Logger.Info("tunnel closed: the peer does not respond", zap.Stringer("remote", t.remote), zap.Error(err))
 		}
 		t.Close()
 		return 0

@@ -15,7 +15,7 @@ import (
 
 const (
 	belongs    = "acme/environment:prod belongs to site west"
-	unanswered = "east came back and has no answer from west, which may own acme/* now"
+	unanswered = "east came back and has no response from west, which may own acme/* now"
 	handedOver = "acme/* is being handed over to site west"
 )
 

@@ -118,7 +118,7 @@ func TestNotReadyWhileTheStoreIsGone(t *testing.T) {
 	readyz(t, ops, http.StatusOK)
 	server.Kill()
 	text := readyz(t, ops, http.StatusServiceUnavailable)
-	require.True(t, strings.Contains(text, "has not answered"), text)
+	require.True(t, strings.Contains(text, "has not responded"), text)
 	require.NoError(t, server.Start(t.Context()))
 	readyz(t, ops, http.StatusOK)
 	cancel()

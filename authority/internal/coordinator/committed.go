@@ -52,7 +52,7 @@ func (c *Core) RecordEvents(ev decide.Events) {
 			zap.String("state", string(w.State)), zap.String("reason", string(w.Reason)), zap.Duration("waited", timeInQueue(w)))
 	}
 	for _, r := range ev.Lost {
-		c.cfg.Log.Warn("the outcome of an execution is unknown: a person must resolve it", zap.Stringer("key", r.Name), zap.String("node", r.Node), zap.String("attempt", r.Attempt))
+		c.cfg.Log.Warn("the outcome of an execution is unknown: an operator must resolve it", zap.Stringer("key", r.Name), zap.String("node", r.Node), zap.String("attempt", r.Attempt))
 	}
 }
 

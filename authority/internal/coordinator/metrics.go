@@ -45,7 +45,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 		contention: vec("concurrency_lease_contention_total", "Requests that found the scope held, whether they then waited or not.", "scope_kind", "holder_kind"),
 		expired:    vec("concurrency_lease_expired_total", "Leases ended because their session went silent.", "scope_kind", "holder_kind"),
 		stale:      vec("concurrency_stale_fence_rejected_total", "Requests refused because they named an outdated lease or epoch.", "scope_kind", "result"),
-		reconcile:  vec("concurrency_reconciliation_total", "Accounts of nodes and decisions of people about unclean ends, by kind and outcome.", "scope_kind", "result"),
+		reconcile:  vec("concurrency_reconciliation_total", "Reports of nodes and decisions of operators about unclean ends, by kind and outcome.", "scope_kind", "result"),
 		force:      vec("concurrency_force_release_total", "Force releases, by outcome.", "scope_kind", "result"),
 		passed:     vec("concurrency_sets_passed_total", "Requests that were granted while a set of scopes waited before them.", "scope_kind"),
 		keeps:      newKeepCounter(f),

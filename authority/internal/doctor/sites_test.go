@@ -62,7 +62,7 @@ func unanswered(r *domain.Row, _ time.Time) { r.Unconfirmed, r.Exit = true, doma
 
 func siteFaults() []fault {
 	return []fault{
-		{"a domain without an answer", "domains", Critical, "east came back and has no answer from west", func(b *bench) {
+		{"a domain without an answer", "domains", Critical, "east came back and has no response from west", func(b *bench) {
 			b.site(func(r *domain.Row, _ time.Time) { r.Unconfirmed = true }) // as after every start
 			b.requireNoFindings()
 			b.site(unanswered)

@@ -97,7 +97,7 @@ func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, er
 		return store.Beats{}, explainFailure(err, e.recoverFromError(err))
 	}
 	if len(got.Pulses) != len(beats) {
-		return store.Beats{}, fmt.Errorf("store answered %d of %d heartbeats", len(got.Pulses), len(beats))
+		return store.Beats{}, fmt.Errorf("the store returned results for %d of %d heartbeats", len(got.Pulses), len(beats))
 	}
 	reading := storeclock.Reading{Store: got.Now, Asked: asked, Answered: answered}
 	if err := e.observeStoreReading(got.Identity, 0, reading); err != nil {

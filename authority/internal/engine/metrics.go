@@ -58,10 +58,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "forgeyard_engine_second_looks_total", Help: "Queues that a transaction could not serve by itself, by result: served again at once, or left to the sweep.",
 		}, []string{"result"}),
 		pauses: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_time_pauses_total", Help: "Time pauses begun, by cause.",
+			Name: "forgeyard_time_pauses_total", Help: "Expiry pauses begun, by cause.",
 		}, []string{"cause"}),
 		pause: f.NewGauge(prometheus.GaugeOpts{
-			Name: "forgeyard_time_pause_seconds", Help: "Rest of the time pause for the session with the longest ttl, at the last reading.",
+			Name: "forgeyard_time_pause_seconds", Help: "Rest of the expiry pause for the session with the longest ttl, at the last reading.",
 		}),
 		clockUncertainty: f.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_store_clock_uncertainty_seconds", Help: "Uncertainty of the difference between the clock of the store and boottime.",
@@ -70,7 +70,7 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "forgeyard_generation", Help: "Generation of epochs in force.",
 		}),
 		dataLosses: f.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_history_cuts_total", Help: "Times that the store's history may have been cut.",
+			Name: "forgeyard_history_cuts_total", Help: "Times that the database may have lost data, by a restore or a failover.",
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.

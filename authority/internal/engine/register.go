@@ -41,7 +41,7 @@ func (e *Engine) runUnlessRaised(used epoch.Generation, f func() error) error {
 func (e *Engine) registerAfterDataLoss(ctx context.Context, why error, used, witness epoch.Generation) error {
 	inc := e.incarnation()
 	inc.Witness, inc.Used = witness, used
-	e.opts.Log.Error("history of the store may have been cut: raising the generation", zap.Error(why))
+	e.opts.Log.Error("the database may have lost data: raising the generation", zap.Error(why))
 	return e.registerReplica(ctx, inc, storeclock.DataLoss)
 }
 
@@ -80,7 +80,7 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	}
 	st, err := e.store.Enlist(ctx, inc)
 	if err == nil && st.Cut {
-		e.opts.Log.Error("history of the store was cut: leases drain, reconciling scopes close",
+		e.opts.Log.Error("the database has lost data: leases drain, and scopes with the policy reconcile close",
 			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes))
 		e.recordShortLoss(st.Now, earlierLossOpen)
 	}
@@ -120,7 +120,7 @@ func (e *Engine) logRestoreMarkerFailure(st store.Standing) {
 	e.history.mu.Lock()
 	defer e.history.mu.Unlock()
 	if st.Memory != nil && !e.history.markerFailed {
-		e.opts.Log.Warn("the outside memory does not work: after a restart of every replica nobody knows whether the database was restored", zap.Error(st.Memory))
+		e.opts.Log.Warn("cannot use the restore marker file: after a restart of all replicas, a restore of the database can go unnoticed", zap.Error(st.Memory))
 	}
 	e.history.markerFailed = st.Memory != nil
 }

@@ -72,10 +72,10 @@ func (s *Service) checkDomainRequest(ctx context.Context, p access.Person, w Wis
 func (s *Service) fetchPeerClock(ctx context.Context, peer domain.Peer) (time.Time, error) {
 	card, err := s.cfg.Link.Hello(ctx, peer.Address)
 	if err == nil && card.Name != peer.Name {
-		err = fmt.Errorf("%.64q answers at its address", card.Name)
+		err = fmt.Errorf("%.64q responds at its address", card.Name)
 	}
 	if err != nil {
-		return time.Time{}, domain.Refuse(Unreachable, "site %s does not answer; if messages travel as files, add --offline: %s", peer.Name, err)
+		return time.Time{}, domain.Refuse(Unreachable, "site %s does not respond; if messages travel as files, add --offline: %s", peer.Name, err)
 	}
 	return card.Now, nil
 }

@@ -72,7 +72,7 @@ func (s *Service) attachHandoverState(ctx context.Context, state domain.State, q
 			return err
 		}
 		if ordinals+len(l.Ordinals) > MaxOrdinals || closings+len(l.Closings) > MaxClosings {
-			a.Domains[i].Nonce, a.Domains[i].Waits = "", "it comes with the next answer, because this one is full"
+			a.Domains[i].Nonce, a.Domains[i].Waits = "", "it comes with the next response, because this one is full"
 			continue
 		}
 		ordinals, closings, a.Luggage = ordinals+len(l.Ordinals), closings+len(l.Closings), append(a.Luggage, l)

@@ -59,7 +59,7 @@ func (l *commandList) addParcel(on string, kind reservation.Kind, p lease.Parcel
 		sc, _ = scope.Parse(on)
 	}
 	if kind != reservation.Freeze && sc.IsZero() || len(p.End) == 0 && !l.row.Pattern.Contains(domain.Pattern(on)) {
-		l.malformed = domain.Refuse(domain.NotNow, "the answer has %.300q, which is not in the domain %s", on, l.row.Pattern)
+		l.malformed = domain.Refuse(domain.NotNow, "the response has %.300q, which is not in the domain %s", on, l.row.Pattern)
 	}
 	p.Domain, p.Nonce, p.From = l.row.Pattern, l.row.Nonce, l.from
 	l.commands = append(l.commands, decide.Command{Action: decide.Unpack(sc, p)})

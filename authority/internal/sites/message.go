@@ -132,7 +132,7 @@ func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 	}
 	if len(out.Ignored) > 0 {
 		s.metrics.ignored.Inc()
-		s.log.Info("an answer is for a question that is not open", zap.String("site", a.From), zap.Int("domains", len(out.Ignored)))
+		s.log.Info("ignored a response to a request that is no longer open", zap.String("site", a.From), zap.Int("domains", len(out.Ignored)))
 	}
 	s.recordHeardFrom(ctx, a.From)
 	return out, unstored
@@ -155,12 +155,12 @@ func classifyAnswer(state domain.State, a domain.Message) Learnt {
 
 func (s *Service) recordHeardFrom(ctx context.Context, site string) {
 	if err := s.replica.Store.HeardFrom(ctx, site); err != nil {
-		s.log.Warn("store when a site was heard", zap.String("site", site), zap.Error(err))
+		s.log.Warn("store the time of the last message of a site", zap.String("site", site), zap.Error(err))
 	}
 }
 
 // errOtherQuestion is for an answer that was made earlier, or by another site.
-var errOtherQuestion = errors.New("the answer is not for this question")
+var errOtherQuestion = errors.New("the response belongs to another request")
 
 // syncWithPeer asks another site, applies its answer, and stores the keys that it has signed just
 // now.

@@ -23,7 +23,7 @@ func newMetrics(s *Service) *metrics {
 			Name: "forgeyard_site_questions_total", Help: "Questions to other sites, by result.",
 		}, []string{"result"}),
 		ignored: with.NewCounter(prometheus.CounterOpts{
-			Name: "forgeyard_site_answers_ignored_total", Help: "Answers of other sites to a question that was not open any more.",
+			Name: "forgeyard_site_answers_ignored_total", Help: "Responses of other sites to a request that was no longer open.",
 		}),
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.

@@ -44,7 +44,7 @@ func (s *Service) findersForTarget(ctx context.Context, site string, running boo
 		return func(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
 			found, err := s.keptKeyObstacles(ctx, m, p)
 			for i := range found {
-				found[i].Detail += fmt.Sprintf("; keys do not move to %s until it has a newer release and has been heard, so wait, or hand over parts of the tenant", site)
+				found[i].Detail += fmt.Sprintf("; keys do not move to %s until it runs a newer release and has responded, so wait, or hand over parts of the tenant", site)
 			}
 			return found, err
 		}, s.handoverStateSizeObstacles, err

@@ -207,15 +207,15 @@ func ownDomainCondition(records domaincache.Records, r domain.Row) (Condition, s
 	case r.Handover.To != "":
 		return HandingOver, r.Handover.To + " becomes the standby first, and then gets it"
 	case r.LetGo:
-		return LettingGo, r.Standby + " stays the standby until it has answered"
+		return LettingGo, r.Standby + " stays the standby until it has responded"
 	case r.Unseen != 0:
-		return Unseen, "taken over; scopes stay closed until somebody has looked"
+		return Unseen, "taken over; scopes stay closed until an operator has checked them"
 	case r.UnseenKeys:
-		return Unseen, "taken over; idempotency keys are refused until somebody has looked"
+		return Unseen, "taken over; idempotency keys are refused until an operator has checked them"
 	case r.Standby == "":
 		return Serving, "ok"
 	case records.Heard[r.Standby].IsZero():
-		return Serving, "ok, " + r.Standby + " was not heard yet"
+		return Serving, "ok, " + r.Standby + " has not responded yet"
 	}
-	return Serving, fmt.Sprintf("ok, %s answered %s ago", r.Standby, max(records.Now.Sub(records.Heard[r.Standby]), 0).Round(time.Second))
+	return Serving, fmt.Sprintf("ok, %s responded %s ago", r.Standby, max(records.Now.Sub(records.Heard[r.Standby]), 0).Round(time.Second))
 }

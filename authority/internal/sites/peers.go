@@ -81,7 +81,7 @@ func (s *Service) checkNoNamesake(ctx context.Context, state domain.State, m dom
 	}
 	card, err := s.cfg.Link.Hello(ctx, known.Address)
 	if err == nil && card.Name == known.Name && (card.Founder != m.Card.Founder || Code(card.Credentials) != Code(m.Card.Credentials)) {
-		return domain.Refuse(domain.StillUp, "another authority answers as %s at %s; stop it for good first", known.Name, known.Address)
+		return domain.Refuse(domain.StillUp, "another authority responds as %s at %s; stop it for good first", known.Name, known.Address)
 	}
 	return nil
 }
@@ -103,7 +103,7 @@ func (s *Service) JoinSite(ctx context.Context, p access.Person, in Introduction
 		err = errOtherQuestion
 	}
 	if err != nil {
-		return met, domain.Refuse(Unreachable, "%s has not answered; has it added %s? %s", in.Name, s.cfg.Name, err)
+		return met, domain.Refuse(Unreachable, "%s has not responded; has it added %s? %s", in.Name, s.cfg.Name, err)
 	}
 	joins := false
 	joined, err := s.changeState(ctx, func(state domain.State, f domain.Facts) (domain.Change, error) {
@@ -136,7 +136,7 @@ func (s *Service) fetchAndVerifyCard(ctx context.Context, p access.Person, in In
 		return m, Met{}, err
 	}
 	if m.Card, err = s.cfg.Link.Hello(ctx, m.Address); err != nil {
-		return m, Met{}, domain.Refuse(Unreachable, "no site answers at %s: %s", m.Address, err)
+		return m, Met{}, domain.Refuse(Unreachable, "no site responds at %s: %s", m.Address, err)
 	}
 	met := Met{Code: Code(m.Card.Credentials), Own: s.cfg.Name, OwnCode: Code(s.cfg.Credentials), Joined: m.Card.Founder != ""}
 	plain := strings.NewReplacer("-", "", " ", "")
@@ -154,7 +154,7 @@ func (s *Service) checkReachable(ctx context.Context, m domain.Meeting) error {
 		return nil
 	}
 	if err := s.cfg.Reach(ctx, domain.Peer{Name: m.Card.Name, Address: m.Address, Credentials: m.Card.Credentials}); err != nil {
-		return domain.Refuse(Unreachable, "site %s answers at %s, but questions would not reach it: %s", m.Card.Name, m.Address, err)
+		return domain.Refuse(Unreachable, "site %s responds at %s, but requests would not reach it: %s", m.Card.Name, m.Address, err)
 	}
 	return nil
 }

@@ -136,14 +136,14 @@ func (s *Service) Talk(ctx context.Context, site string) {
 	if err == nil {
 		s.metrics.questions.WithLabelValues("answered").Inc()
 		if s.polls.finishPoll(site, "", got) != "" {
-			s.log.Info("a site answers again", zap.String("site", site))
+			s.log.Info("a site responds again", zap.String("site", site))
 		}
 		s.checkpointIfDue(ctx, m.History.Serial(), at)
 		return
 	}
 	s.metrics.questions.WithLabelValues("failed").Inc()
 	if s.polls.finishPoll(site, err.Error(), Learnt{}) == "" && !errors.Is(err, domaincache.ErrWaits) && ctx.Err() != context.Canceled {
-		s.log.Warn("a site does not answer", zap.String("site", site), zap.Error(err))
+		s.log.Warn("a site does not respond", zap.String("site", site), zap.Error(err))
 	}
 }
 

@@ -64,7 +64,7 @@ func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
 func describeUnhandledDataLoss(r domaincache.Records) string {
 	switch {
 	case r.State.Missing != 0 && (!r.Pausing || r.CutAt.Equal(r.State.CutAt)):
-		return "another site has heard of a change that the database lacks: this site was put back to a snapshot"
+		return "another site knows of a change that the database lacks: this site was restored from a snapshot"
 	case r.Behind() && !r.Pausing:
 		return "the database has lost a change of the domains"
 	}

@@ -175,7 +175,7 @@ func (s *Service) surveyPartners(ctx context.Context, r domaincache.Records, row
 func (s *Service) partnerWarnings(m *domain.Map, row domain.Row, ours, theirs *Report) (out []string) {
 	other := row.Partner(m.Site)
 	if theirs == nil {
-		return []string{fmt.Sprintf("policies and nodes could not be compared, because %s does not answer", other)}
+		return []string{fmt.Sprintf("policies and nodes could not be compared, because %s does not respond", other)}
 	}
 	if how := s.describePolicyDiff(m, row.Pattern, other, theirs); how != "" {
 		out = append(out, "the policies differ: "+how)
@@ -197,9 +197,9 @@ const maxCopyAge = time.Minute
 func copyWarnings(site string, row domain.Row, all copies, now time.Time) []string {
 	switch c, other := all.of(row.Pattern), row.Partner(site); {
 	case !all.Peers[other]:
-		return []string{fmt.Sprintf("a take-over would lose all freezes, ordinals and keys, because %s has an older release", other)}
+		return []string{fmt.Sprintf("a takeover would lose all freezes, ordinals and keys, because %s has an older release", other)}
 	case row.Site == other && c.From == other && !c.Until.IsZero() && !c.isImported() && now.Sub(c.Until) > maxCopyAge:
-		return []string{describeCopy(c.Until) + ", and a take-over would lose later ones"}
+		return []string{describeCopy(c.Until) + ", and a takeover would lose later ones"}
 	}
 	return nil
 }

@@ -94,10 +94,10 @@ func (s *Service) checkSitesAreDown(ctx context.Context, r domaincache.Records, 
 		peer, _ := r.State.Peer(name)
 		card, err := s.cfg.Link.Hello(ctx, peer.Address)
 		if rebuilt := t.Destroyed && card.Founder != r.State.Founder; err == nil && card.Name == name && !rebuilt {
-			return domain.Refuse(domain.StillUp, "site %s answers; use `forgeyard handover` there, or stop it first", name)
+			return domain.Refuse(domain.StillUp, "site %s is up; use `forgeyard handover` there, or stop it first", name)
 		}
 		if heard, ok := r.Heard[name]; ok && r.Now.Sub(heard).Abs() < s.cfg.DownFor {
-			return domain.Refuse(domain.StillUp, "site %s was heard %s ago, and must have been down for %s", name, r.Now.Sub(heard).Round(time.Second), s.cfg.DownFor)
+			return domain.Refuse(domain.StillUp, "site %s responded %s ago, and must have been down for %s", name, r.Now.Sub(heard).Round(time.Second), s.cfg.DownFor)
 		}
 	}
 	if r.Now.Sub(t.DownSince) < s.cfg.DownFor {

@@ -110,7 +110,7 @@ func withoutGains(a domain.Message, waiting map[domain.Pattern]domain.Entry) dom
 	a.Domains = slices.Clone(a.Domains)
 	for i, d := range a.Domains {
 		if _, ok := waiting[d.Pattern]; ok {
-			a.Domains[i].Nonce, a.Domains[i].Waits = "", "more of its freezes, drains, ordinals and keys come with the next answer"
+			a.Domains[i].Nonce, a.Domains[i].Waits = "", "more of its freezes, drains, ordinals and keys come with the next response"
 		}
 	}
 	return a

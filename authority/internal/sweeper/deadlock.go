@@ -20,7 +20,7 @@ import (
 func (c *Maintenance) breakDeadlock(ctx context.Context) error {
 	waiting, lineageLeases, err := c.cfg.Store.Ring(ctx)
 	if err != nil {
-		return fmt.Errorf("look for rings of waiters: %w", err)
+		return fmt.Errorf("search for deadlocks: %w", err)
 	}
 	units := func(s scope.Scope) int { return c.cfg.Policies.Find(s).Policy.Slots() }
 	cycle := waitqueue.FindDeadlock(waiting, lineageLeases, units, c.core.DeviceRules().FindBlockingDevice(c.core.Inventory()), "")

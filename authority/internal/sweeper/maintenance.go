@@ -44,7 +44,7 @@ func NewMaintenance(core *coordinator.Core) *Maintenance {
 		core: core, cfg: cfg, counted: map[lease.ScopeState]int{},
 		watched: closedScopePager{store: cfg.Store, size: sweepLimit}, reported: closedScopePager{store: cfg.Store, size: coordinator.MaxRows},
 		blocked:     gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
-		quarantined: gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. Above 0 a person must check them."),
+		quarantined: gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. An operator must check each."),
 	}
 }
 

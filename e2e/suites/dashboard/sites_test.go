@@ -125,7 +125,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	v := east.admin()
 	form := v.open(about("/take-over", europe))
 	word := []string{"from", "west", "down_since", "2 minutes ago", "reason", hostile}
-	require.Equal(t, http.StatusConflict, v.gets("Site west answers", form, "Check", word...).Status)
+	require.Equal(t, http.StatusConflict, v.gets("Site west is up", form, "Check", word...).Status)
 	require.NoError(t, west.authority.Kill())
 	shown := v.gets("You say that no replica of west has reached its database since", form, "Check", word...)
 	showsTextAsText(t, shown)
@@ -146,7 +146,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 
 	require.NoError(t, east.authority.Kill())
 	require.NoError(t, east.authority.Restart(t.Context()))
-	v.sees("/nodes", "east came back and has no answer from west")
+	v.sees("/nodes", "east came back and has no response from west")
 	checkEverySitePage(t, east)
 	all := v.click(v.sees("/sites", "If west is down"), "If west is down")
 	require.Contains(t, v.press(all, "Check", word...).Text(), "east owns 1 domain "+europe)

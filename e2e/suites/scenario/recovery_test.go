@@ -337,7 +337,7 @@ func TestPlannedSwitchoverKeepsTheLeases(t *testing.T) {
 	refused, err := m.forgeyard("concurrency", "status")
 	require.NoError(t, err, "%s", refused)
 	_, err = m.b.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:free-2", Detach: durationpb.New(time.Hour)})
-	require.ErrorContains(t, err, "no leases are granted", "nothing is granted while it is prepared")
+	require.ErrorContains(t, err, "no lease is granted", "nothing is granted while it is prepared")
 	require.NoError(t, standby.CaughtUp(t.Context(), m.db))
 	stopped := time.Now()
 	m.db.Kill()

@@ -114,7 +114,7 @@ func textOfSites(t *testing.T) {
 	require.NoError(t, w.authority.Kill())
 	e.until("forgeyard take-over 'acme/*' --down-since '5m ago' --reason r --dry-run", "dry run")
 	east.sends("disaster", "take-over acme/* --down-since 2020-01-01 --reason TEXT")
-	e.until("forgeyard domains", "until somebody has looked")
+	e.until("forgeyard domains", "until an operator has checked them")
 	east.sends("looked", "domains open acme/* --seen TEXT")
 	east.printSiteViews(east.fields...)
 }

@@ -258,7 +258,7 @@ func (s *site) denies(scope string, code int, why string) {
 // awaitsAnswer requires that the site grants a scope to nobody, because it has not heard its standby.
 func (s *site) awaitsAnswer(scope string) {
 	s.w.Helper()
-	s.denies(scope, busy, s.name+" came back and has no answer from "+s.other.name)
+	s.denies(scope, busy, s.name+" came back and has no response from "+s.other.name)
 }
 
 // sendsOn requires that the site refuses a scope, and names the other site.

@@ -41,7 +41,7 @@ func TestS14_ASnapshotFromBeforeAHandoverTakesNothingBack(t *testing.T) {
 		w.east.sendsOn(prod)
 		holder.goesOn()
 		require.Equal(w, "west", w.agree(acme)[acme].Site)
-		require.Contains(w, w.east.insists("concurrency", "audit", "-o", "json"), "west has heard of change")
+		require.Contains(w, w.east.insists("concurrency", "audit", "-o", "json"), "west knows of change")
 		require.Greater(w, w.east.grants(globex).generation(), before.generation())
 	})
 }

@@ -36,15 +36,15 @@ func TestS8_RefusedWhileTheOtherSiteAnswers(t *testing.T) {
 		w.east.namesStandby(acme)
 		holder := w.east.holds(prod)
 		long := time.Now().Add(-time.Hour)
-		w.west.refuses("site east answers", w.west.takeOver(acme, long)...)
-		w.west.refuses("site east answers", w.west.takeOver(acme, long, "--destroyed")...)
+		w.west.refuses("site east is up", w.west.takeOver(acme, long)...)
+		w.west.refuses("site east is up", w.west.takeOver(acme, long, "--destroyed")...)
 		w.west.refuses("is not its standby", w.west.takeOver("globex/*", long)...)
 
 		w.cut()
 		w.east.carries()
 		_, err := w.west.try(w.west.takeOver(acme, long, "--dry-run")...)
 		w.calmly(err != nil, "east was heard just now")
-		require.ErrorContains(w, err, "site east was heard")
+		require.ErrorContains(w, err, "site east responded")
 
 		pause(w.Context(), cluster.SiteDownFor)
 		w.west.refuses("the other site must have been down for 10s", w.west.takeOver(acme, time.Now(), "--dry-run")...)
@@ -98,7 +98,7 @@ func TestS10_ScopesNeverHeardOfAreClosed(t *testing.T) {
 		require.Greater(w, w.west.grants(prod).generation(), first.generation())
 		w.west.denies(never, blocked, why)
 		w.west.grants(used)
-		w.west.refuses("nobody has opened", w.west.handover(acme)...)
+		w.west.refuses("has not been opened", w.west.handover(acme)...)
 
 		w.west.opens(acme)
 		w.west.grants(never)

@@ -133,7 +133,7 @@ func (s *txState) runAndEncode(f lease.Facts, c Command) (Result, []byte) {
 	r := s.runAction(f, c.Action)
 	text, err := json.Marshal(r.Answer)
 	if err != nil { // cannot happen: every field of an Answer can be encoded
-		r = defectResult(fmt.Errorf("encode answer: %w", err))
+		r = defectResult(fmt.Errorf("encode response: %w", err))
 		text, _ = json.Marshal(r.Answer)
 	}
 	return r, text
@@ -220,7 +220,7 @@ func replayStoredResult(c Command, earlier store.Stored) Result {
 	}
 	var a lease.Answer
 	if err := json.Unmarshal(earlier.Result, &a); err != nil {
-		return defectResult(fmt.Errorf("decode stored answer of %s: %w", c.ID, err))
+		return defectResult(fmt.Errorf("decode stored response of %s: %w", c.ID, err))
 	}
 	return Result{Answer: a, Replayed: true}
 }

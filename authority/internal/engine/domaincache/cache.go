@@ -57,7 +57,7 @@ func New(s store.Sites, c clock.Clock, marker RestoreMarker, log *zap.Logger) *C
 	if marker != nil {
 		state, err := marker.Load()
 		if err != nil {
-			log.Warn("the outside memory of the domains does not work", zap.Error(err))
+			log.Warn("cannot use the restore marker file of the domains", zap.Error(err))
 			return cache
 		}
 		cache.newestSeen, cache.behind = state, state.InUse()
@@ -133,7 +133,7 @@ func (c *Cache) RecordSeen(s domain.State) {
 	if (newer || failed) && c.marker != nil {
 		err := c.marker.Save(s)
 		if c.recordSaveResult(err); err != nil && !failed {
-			c.log.Warn("the outside memory of the domains does not work", zap.Error(err))
+			c.log.Warn("cannot use the restore marker file of the domains", zap.Error(err))
 		}
 	}
 }
@@ -179,7 +179,7 @@ func (c *Cache) CheckRenewalsAllowed(g epoch.Generation) error {
 	defer c.mu.Unlock()
 	switch out := c.mustNotGrantLocked(g); {
 	case out && c.presence.Unanswered(c.clock.Boot()):
-		return fmt.Errorf("%w: this replica has had no answer from its database for %s or more", ErrWaits, domain.InFor)
+		return fmt.Errorf("%w: this replica has had no response from its database for %s or more", ErrWaits, domain.InFor)
 	case out:
 		return fmt.Errorf("%w: this replica does not know yet whether its site was down", ErrWaits)
 	case c.domains.RenewsNot() != "":

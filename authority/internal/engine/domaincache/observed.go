@@ -14,7 +14,7 @@ import (
 const TieKept = time.Hour
 
 // ErrNoMarker says that the replica keeps the domains nowhere but in its database.
-var ErrNoMarker = errors.New("the domains have no outside memory")
+var ErrNoMarker = errors.New("the domains have no restore marker file")
 
 // observed is what the cache keeps for metrics, health checks and pages. No grant depends on it.
 type observed struct {

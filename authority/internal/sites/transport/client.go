@@ -56,7 +56,7 @@ func fetchCard(ctx context.Context, address string, tlsConfig *tls.Config) (doma
 	var c card
 	e, err := parseEnvelope(cardType, text)
 	if err != nil || !decodeSegment(e.payload, &c) || c.Name != e.site || !areCredentialsWellFormed(c.Credentials) || e.verifySignature(domain.Credentials{Keys: c.Keys[:1]}) != nil {
-		return domain.Card{}, envelope{}, errors.New("the answer is not the signed card of a site")
+		return domain.Card{}, envelope{}, errors.New("the response is not the signed identity of a site")
 	}
 	if c.Nonce != nonce {
 		return domain.Card{}, envelope{}, errors.New("the card was made for an earlier request")
@@ -90,7 +90,7 @@ func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (
 	}
 	return l.Open(ctx, text, func(_ context.Context, name string) (domain.Peer, error) {
 		if name != to.Name {
-			return domain.Peer{}, fmt.Errorf("site %s answers at %s", name, to.Address)
+			return domain.Peer{}, fmt.Errorf("site %s responds at %s", name, to.Address)
 		}
 		return to, nil
 	})
@@ -171,7 +171,7 @@ func readResponseBody(response *http.Response, limit int64) ([]byte, error) {
 		return nil, fmt.Errorf("read the answer: %w", err)
 	}
 	if int64(len(text)) > limit {
-		return nil, fmt.Errorf("the answer is longer than the limit of %d bytes", limit)
+		return nil, fmt.Errorf("the response is longer than the limit of %d bytes", limit)
 	}
 	return text, nil
 }
@@ -180,7 +180,7 @@ func readResponseBody(response *http.Response, limit int64) ([]byte, error) {
 func refusalToError(response *http.Response) error {
 	var r refusal
 	if json.NewDecoder(io.LimitReader(response.Body, maxRefusal)).Decode(&r) != nil || r.Refusal == "" {
-		return fmt.Errorf("HTTP status %d: this is not the listener for people of an authority that knows sites", response.StatusCode)
+		return fmt.Errorf("HTTP status %d: this is not the operator API of an authority that supports sites", response.StatusCode)
 	}
 	return fmt.Errorf("it refuses: %s", plaintext.Visible(r.Refusal))
 }

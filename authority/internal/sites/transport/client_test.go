@@ -59,7 +59,7 @@ func TestAskSaysWhatIsWrongWithAResponse(t *testing.T) {
 		`it refuses: not\nnow`: func(w http.ResponseWriter, _ *http.Request) {
 			http.Error(w, `{"refusal":"not\nnow"}`, http.StatusConflict)
 		},
-		"no question or answer": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
+		"not a message of a site": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
 		"no key that is stored": func(w http.ResponseWriter, _ *http.Request) { w.Write(forged) },
 		"longer than the limit": func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, strings.Repeat("x", transport.MaxMessage+1))
@@ -87,7 +87,7 @@ func TestHelloTakesOnlyAFreshCardOfItsFirstKey(t *testing.T) {
 	for want, sealed := range map[string]func(nonce string) string{
 		"<nil>":               func(nonce string) string { return card(1, keys, nonce) },
 		"an earlier request":  func(string) string { return card(1, keys, "earlier") },
-		"not the signed card": func(nonce string) string { return card(3, keys, nonce) },
+		"not the signed identity": func(nonce string) string { return card(3, keys, nonce) },
 	} {
 		east := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, sealed(r.FormValue("nonce"))) })
 		eventually(t, func(c *assert.CollectT) {

@@ -56,7 +56,7 @@ type jwsSignature struct {
 func (l *Link) Seal(message sites.Letter) ([]byte, error) {
 	text, err := l.signJWS(messageType, message.From, message)
 	if len(text) > MaxMessage {
-		return nil, domain.Refuse(domain.TooMany, "the letter has %d bytes, and the limit is %d", len(text), MaxMessage)
+		return nil, domain.Refuse(domain.TooMany, "the message has %d bytes, and the limit is %d", len(text), MaxMessage)
 	}
 	return text, err
 }
@@ -113,7 +113,7 @@ func (e envelope) verifySender(ctx context.Context, peer func(context.Context, s
 func (e envelope) decodeMessage() (sites.Letter, error) {
 	var message sites.Letter
 	if !decodeSegment(e.payload, &message) || message.From != e.site || !areCredentialsWellFormed(message.Credentials) {
-		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is no letter of its own", e.site)
+		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is not a message from it", e.site)
 	}
 	return message, nil
 }
@@ -123,7 +123,7 @@ func parseEnvelope(kind string, sealed []byte) (envelope, error) {
 	if len(sealed) > saved*MaxMessage {
 		return envelope{}, domain.Refuse(Malformed, "the text has %d bytes, and the limit is %d", len(sealed), MaxMessage)
 	}
-	malformed := domain.Refuse(Malformed, "the text is no question or answer of a site, or a part of it is missing")
+	malformed := domain.Refuse(Malformed, "the text is not a message of a site, or a part of it is missing")
 	text, err := textfile.Text(sealed)
 	if err != nil {
 		return envelope{}, malformed

@@ -140,7 +140,7 @@ func (s *server) writeSealedOrError(w http.ResponseWriter, sealed []byte, err er
 	case errors.Is(err, domaincache.ErrWaits):
 		writeRefusal(w, http.StatusServiceUnavailable, err.Error())
 	default:
-		s.log.Log(level, "answer another site", zap.Error(err))
+		s.log.Log(level, "respond to another site", zap.Error(err))
 		writeRefusal(w, http.StatusServiceUnavailable, "that site cannot use its database now")
 	}
 }
