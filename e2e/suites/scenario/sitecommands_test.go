@@ -211,7 +211,7 @@ func TestATakeOverRepeatsTheWordAndNamesTheNextCommand(t *testing.T) {
 	west.until("forgeyard domains", `acme/\* +east +west`)
 	west.until("forgeyard domains -o json", `"copied_until": +"2`)
 	east.types(0, takeOver, "nothing to take over")
-	west.types(117, takeOver, "site-is-up: site east answers")
+	west.types(117, takeOver, "site-is-up: site east is up")
 	west.types(117, strings.Replace(takeOver, "acme", "globex", 1), "not-standby")
 	node := east.sidecar(cluster.SidecarConfig{Node: "node-4", Session: patient()})
 	code, said := east.forgeyard(node, "run", "--scope", "acme/environment:prod", "--holder", "deployment:web-7", "--", "true")
