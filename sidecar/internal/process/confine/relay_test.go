@@ -92,8 +92,14 @@ func (f *fixture) offer(at netip.AddrPort) (*net.TCPListener, error) {
 	return l, f.handleOffer(at.String(), file)
 }
 
+// connect returns when the relay passes data. A reset before that would fail its dial.
 func (f *fixture) connect() (job, sidecar *net.TCPConn) {
-	return dial(f.t, f.inside), accept(f.t, f.sidecar)
+	job, sidecar = dial(f.t, f.inside), accept(f.t, f.sidecar)
+	_, err := job.Write([]byte{0})
+	require.NoError(f.t, err)
+	_, err = io.ReadFull(sidecar, make([]byte, 1))
+	require.NoError(f.t, err)
+	return job, sidecar
 }
 
 func TestBothHalvesEndIndependently(t *testing.T) {
