@@ -3,6 +3,7 @@ package memory
 import (
 	"bytes"
 	"cmp"
+	"maps"
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -24,6 +25,7 @@ type records struct {
 	tokens    *table[[32]byte, store.JoinToken]
 	audit     auditLog
 	refusals  refusalLog
+	webhooks  map[string]store.WebhookCursor
 
 	scopes       *table[scope.Scope, lease.Record]
 	closedScopes *partialIndex[lease.Record]
@@ -62,6 +64,7 @@ func newRecords(a authorityRow) *records {
 	r := &records{
 		authority: a,
 		refusals:  newRefusalLog(),
+		webhooks:  map[string]store.WebhookCursor{},
 		replicas:  newTable(func(r *replicaRow) string { return r.id }, strings.Compare, shallowCopy),
 		notes:     newTable(func(n *noteRow) string { return n.incarnation }, strings.Compare, shallowCopy),
 		commands:  newTable(func(c *commandRow) string { return c.key }, strings.Compare, cloneCommand),
@@ -141,6 +144,7 @@ func (r *records) clone() *records {
 	c.effects.addAllFrom(r.effects)
 	c.reservations.addAllFrom(r.reservations)
 	c.changes.addAllFrom(r.changes)
+	maps.Copy(c.webhooks, r.webhooks)
 	c.audit, c.refusals = r.audit.clone(), r.refusals.clone()
 	return c
 }
