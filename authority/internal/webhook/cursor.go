@@ -1,0 +1,74 @@
+package webhook
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+// Status is what the replicas have stored about the deliveries of one webhook. Replicas of other
+// versions read it: only add fields. Its times are of the store's clock.
+type Status struct {
+	UpdatedAt time.Time `json:"updated_at,omitzero"`
+	NotBefore time.Time `json:"not_before,omitzero"` // the end of a claim or of a backoff
+
+	Failures   int    `json:"failures,omitzero"`   // attempts in a row
+	Rejections int    `json:"rejections,omitzero"` // those of them that the receiver rejected for their body
+	Error      string `json:"error,omitzero"`      // of the last attempt
+
+	DeliveredAt time.Time     `json:"delivered_at,omitzero"`
+	Took        time.Duration `json:"took,omitzero"` // of that delivery
+
+	DroppedAt  time.Time `json:"dropped_at,omitzero"` // when an event was last dropped
+	DropReason string    `json:"drop_reason,omitzero"`
+}
+
+func (s *Status) clearFailures() {
+	s.Failures, s.Rejections, s.Error, s.NotBefore = 0, 0, "", time.Time{}
+}
+
+// cursor is a stored cursor with its state decoded.
+type cursor struct {
+	store.WebhookCursor
+	Status
+}
+
+func (c *cursor) moveTo(line store.AuditLine) { c.Through, c.ThroughAt = line.Seq, line.At }
+
+// isDue reports whether neither a claim nor a backoff is pending. A time that is too far ahead was
+// written before the clock was set back.
+func (c *cursor) isDue() bool {
+	left := c.NotBefore.Sub(c.Now)
+	return left <= 0 || left > 2*maxRetryAfter
+}
+
+func (s *Sender) readCursor(ctx context.Context, name string) (*cursor, error) {
+	stored, err := s.cursors.ReadWebhookCursor(ctx, name)
+	c := &cursor{WebhookCursor: stored}
+	if err == nil && stored.State != "" {
+		err = json.Unmarshal([]byte(stored.State), &c.Status)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read cursor: %w", err)
+	}
+	return c, nil
+}
+
+// swapCursor stores c, and reports false if another replica was faster.
+func (s *Sender) swapCursor(ctx context.Context, c *cursor) (bool, error) {
+	c.UpdatedAt = c.Now
+	state, err := json.Marshal(c.Status)
+	if err != nil {
+		return false, err
+	}
+	c.State = string(state)
+	swapped, err := s.cursors.SwapWebhookCursor(ctx, c.WebhookCursor)
+	if err != nil {
+		return false, fmt.Errorf("store cursor: %w", err)
+	}
+	c.Version++
+	return swapped, nil
+}

@@ -1,0 +1,119 @@
+package webhook
+
+import (
+	"cmp"
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+const (
+	maxListedWaiters  = 10
+	maxCountedWaiters = 100
+)
+
+// message is the body in the format json. Receivers depend on it: only add fields.
+type message struct {
+	ID        string    `json:"id"`
+	Type      string    `json:"type"`
+	Timestamp time.Time `json:"timestamp"`
+	Site      string    `json:"site,omitempty"`
+	Scope     string    `json:"scope"`
+	Action    string    `json:"action"`
+	Actor     string    `json:"actor"`
+	Cause     string    `json:"cause"`
+	Epoch     int64     `json:"epoch,string"` // above the integers of JavaScript
+	Holder    *job      `json:"holder,omitempty"`
+	Page      string    `json:"page,omitempty"`
+	Waiting   int       `json:"waiting"` // up to maxCountedWaiters
+	Waiters   []job     `json:"waiters"`
+	State     string    `json:"state,omitempty"` // as of the attempt; a domain has none
+}
+
+// job is a holder or a waiter.
+type job struct {
+	Name string `json:"name"`
+	Node string `json:"node,omitempty"`
+	By   string `json:"by,omitempty"`
+	Link string `json:"link,omitempty"`
+}
+
+func newJob(h lease.Holder, node string, o lease.Origin) job {
+	return job{Name: h.String(), Node: node, By: o.By, Link: o.Link}
+}
+
+// buildMessage adds the holder, the waiters and the present state of the scope to an event.
+func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) {
+	line := ev.line
+	m := &message{
+		ID: s.messageID(line), Type: ev.kind, Timestamp: line.At.UTC(), Site: s.cfg.Site, Scope: line.Scope,
+		Action: line.Action, Actor: line.Actor, Cause: line.Reason, Epoch: int64(line.Epoch), Waiters: []job{},
+	}
+	if ev.scope.IsZero() {
+		m.Cause, m.Page = line.Action+": "+line.Reason, s.pageURL("/sites")
+		return m, nil
+	}
+	if ev.isLeaseEnd() {
+		m.Cause = strings.TrimSuffix(fmt.Sprintf("the lease ended (%s): %s", strings.TrimPrefix(line.Action, leaseEndPrefix), line.Reason), ": ")
+	}
+	view, err := s.cfg.Core.Scope(ctx, ev.scope)
+	if err != nil {
+		return nil, err
+	}
+	m.State = strings.TrimSuffix(string(cmp.Or(view.Record.State, lease.Open)), "-for-reconciliation")
+	m.Page = s.pageURL("/scope?s=" + url.QueryEscape(line.Scope))
+	if m.Holder, err = s.readHolder(ctx, ev); err != nil {
+		return nil, err
+	}
+	return m, s.addWaiters(ctx, m, ev)
+}
+
+// readHolder returns the lease that the line names, or else the last one if it was held at that time.
+func (s *Sender) readHolder(ctx context.Context, ev *event) (*job, error) {
+	l, err := s.readLease(ctx, ev)
+	if err != nil || l.ID == "" {
+		return nil, err
+	}
+	wasHeld := l.State != lease.Ended || !l.EndedAt.Before(ev.line.At)
+	if l.ID != ev.line.Lease && (!wasHeld || ev.kind == eventReopened) {
+		return nil, nil
+	}
+	return new(newJob(l.Holder, l.Node, l.Origin)), nil
+}
+
+// addWaiters lists the queue at the time of the event. The present one would lack the requests that
+// were rejected because the scope was blocked.
+func (s *Sender) addWaiters(ctx context.Context, m *message, ev *event) error {
+	at := ev.line.At
+	found, err := s.core.Store.Waiters(ctx, store.WaiterFilter{Scope: ev.scope, Ended: true, AsOf: at.Add(-time.Microsecond), Limit: maxCountedWaiters})
+	for _, w := range found {
+		if w.EnqueuedAt.After(at) || (w.State != waitqueue.Waiting && w.EndedAt.Before(at)) {
+			continue
+		}
+		if m.Waiting++; m.Waiting <= maxListedWaiters {
+			m.Waiters = append(m.Waiters, newJob(w.Holder, w.Node, w.Origin))
+		}
+	}
+	return err
+}
+
+func (s *Sender) pageURL(path string) string {
+	if s.cfg.DashboardURL == "" {
+		return ""
+	}
+	return s.cfg.DashboardURL + path
+}
+
+// messageID is the same on all replicas. It does not depend on the number of the line: a restore
+// reuses numbers, and a recovery writes lost lines again under new ones.
+func (s *Sender) messageID(line store.AuditLine) string {
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %d %s %s %s %d", s.core.Sealer.Authority, line.At.UnixMicro(), line.Action, line.Scope, line.Lease, line.Epoch))
+	return fmt.Sprintf("msg_%x", sum[:16])
+}
