@@ -41,6 +41,7 @@ func allChecks() []check {
 		{"notifications", "Replicas hear each other", checkNotifications},
 		{versionsCheck, "The versions fit together", checkVersions},
 		{"certificates", "No certificate expires soon", checkCertificates},
+		{"webhooks", "Webhooks are delivered", checkWebhooks},
 		{"domains", "The domains of this site are open", requireSites(checkDomains)},
 		{"handovers", "No handover is stuck", requireSites(checkHandovers)},
 		{"sites", "The sites that share domains are heard", requireSites(checkPartnersHeard)},

@@ -4,7 +4,8 @@
 //   - doctor.go runs the checks on a timer and on request. gather.go, holds.go and carriedstate.go do all I/O
 //     and keep what must outlive a run.
 //   - facts.go is the input of the checks, and checks.go lists them. They are in the files check_*.go.
-//   - view.go makes the Report of one user, ops.go the routes of the ops port, metrics.go the gauges.
+//   - view.go makes the Report of one user, ops.go the routes of the ops port, metrics.go and
+//     blockedscopes.go the gauges.
 //
 // # Guarantees
 //
@@ -13,7 +14,7 @@
 //     (TestAHealthyAuthorityIsQuiet).
 //   - A check that cannot run is Unknown, and so is every check of an outdated run. A report exists
 //     also when the store does not respond (TestTheDoctorAnswersWhenTheStoreDoesNot).
-//   - A user sees the findings and numbers of what they may read, and the ops port shows no name
+//   - A user sees the findings and numbers of what they may read, and /checks on the ops port shows no name
 //     (TestAPersonSeesOnlyWhatTheyRead).
 //   - Latest, the ops port and the gauges start no work. Calls of Fresh share one run
 //     (TestCallersShareOneRun).

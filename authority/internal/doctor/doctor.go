@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/shared/boottime"
 )
 
@@ -27,6 +28,8 @@ type Config struct {
 	Certificates []Certificate
 	Echo         func(context.Context) error // tests whether notifications arrive; nil: the store has none
 	Log          *zap.Logger                 // nil: no log
+
+	Webhooks func(context.Context) ([]webhook.Health, error) // nil: there are none
 }
 
 // Doctor runs the checks of one replica. It is safe for concurrent use.
@@ -35,6 +38,7 @@ type Doctor struct {
 	core    coordinator.Config
 	gauges  gauges
 	carried carriedState
+	blocked *blockedScopeGauge
 
 	runRequested chan struct{} // of capacity 1: somebody waits for a run
 	stopped      chan struct{} // closed when Run has returned
@@ -60,6 +64,7 @@ func New(cfg Config) *Doctor {
 	d := &Doctor{cfg: cfg, core: cfg.Core.Config(), runRequested: make(chan struct{}, 1), stopped: make(chan struct{}), ended: make(chan struct{})}
 	d.latest = runResult{replicas: peersToReplicas([]peer{d.localPeer()}), store: StoreState{Kind: d.core.StoreKind}}.withAllChecksFailed("the replica has just started")
 	d.gauges = newGauges(d)
+	d.blocked = newBlockedScopeGauge(d.core.Metrics)
 	return d
 }
 
@@ -150,6 +155,7 @@ func (d *Doctor) runChecks(ctx context.Context) {
 		r.verdicts = append(r.verdicts, v)
 	}
 	d.gauges.updateFromFacts(f)
+	d.blocked.updateFromFacts(f)
 	before := d.buildReport(unrestrictedReader())
 	d.publishRun(r)
 	d.logChanges(before, d.buildReport(unrestrictedReader()))

@@ -65,6 +65,8 @@ type facts struct {
 
 	sites siteFacts
 
+	webhooks webhookFacts
+
 	echoErr error // the test of the notifications could not be sent
 }
 

@@ -32,7 +32,7 @@ type fault struct {
 
 func TestEachPlantedFaultIsFoundExactly(t *testing.T) {
 	t.Parallel()
-	for _, list := range [][]fault{ownershipFaults(), outcomeFaults(), queueFaults(), nodeFaults(), replicaFaults(), siteFaults()} {
+	for _, list := range [][]fault{ownershipFaults(), outcomeFaults(), queueFaults(), nodeFaults(), replicaFaults(), siteFaults(), webhookFaults()} {
 		for _, f := range list {
 			t.Run(f.name, func(t *testing.T) {
 				t.Parallel()

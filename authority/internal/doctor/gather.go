@@ -44,6 +44,7 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	d.readDatabase(ctx, f)
 	d.readKeys(ctx, f)
 	d.readAudit(ctx, f)
+	d.readWebhooks(ctx, &f.webhooks)
 	echo.Wait()
 	f.peers = append([]peer{this}, others...)
 	d.storeReplicaNote(ctx, this.replicaNote)
