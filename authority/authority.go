@@ -164,11 +164,12 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 		NodeGrants: rights.nodes, JoinRules: rights.join, Quotas: rights.limiter,
 	}})
 	rights.replaceDevices = c.ReplaceDevices
+	rights.webhooks = a.newWebhookSender(c)
 	site, err := a.newSite(c)
 	if err != nil {
 		return components{}, err
 	}
-	checks, err := a.newDoctor(c, f)
+	checks, err := a.newDoctor(c, f, rights.webhooks)
 	if err != nil {
 		return components{}, err
 	}
@@ -221,6 +222,7 @@ func (a *Authority) serve(ctx context.Context, p components, l listeners) error 
 	group.Go(func() error { return wrapError("serve people", p.servers.operators.Serve(l.operators)) })
 	for _, run := range []func(context.Context){
 		p.sweeper.Run, p.servers.health.Run, p.notifier.Run, p.servers.doctor.Run, p.core.AuditLog().Run, p.core.Refusals().Run, p.site.service.Run,
+		p.reloader.rights.webhooks.Run,
 	} {
 		group.Go(func() error {
 			run(running)

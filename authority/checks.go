@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
 
@@ -30,8 +31,8 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 }
 
 // newDoctor also gives the doctor to the ops port.
-func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier) (*doctor.Doctor, error) {
-	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Log: a.log.Named("doctor")}
+func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier, webhooks *webhook.Sender) (*doctor.Doctor, error) {
+	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Webhooks: webhooks.ReadHealth, Log: a.log.Named("doctor")}
 	cfg.Failover = doctor.FailoverSettings{Lossless: a.cfg.Store.Failover == losslessFailover, RestoreMarker: a.cfg.Store.MemoryPath != ""}
 	for _, load := range []func() (staticCert, error){a.cfg.TLS.loadServerCert, a.cfg.TLS.loadLongestValidCA} {
 		l, err := load()

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -45,6 +46,7 @@ type Config struct {
 	RolesFile      string             `config:"roles_file"`       // YAML file with more entries under `people` and `nodes`
 	Quotas         quota.Config       `config:"quotas"`           // quotas and rate limits. The last rule that matches decides
 	Devices        []inventory.Entry  `config:"devices"`          // inventory from which jobs get any free device by its labels
+	Webhooks       []webhook.Entry    `config:"webhooks"`         // HTTP receivers of events, such as a blocked scope; the same on all replicas
 	Retention      KeepConfig         `config:"retention"`        // how long records are kept
 	Dashboard      DashboardConfig    `config:"dashboard"`        // web pages on `listen.people`
 	Doctor         DoctorConfig       `config:"doctor"`           // thresholds of the health checks

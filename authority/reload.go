@@ -15,7 +15,7 @@ import (
 )
 
 // Reload makes the authority read its configuration again and use the policies, roles, join rules,
-// quotas and devices in it. Where one of them is not valid, the present one stays. Everything else
+// quotas, devices and webhooks in it. Where one of them is not valid, the present one stays. Everything else
 // takes a restart. Leases are not touched: they keep the policy under which they were granted.
 func (a *Authority) Reload(read func() (Config, error)) {
 	select {
@@ -118,7 +118,7 @@ func (r *reloader) warnOfUnappliedChanges(cfg Config) {
 }
 
 // reloadable lists the fields that a reload applies.
-var reloadable = []string{"policy", "people.tokens", "people.users", "people.groups", "nodes", "join", "roles_file", "quotas", "devices"}
+var reloadable = []string{"policy", "people.tokens", "people.users", "people.groups", "nodes", "join", "roles_file", "quotas", "devices", "webhooks"}
 
 // diffConfigFields lists the other fields in which two configurations differ, by their
 // paths. Values may be secrets.

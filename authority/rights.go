@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/join"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
@@ -26,7 +27,7 @@ const (
 	partDevices = "devices"
 )
 
-// rights puts roles, join rules, quotas and devices in force. Only one goroutine at a time may call its methods.
+// rights puts roles, join rules, quotas, devices and webhooks in force. Only one goroutine at a time may call its methods.
 type rights struct {
 	users   *access.Users
 	nodes   *access.Nodes
@@ -37,6 +38,7 @@ type rights struct {
 	stale   *prometheus.GaugeVec
 
 	replaceDevices func(context.Context, []*inventory.Device) // set when the replica is assembled
+	webhooks       *webhook.Sender                            // likewise
 
 	roles     roles // in force
 	quotas    quota.Config
@@ -53,16 +55,17 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 	r := &rights{
 		users: a.users, nodes: &access.Nodes{}, join: join.NewRules(a.clock, log), limiter: quota.New(usages, a.clock, log, a.registry), log: log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
-			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules, the quotas and the devices, by result.",
+			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules, the quotas, the devices and the webhooks, by result.",
 		}, []string{"part", "result"}),
 		stale: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles, join rules, quotas or devices; the former ones stay in force.",
+			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles, join rules, quotas, devices or webhooks; the former ones stay in force.",
 		}, []string{"part"}),
 	}
 	r.stale.WithLabelValues(partRoles)
 	r.stale.WithLabelValues(partQuotas)
 	r.stale.WithLabelValues(partJoin)
 	r.stale.WithLabelValues(partDevices)
+	r.stale.WithLabelValues(partWebhooks)
 	return r, nil
 }
 
@@ -75,6 +78,9 @@ func (r *rights) applyInitial(ctx context.Context, cfg Config) error {
 		return err
 	}
 	if _, err := r.applyDevices(ctx, cfg); err != nil {
+		return err
+	}
+	if _, err := r.applyWebhooks(ctx, cfg); err != nil {
 		return err
 	}
 	_, err := r.applyQuotas(ctx, cfg)
@@ -90,6 +96,8 @@ func (r *rights) reload(ctx context.Context, cfg Config) {
 	r.reportReloadResult(partQuotas, changed, err)
 	changed, err = r.applyDevices(ctx, cfg)
 	r.reportReloadResult(partDevices, changed, err)
+	changed, err = r.applyWebhooks(ctx, cfg)
+	r.reportReloadResult(partWebhooks, changed, err)
 }
 
 // reportUnreadableConfig reports that a reload could not read the configuration.
@@ -98,6 +106,7 @@ func (r *rights) reportUnreadableConfig(err error) {
 	r.reportReloadResult(partJoin, false, err)
 	r.reportReloadResult(partQuotas, false, err)
 	r.reportReloadResult(partDevices, false, err)
+	r.reportReloadResult(partWebhooks, false, err)
 }
 
 func (r *rights) applyRoles(cfg Config) (changed bool, err error) {

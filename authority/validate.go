@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -33,6 +34,7 @@ func (c Config) Validate() error {
 	c.validateJoin(&p)
 	addProblems(&p, "", c.Quotas.Problems())
 	c.parseDevices(&p)
+	webhook.LoadEndpoints(c.Webhooks, &p)
 	checkAtLeast(&p, "retention.commands", c.Retention.Commands, time.Hour)
 	checkAtLeast(&p, "retention.ended", c.Retention.Ended, c.Retention.Commands)
 	checkAtLeast(&p, "retention.audit", c.Retention.Audit, c.Retention.Ended)

@@ -144,6 +144,15 @@ people:
 #     labels: {model: pixel8, serial: P8-001}
 #     nodes: [lab-1]
 
+# Who is told when a scope needs an operator. See docs/operate/notifications.md.
+# webhooks:
+#   - name: prod-on-call
+#     scopes: ["acme/environment:prod*"]
+#     events: [blocked, approval-needed]   # default: all
+#     format: json                         # or slack
+#     url_file: /etc/forgeyard/webhook.url
+#     secret_file: /etc/forgeyard/webhook.key
+
 retention:
   commands: 24h
   ended: 720h
