@@ -43,11 +43,14 @@ groups:
           summary: "The database failed over or was restored, and may have lost grants."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#the-database-failed-over-or-was-restored
       - alert: ForgeyardScopeBlocked
-        expr: max by (job) (forgeyard_doctor_severity{check="unreconciled"} == 1)
+        # Without a series for a scope, as on an older replica, there is one alert without that label.
+        expr: |-
+          (max by (job, scope) (concurrency_blocked_scope) and on (job) (forgeyard_doctor_severity{check="unreconciled"} == 1))
+          or on (job) max by (job) (forgeyard_doctor_severity{check="unreconciled"} == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A scope stays closed until a person has checked it."
+          summary: '{{ or $labels.scope "A scope" }} is blocked until an operator has checked it.'
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-scope-is-blocked
       - alert: ForgeyardUnknownCall
         expr: max by (job) (forgeyard_doctor_severity{check="unknown-calls"} == 1)
@@ -222,6 +225,13 @@ groups:
         annotations:
           summary: "A certificate of the authority expires within days, or has expired."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-certificate-expires
+      - alert: ForgeyardWebhookFails
+        expr: max by (job) (forgeyard_doctor_severity{check="webhooks"} == 1)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "A webhook fails, is slow, or has dropped an event."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-webhook-is-not-delivered
       - alert: ForgeyardReloadRefused
         expr: max by (job, instance) (forgeyard_policy_refused > 0 or forgeyard_rights_refused > 0)
         for: 10m

@@ -88,6 +88,28 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardScopeBlocked"}', value: 1}]
 
+  - name: ForgeyardScopeBlocked fires once for each scope, after its own ten minutes
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x30}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="unreconciled"}', values: 0 1x30}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-2",check="unreconciled"}', values: 0 1x30}
+      - {series: 'concurrency_blocked_scope{job="forgeyard-authority",instance="authority-1",scope="acme/environment:billing",state="blocked"}', values: _ 1x30}
+      - {series: 'concurrency_blocked_scope{job="forgeyard-authority",instance="authority-2",scope="acme/environment:billing",state="blocked"}', values: _ 1x30}
+      - {series: 'concurrency_blocked_scope{job="forgeyard-authority",instance="authority-1",scope="acme/environment:prod",state="blocked"}', values: _x10 1x20}
+    alert_rule_test:
+      - alertname: ForgeyardScopeBlocked
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-authority, scope: "acme/environment:billing", severity: warning}
+            exp_annotations:
+              summary: "acme/environment:billing is blocked until an operator has checked it."
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-scope-is-blocked
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 25m
+        exp_samples: [{labels: '{alertname="ForgeyardScopeBlocked"}', value: 2}]
+
   - name: ForgeyardUnknownCall
     interval: 1m
     input_series:
@@ -327,6 +349,16 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardCertificateExpiresNow"}', value: 1}]
+
+  - name: ForgeyardWebhookFails
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="webhooks"}', values: 0 1x15}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardWebhookFails"}', value: 1}]
 
   - name: ForgeyardReloadRefused
     interval: 1m

@@ -159,8 +159,8 @@ func requireSeriesOfAlerts(t *testing.T, served []series) {
 	has := func(name, label, value string) bool {
 		return slices.ContainsFunc(served, func(s series) bool { return s.name == name && s.labels[label] == value })
 	}
-	// Prometheus makes up. The other one has a series for each problem, and none before.
-	later := []string{"up", "forgeyard_policy_refused"}
+	// Prometheus makes up. The others have a series for each problem, and none before.
+	later := []string{"up", "forgeyard_policy_refused", "concurrency_blocked_scope"}
 	watched := map[string]bool{}
 	for _, a := range alerts(t) {
 		for _, sel := range selectors(a.Expr) {
