@@ -1,5 +1,5 @@
 // Package monitoring tests what watches an authority: the doctor on real processes, the page of
-// the metrics, the alert rules and the dashboards. It has only tests.
+// the metrics, the alert rules, the dashboards and webhooks. It has only tests.
 //
 // To read what the doctor says about each planted fault:
 //
