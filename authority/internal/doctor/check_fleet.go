@@ -51,7 +51,7 @@ func checkNodeRenewals(f *facts) verdict {
 				withNode(s).setAdvice("Run this on the node, and check its disk and network.", sidecarStatus)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s.", formatCount(alive, "live node"))
+	v.summary = fmt.Sprintf("Checked %s.", formatCount(alive, "live node"))
 	return v
 }
 
@@ -63,8 +63,8 @@ func checkClocks(f *facts) verdict {
 		v.addFinding(Warning, "The clock of the store jumped. No lease expires for up to %s more.", formatDuration(h.Pause)).
 			setAdvice("Check the time service on the machine of the database. It must slew the clock, not step it.", ntp)
 	case storeclock.DataLoss:
-		v.addFinding(Warning, "The store may have lost a part of its history. Nothing is granted for up to %s more.", formatDuration(h.Pause)).
-			setAdvice("Wait for the end of the time pause, then list the scopes that need a person.", cliPrefix+"blocked")
+		v.addFinding(Warning, "The store may have lost data. Nothing is granted for up to %s more.", formatDuration(h.Pause)).
+			setAdvice("Wait for the end of the expiry pause, then list the scopes that need an operator.", cliPrefix+"blocked")
 	case storeclock.NoCause, storeclock.Start, storeclock.Stalled: // routine, or a finding of the store
 	}
 	for _, p := range f.peers {
@@ -131,7 +131,7 @@ func checkCertificates(f *facts) verdict {
 				withNode(s).setAdvice("Run this on the node. With an expired certificate it needs a new join token.", sidecarStatus)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s.", formatCount(checked, "certificate"))
+	v.summary = fmt.Sprintf("Checked %s.", formatCount(checked, "certificate"))
 	return v
 }
 

@@ -29,12 +29,12 @@ func checkSingleOwner(f *facts) verdict {
 	for _, p := range f.peers {
 		connected, answered = connected+p.Connected, answered+p.Answered
 		for _, h := range p.Disputed {
-			found := v.addFinding(Critical, "Node %s believes that it owns %s with epoch %d. The store has given the scope to another holder.", h.Node, h.Scope, h.Epoch)
+			found := v.addFinding(Critical, "Node %s reports that it holds %s with epoch %d. The store has given the scope to another holder.", h.Node, h.Scope, h.Epoch)
 			found.Node = h.Node
-			found.withScope(h.Scope).setAdvice("Cut the node off, then check what both holders did.", cliPrefix+"nodes revoke "+h.Node+` --reason "owns a scope that is not its own"`)
+			found.withScope(h.Scope).setAdvice("Revoke the node, then check what both holders did.", cliPrefix+"nodes revoke "+h.Node+` --reason "owns a scope that is not its own"`)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s, and asked %d of %s.", formatCount(len(f.Leases), "lease"), answered, formatCount(connected, "connected node"))
+	v.summary = fmt.Sprintf("Checked %s, and asked %d of %s.", formatCount(len(f.Leases), "lease"), answered, formatCount(connected, "connected node"))
 	return v
 }
 
@@ -64,7 +64,7 @@ func hasContradictoryRecords(r lease.Record) bool {
 
 func checkEpochs(f *facts) verdict {
 	const raise = "forgeyard-authority recover" + configFlag + ` --reason "an epoch fell"`
-	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Looked at %s and at the history of %s.", formatCount(len(f.Leases), "lease"), formatCount(f.epochsRead, "scope"))}
+	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Checked %s and at the history of %s.", formatCount(len(f.Leases), "lease"), formatCount(f.epochsRead, "scope"))}
 	reported := map[scope.Scope]bool{}
 	fell := func(s scope.Scope, stored, issued epoch.Epoch) {
 		if !reported[s] {
@@ -95,7 +95,7 @@ func checkEpochs(f *facts) verdict {
 }
 
 func checkUnreconciled(f *facts) verdict {
-	v := verdict{summary: fmt.Sprintf("Looked at %s and %s.", formatCount(len(f.Leases), "lease"), formatCount(len(f.Unsettled), "unclean end"))}
+	v := verdict{summary: fmt.Sprintf("Checked %s and %s.", formatCount(len(f.Leases), "lease"), formatCount(len(f.Unsettled), "unclean end"))}
 	endedAt := map[scope.Scope]time.Time{}
 	for _, l := range f.Unsettled {
 		if l.EndedAt.After(endedAt[l.Scope]) {
@@ -149,7 +149,7 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 	switch {
 	case l.Session == "": // of an operator, or a keep
 		if f.isSweepOverdue(l.MaxUntil) {
-			return "its time ended " + formatDuration(f.Now.Sub(l.MaxUntil)) + " ago"
+			return "its deadline passed " + formatDuration(f.Now.Sub(l.MaxUntil)) + " ago"
 		}
 	case !known:
 		return "its session does not exist"
@@ -160,7 +160,7 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 }
 
 func checkUnknownCalls(f *facts) verdict {
-	v := verdict{summary: fmt.Sprintf("Looked at %s, and at the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
+	v := verdict{summary: fmt.Sprintf("Checked %s, and at the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
 	for _, c := range f.Calls {
 		e := c.Effect
 		v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope).
@@ -176,7 +176,7 @@ func checkUnknownCalls(f *facts) verdict {
 }
 
 func checkUnknownKeys(f *facts) verdict {
-	v := verdict{err: f.keysErr, summary: fmt.Sprintf("Looked at %s without an outcome.", formatCount(len(f.keys), "key"))}
+	v := verdict{err: f.keysErr, summary: fmt.Sprintf("Checked %s without an outcome.", formatCount(len(f.keys), "key"))}
 	for _, k := range f.keys {
 		// The store notices a lost owner only when somebody uses the key. A key that began
 		// after the survey has a session that the survey lacks.

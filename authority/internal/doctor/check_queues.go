@@ -32,7 +32,7 @@ func checkOrphanedReservations(f *facts) verdict {
 				setAdvice("Ask its owner, then release it.", release)
 		}
 	}
-	v.summary = fmt.Sprintf("Looked at %s.", formatCount(alive, "reservation"))
+	v.summary = fmt.Sprintf("Checked %s.", formatCount(alive, "reservation"))
 	return v
 }
 
@@ -62,7 +62,7 @@ func orphanedWaiterReason(f *facts, w waitqueue.Waiter) string {
 	case f.isSweepOverdue(s.ExpiresAt):
 		return "its session expired " + formatDuration(f.Now.Sub(s.ExpiresAt)) + " ago"
 	case f.isSweepOverdue(w.WaitUntil):
-		return "its time ended " + formatDuration(f.Now.Sub(w.WaitUntil)) + " ago"
+		return "its deadline passed " + formatDuration(f.Now.Sub(w.WaitUntil)) + " ago"
 	}
 	return ""
 }
@@ -105,7 +105,7 @@ func checkLongWaits(f *facts) verdict {
 func checkQueueGrowth(f *facts) verdict {
 	v := verdict{summary: queuesSummary(f)}
 	if f.queuesBefore == nil {
-		v.summary = fmt.Sprintf("Looked at the length of %s. Their growth is known %s after the start of this replica.", formatCount(len(f.queues), "queue"), formatDuration(f.limits.QueueWindow))
+		v.summary = fmt.Sprintf("Checked the length of %s. Their growth is known %s after the start of this replica.", formatCount(len(f.queues), "queue"), formatDuration(f.limits.QueueWindow))
 	}
 	for s, queue := range f.queues {
 		now, half, before := len(queue), f.queuesHalfway[s], f.queuesBefore[s]
@@ -113,7 +113,7 @@ func checkQueueGrowth(f *facts) verdict {
 			continue
 		}
 		if limit := f.policy(s).QueueLimit; limit > 0 && now*10 >= limit*9 {
-			v.addFinding(Warning, "The queue of %s has %s, and refuses new ones at %d. %s", s, formatCount(now, "request"), limit, describeHolders(f, s)).
+			v.addFinding(Warning, "The queue of %s has %s, and rejects new ones at %d. %s", s, formatCount(now, "request"), limit, describeHolders(f, s)).
 				withScope(s).setAdvice("Show the holder. If it works well, raise the capacity or queue_limit.", explainCommand(s))
 		} else if f.queuesBefore != nil && before < half && half < now && now-before >= minQueueGrowth {
 			v.addFinding(Warning, "The queue of %s grew from %d to %s within %s. %s", s, before, formatCount(now, "request"), formatDuration(f.limits.QueueWindow), describeHolders(f, s)).
@@ -124,7 +124,7 @@ func checkQueueGrowth(f *facts) verdict {
 }
 
 func queuesSummary(f *facts) string {
-	return fmt.Sprintf("Looked at %s in %s.", formatCount(len(f.Waiters), "request"), formatCount(len(f.queues), "queue"))
+	return fmt.Sprintf("Checked %s in %s.", formatCount(len(f.Waiters), "request"), formatCount(len(f.queues), "queue"))
 }
 
 // describeHolders is a sentence about the holders of a scope.

@@ -36,7 +36,7 @@ func requireSites(run func(*facts) verdict) func(*facts) verdict {
 }
 
 func newDomainsVerdict(f *facts) verdict {
-	return verdict{summary: fmt.Sprintf("Looked at %s.", formatCount(len(f.sites.State.Rows), "domain"))}
+	return verdict{summary: fmt.Sprintf("Checked %s.", formatCount(len(f.sites.State.Rows), "domain"))}
 }
 
 // checkDomains ignores the seconds after a start, in which the other site's response is on its way,
@@ -51,11 +51,11 @@ func checkDomains(f *facts) verdict {
 				setAdvice("Repair the link to "+strings.Join(r.Awaits(), " and ")+". If that site is down, take the domain over here.", "forgeyard sites")
 		case r.Pause.For > 0:
 		case r.Unseen != 0:
-			v.addFinding(Warning, "%s was taken over %s ago, and its scopes stay closed until somebody has looked.", r.Pattern, formatDuration(f.Now.Sub(r.Last.At))).withDomain(r.Pattern).
+			v.addFinding(Warning, "%s was taken over %s ago, and its scopes stay blocked until an operator has checked them.", r.Pattern, formatDuration(f.Now.Sub(r.Last.At))).withDomain(r.Pattern).
 				setAdvice("Check at the providers what the other site has left, then open the domain.", openDomainCommand(r.Pattern))
 		case r.UnseenKeys:
-			v.addFinding(Warning, "%s was taken over %s ago, and its idempotency keys are refused until somebody has looked.", r.Pattern, formatDuration(f.Now.Sub(r.Last.At))).withDomain(r.Pattern).
-				setAdvice("Make sure that no request of the other site is repeated here, then open the keys.", openDomainCommand(r.Pattern)+" --keys")
+			v.addFinding(Warning, "%s was taken over %s ago, and its idempotency keys are rejected until an operator has checked them.", r.Pattern, formatDuration(f.Now.Sub(r.Last.At))).withDomain(r.Pattern).
+				setAdvice("Make sure that no request of the other site is retried here, then open the keys.", openDomainCommand(r.Pattern)+" --keys")
 		}
 	}
 	return v
@@ -80,14 +80,14 @@ func checkHandovers(f *facts) verdict {
 func checkPartnersHeard(f *facts) verdict {
 	v := verdict{summary: fmt.Sprintf("This site shares domains with %d of %s.", len(f.sites.sharedFor), formatCount(len(f.sites.State.Peers), "other site")), public: true}
 	for name, silent := range f.sites.sharedFor {
-		text := "has never been heard"
+		text := "has never responded"
 		if at, ok := f.sites.Heard[name]; ok {
 			silent = f.Now.Sub(at)
-			text = "was last heard " + formatDuration(silent) + " ago"
+			text = "last responded " + formatDuration(silent) + " ago"
 		}
 		if silent > maxSiteSilence {
-			v.addFinding(Warning, "Site %s %s. If this site restarts now, it waits for an answer in the domains of which %s is the standby.", name, text, name).
-				setAdvice("Repair the link, or start that site. Before a long separation, let the standby go.", "forgeyard sites")
+			v.addFinding(Warning, "Site %s %s. If this site restarts now, it waits for a response in the domains of which %s is the standby.", name, text, name).
+				setAdvice("Repair the link, or start that site. Before a long separation, remove the standby.", "forgeyard sites")
 		}
 	}
 	return v
@@ -109,14 +109,14 @@ func checkGenerations(f *facts) verdict {
 }
 
 func checkDomainRestoreMarker(f *facts) verdict {
-	const effect = "After a restore or a failover of the database, this site grants nothing until every other site has answered."
+	const effect = "After a restore or a failover of the database, this site grants nothing until every other site has responded."
 	v := verdict{summary: "This replica keeps the domains outside the database too.", public: true}
 	switch err := f.sites.restoreMarkerErr; {
 	case errors.Is(err, domaincache.ErrNoMarker):
-		v.addFinding(Warning, "Replica %s has no outside memory of the domains. %s", f.peers[0].Name, effect).
+		v.addFinding(Warning, "Replica %s has no restore marker file for the domains. %s", f.peers[0].Name, effect).
 			setAdvice("Set store.memory_path, check the configuration, and restart the replica.", "forgeyard-authority check-config"+configFlag)
 	case err != nil:
-		v.addFinding(Warning, "Replica %s could not write its outside memory of the domains. %s", f.peers[0].Name, effect).withCause(err).
+		v.addFinding(Warning, "Replica %s could not write its restore marker file for the domains. %s", f.peers[0].Name, effect).withCause(err).
 			setAdvice("Make its directory writable, and restart the replica.", restartCommand)
 	}
 	return v

@@ -21,15 +21,15 @@ const (
 const authorityLog = "journalctl -u forgeyard-authority --since -15min"
 
 func checkStore(f *facts) verdict {
-	v := verdict{public: true, summary: fmt.Sprintf("It answered in %s, and takes writes.", formatDuration(f.storeLatency))}
+	v := verdict{public: true, summary: fmt.Sprintf("It responded in %s, and accepts writes.", formatDuration(f.storeLatency))}
 	switch h := f.history; {
 	case errors.Is(h.Failure, store.ErrFull):
-		v.addFinding(Critical, "The store takes no writes, because its disk is full.").setAdvice("Free space on the machine of the store.", "df -h")
+		v.addFinding(Critical, "The store rejects writes, because its disk is full.").setAdvice("Free space on the machine of the store.", "df -h")
 	case f.storeErr != nil:
-		v.addFinding(Critical, "The store does not answer.").withCause(f.storeErr).
+		v.addFinding(Critical, "The store does not respond.").withCause(f.storeErr).
 			setAdvice("Check the database and the network to it. Leases end if nobody can renew them.", "forgeyard-authority check-config"+configFlag)
 	case f.silent:
-		v.addFinding(Critical, "The store answers reads, but has taken no write for %s.", formatDuration(h.Silent)).withCause(h.Failure).
+		v.addFinding(Critical, "The store responds to reads, but has committed no write for %s.", formatDuration(h.Silent)).withCause(h.Failure).
 			setAdvice("Read the log of the replica. A commit may wait for a lock, for the disk or for a synchronous standby.", authorityLog)
 	case f.storeLatency > f.limits.SlowStore:
 		v.addFinding(Warning, "A small read took %s, in the best of three attempts.", formatDuration(f.storeLatency)).
@@ -39,7 +39,7 @@ func checkStore(f *facts) verdict {
 }
 
 func checkKeyStore(f *facts) verdict {
-	v := verdict{public: true, summary: fmt.Sprintf("It answered in %s.", formatDuration(f.keyStoreLatency))}
+	v := verdict{public: true, summary: fmt.Sprintf("It responded in %s.", formatDuration(f.keyStoreLatency))}
 	advice, command := "Read the log of the replica, and check the load of its disk.", authorityLog
 	if f.database.Path == "" {
 		advice, command = "Find out what locks the table.", psqlCommand("SELECT pid, mode, granted FROM pg_locks WHERE relation = 'idempotency'::regclass")
@@ -48,9 +48,9 @@ func checkKeyStore(f *facts) verdict {
 	case errors.Is(f.probeErr, errNoStore):
 		v.err = f.probeErr
 	case f.probeErr != nil:
-		v.addFinding(Critical, "The table of idempotency keys does not answer.").withCause(f.probeErr).setAdvice(advice, command)
+		v.addFinding(Critical, "The table of idempotency keys does not respond.").withCause(f.probeErr).setAdvice(advice, command)
 	case f.keyStoreLatency > f.limits.SlowStore:
-		v.addFinding(Warning, "The table of idempotency keys took %s to answer, in the best of three attempts.", formatDuration(f.keyStoreLatency)).setAdvice(advice, command)
+		v.addFinding(Warning, "The table of idempotency keys took %s to respond, in the best of three attempts.", formatDuration(f.keyStoreLatency)).setAdvice(advice, command)
 	}
 	return v
 }
@@ -76,7 +76,7 @@ func checkAuditChain(f *facts) verdict {
 // checkDurability follows the Postgres manual, "Non-Durable Settings", and the SQLite pages
 // "Write-Ahead Logging" and "PRAGMA synchronous".
 func checkDurability(f *facts) verdict {
-	v := verdict{public: true, summary: "Looked at fsync, full_page_writes and synchronous_commit."}
+	v := verdict{public: true, summary: "Checked fsync, full_page_writes and synchronous_commit."}
 	d := f.database
 	for _, name := range []string{"fsync", "full_page_writes", "synchronous_commit"} {
 		if d.Settings[name] == "off" {
@@ -87,7 +87,7 @@ func checkDurability(f *facts) verdict {
 	if d.Path == "" {
 		return v
 	}
-	v.summary = "Looked at journal_mode, synchronous and the file systems of SQLite."
+	v.summary = "Checked journal_mode, synchronous and the file systems of SQLite."
 	const full = "2" // PRAGMA synchronous: 0 is OFF, 1 NORMAL, 2 FULL, 3 EXTRA
 	if d.Settings["journal_mode"] != "wal" || d.Settings["synchronous"] < full {
 		v.addFinding(Critical, "SQLite has journal_mode %s and synchronous %s, and needs wal and %s.", d.Settings["journal_mode"], d.Settings["synchronous"], full).
@@ -107,7 +107,7 @@ func checkDurability(f *facts) verdict {
 func checkPostgresStandby(f *facts) verdict {
 	d := f.database
 	names, commit := d.Settings["synchronous_standby_names"], d.Settings["synchronous_commit"]
-	v := verdict{public: true, summary: fmt.Sprintf("Looked at %s.", formatCount(d.Standbys, "standby"))}
+	v := verdict{public: true, summary: fmt.Sprintf("Checked %s.", formatCount(d.Standbys, "standby"))}
 	const list = "SELECT application_name, state, sync_state FROM pg_stat_replication"
 	switch {
 	case d.Standbys == 0:
@@ -128,7 +128,7 @@ func checkPostgresStandby(f *facts) verdict {
 // Logging", section "Avoiding Excessively Large WAL Files".
 func checkVacuum(f *facts) verdict {
 	d := f.database
-	v := verdict{public: true, summary: fmt.Sprintf("Looked at autovacuum and %s.", formatCount(len(d.Transactions), "open transaction"))}
+	v := verdict{public: true, summary: fmt.Sprintf("Checked autovacuum and %s.", formatCount(len(d.Transactions), "open transaction"))}
 	for _, name := range []string{"autovacuum", "track_counts"} {
 		if d.Settings[name] == "off" {
 			v.addFinding(Warning, "Postgres has %s = off, so it removes no old rows, and grants get slower.", name).setAdvice("Switch it on.", alterSystemCommand(name, "on"))
@@ -154,7 +154,7 @@ func checkVacuum(f *facts) verdict {
 }
 
 func checkDisks(f *facts) verdict {
-	v := verdict{public: true, summary: "Postgres does not tell its free space: watch the disk of its machine."}
+	v := verdict{public: true, summary: "Postgres does not report its free space: watch the disk of its machine."}
 	for i, d := range f.database.Disks {
 		if i == 0 {
 			v.summary = fmt.Sprintf("%s of %s are free.", humanize.IBytes(d.Free), humanize.IBytes(d.Size))
@@ -175,7 +175,7 @@ func checkDisks(f *facts) verdict {
 // checkNotifications finds LISTEN behind a pooler in transaction mode, which PgBouncer's page
 // "Features" lists as never working.
 func checkNotifications(f *facts) verdict {
-	v := verdict{public: true, err: f.echoErr, summary: fmt.Sprintf("Each of %s hears notifications.", formatCount(len(f.peers), "replica"))}
+	v := verdict{public: true, err: f.echoErr, summary: fmt.Sprintf("Each of %s receives notifications.", formatCount(len(f.peers), "replica"))}
 	if len(f.peers) == 1 && f.storeErr == nil {
 		v.err = nil
 		v.summary = "There is one replica, which needs no notifications."
@@ -186,7 +186,7 @@ func checkNotifications(f *facts) verdict {
 	}
 	for _, p := range f.peers {
 		if p.Deaf {
-			v.addFinding(Warning, "Replica %s hears no notifications, as behind a pooler in transaction mode. Its nodes learn of grants only with their next heartbeat.", p.Name).
+			v.addFinding(Warning, "Replica %s receives no notifications, as behind a pooler in transaction mode. Its nodes learn of grants only with their next heartbeat.", p.Name).
 				setAdvice("Set store.listen_url to the Postgres server itself, then restart the replica.", restartCommand)
 		}
 	}

@@ -70,7 +70,7 @@ func versionMismatch(program, authority string) (why, advice string, known bool)
 	case !semver.IsValid(theirs) || !semver.IsValid(ours):
 		return "", "", false
 	case semver.Compare(theirs, ours) > 0:
-		return "newer than " + authority, "Upgrade the authority first: it refuses what it does not know.", true
+		return "newer than " + authority, "Upgrade the authority first: it rejects what it does not know.", true
 	case hasReleaseBetween(theirs, ours):
 		return "more than one release older than " + authority, "Upgrade it.", true
 	}

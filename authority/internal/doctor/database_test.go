@@ -113,7 +113,7 @@ func TestReplicasLearnOfEachOthersFaults(t *testing.T) {
 	require.NoError(t, one.connect().QueryRowContext(t.Context(), `SELECT inet_server_port()`).Scan(&port))
 	two.listen(strings.Replace(url, fmt.Sprint(":", port), fmt.Sprint(":", pgtest.Bouncer(t, port)), 1))
 	two.runChecks()
-	one.requireFinding("notifications", Warning, "Replica replica-2 hears no notifications")
+	one.requireFinding("notifications", Warning, "Replica replica-2 receives no notifications")
 
 	released := ulid.MustNew(ulid.Timestamp(time.Now().Add(-time.Hour)), nil).String()
 	one.sql(`DELETE FROM replica_note`, `INSERT INTO incarnation (id, renewed_at) VALUES ('`+released+`', now())`)
@@ -148,7 +148,7 @@ func TestUnsuitableFilesOfSQLiteAreFound(t *testing.T) {
 	b.doctor.cfg.Limits.Ignore = nil
 	found := resultOf(b.runChecks(), "durability")
 	require.Equal(t, Critical, found.Severity)
-	require.Len(t, found.Findings, 2, "the store and its outside memory, and no setting")
+	require.Len(t, found.Findings, 2, "the store and its restore marker, and no setting")
 	require.Contains(t, found.Findings[1].Evidence, dir+"/store is on a memory file system")
 }
 

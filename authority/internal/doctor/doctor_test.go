@@ -102,13 +102,13 @@ func TestTheDoctorAnswersWhenTheStoreDoesNot(t *testing.T) {
 		b.doctor.cfg.Limits.Ignore = nil
 		r := b.runChecks()
 		require.Equal(t, Critical, r.Checks[0].Severity)
-		require.Contains(t, r.Checks[0].Findings[0].Evidence, "The store does not answer. The error is")
+		require.Contains(t, r.Checks[0].Findings[0].Evidence, "The store does not respond. The error is")
 		some, err := b.doctor.Latest(access.Person{Roles: []access.Role{access.Read}, Tenants: []string{"acme"}})
 		require.NoError(t, err)
-		require.Equal(t, "The store does not answer.", some.Checks[0].Findings[0].Evidence, "the error can name the database")
+		require.Equal(t, "The store does not respond.", some.Checks[0].Findings[0].Evidence, "the error can name the database")
 		for _, c := range r.Checks[1:] {
 			require.Equal(t, Unknown, c.Severity, c.ID)
-			require.Equal(t, "The check could not run: the store does not answer.", c.Summary)
+			require.Equal(t, "The check could not run: the store does not respond.", c.Summary)
 		}
 		require.False(t, r.Store.Answers)
 		require.Equal(t, http.StatusServiceUnavailable, b.get("/checks/two-owners").Code)

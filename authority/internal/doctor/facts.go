@@ -14,7 +14,7 @@ import (
 )
 
 // errNoStore is the reason of everything that was not read because the first read had failed.
-const errNoStore = plainError("the store does not answer")
+const errNoStore = plainError("the store does not respond")
 
 // plainError is an error that every reader may see. Others can name a record, or the host and the
 // user of the database.
@@ -91,7 +91,7 @@ type replicaNote struct {
 	Schema       int64         `json:"schema"` // the newest that it knows
 	Policy       uint64        `json:"policy"`
 	ClockAhead   time.Duration `json:"clock_ahead"` // of the store's clock, at least; negative: behind
-	Deaf         bool          `json:"deaf"`        // it hears no notifications
+	Deaf         bool          `json:"deaf"`        // it receives no notifications
 	Certificates []Certificate `json:"certificates"`
 
 	Connected int    `json:"connected"` // nodes

@@ -95,7 +95,7 @@ func ownershipFaults() []fault {
 			}
 			require.Empty(b.t, b.Policies.Replace(policy.Config{Version: 1, Rules: rules(2)}))
 		}},
-		{"a node that owns what another was given", "two-owners", Critical, "Node node-b believes that it owns " + staging, func(b *bench) {
+		{"a node that owns what another was given", "two-owners", Critical, "Node node-b reports that it holds " + staging, func(b *bench) {
 			other := b.Register("node-b", "")
 			former := other.Hold(staging, "former")
 			other.Release(former)
@@ -148,7 +148,7 @@ func outcomeFaults() []fault {
 			b.write(store.Batch{Keys: []idempotency.Name{r.Name}}, func(store.Loaded) store.Changes { return store.Changes{Keys: []idempotency.Record{r}} })
 		}},
 		{"a slow idempotency store", "idempotency-store", Warning, "took 2m", func(b *bench) { b.slowDownCall("ProbeKeys") }},
-		{"an idempotency store that fails", "idempotency-store", Critical, "does not answer", func(b *bench) {
+		{"an idempotency store that fails", "idempotency-store", Critical, "does not respond", func(b *bench) {
 			b.sql(`ALTER TABLE idempotency RENAME TO elsewhere`)
 			require.Equal(b.t, Unknown, resultOf(b.runChecks(), "unknown-keys").Severity)
 			b.doctor.cfg.Limits.Ignore = append(b.doctor.cfg.Limits.Ignore, "unknown-keys")
@@ -179,7 +179,7 @@ func queueFaults() []fault {
 		{"a waiter without a session", "orphaned-waiters", Warning, "its session does not exist", func(b *bench) {
 			b.changeWaiter(func(w *waitqueue.Waiter) { w.Session = "gone" })
 		}},
-		{"a waiter past its time", "orphaned-waiters", Warning, "its time ended 10m ago", func(b *bench) {
+		{"a waiter past its time", "orphaned-waiters", Warning, "its deadline passed 10m ago", func(b *bench) {
 			b.changeWaiter(func(w *waitqueue.Waiter) { w.WaitUntil = w.EnqueuedAt.Add(-10 * time.Minute) })
 		}},
 		{"a waiter for a free scope", "orphaned-waiters", Warning, prod + " is free", func(b *bench) {
@@ -196,7 +196,7 @@ func queueFaults() []fault {
 			b.clock.boot.Add(int64(150 * time.Second))
 			b.queue(prod, 6)
 		}},
-		{"a queue near its limit", "growing-queue", Warning, "has 18 requests, and refuses new ones at 20", func(b *bench) {
+		{"a queue near its limit", "growing-queue", Warning, "has 18 requests, and rejects new ones at 20", func(b *bench) {
 			for range 3 {
 				b.node.Hold(fleet, "a")
 			}

@@ -75,7 +75,7 @@ func callWithOneRetry(ctx context.Context, timeout time.Duration, call func(cont
 	for range 2 {
 		bounded, cancel := context.WithTimeout(ctx, timeout)
 		if err = call(bounded); errors.Is(err, context.DeadlineExceeded) {
-			err = fmt.Errorf("no answer within %s", timeout)
+			err = fmt.Errorf("no response within %s", timeout)
 		}
 		cancel()
 		if err == nil {
@@ -196,7 +196,7 @@ func (d *Doctor) readDatabase(ctx context.Context, f *facts) {
 
 func (d *Doctor) readKeys(ctx context.Context, f *facts) {
 	if f.keyStoreLatency, f.probeErr = d.measureLatency(ctx, d.core.Store.ProbeKeys); f.probeErr != nil {
-		f.keysErr = plainError("the idempotency store does not answer")
+		f.keysErr = plainError("the idempotency store does not respond")
 		return
 	}
 	f.keysErr = callWithOneRetry(ctx, readTimeout, func(ctx context.Context) (err error) {

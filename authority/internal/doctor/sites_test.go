@@ -67,12 +67,12 @@ func siteFaults() []fault {
 			b.requireNoFindings()
 			b.site(unanswered)
 		}},
-		{"an unseen domain", "domains", Warning, "acme/* was taken over 1h ago, and its scopes stay closed", func(b *bench) {
+		{"an unseen domain", "domains", Warning, "acme/* was taken over 1h ago, and its scopes stay blocked", func(b *bench) {
 			b.site(func(r *domain.Row, _ time.Time) { r.Unseen, r.Pause.For = r.Generation, time.Minute })
 			b.requireNoFindings()
 			b.site(func(r *domain.Row, now time.Time) { r.Unseen, r.Last.At = r.Generation, now.Add(-time.Hour) })
 		}},
-		{"unseen keys", "domains", Warning, "its idempotency keys are refused", func(b *bench) {
+		{"unseen keys", "domains", Warning, "its idempotency keys are rejected", func(b *bench) {
 			b.site(func(r *domain.Row, now time.Time) { r.UnseenKeys, r.Last.At = true, now })
 		}},
 		{"a handover that is not fetched", "handovers", Critical, "acme/* was handed over to west 10m ago", func(b *bench) {
@@ -85,7 +85,7 @@ func siteFaults() []fault {
 			b.requireNoFindings()
 			b.site(handingOver(20 * time.Minute))
 		}},
-		{"a partner that was never heard", "sites", Warning, "Site west has never been heard", func(b *bench) {
+		{"a partner that was never heard", "sites", Warning, "Site west has never responded", func(b *bench) {
 			b.site(asItIs)
 			b.requireNoFindings()
 			b.clock.boot.Add(int64(2 * time.Minute))
@@ -99,7 +99,7 @@ func siteFaults() []fault {
 			b.requireNoFindings()
 			b.site(func(r *domain.Row, _ time.Time) { r.Generation += 300 })
 		}},
-		{"an outside memory that fails", "site-memory", Warning, "no space left", func(b *bench) {
+		{"a restore marker that fails", "site-memory", Warning, "no space left", func(b *bench) {
 			b.outside.err = errors.New("no space left")
 			b.site(asItIs)
 		}},
@@ -117,7 +117,7 @@ func TestASiteWithoutAnOutsideMemoryIsToldWhatThatCosts(t *testing.T) {
 		b := startOn(t, db, db.Open(t, clock.System()), replicatest.Config{})
 		b.requireNoFindings()
 		b.site(asItIs)
-		b.requireFinding("site-memory", Warning, "until every other site has answered")
+		b.requireFinding("site-memory", Warning, "until every other site has responded")
 	})
 }
 
@@ -136,7 +136,7 @@ func TestOnlyASiteThatSharesADomainIsMissed(t *testing.T) {
 	const months = 100 * 24 * time.Hour
 	require.Empty(t, missed("", months))
 	require.Empty(t, missed("west", 30*time.Second))
-	require.Contains(t, missed("west", months)[0].Evidence, "Site west was last heard 100 days ago")
+	require.Contains(t, missed("west", months)[0].Evidence, "Site west last responded 100 days ago")
 }
 
 func TestADomainThatHasMovedCausesNoFinding(t *testing.T) {

@@ -214,5 +214,5 @@ func TestThePageOfTheChecksAnswersWithoutTheDatabase(t *testing.T) {
 	db.Kill()
 	away := v.sees("/leases", "The authority cannot read its database")
 	require.Equal(t, http.StatusOK, v.click(away, "Authority").Status)
-	require.NotContains(t, v.sees("/authority?run=now", "The store does not answer.").Text(), ":"+strconv.Itoa(db.Port))
+	require.NotContains(t, v.sees("/authority?run=now", "The store does not respond.").Text(), ":"+strconv.Itoa(db.Port))
 }

@@ -41,7 +41,7 @@ func TestTheDoctorFindsEachPlantedFaultOnSQLite(t *testing.T) {
 	s.plantEverywhere(db, "durability", "disk") // these two judge the machine of the test
 
 	s.exec(db, `ALTER TABLE idempotency RENAME TO elsewhere`)
-	s.finds("the idempotency store fails", "critical idempotency-store: .*does not answer")
+	s.finds("the idempotency store fails", "critical idempotency-store: .*does not respond")
 }
 
 func TestTheDoctorFindsEachPlantedFaultOnPostgres(t *testing.T) {
@@ -60,17 +60,17 @@ func TestTheDoctorFindsEachPlantedFaultOnPostgres(t *testing.T) {
 	s.serve(cluster.Serving{PostgresURL: pooled, Replica: 1, Of: first})
 	s.finds("fsync is off", "critical durability: Postgres has fsync = off")
 	s.finds("autovacuum is off", "warning vacuum: Postgres has autovacuum = off")
-	s.finds("a replica listens behind PgBouncer", "warning notifications: Replica .* hears no notifications")
+	s.finds("a replica listens behind PgBouncer", "warning notifications: Replica .* receives no notifications")
 
 	locker, err := db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	_, err = locker.ExecContext(t.Context(), `LOCK TABLE idempotency`)
 	require.NoError(t, err)
-	s.finds("the idempotency store is locked", "critical idempotency-store: .*no answer within")
+	s.finds("the idempotency store is locked", "critical idempotency-store: .*no response within")
 	require.NoError(t, locker.Rollback())
 
 	server.Kill()
-	out := s.finds("the database is down", "critical store: The store does not answer")
+	out := s.finds("the database is down", "critical store: The store does not respond")
 	require.Regexp(t, `unknown +two-owners +The check could not run`, out)
 }
 
