@@ -3,7 +3,7 @@
 //
 // Guarantees: it serves nothing before the store has registered this replica. When it stops, it
 // completes open requests, closes the tunnels, and closes the store last. /readyz reports not ready
-// before it serves, while it stops, and while the store does not answer. A site that waits for
+// before it serves, while it stops, and while the store does not respond. A site that waits for
 // another one is ready, because that one and operators must reach it.
 //
 // The package connects the parts and has no rules of its own. Only Config.Validate compares

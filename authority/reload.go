@@ -46,7 +46,7 @@ func newReloadMetrics(reg prometheus.Registerer) reloadMetrics {
 		version: f.NewGauge(prometheus.GaugeOpts{Name: "forgeyard_policy_version", Help: "Version of the policies in force, as the configuration says it."}),
 		reloads: f.NewCounterVec(prometheus.CounterOpts{Name: "forgeyard_policy_reloads_total", Help: "Reloads of the policies, by result."}, []string{"result"}),
 		refused: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_policy_refused", Help: "Problems of the policies that the last reload refused; the former policies stay in force.",
+			Name: "forgeyard_policy_refused", Help: "Problems of the policies that the last reload rejected; the former policies stay in force.",
 		}, []string{"field", "problem"}),
 	}
 }
@@ -91,7 +91,7 @@ func (r *reloader) reload(ctx context.Context, read func() (Config, error)) {
 	r.metrics.version.Set(float64(cfg.Policy.Version))
 	r.log.Info("new policies are in force", zap.Uint64("version", cfg.Policy.Version), zap.Uint64("former", former.Version), zap.Int("rules", len(cfg.Policy.Rules)))
 	if cfg.Policy.Version == former.Version {
-		r.log.Warn("the policies have changed, but policy.version has not: raise it, because answers and logs show it", zap.Uint64("version", former.Version))
+		r.log.Warn("the policies have changed, but policy.version has not: raise it, because responses and logs show it", zap.Uint64("version", former.Version))
 	}
 	r.reloaded()
 }

@@ -58,7 +58,7 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules, the quotas, the devices and the webhooks, by result.",
 		}, []string{"part", "result"}),
 		stale: f.NewGaugeVec(prometheus.GaugeOpts{
-			Name: "forgeyard_rights_refused", Help: "1 if the last reload refused the new roles, join rules, quotas, devices or webhooks; the former ones stay in force.",
+			Name: "forgeyard_rights_refused", Help: "1 if the last reload rejected the new roles, join rules, quotas, devices or webhooks; the former ones stay in force.",
 		}, []string{"part"}),
 	}
 	r.stale.WithLabelValues(partRoles)

@@ -92,7 +92,7 @@ func (a *Authority) checkReady() error {
 	case errors.Is(h.Failure, store.ErrFull):
 		return store.ErrFull
 	case h.Silent > a.cfg.Timing.Interval:
-		return fmt.Errorf("the store has not answered for %s", h.Silent.Round(time.Millisecond))
+		return fmt.Errorf("the store has not responded for %s", h.Silent.Round(time.Millisecond))
 	}
 	return nil
 }

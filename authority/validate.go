@@ -57,7 +57,7 @@ func (s StoreConfig) validate(p *conffile.Problems) {
 			p.Addf("store.path", "\"\": must name the file of the embedded store")
 		}
 		if s.MemoryPath == "" {
-			p.Addf("store.memory_path", "\"\": must name the outside memory, in another directory than store.path")
+			p.Addf("store.memory_path", "\"\": must name the restore marker file, in another directory than store.path")
 			return
 		}
 		if filepath.Dir(s.Path) == filepath.Dir(s.MemoryPath) {

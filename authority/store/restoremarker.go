@@ -13,5 +13,5 @@ func CheckMemory(file string, text []byte) error {
 	if bytes.HasPrefix(text, []byte(begins)) || bytes.HasPrefix([]byte(begins), text) {
 		return nil
 	}
-	return fmt.Errorf("%s is not an outside memory: store.memory_path must name a file that only the authority uses", file)
+	return fmt.Errorf("%s is not a restore marker file: store.memory_path must name a file that only the authority uses", file)
 }

@@ -93,7 +93,7 @@ func TestCheckConfigAsksTheDatabase(t *testing.T) {
 	require.NoError(t, server.Restore(t.Context(), "hidden", []byte("CREATE ROLE tenant LOGIN; REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC;")))
 	hidden := strings.Replace(server.URL("hidden"), "postgres@", "tenant@", 1)
 	_, err = check(t, environ(hidden), "-c", path)
-	require.ErrorContains(t, err, "store.url: the server does not tell its system identifier")
+	require.ErrorContains(t, err, "store.url: the server does not report its system identifier")
 	server.Kill()
 	_, err = check(t, environ(url), "-c", path)
 	require.NoError(t, err, "a unit runs it before each start, also while the database fails over")

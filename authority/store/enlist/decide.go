@@ -100,7 +100,7 @@ func (f Found) silenceWithMarker(last Record) store.Silence {
 func (f Found) dataLossReason(inc store.Incarnation, c markerComparison) string {
 	switch {
 	case inc.Recover != "":
-		return "recovery was asked for: " + inc.Recover
+		return "recovery was requested: " + inc.Recover
 	case f.Stored.System != f.Identity.System:
 		return fmt.Sprintf("the database is another one: system %s, was %s", f.Identity.System, f.Stored.System)
 	case f.Stored.Timeline != f.Identity.Timeline:

@@ -30,7 +30,7 @@ type markerComparison struct {
 func (r Record) compareWithDatabase(f Found, live time.Duration) markerComparison {
 	if r.Authority != f.Authority {
 		if f.wasUsed() {
-			return markerComparison{doubt: "no outside memory of this database was found"}
+			return markerComparison{doubt: "no restore marker file for this database was found"}
 		}
 		return markerComparison{}
 	}
@@ -45,9 +45,9 @@ func (r Record) compareWithDatabase(f Found, live time.Duration) markerCompariso
 	case r.isGenerationReissued(f):
 		c.older = fmt.Sprintf("generation %d was in force before, and the database has reached it again", r.Generation)
 	case f.Commits == nil:
-		c.doubt = "the outside memory is too old"
+		c.doubt = "the restore marker file is too old"
 	case f.Newest != nil && f.Newest.Sub(r.At) > live:
-		c.doubt = fmt.Sprintf("the outside memory is from %s, other replicas worked until %s", r.At.Format(time.RFC3339), f.Newest.UTC().Format(time.RFC3339))
+		c.doubt = fmt.Sprintf("the restore marker file is from %s, other replicas worked until %s", r.At.Format(time.RFC3339), f.Newest.UTC().Format(time.RFC3339))
 	}
 	return c
 }

@@ -52,5 +52,5 @@ func wrapCheckError(what string, err error) error {
 	if !errors.As(err, &refused) {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
-	return fmt.Errorf("the server does not tell its %s: %w (managed services: see deploy/postgres/README.md)", what, err)
+	return fmt.Errorf("the server does not report its %s: %w (managed services: see deploy/postgres/README.md)", what, err)
 }

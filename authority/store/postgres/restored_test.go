@@ -140,10 +140,10 @@ func TestFC97_AStartComparesTheDatabaseWithTheOutsideMemory(t *testing.T) {
 			r.sql(`UPDATE incarnation SET id = 'I2'`)
 			r.sql(`UPDATE authority SET cut_at = clock_timestamp()`)
 		}, true, ""},
-		"the memory is gone":               {func(r restorable) { r.sql(old); r.writeMarker("") }, false, "no outside memory"},
-		"the memory is damaged":            {func(r restorable) { r.sql(old); r.writeMarker("{") }, false, "no outside memory"},
+		"the memory is gone":               {func(r restorable) { r.sql(old); r.writeMarker("") }, false, "no restore marker file"},
+		"the memory is damaged":            {func(r restorable) { r.sql(old); r.writeMarker("{") }, false, "no restore marker file"},
 		"the memory is gone, others live":  {func(r restorable) { r.writeMarker("") }, false, ""},
-		"the memory is of another service": {func(r restorable) { r.sql(old); r.writeMarker(`{"authority":"X"}`) }, false, "no outside memory"},
+		"the memory is of another service": {func(r restorable) { r.sql(old); r.writeMarker(`{"authority":"X"}`) }, false, "no restore marker file"},
 		"another replica worked for longer": {func(r restorable) {
 			r.sql(old)
 			r.sql(`INSERT INTO incarnation (id, renewed_at) VALUES ('I2', clock_timestamp() + interval '2 minutes')`)
@@ -204,7 +204,7 @@ func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 	r.markerPath = filepath.Join(t.TempDir(), "sidecar.yaml")
 	require.NoError(t, os.WriteFile(r.markerPath, []byte("node: n1\n"), 0o600))
 	s, st := r.start("I1")
-	require.ErrorContains(t, st.Memory, r.markerPath+" is not an outside memory")
+	require.ErrorContains(t, st.Memory, r.markerPath+" is not a restore marker file")
 	require.NoError(t, r.grant(s))
 	st, err := s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)

@@ -48,7 +48,7 @@ func (o *replicaState) loadLastMarker() (r restoreMarker, first bool, problem er
 		err = json.Unmarshal(text, &r)
 	}
 	if err != nil {
-		return restoreMarker{}, true, fmt.Errorf("read outside memory %s: %w", o.path, err)
+		return restoreMarker{}, true, fmt.Errorf("read restore marker file %s: %w", o.path, err)
 	}
 	return r, true, nil
 }
@@ -111,14 +111,14 @@ func (o *replicaState) saveMarker() error {
 	}
 	text, err := json.Marshal(r)
 	if err != nil {
-		return fmt.Errorf("write outside memory: %w", err)
+		return fmt.Errorf("write restore marker file: %w", err)
 	}
 	if err := os.MkdirAll(filepath.Dir(o.path), 0o700); err != nil {
-		return fmt.Errorf("write outside memory: %w", err)
+		return fmt.Errorf("write restore marker file: %w", err)
 	}
 	// Everybody may read it, so that the service can replace a file of `recover` by root.
 	if err := atomicfile.Write(o.path, text, 0o644); err != nil {
-		return fmt.Errorf("write outside memory: %w", err)
+		return fmt.Errorf("write restore marker file: %w", err)
 	}
 	return nil
 }

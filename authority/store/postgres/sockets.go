@@ -127,7 +127,7 @@ func (s *sockets) closeAll() {
 const loadTimeout = 3 * time.Second
 
 // errLoadTimeout says that the load has timed out: the connection may be dead.
-var errLoadTimeout = errors.New("no answer in time")
+var errLoadTimeout = errors.New("no response in time")
 
 func (s *Store) loadWithTimeout(ctx context.Context, conn *pgxpool.Conn, b store.Batch, mine *replicaRow) (snapshot, error) {
 	soon, cancel := context.WithTimeout(ctx, loadTimeout)

@@ -123,14 +123,14 @@ func commitWrites(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch) er
 		return translateCommitError(err)
 	}
 	if tag.String() != "COMMIT" {
-		return fmt.Errorf("%w: commit was answered %q", store.ErrUnavailable, tag)
+		return fmt.Errorf("%w: commit returned %q", store.ErrUnavailable, tag)
 	}
 	return checkNoCommitWarning(conn)
 }
 
 func checkNoCommitWarning(conn *pgxpool.Conn) error {
 	if warning, ok := conn.Conn().PgConn().CustomData()[warningKey]; ok {
-		return fmt.Errorf("%w: commit was answered with a warning: %v", store.ErrOutcomeUnknown, warning)
+		return fmt.Errorf("%w: commit returned a warning: %v", store.ErrOutcomeUnknown, warning)
 	}
 	return nil
 }

@@ -40,9 +40,9 @@ func (c Config) Validate() error {
 	case c.Path == "":
 		return errors.New("path: must name the database file")
 	case c.MemoryPath == "":
-		return errors.New("memory_path: must name the outside memory")
+		return errors.New("memory_path: must name the restore marker file")
 	case filepath.Dir(c.Path) == filepath.Dir(c.MemoryPath):
-		return fmt.Errorf("memory_path %s: must lie in another directory than path %s, so that one restore does not take both back", c.MemoryPath, c.Path)
+		return fmt.Errorf("memory_path %s: must lie in another directory than path %s, so that one restore does not roll back both", c.MemoryPath, c.Path)
 	case c.Clock == nil || c.MaxTTL <= 0:
 		return errors.New("clock and max ttl: must be set")
 	}

@@ -38,7 +38,7 @@ func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standi
 		}
 		identity, stored := st.Identity, st.Generation
 		if marker.Authority != "" && marker.Authority != identity.System {
-			return fmt.Errorf("%w: outside memory %s belongs to authority %s, the file is %s", store.ErrUnavailable, s.cfg.MemoryPath, marker.Authority, identity.System)
+			return fmt.Errorf("%w: restore marker file %s belongs to authority %s, the file is %s", store.ErrUnavailable, s.cfg.MemoryPath, marker.Authority, identity.System)
 		}
 		st.Now = s.now()
 		st.Generation, err = marker.nextGeneration(stored, max(inc.Witness, inc.Used), st.Now)
@@ -111,7 +111,7 @@ func (s *Store) saveMarker(r restoreMarker, renewals int64) error {
 func dataLossReason(inc store.Incarnation, behind string, stored epoch.Generation) string {
 	switch {
 	case inc.Recover != "":
-		return "recovery was asked for: " + inc.Recover
+		return "recovery was requested: " + inc.Recover
 	case behind != "": // the file was restored, or the marker is lost
 		return behind
 	case (inc.Witness != 0 && inc.Witness >= stored) || inc.Used > stored:

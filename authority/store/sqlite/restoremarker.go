@@ -38,11 +38,11 @@ func (m restoreMarker) staleFileReason(incarnation, renewals int64) string {
 	interrupted := m.Starting && m.Incarnation == incarnation+1
 	switch {
 	case m.lost != "" && incarnation > 0:
-		return m.lost + ", so an older copy of the file may have been put back"
+		return m.lost + ", so an older copy of the file may have been restored"
 	case m.Incarnation != incarnation && !interrupted:
-		return fmt.Sprintf("the file is from start %d, the outside memory from start %d", incarnation, m.Incarnation)
+		return fmt.Sprintf("the file is from start %d, the restore marker file from start %d", incarnation, m.Incarnation)
 	case m.Renewals > renewals:
-		return fmt.Sprintf("the file is %d renewals behind the outside memory", m.Renewals-renewals)
+		return fmt.Sprintf("the file is %d renewals behind the restore marker file", m.Renewals-renewals)
 	}
 	return ""
 }
@@ -67,20 +67,20 @@ func (m restoreMarker) nextGeneration(stored, seen epoch.Generation, now time.Ti
 func (m markerFile) load() (restoreMarker, error) {
 	text, err := os.ReadFile(m.path)
 	if errors.Is(err, fs.ErrNotExist) {
-		return restoreMarker{lost: fmt.Sprintf("the outside memory %s is missing", m.path)}, nil
+		return restoreMarker{lost: fmt.Sprintf("the restore marker file %s is missing", m.path)}, nil
 	}
 	if err != nil {
-		return restoreMarker{}, fmt.Errorf("read outside memory: %w", err)
+		return restoreMarker{}, fmt.Errorf("read restore marker file: %w", err)
 	}
 	if len(text) == 0 {
-		return restoreMarker{lost: fmt.Sprintf("the outside memory %s is empty", m.path)}, nil
+		return restoreMarker{lost: fmt.Sprintf("the restore marker file %s is empty", m.path)}, nil
 	}
 	if err := store.CheckMemory(m.path, text); err != nil {
 		return restoreMarker{}, err
 	}
 	var r restoreMarker
 	if err := json.Unmarshal(text, &r); err != nil {
-		return restoreMarker{lost: fmt.Sprintf("the outside memory %s is damaged", m.path)}, nil
+		return restoreMarker{lost: fmt.Sprintf("the restore marker file %s is damaged", m.path)}, nil
 	}
 	return r, nil
 }
@@ -89,11 +89,11 @@ func (m markerFile) load() (restoreMarker, error) {
 func (m markerFile) save(r restoreMarker) error {
 	text, err := json.Marshal(r)
 	if err != nil {
-		return fmt.Errorf("write outside memory: %w", err)
+		return fmt.Errorf("write restore marker file: %w", err)
 	}
 	own := func(f *os.File) error { return chownToDirOwner(filepath.Dir(m.path), f.Chown) }
 	if err := atomicfile.WriteAs(m.path, text, 0o600, own); err != nil {
-		return fmt.Errorf("write outside memory: %w", err)
+		return fmt.Errorf("write restore marker file: %w", err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 			second := start("I2")
 			require.True(t, second.Cut)
 			require.Greater(t, second.Generation, first.Generation)
-			require.Equal(t, []string{"the outside memory " + cfg.MemoryPath + " is " + c.why + ", so an older copy of the file may have been put back"}, whys)
+			require.Equal(t, []string{"the restore marker file " + cfg.MemoryPath + " is " + c.why + ", so an older copy of the file may have been restored"}, whys)
 			require.False(t, start("I3").Cut, "it was written again")
 		})
 	}
@@ -100,7 +100,7 @@ func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 		s, err := sqlite.Open(t.Context(), cfg)
 		require.NoError(t, err)
 		_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
-		require.ErrorContains(t, err, cfg.MemoryPath+" is not an outside memory")
+		require.ErrorContains(t, err, cfg.MemoryPath+" is not a restore marker file")
 		require.NoError(t, s.Close())
 		kept, err := os.ReadFile(cfg.MemoryPath)
 		require.NoError(t, err)

@@ -27,7 +27,7 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	r.CutAt, r.Longest = fromMicros(cutAt), time.Duration(longest)*time.Microsecond
 	var times map[string]int64
 	if err := json.Unmarshal([]byte(heard), &times); err != nil {
-		return store.SiteRecords{}, fmt.Errorf("%w: decode when sites were heard: %w", store.ErrUnavailable, err)
+		return store.SiteRecords{}, fmt.Errorf("%w: decode the last contact with sites: %w", store.ErrUnavailable, err)
 	}
 	r.Heard = make(map[string]time.Time, len(times))
 	for site, at := range times {
