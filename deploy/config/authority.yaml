@@ -9,7 +9,7 @@ store:
   url: postgres://forgeyard@127.0.0.1:5432/forgeyard
   max_conns: 8
   # Only when url leads through a pooler: one connection past it, on which this
-  # replica hears what others changed. Without it heartbeats tell, later.
+  # replica is notified of changes by others. Without it, nodes wait for their next heartbeat.
   # listen_url: postgres://forgeyard@127.0.0.1:5432/forgeyard
   # How far the database has come, so that a start notices an older copy: a file of this
   # replica alone, which is never restored together with the database.
@@ -88,7 +88,7 @@ policy:
   # operations:
   #   - match: acme/release.*
   #     why: publishing twice is never what somebody wants
-  #     on_duplicate: reject    # else a repeat gets the first outcome
+  #     on_duplicate: reject    # else a retry gets the first outcome
   #     retention: 168h         # else 24h
 
 people:
@@ -168,7 +168,7 @@ dashboard:
   #   client_id: forgeyard
   #   client_secret_file: /etc/forgeyard/oidc.secret
 
-# From when on `forgeyard concurrency doctor` reports something. docs/reference/doctor.md has the checks.
+# The thresholds of `forgeyard concurrency doctor`. docs/reference/doctor.md has the checks.
 doctor:
   long_wait: 15m
   queue_window: 5m

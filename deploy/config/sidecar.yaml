@@ -60,7 +60,7 @@ providers:
       - name: shell
         path: /machines/{name}/shell
         kind: mutation
-        upgrade: true   # may become a tunnel, which is cut when the hold ends
+        upgrade: true   # may become a tunnel, which is closed when the hold ends
   # What is known of a kind of provider: gcs, git, github, gitlab, grpc, http,
   # kubernetes, npm, oci, s3, stripe, terraform or vault. Routes of its own come
   # before the profile's. What a request is to the proxy, and why, is printed by
@@ -72,7 +72,7 @@ providers:
     # leader: {lease: kube-system/shop, scope: "acme/custom:shop", listen: "127.0.0.1:6444", dir: /var/lib/forgeyard-sidecar/shop}
   # Clients of container registries take a host and no URL. Each hold has an
   # address of its own for such a provider, FORGEYARD_ADDR_IMAGES in `forgeyard
-  # run`: docker push $FORGEYARD_ADDR_IMAGES/acme/shop:1. Addresses in answers
+  # run`: docker push $FORGEYARD_ADDR_IMAGES/acme/shop:1. Addresses in responses
   # lead back to the proxy; aliases are what the provider calls itself there.
   - name: images
     url: https://registry.internal:5000
@@ -87,7 +87,7 @@ providers:
     own_address: true
   # Clients that have a proxy setting and no base URL: HTTPS_PROXY is
   # http://$FORGEYARD_ADDR_HTTPS_PROXY. What goes to these hosts is not read: each
-  # connection is one effect, and is cut when the hold ends. Their names may lead
+  # connection is one effect, and is closed when the hold ends. Their names may lead
   # anywhere but to this machine and its link, unless networks says where.
   - name: web
     url: connect://*.example.com:443
@@ -100,7 +100,7 @@ providers:
     intercept: true
   # What speaks no HTTP: consoles, adb, ssh, databases. Each hold has an address
   # of its own to connect to, FORGEYARD_ADDR_CONSOLE in `forgeyard run`; what is
-  # connected is cut when the hold ends. {name} is the name of the scope.
+  # connected is closed when the hold ends. {name} is the name of the scope.
   - name: console
     url: tcp://{name}.lab.internal:5555   # or unix:///path
     scopes: [acme/device:*]               # http providers may have this too

@@ -30,7 +30,7 @@ groups:
         expr: increase(concurrency_rule_defects_total[30m]) > 0
         labels: {severity: critical}
         annotations:
-          summary: "{{ $labels.instance }} refused a change of its own that would have broken an invariant."
+          summary: "{{ $labels.instance }} rejected a change of its own that would have broken an invariant."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#the-authority-reports-a-defect
       - alert: ForgeyardHistoryCut
         expr: |-
@@ -119,21 +119,21 @@ groups:
         for: 3m
         labels: {severity: critical}
         annotations:
-          summary: "No replica of the authority answers. Jobs lose their leases."
+          summary: "No replica of the authority responds. Jobs lose their leases."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-replica-is-stuck
       - alert: ForgeyardReplicaDown
         expr: up{job=~"forgeyard-authority.*"} == 0 and on (job) max by (job) (up) == 1
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "The replica {{ $labels.instance }} does not answer."
+          summary: "The replica {{ $labels.instance }} does not respond."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-replica-is-stuck
       - alert: ForgeyardStoreFails
         expr: max by (job, check) (forgeyard_doctor_severity{check=~"store|idempotency-store"} == 3)
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The check {{ $labels.check }} fails: the store does not answer or takes no writes."
+          summary: "The check {{ $labels.check }} fails: the store does not respond or rejects writes."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
       - alert: ForgeyardStoreSlow
         expr: max by (job, check) (forgeyard_doctor_severity{check=~"idempotency-store|store"} == 1)
@@ -154,13 +154,13 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} refuses requests, because too many wait for the store."
+          summary: "{{ $labels.instance }} rejects requests, because too many wait for the store."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
       - alert: ForgeyardTimePausesRepeat
         expr: sum by (job, instance) (increase(forgeyard_time_pauses_total{cause=~"parted|stalled"}[30m])) > 3
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} pauses again and again, so no lease expires."
+          summary: "{{ $labels.instance }} begins one expiry pause after another, so no lease expires."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#nothing-expires
       - alert: ForgeyardClockWrong
         expr: max by (job) (forgeyard_doctor_severity{check="clocks"} % 2 == 1)
@@ -209,7 +209,7 @@ groups:
         for: 4h
         labels: {severity: warning}
         annotations:
-          summary: "Replicas, sidecars or the schema have versions that do not fit together."
+          summary: "Replicas, sidecars or the schema have incompatible versions."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#versions-do-not-fit
       - alert: ForgeyardCertificateExpires
         expr: max by (job) (forgeyard_doctor_severity{check="certificates"} == 1)
@@ -237,7 +237,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has refused its new configuration, and keeps the former one."
+          summary: "{{ $labels.instance }} has rejected its new configuration, and keeps the former one."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-reload-was-refused
       - alert: ForgeyardCheckCannotRun
         expr: |-
@@ -256,7 +256,7 @@ groups:
         for: 2m
         labels: {severity: critical}
         annotations:
-          summary: "The site grants nothing in a domain until another site has answered."
+          summary: "The site grants nothing in a domain until another site has responded."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-domain-waits-for-an-answer
       - alert: ForgeyardReplicaServesNoNode
         expr: forgeyard_site_serves_nodes == 0
@@ -270,7 +270,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A site that shares a domain with this one is not heard."
+          summary: "A site that shares a domain with this one is unreachable."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-site-is-not-heard
       - alert: ForgeyardHandoverNotFetched
         expr: max by (job) (forgeyard_doctor_severity{check="handovers"} == 3)
@@ -291,7 +291,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "A domain stays closed after a take-over until a person has looked."
+          summary: "A domain stays closed after a takeover until an operator has checked it."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#a-domain-is-closed-after-a-takeover
       - alert: ForgeyardDomainLost
         expr: |-
@@ -338,7 +338,7 @@ groups:
         expr: sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} loses its certainty again and again."
+          summary: "{{ $labels.instance }} repeatedly fails to renew its leases in time."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-flaps
       - alert: ForgeyardSidecarCannotRenew
         expr: forgeyard_sidecar_confirmed_seconds_ago > 60 or forgeyard_sidecar_confirmed_seconds_ago == -1
@@ -352,7 +352,7 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "The sidecar {{ $labels.instance }} does not answer."
+          summary: "The sidecar {{ $labels.instance }} does not respond."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/README.md#a-node-died
       - alert: ForgeyardSidecarDiskErrors
         expr: increase(forgeyard_sidecar_cache_write_errors_total[10m]) > 0
