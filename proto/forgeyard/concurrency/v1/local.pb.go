@@ -525,7 +525,10 @@ type HoldEvent struct {
 	DetachedFor *durationpb.Duration `protobuf:"bytes,51,opt,name=detached_for,json=detachedFor,proto3" json:"detached_for,omitempty"`                                              // the time left of a hold that is bound to a time; absent for others
 	Link        string               `protobuf:"bytes,52,opt,name=link,proto3" json:"link,omitempty"`                                                                               // the page of the job that has asked for it
 	Labels      map[string]string    `protobuf:"bytes,53,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // of a device in the inventory, once it is granted
-	Site        string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`                                                                             // with the reason other-site: the one whose sidecar to ask
+	// In Status: the writes, gated reads, raw connections and declared effects that the sidecar has admitted
+	// under the lease. Absent if that is unknown, because the sidecar was restarted or is older.
+	FencedRequests *int64 `protobuf:"varint,54,opt,name=fenced_requests,json=fencedRequests,proto3,oneof" json:"fenced_requests,omitempty"`
+	Site           string `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"` // with the reason other-site: the one whose sidecar to ask
 	// For a hold with pausable work:
 	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // paused work may wait this long after the hard deadline; absent: not at all
 	UncertainSince int64                `protobuf:"varint,1002,opt,name=uncertain_since,json=uncertainSince,proto3" json:"uncertain_since,omitempty"` // opaque; names the present period of uncertainty
@@ -848,6 +851,13 @@ func (x *HoldEvent) GetLabels() map[string]string {
 		return x.Labels
 	}
 	return nil
+}
+
+func (x *HoldEvent) GetFencedRequests() int64 {
+	if x != nil && x.FencedRequests != nil {
+		return *x.FencedRequests
+	}
+	return 0
 }
 
 func (x *HoldEvent) GetSite() string {
@@ -1435,6 +1445,7 @@ type StatusResponse struct {
 	Detail        string                 `protobuf:"bytes,10,opt,name=detail,proto3" json:"detail,omitempty"`
 	Warning       string                 `protobuf:"bytes,11,opt,name=warning,proto3" json:"warning,omitempty"`     // a promise that this sidecar cannot keep here, and what to do
 	Abilities     []string               `protobuf:"bytes,12,rep,name=abilities,proto3" json:"abilities,omitempty"` // as package ability lists them; the first release sends none
+	Providers     []string               `protobuf:"bytes,13,rep,name=providers,proto3" json:"providers,omitempty"` // the names of the configured providers; an older sidecar sends none
 	Site          string                 `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`         // authority.site of the sidecar, or else the site that its authority has named
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1550,6 +1561,13 @@ func (x *StatusResponse) GetWarning() string {
 func (x *StatusResponse) GetAbilities() []string {
 	if x != nil {
 		return x.Abilities
+	}
+	return nil
+}
+
+func (x *StatusResponse) GetProviders() []string {
+	if x != nil {
+		return x.Providers
 	}
 	return nil
 }
@@ -2749,7 +2767,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xc4\x0f\n" +
+	"\x11_expected_version\"\x86\x10\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2794,7 +2812,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\alineage\x182 \x01(\tR\alineage\x12<\n" +
 	"\fdetached_for\x183 \x01(\v2\x19.google.protobuf.DurationR\vdetachedFor\x12\x12\n" +
 	"\x04link\x184 \x01(\tR\x04link\x12G\n" +
-	"\x06labels\x185 \x03(\v2/.forgeyard.concurrency.v1.HoldEvent.LabelsEntryR\x06labels\x12\x13\n" +
+	"\x06labels\x185 \x03(\v2/.forgeyard.concurrency.v1.HoldEvent.LabelsEntryR\x06labels\x12,\n" +
+	"\x0ffenced_requests\x186 \x01(\x03H\x00R\x0efencedRequests\x88\x01\x01\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x120\n" +
 	"\x05grace\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12(\n" +
 	"\x0funcertain_since\x18\xea\a \x01(\x03R\x0euncertainSince\x1a;\n" +
@@ -2806,7 +2825,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x86\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
+	"\x10_fenced_requests\"\x86\x01\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -2841,7 +2861,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06detach\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06detach\x12\x10\n" +
 	"\x03pid\x18\x03 \x01(\x05R\x03pid\"\x10\n" +
 	"\x0eDetachResponse\"\x0f\n" +
-	"\rStatusRequest\"\xa2\x03\n" +
+	"\rStatusRequest\"\xc0\x03\n" +
 	"\x0eStatusResponse\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x18\n" +
 	"\asession\x18\x02 \x01(\tR\asession\x12\x1c\n" +
@@ -2855,7 +2875,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06detail\x18\n" +
 	" \x01(\tR\x06detail\x12\x18\n" +
 	"\awarning\x18\v \x01(\tR\awarning\x12\x1c\n" +
-	"\tabilities\x18\f \x03(\tR\tabilities\x12\x13\n" +
+	"\tabilities\x18\f \x03(\tR\tabilities\x12\x1c\n" +
+	"\tproviders\x18\r \x03(\tR\tproviders\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\")\n" +
 	"\fWatchRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"R\n" +
@@ -3118,6 +3139,7 @@ func file_forgeyard_concurrency_v1_local_proto_init() {
 	file_forgeyard_concurrency_v1_lease_proto_init()
 	file_forgeyard_concurrency_v1_local_proto_msgTypes[2].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_local_proto_msgTypes[3].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[4].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -318,6 +318,7 @@ type UpFrame struct {
 	//	*UpFrame_Blocked
 	//	*UpFrame_Waiting
 	//	*UpFrame_Owner
+	//	*UpFrame_Explain
 	//	*UpFrame_Idempotency
 	Body          isUpFrame_Body `protobuf_oneof:"body"`
 	Traceparent   string         `protobuf:"bytes,1000,opt,name=traceparent,proto3" json:"traceparent,omitempty"` // W3C Trace Context of the span that sends the request; empty: it is not traced
@@ -450,6 +451,15 @@ func (x *UpFrame) GetOwner() *CheckOwnerRequest {
 	return nil
 }
 
+func (x *UpFrame) GetExplain() *ExplainRequest {
+	if x != nil {
+		if x, ok := x.Body.(*UpFrame_Explain); ok {
+			return x.Explain
+		}
+	}
+	return nil
+}
+
 func (x *UpFrame) GetIdempotency() *IdempotencyRequest {
 	if x != nil {
 		if x, ok := x.Body.(*UpFrame_Idempotency); ok {
@@ -506,6 +516,10 @@ type UpFrame_Owner struct {
 	Owner *CheckOwnerRequest `protobuf:"bytes,20,opt,name=owner,proto3,oneof"` // an older authority responds with a fault
 }
 
+type UpFrame_Explain struct {
+	Explain *ExplainRequest `protobuf:"bytes,21,opt,name=explain,proto3,oneof"` // a request or a lease of this node; an older authority responds with a fault
+}
+
 type UpFrame_Idempotency struct {
 	Idempotency *IdempotencyRequest `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -528,6 +542,8 @@ func (*UpFrame_Waiting) isUpFrame_Body() {}
 
 func (*UpFrame_Owner) isUpFrame_Body() {}
 
+func (*UpFrame_Explain) isUpFrame_Body() {}
+
 func (*UpFrame_Idempotency) isUpFrame_Body() {}
 
 // DownFrame is one answer; seq is that of the request.
@@ -546,6 +562,7 @@ type DownFrame struct {
 	//	*DownFrame_Waiting
 	//	*DownFrame_News
 	//	*DownFrame_Owner
+	//	*DownFrame_Explain
 	//	*DownFrame_Idempotency
 	Body          isDownFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -686,6 +703,15 @@ func (x *DownFrame) GetOwner() *CheckOwnerResponse {
 	return nil
 }
 
+func (x *DownFrame) GetExplain() *ExplainResponse {
+	if x != nil {
+		if x, ok := x.Body.(*DownFrame_Explain); ok {
+			return x.Explain
+		}
+	}
+	return nil
+}
+
 func (x *DownFrame) GetIdempotency() *IdempotencyAnswer {
 	if x != nil {
 		if x, ok := x.Body.(*DownFrame_Idempotency); ok {
@@ -739,6 +765,10 @@ type DownFrame_Owner struct {
 	Owner *CheckOwnerResponse `protobuf:"bytes,20,opt,name=owner,proto3,oneof"`
 }
 
+type DownFrame_Explain struct {
+	Explain *ExplainResponse `protobuf:"bytes,21,opt,name=explain,proto3,oneof"`
+}
+
 type DownFrame_Idempotency struct {
 	Idempotency *IdempotencyAnswer `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -762,6 +792,8 @@ func (*DownFrame_Waiting) isDownFrame_Body() {}
 func (*DownFrame_News) isDownFrame_Body() {}
 
 func (*DownFrame_Owner) isDownFrame_Body() {}
+
+func (*DownFrame_Explain) isDownFrame_Body() {}
 
 func (*DownFrame_Idempotency) isDownFrame_Body() {}
 
@@ -2467,6 +2499,7 @@ type Release struct {
 	// The scope stays with the lineage of the lease. The answer has that keep as its holder. An older
 	// authority releases without one.
 	KeepFor       *durationpb.Duration `protobuf:"bytes,1000,opt,name=keep_for,json=keepFor,proto3" json:"keep_for,omitempty"`
+	Unfenced      bool                 `protobuf:"varint,1001,opt,name=unfenced,proto3" json:"unfenced,omitempty"` // the sidecar admitted no request of the job; false if that is unknown. It is only shown to users
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2555,6 +2588,13 @@ func (x *Release) GetKeepFor() *durationpb.Duration {
 		return x.KeepFor
 	}
 	return nil
+}
+
+func (x *Release) GetUnfenced() bool {
+	if x != nil {
+		return x.Unfenced
+	}
+	return false
 }
 
 // GiveBack ends the keeps of a lineage, and of its parts, on one scope.
@@ -3532,7 +3572,7 @@ var File_forgeyard_concurrency_v1_session_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"H\n" +
+	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a&forgeyard/concurrency/v1/request.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"H\n" +
 	"\fVouchRequest\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\"]\n" +
 	"\rVouchResponse\x12\x14\n" +
@@ -3546,7 +3586,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vOpenRequest\x129\n" +
 	"\x06frames\x18\x01 \x03(\v2!.forgeyard.concurrency.v1.UpFrameR\x06frames\"K\n" +
 	"\fOpenResponse\x12;\n" +
-	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\xf4\x05\n" +
+	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\xba\x06\n" +
 	"\aUpFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12@\n" +
 	"\bregister\x18\x02 \x01(\v2\".forgeyard.concurrency.v1.RegisterH\x00R\bregister\x12C\n" +
@@ -3557,10 +3597,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\bevidence\x18\a \x01(\v2'.forgeyard.concurrency.v1.EvidenceQueryH\x00R\bevidence\x12B\n" +
 	"\ablocked\x18\b \x01(\v2&.forgeyard.concurrency.v1.BlockedQueryH\x00R\ablocked\x12B\n" +
 	"\awaiting\x18\t \x01(\v2&.forgeyard.concurrency.v1.WaitingQueryH\x00R\awaiting\x12C\n" +
-	"\x05owner\x18\x14 \x01(\v2+.forgeyard.concurrency.v1.CheckOwnerRequestH\x00R\x05owner\x12P\n" +
+	"\x05owner\x18\x14 \x01(\v2+.forgeyard.concurrency.v1.CheckOwnerRequestH\x00R\x05owner\x12D\n" +
+	"\aexplain\x18\x15 \x01(\v2(.forgeyard.concurrency.v1.ExplainRequestH\x00R\aexplain\x12P\n" +
 	"\vidempotency\x18( \x01(\v2,.forgeyard.concurrency.v1.IdempotencyRequestH\x00R\vidempotency\x12!\n" +
 	"\vtraceparent\x18\xe8\a \x01(\tR\vtraceparentB\x06\n" +
-	"\x04body\"\xf8\x05\n" +
+	"\x04body\"\xbf\x06\n" +
 	"\tDownFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12F\n" +
 	"\n" +
@@ -3575,7 +3616,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\awaiting\x18\t \x01(\v2!.forgeyard.concurrency.v1.WaitingH\x00R\awaiting\x124\n" +
 	"\x04news\x18\n" +
 	" \x01(\v2\x1e.forgeyard.concurrency.v1.NewsH\x00R\x04news\x12D\n" +
-	"\x05owner\x18\x14 \x01(\v2,.forgeyard.concurrency.v1.CheckOwnerResponseH\x00R\x05owner\x12O\n" +
+	"\x05owner\x18\x14 \x01(\v2,.forgeyard.concurrency.v1.CheckOwnerResponseH\x00R\x05owner\x12E\n" +
+	"\aexplain\x18\x15 \x01(\v2).forgeyard.concurrency.v1.ExplainResponseH\x00R\aexplain\x12O\n" +
 	"\vidempotency\x18( \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerH\x00R\vidempotencyB\x06\n" +
 	"\x04body\"\xbc\x01\n" +
 	"\x05Fault\x12\x18\n" +
@@ -3735,7 +3777,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"RenewLease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x121\n" +
-	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\xc1\x02\n" +
+	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\xde\x02\n" +
 	"\aRelease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12'\n" +
@@ -3745,7 +3787,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tsucceeded\x18\x06 \x01(\bR\tsucceeded\x12\x1c\n" +
 	"\n" +
 	"hand_on_to\x18\a \x01(\tR\bhandOnTo\x125\n" +
-	"\bkeep_for\x18\xe8\a \x01(\v2\x19.google.protobuf.DurationR\akeepFor\":\n" +
+	"\bkeep_for\x18\xe8\a \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x1b\n" +
+	"\bunfenced\x18\xe9\a \x01(\bR\bunfenced\":\n" +
 	"\bGiveBack\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x18\n" +
 	"\alineage\x18\x02 \x01(\tR\alineage\"_\n" +
@@ -3867,22 +3910,24 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*BlockedScopes)(nil),            // 39: forgeyard.concurrency.v1.BlockedScopes
 	(*durationpb.Duration)(nil),      // 40: google.protobuf.Duration
 	(*CheckOwnerRequest)(nil),        // 41: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*Answer)(nil),                   // 42: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 43: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 44: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),       // 45: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*IdempotencyAnswer)(nil),        // 46: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 47: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 48: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 49: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 50: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 51: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 52: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 53: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 54: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 55: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 56: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 57: forgeyard.concurrency.v1.ClosedState
+	(*ExplainRequest)(nil),           // 42: forgeyard.concurrency.v1.ExplainRequest
+	(*Answer)(nil),                   // 43: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 44: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 45: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),       // 46: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*ExplainResponse)(nil),          // 47: forgeyard.concurrency.v1.ExplainResponse
+	(*IdempotencyAnswer)(nil),        // 48: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 49: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 50: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 51: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 52: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 53: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 54: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 55: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 56: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 57: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 58: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 59: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	21, // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
@@ -3898,90 +3943,92 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	33, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
 	34, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
 	41, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	35, // 13: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	10, // 14: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	12, // 15: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	42, // 16: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	14, // 17: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
-	8,  // 18: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	43, // 19: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	39, // 20: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	44, // 21: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	18, // 22: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	45, // 23: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	46, // 24: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	40, // 25: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	40, // 26: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	47, // 27: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	40, // 28: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	48, // 29: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	40, // 30: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	40, // 31: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	48, // 32: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	49, // 33: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	50, // 34: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	48, // 35: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	40, // 36: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	51, // 37: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	48, // 38: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	40, // 39: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	52, // 40: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 41: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	52, // 42: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	44, // 43: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	52, // 44: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	53, // 45: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	17, // 46: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	21, // 47: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	22, // 48: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	23, // 49: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	28, // 50: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	29, // 51: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	30, // 52: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	20, // 53: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	26, // 54: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	24, // 55: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	27, // 56: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	21, // 57: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	25, // 58: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
-	54, // 59: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 60: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	40, // 61: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 62: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	40, // 63: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	40, // 64: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	48, // 65: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	42, // 66: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 67: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	40, // 68: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 69: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	49, // 70: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	40, // 71: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	21, // 72: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	23, // 73: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 74: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	21, // 75: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	49, // 76: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 77: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	55, // 78: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 79: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	49, // 80: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	56, // 81: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	36, // 82: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	37, // 83: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	38, // 84: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	57, // 85: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 86: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 87: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 88: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 89: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 90: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 91: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	89, // [89:92] is the sub-list for method output_type
-	86, // [86:89] is the sub-list for method input_type
-	86, // [86:86] is the sub-list for extension type_name
-	86, // [86:86] is the sub-list for extension extendee
-	0,  // [0:86] is the sub-list for field type_name
+	42, // 13: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
+	35, // 14: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	10, // 15: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	12, // 16: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	43, // 17: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	14, // 18: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	8,  // 19: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
+	44, // 20: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	39, // 21: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	45, // 22: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	18, // 23: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	46, // 24: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	47, // 25: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
+	48, // 26: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	40, // 27: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	40, // 28: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	49, // 29: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	40, // 30: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	50, // 31: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 32: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	40, // 33: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	50, // 34: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	51, // 35: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	52, // 36: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	50, // 37: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 38: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	53, // 39: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	50, // 40: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	40, // 41: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	54, // 42: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	15, // 43: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	54, // 44: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	45, // 45: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	54, // 46: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	55, // 47: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	17, // 48: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	21, // 49: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	22, // 50: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	23, // 51: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	28, // 52: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	29, // 53: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	30, // 54: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	20, // 55: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	26, // 56: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	24, // 57: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	27, // 58: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	21, // 59: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	25, // 60: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	56, // 61: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	19, // 62: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	40, // 63: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	23, // 64: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	40, // 65: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	40, // 66: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	50, // 67: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	43, // 68: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	21, // 69: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	40, // 70: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	21, // 71: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51, // 72: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	40, // 73: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	21, // 74: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	23, // 75: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	21, // 76: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	21, // 77: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51, // 78: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	21, // 79: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	57, // 80: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	21, // 81: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51, // 82: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	58, // 83: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	36, // 84: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	37, // 85: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	38, // 86: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	59, // 87: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 88: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,  // 89: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,  // 90: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,  // 91: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,  // 92: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,  // 93: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	91, // [91:94] is the sub-list for method output_type
+	88, // [88:91] is the sub-list for method input_type
+	88, // [88:88] is the sub-list for extension type_name
+	88, // [88:88] is the sub-list for extension extendee
+	0,  // [0:88] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -3993,6 +4040,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 	file_forgeyard_concurrency_v1_idempotency_proto_init()
 	file_forgeyard_concurrency_v1_lease_proto_init()
 	file_forgeyard_concurrency_v1_owner_proto_init()
+	file_forgeyard_concurrency_v1_request_proto_init()
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[6].OneofWrappers = []any{
 		(*UpFrame_Register)(nil),
 		(*UpFrame_Heartbeat)(nil),
@@ -4003,6 +4051,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*UpFrame_Blocked)(nil),
 		(*UpFrame_Waiting)(nil),
 		(*UpFrame_Owner)(nil),
+		(*UpFrame_Explain)(nil),
 		(*UpFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[7].OneofWrappers = []any{
@@ -4016,6 +4065,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*DownFrame_Waiting)(nil),
 		(*DownFrame_News)(nil),
 		(*DownFrame_Owner)(nil),
+		(*DownFrame_Explain)(nil),
 		(*DownFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[16].OneofWrappers = []any{
