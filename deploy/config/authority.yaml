@@ -62,6 +62,9 @@ timing:
 
 policy:
   version: 1
+  # scopes:                     # a tenant with an entry can acquire only these
+  #   - acme/environment:prod
+  #   - acme/environment:preview-*
   rules:
     - match: acme/environment:preview-*
       why: previews are rebuilt from nothing, an interrupted one needs no inspection

@@ -3,6 +3,8 @@ package conffile
 import (
 	"reflect"
 	"strings"
+
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // structConfigKeys lists the keys of a struct in the order of its fields.
@@ -21,7 +23,7 @@ func suggestKey(given string, keys []string) string {
 	given = strings.ReplaceAll(strings.ToLower(given), "-", "_")
 	best, least := "", 1+len(given)/3 // a third of the letters may be wrong
 	for _, key := range keys {
-		if d := editDistance(given, key); d <= least && (best == "" || d < least) {
+		if d := typed.EditDistance(given, key); d <= least && (best == "" || d < least) {
 			best, least = key, d
 		}
 	}
@@ -29,25 +31,4 @@ func suggestKey(given string, keys []string) string {
 		return "must be one of " + strings.Join(keys, ", ")
 	}
 	return "did you mean " + best + "?"
-}
-
-// editDistance counts the letters to insert, remove or replace between two texts.
-func editDistance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			replaced := diagonal
-			if a[i] != b[j] {
-				replaced++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(replaced, row[j]+1, diagonal+1)
-		}
-	}
-	return row[len(b)]
 }

@@ -14,6 +14,8 @@ type Config struct {
 	Version    uint64          `config:"version"`    // version of the policy. Raise it with each change
 	Rules      []Rule          `config:"rules"`      // rules for scopes. If several matching rules set a key, the last one wins
 	Operations []OperationRule `config:"operations"` // rules for idempotency keys. If several matching rules set a key, the last one wins
+
+	Scopes []string `config:"scopes"` // valid scopes, as names or patterns. A tenant with an entry can acquire only these and the devices of its inventory
 }
 
 // DefaultConfig has no rules: the defaults of the kinds apply.
@@ -101,7 +103,7 @@ func (c Config) Problems() []Problem {
 			out = append(out, Problem{Path: fmt.Sprintf("operations[%d].%s", i, p.Path), Text: p.Text})
 		}
 	}
-	return out
+	return append(out, c.findScopeListProblems()...)
 }
 
 // Validate joins the problems.

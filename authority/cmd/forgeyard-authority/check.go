@@ -85,6 +85,9 @@ func (q policyQuery) printResolution(out io.Writer, cfg authority.Config) error 
 		if err != nil {
 			return err
 		}
+		if err := checkScopeListed(cfg, s); err != nil {
+			return err
+		}
 		r.Asks = append(r.Asks, policy.Ask{Scope: s})
 	}
 	resolved, err := policy.Resolve(cfg.FindPolicy, r)
@@ -98,6 +101,17 @@ func (q policyQuery) printResolution(out io.Writer, cfg authority.Config) error 
 		printScopeDecision(w, cfg, d)
 	}
 	return w.Flush()
+}
+
+// checkScopeListed rejects what a job would be rejected for: a scope that is neither in the tenant's
+// list nor in the inventory.
+func checkScopeListed(cfg authority.Config, s scope.Scope) error {
+	for _, d := range cfg.Devices {
+		if device, _ := scope.Parse(d.Scope); device == s {
+			return nil
+		}
+	}
+	return cfg.Policy.CheckListed(s, func(string) bool { return true })
 }
 
 // printScopeDecision prints the decision about one scope, the rest of its policy, and why

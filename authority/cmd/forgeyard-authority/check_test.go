@@ -86,3 +86,13 @@ func TestCheckConfigRefusesWhatNoRequestMayAsk(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+func TestCheckConfigRejectsAnUnlistedScope(t *testing.T) {
+	t.Parallel()
+	_, with := configured(t)
+	path := with("policy:\n", "devices: [{scope: 'acme/device:rack-1', labels: {model: a}}]\npolicy:\n  scopes: ['acme/environment:prod']\n")
+	_, err := check(t, nil, "-c", path, "--scope", "acme/environment:prod", "--scope", "acme/device:rack-1")
+	require.NoError(t, err)
+	_, err = check(t, nil, "-c", path, "--scope", "acme/environment:prdo")
+	require.ErrorContains(t, err, "did you mean acme/environment:prod?")
+}

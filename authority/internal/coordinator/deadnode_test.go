@@ -51,6 +51,8 @@ func (policies) Find(scope.Scope) policy.Found {
 	}}
 }
 
+func (policies) CheckListed(scope.Scope, func(string) bool) error { return nil }
+
 func (policies) LongestDelay() time.Duration { return 0 }
 
 func (policies) Operation(string, string) idempotency.Policy { return idempotency.DefaultPolicy() }

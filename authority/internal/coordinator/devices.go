@@ -31,6 +31,14 @@ func (c *Core) CheckMayAcquire(node string, s scope.Scope) error {
 	return c.cfg.NodeGrants.MayAcquire(node, s)
 }
 
+// CheckScopeListed is Policies.CheckListed, except that the devices of the inventory need no entry.
+func (c *Core) CheckScopeListed(s scope.Scope, mayShow func(entry string) bool) error {
+	if c.Inventory().Find(s) != nil {
+		return nil
+	}
+	return c.cfg.Policies.CheckListed(s, mayShow)
+}
+
 // ReplaceDevices puts valid devices in force. It blocks while it reads when each was last used. If that
 // fails, they are first used in the given order.
 func (c *Core) ReplaceDevices(ctx context.Context, devices []*inventory.Device) {

@@ -45,6 +45,11 @@ func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
 // Rules implements coordinator.Policies. The caller must not change them.
 func (p *Policies) Rules() []policy.Rule { return p.current.Load().Rules }
 
+// CheckListed implements coordinator.Policies.
+func (p *Policies) CheckListed(s scope.Scope, mayShow func(entry string) bool) error {
+	return p.current.Load().CheckListed(s, mayShow)
+}
+
 // LongestDelay implements coordinator.Policies.
 func (p *Policies) LongestDelay() time.Duration {
 	longest := p.timing.LockDelay

@@ -168,7 +168,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 		w, err = c.addDeviceAsks(w, r)
 		return w, found.Wait, err
 	}
-	return w, found.Wait, cmp.Or(c.checkNamesNoDeviceQueue(w), checkConfined(r, found), c.checkKeepAllowed(r, w))
+	return w, found.Wait, cmp.Or(c.checkNamesNoDeviceQueue(w), c.checkScopesListed(w), checkConfined(r, found), c.checkKeepAllowed(r, w))
 }
 
 // findMaxPriority returns the highest priority that all scopes of w allow.

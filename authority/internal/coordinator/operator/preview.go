@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -44,6 +45,10 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 		wanted.Asks = append(wanted.Asks, policy.Ask{Scope: s})
 	}
 	found, err := policy.Resolve(c.cfg.Policies.Find, wanted)
+	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
+	for _, a := range wanted.Asks {
+		err = cmp.Or(err, c.core.CheckScopeListed(a.Scope, mayRead))
+	}
 	var invalid *policy.InvalidError
 	if errors.As(err, &invalid) {
 		return found, &input.Error{Field: invalid.Field, Value: input.Clip(invalid.Value), Problem: invalid.Allowed}
