@@ -43,11 +43,11 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 		return servers{}, err
 	}
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
+	operatorCoordinator := operator.New(core)
 	sessions := &nodeapi.Sessions{
 		Coordinator: nodes.New(core), Connections: connected, AuthorityID: authorityID, LockDelay: a.cfg.Timing.LockDelay, Clock: a.clock, Log: a.log.Named("sessions"),
-		Site: a.cfg.Site.Name, Health: health.Note, Tracer: a.traces.Tracer(),
+		Site: a.cfg.Site.Name, Health: health.Note, Operator: operatorCoordinator, Tracer: a.traces.Tracer(),
 	}
-	operatorCoordinator := operator.New(core)
 	pages, err := a.newDashboard(core, operatorCoordinator, checks, site)
 	if err != nil {
 		return servers{}, err

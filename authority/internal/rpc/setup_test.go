@@ -196,7 +196,7 @@ func listen(t *testing.T) net.Listener {
 }
 
 func (b *bench) serveNodes(nodes *connections.Registry) {
-	sessions := &nodeapi.Sessions{Coordinator: b.forNodes, Connections: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), TokenSigner: b.notary}
+	sessions := &nodeapi.Sessions{Coordinator: b.forNodes, Operator: b.forOperators, Connections: nodes, AuthorityID: b.sealer.Authority, LockDelay: lockDelay, Log: zap.NewNop(), TokenSigner: b.notary}
 	b.server = nodeapi.NewServer(identity.ServerTLS(b.cert(), b.ca.Pool(), true), b.ca.TrustDomain(), tunnel.Options{HandshakeTimeout: time.Minute}, sessions, b.registry, zap.NewNop())
 	b.listener = listen(b.t)
 	b.nodes = b.listener.Addr().String()

@@ -94,6 +94,8 @@ type Config struct {
 
 	// CheckOwner asks the authority whether its site grants some scopes.
 	CheckOwner func(ctx context.Context, scopes []string) (owner bool, whyNot string, err error)
+	// Explain asks the authority about a request or a lease of this node. It may be nil.
+	Explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
 }
 
 // Server serves the local API. Use New, then Serve.
@@ -172,6 +174,9 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	pb.RegisterHoldServiceServer(calls, svc)
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	pb.RegisterOwnerServiceServer(calls, svc)
+	if s.cfg.Explain != nil {
+		pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, running: make(chan struct{}, 1)})
+	}
 	json, err := s.newJSONHandler(ctx, svc)
 	if err != nil {
 		return fmt.Errorf("serve local API: %w", err)

@@ -64,6 +64,15 @@ func (u *Uplink) CheckOwner(ctx context.Context, scopes []string) (owner bool, w
 	return down.GetOwner().GetOwner(), down.GetOwner().GetDetail(), err
 }
 
+// Explain asks for the state of a request or a lease of this node.
+func (u *Uplink) Explain(ctx context.Context, id string) (*pb.ExplainResponse, error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Explain{Explain: &pb.ExplainRequest{Id: id}}})
+	if err == nil && down.GetExplain() == nil {
+		err = unexpectedResponseError(down)
+	}
+	return down.GetExplain(), err
+}
+
 // Blocked asks which scopes of these kinds wait for a reconciler.
 func (u *Uplink) Blocked(ctx context.Context, kinds []string) ([]lease.Record, error) {
 	return u.queryBlockedScopes(ctx, &pb.BlockedQuery{Kinds: kinds})

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
@@ -35,6 +36,7 @@ type Sessions struct {
 	pb.UnsafeSessionServiceServer
 
 	Coordinator *nodes.Coordinator
+	Operator    *operator.Coordinator // explains requests
 	Connections *connections.Registry
 	AuthorityID string
 	Site        string // empty: the authority has no name
@@ -169,6 +171,8 @@ func (s *stream) handleCheckedFrame(ctx context.Context, f *pb.UpFrame) *pb.Down
 		return s.handleBlockedQuery(ctx, b.Blocked)
 	case *pb.UpFrame_Owner:
 		return s.handleOwnerQuery(b.Owner)
+	case *pb.UpFrame_Explain:
+		return s.handleExplainQuery(ctx, b.Explain)
 	case *pb.UpFrame_Idempotency:
 		return s.handleIdempotency(ctx, b.Idempotency)
 	}

@@ -8,8 +8,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/refusal"
-	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 // RequestService implements pb.RequestServiceServer.
@@ -28,23 +26,7 @@ func (s *RequestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	out := &pb.ExplainResponse{
-		State: string(x.State), Job: toJob(x.Job), Scope: x.Scope.String(), At: wire.ToTime(x.At), Reason: string(x.Reason), Detail: x.Detail,
-		Queued: int32(x.Queued), Position: int32(x.Position), WaitUntil: wire.ToTime(x.WaitUntil),
-	}
-	for _, sc := range x.Scopes {
-		out.Scopes = append(out.Scopes, sc.String())
-	}
-	for range x.Hidden {
-		out.Scopes = append(out.Scopes, operator.HiddenScope)
-	}
-	if x.Pictured {
-		out.Picture = toPicture(x.Picture)
-	}
-	for _, l := range x.Leases {
-		out.Leases = append(out.Leases, wire.ToLease(l, s.Coordinator.StoreNow()))
-	}
-	return out, nil
+	return rpc.ToExplainResponse(x, s.Coordinator.StoreNow()), nil
 }
 
 // Prioritize implements the service.
@@ -62,23 +44,4 @@ func (s *RequestService) Prioritize(ctx context.Context, r *pb.PrioritizeRequest
 		return nil, err
 	}
 	return &pb.PrioritizeResponse{Answer: answer}, nil
-}
-
-func toJob(j refusal.Job) *pb.Job {
-	return &pb.Job{
-		Request: j.Request, Lease: j.Lease, Holder: wire.ToHolder(j.Holder), Origin: wire.ToOrigin(j.Origin),
-		Node: j.Node, Priority: int32(j.Priority), Since: wire.ToTime(j.Since),
-	}
-}
-
-func toPicture(p refusal.Picture) *pb.Picture {
-	out := &pb.Picture{More: int32(p.More)}
-	for _, b := range p.Blockers {
-		m := &pb.Blocker{Relation: string(b.Relation)}
-		if b.Relation != refusal.Hidden {
-			m.Scope, m.Job, m.Cycle, m.WaitsFor = b.Scope.String(), toJob(b.Job), b.Cycle, toPicture(b.WaitsFor)
-		}
-		out.Blockers = append(out.Blockers, m)
-	}
-	return out
 }

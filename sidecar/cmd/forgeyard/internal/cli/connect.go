@@ -30,8 +30,7 @@ func (a *App) Authority(f func(pb.ConcurrencyServiceClient) error) error {
 func (a *App) AuthorityConn(f func(grpc.ClientConnInterface) error) error {
 	config := a.operatorConfigPath()
 	if config == "" {
-		return errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file. " +
-			"There is neither " + places.SystemConfig + " nor a dev authority of yours, which `forgeyard-authority dev` starts")
+		return newNoConfigError(places.SystemConfig)
 	}
 	at := Place{Site: operator.Site{File: config}}
 	if a.chosen != nil {
@@ -134,6 +133,11 @@ func (a *App) addConnectionAdvice(err error, address, config string) error {
 
 // Local calls f with a client of this machine's sidecar.
 func (a *App) Local(f func(pb.LocalServiceClient) error) error {
+	return a.LocalConn(func(conn grpc.ClientConnInterface) error { return f(pb.NewLocalServiceClient(conn)) })
+}
+
+// LocalConn calls f with a connection to this machine's sidecar, for a client of any of its services.
+func (a *App) LocalConn(f func(grpc.ClientConnInterface) error) error {
 	socket, err := filepath.Abs(a.Socket)
 	if err != nil {
 		return fmt.Errorf("socket %q: %w", a.Socket, err)
@@ -143,7 +147,7 @@ func (a *App) Local(f func(pb.LocalServiceClient) error) error {
 		return fmt.Errorf("connect to sidecar: %w", err)
 	}
 	defer cc.Close()
-	err = f(pb.NewLocalServiceClient(cc))
+	err = f(cc)
 	if status.Code(err) == codes.Unavailable {
 		if why := NoSidecar(socket); why != "" {
 			return &ExitError{Code: ExitUnreachable, Text: why}

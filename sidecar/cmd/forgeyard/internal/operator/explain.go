@@ -23,12 +23,13 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope and what you can do, or what has become of a request", Args: cobra.ExactArgs(1),
 		Long: "For a scope, shows its holder, whether that is alive, its queue, and what you can do.\n" +
 			"The argument can also be the id of a request or a lease. For a request that was refused or\n" +
-			"still waits, the command shows which job waited for which.",
+			"still waits, the command shows which job waited for which. Without an operator's file, it\n" +
+			"asks the sidecar, which explains only the requests and leases of its own machine.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if isRequestOrLeaseID(args[0]) {
 				return explainRequestOrLease(cmd.Context(), a, args[0])
 			}
-			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+			return withRequestIDHint(a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: args[0]})
 				if status.Code(err) == codes.NotFound {
 					return errors.New(formatNotFoundWithSuggestions(a, cmd, args[0], err))
@@ -37,7 +38,7 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				return a.Print(r, func(g *show.Grid) { writeScopeExplanation(g, r) })
-			})
+			}))
 		}}
 }
 

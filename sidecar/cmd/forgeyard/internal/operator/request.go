@@ -4,10 +4,13 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/device"
@@ -27,14 +30,44 @@ func isRequestOrLeaseID(text string) bool {
 	return err == nil
 }
 
+// explainRequestOrLease asks the authority, or the sidecar if the user has no operator's credentials.
 func explainRequestOrLease(ctx context.Context, a *cli.App, id string) error {
-	return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+	explain := func(ctx context.Context, conn grpc.ClientConnInterface) error {
 		x, err := pb.NewRequestServiceClient(conn).Explain(ctx, &pb.ExplainRequest{Id: id})
 		if err != nil {
-			return toOutdatedIfUnimplemented(err, "the ids of requests, but it explains a scope")
+			return err
 		}
 		return a.Print(x, func(g *show.Grid) { writeRequestLines(g, x) })
+	}
+	denied := a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+		return toOutdatedIfUnimplemented(explain(ctx, conn), "the ids of requests, but it explains a scope")
 	})
+	if !cli.LacksCredentials(denied) {
+		return denied
+	}
+	if why := cli.NoSidecar(a.Socket); why != "" {
+		return fmt.Errorf("%w. A job can ask its sidecar instead, but %s", denied, why)
+	}
+	ctx, cancel := context.WithTimeout(ctx, sidecarExplainTimeout)
+	defer cancel()
+	return a.LocalConn(func(conn grpc.ClientConnInterface) error {
+		err := explain(ctx, conn)
+		if status.Code(err) == codes.Unimplemented {
+			return fmt.Errorf("%w. The sidecar is too old to explain a request instead: upgrade it", denied)
+		}
+		return err
+	})
+}
+
+// sidecarExplainTimeout is above the time that a sidecar gives its authority.
+const sidecarExplainTimeout = 20 * time.Second
+
+// withRequestIDHint tells a user without credentials what `explain` can do for a job.
+func withRequestIDHint(err error) error {
+	if cli.LacksCredentials(err) {
+		return fmt.Errorf("%w. A job needs no such file for `forgeyard explain ID`, with the id of its request or $FORGEYARD_LEASE", err)
+	}
+	return err
 }
 
 func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
@@ -67,8 +100,12 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 		g.Line("\n%s %s", show.Holder(job.GetHolder()), show.Yes(x.GetState() == "waiting", "waits for", "had to wait for"))
 		writeWaitTree(g, p, "")
 	}
-	if x.GetScope() != "" {
-		g.Line("\nTo see the scope as it is now: forgeyard concurrency explain %s", x.GetScope())
+	switch {
+	case x.GetScope() == "":
+	case x.GetReason() == string(lease.ScopeBlocked), x.GetReason() == string(lease.ScopeQuarantined):
+		g.Line("\nAn operator sees what to check, and how to reopen the scope, with:\n  forgeyard blocked --scope %s", x.GetScope())
+	default:
+		g.Line("\nAn operator sees the current state of the scope with:\n  forgeyard explain %s", x.GetScope())
 	}
 }
 

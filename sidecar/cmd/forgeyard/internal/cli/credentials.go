@@ -1,0 +1,26 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+
+	"github.com/forgeyard/concurrency/shared/places"
+)
+
+var errNoConfig = errors.New("no authority is named: give --config or set FORGEYARD_CONFIG to a file with address, ca and token_file")
+
+// newNoConfigError says why no operator's file was found. The search skips a file that this user cannot read.
+func newNoConfigError(systemConfig string) error {
+	if _, err := os.ReadFile(systemConfig); errors.Is(err, fs.ErrPermission) {
+		return places.Foreign(err, "name a file of your own with --config")
+	}
+	return fmt.Errorf("%w. There is neither %s nor a dev authority of yours, which `forgeyard-authority dev` starts", errNoConfig, systemConfig)
+}
+
+// LacksCredentials reports whether err says that this user has no operator's file, or cannot read it or
+// a file that it names.
+func LacksCredentials(err error) bool {
+	return errors.Is(err, errNoConfig) || errors.Is(err, fs.ErrPermission)
+}

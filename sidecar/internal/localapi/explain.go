@@ -1,0 +1,51 @@
+package localapi
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+)
+
+// explainTimeout includes the wait for a connection to the authority.
+const explainTimeout = 15 * time.Second
+
+// requestService explains the requests of this node. Prioritize stays unimplemented, because it is for
+// operators.
+type requestService struct {
+	pb.UnimplementedRequestServiceServer
+	explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
+	running chan struct{} // one query at a time, because heartbeats share its stream to the authority
+}
+
+// Explain implements pb.RequestServiceServer.
+func (v requestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.ExplainResponse, error) {
+	if _, err := peerFromContext(ctx); err != nil {
+		return nil, toStatus(err)
+	}
+	if _, err := ulid.ParseStrict(r.GetId()); err != nil {
+		return nil, toStatus(&inputError{"id", r.GetId(), "must be the ULID of a request or a lease"})
+	}
+	x, err := v.queryAuthority(ctx, r.GetId())
+	if errors.Is(err, context.DeadlineExceeded) {
+		return nil, status.Errorf(codes.Unavailable, "its authority did not respond within %s", explainTimeout)
+	}
+	return x, toStatus(err)
+}
+
+func (v requestService) queryAuthority(ctx context.Context, id string) (*pb.ExplainResponse, error) {
+	ctx, cancel := context.WithTimeout(ctx, explainTimeout)
+	defer cancel()
+	select {
+	case v.running <- struct{}{}:
+		defer func() { <-v.running }()
+		return v.explain(ctx, id)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
