@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 )
 
 // startSidecar is how a user starts a sidecar of their own.
@@ -14,9 +15,31 @@ const startSidecar = "`forgeyard-sidecar dev --provider NAME=URL`"
 // NoSidecar says why nothing responds at a socket, and which command helps. err is that
 // of the attempt to connect.
 func NoSidecar(socket string, err error) string {
-	text := "no sidecar answers (--socket or FORGEYARD_SOCKET names it): " + err.Error()
+	return describeNoSidecar(socket, err, socket == UnitSocket && isUnitSetUp("/"))
+}
+
+// isUnitSetUp reports whether the machine below root uses the packaged unit. The unit file alone does not
+// show that, because the package also serves those who try `dev`.
+func isUnitSetUp(root string) bool {
+	return slices.ContainsFunc([]string{
+		filepath.Dir(UnitSocket), "/etc/forgeyard/sidecar.yaml", "/etc/systemd/system/multi-user.target.wants/forgeyard-sidecar.service",
+	}, func(path string) bool {
+		_, err := os.Lstat(filepath.Join(root, path))
+		return err == nil
+	})
+}
+
+func describeNoSidecar(socket string, err error, isOfUnit bool) string {
+	text := "no sidecar responds (--socket or FORGEYARD_SOCKET names it): " + err.Error()
 	if owner := foreignOwnerOfPath(socket); owner != "" && errors.Is(err, fs.ErrPermission) {
-		return fmt.Sprintf("%s. It belongs to user %s, and serves no other: run this as %[2]s, or start a sidecar of your own with %s", text, owner, startSidecar)
+		text = fmt.Sprintf("%s. It belongs to user %s, and serves no other: run this as %[2]s, or ", text, owner)
+		if isOfUnit {
+			return text + "set User= of the service forgeyard-sidecar to this user"
+		}
+		return text + "start a sidecar of your own with " + startSidecar
+	}
+	if isOfUnit {
+		return text + ". The service is stopped or still starting: see `systemctl status forgeyard-sidecar`"
 	}
 	return text + ". Start one with " + startSidecar + ", or the service forgeyard-sidecar of this machine"
 }

@@ -175,7 +175,7 @@ func TestAJobStaysAtASiteThatRespondsOrWasChosen(t *testing.T) {
 	require.Equal(t, cli.ExitWaitTimeout, code, line)
 	m.east.Stop()
 	for _, flag := range []string{" --site east", " --socket " + m.east.Socket + "-of-a-test"} {
-		code, line = m.start(runProd + flag + " --wait 1h -- true").end()
+		code, line = m.start(runProd + flag + " --wait 3s -- true").end()
 		require.Equal(t, cli.ExitUnreachable, code, line)
 	}
 	require.Empty(t, m.westAsked)

@@ -138,6 +138,7 @@ func (s *Sidecar) Run() {
 	s.stop = func() {
 		cancel()
 		running.Wait()
+		l.Close() // Serve does not if it has not begun
 		s.Close()
 	}
 }

@@ -47,6 +47,8 @@ type App struct {
 	chosen     *operator.Site // by --site, or nil
 	noRedirect bool           // the command is not retried at another site
 	outage     outagePolicy
+
+	unfound *places.Places // where a sidecar may still appear; nil if one is named or was found
 }
 
 // Say tells users what happens to their command, in one line.
@@ -60,7 +62,7 @@ func (a *App) Prepare(c *cobra.Command, args []string) error {
 		return err
 	}
 	if !c.Flags().Changed("socket") {
-		a.Socket = places.Of(a.Environ).Socket(places.UnitSocket)
+		a.findSocket(places.Of(a.Environ))
 	}
 	a.outage = outagePolicyOf(c, args)
 	if err := a.applySiteFlag(c); err != nil {

@@ -61,7 +61,7 @@ func (a *App) applySiteFlag(c *cobra.Command) error {
 	case site.Socket == "":
 		return newNoSocketError(site)
 	default:
-		a.Socket = site.Socket
+		a.Socket, a.unfound = site.Socket, nil
 	}
 	a.chosen, a.noRedirect = &site, true
 	return nil

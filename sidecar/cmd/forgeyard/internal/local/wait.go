@@ -23,6 +23,7 @@ func awaitSession(ctx context.Context, a *cli.App, wait time.Duration) error {
 	defer giveUp()
 	why := "it did not answer"
 	for {
+		a.FindSocketAgain()
 		var r *pb.StatusResponse
 		err := a.Local(func(c pb.LocalServiceClient) (err error) {
 			r, err = c.Status(ctx, &pb.StatusRequest{})

@@ -6,7 +6,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -16,7 +20,7 @@ import (
 )
 
 const (
-	// retryPause is the time between two requests while sites name each other, or none is available.
+	// retryPause is the time between two requests while sites name each other, or no sidecar is available.
 	retryPause = 500 * time.Millisecond
 	// The intervals between two checks of the site at which a request waits. A takeover comes a minute
 	// after the failure at the earliest, so a site that is well is checked less and less often.
@@ -25,7 +29,8 @@ const (
 	minWait = 5 * time.Second
 )
 
-// SiteFollower takes one request of a job to the sidecar of the site that owns its scopes.
+// SiteFollower takes one request of a job to the sidecar of the site that owns its scopes. A
+// request that may wait also waits for a sidecar that is starting.
 //
 // A request stays in the queue of a site that is down until another site says that it is the owner. It
 // is withdrawn before it is sent there, so it is never at two sites.
@@ -38,6 +43,8 @@ type SiteFollower struct {
 	Clock clock.Clock
 	Wait  time.Duration // of the request, from the call of Do
 	Most  time.Duration // for which it asks in turns; zero: the whole wait
+	// FindSocket returns the socket of a sidecar that may be starting. It is needed with a Wait.
+	FindSocket func() string
 
 	began, turnsUntil, repeatAt boottime.Instant
 }
@@ -140,8 +147,11 @@ func (f *SiteFollower) chooseNextPlace(ctx context.Context, found finding, err e
 	if other, ok := errors.AsType[*client.OtherSiteError](err); ok {
 		return f.followRefusal(ctx, other)
 	}
-	if !errors.Is(err, client.ErrUnreachable) || !f.hasOtherSites() {
+	if !errors.Is(err, client.ErrUnreachable) {
 		return cli.Place{}, false
+	}
+	if !f.hasOtherSites() {
+		return f.waitForSidecar(ctx, err)
 	}
 	if !found.searched {
 		_ = f.Route.CheckCurrent(ctx) // for the message; the request has shown that the site is down
@@ -151,16 +161,29 @@ func (f *SiteFollower) chooseNextPlace(ctx context.Context, found finding, err e
 		f.Say("%s; asking %s, which is the owner", f.Route.DescribeOutage(), found.owner)
 		return *found.owner, true
 	}
-	left := f.remainingWait()
-	if left <= retryPause {
+	return f.Route.Current(), f.pauseBeforeRetry(ctx, err)
+}
+
+// waitForSidecar returns where to retry a request that has not reached a sidecar, which may be starting.
+func (f *SiteFollower) waitForSidecar(ctx context.Context, err error) (cli.Place, bool) {
+	if status.Code(err) != codes.Unavailable || !cli.MayServeLater(f.Route.Current().At) || !f.pauseBeforeRetry(ctx, err) {
 		return cli.Place{}, false
 	}
-	current := f.Route.Current()
+	socket, err := filepath.Abs(f.FindSocket())
+	return cli.Place{At: socket}, err == nil
+}
+
+// pauseBeforeRetry reports whether the wait allows a retry after err, and blocks until that is due.
+func (f *SiteFollower) pauseBeforeRetry(ctx context.Context, err error) bool {
+	left := f.remainingWait()
+	if left <= retryPause {
+		return false
+	}
 	if now := f.Clock.Boot(); !now.Before(f.repeatAt) {
 		f.repeatAt = now.Add(MaxSilence)
-		f.Say("waiting up to %s: %s%s", show.ShortDuration(left.Round(time.Second)), DescribeUnreachable(current.At, err), f.Route.DescribeTried())
+		f.Say("waiting up to %s: %s%s", show.ShortDuration(left.Round(time.Second)), DescribeUnreachable(f.Route.Current().At, err), f.Route.DescribeTried())
 	}
-	return current, clock.Wait(ctx, f.Clock, retryPause) == nil
+	return clock.Wait(ctx, f.Clock, retryPause) == nil
 }
 
 func (f *SiteFollower) followRefusal(ctx context.Context, other *client.OtherSiteError) (cli.Place, bool) {

@@ -121,7 +121,10 @@ func (o *onceRun) runOnceAtOwningSite(ctx context.Context, signals <-chan os.Sig
 		}
 	}()
 	var e *client.Execution
-	follower := wrap.SiteFollower{Route: o.app.SidecarRoute(string(domain.OfTenant(o.flags.key.Tenant))), Say: o.app.Say, Clock: o.clock, Wait: o.flags.wait.Time}
+	follower := wrap.SiteFollower{
+		Route: o.app.SidecarRoute(string(domain.OfTenant(o.flags.key.Tenant))), Say: o.app.Say, Clock: o.clock, Wait: o.flags.wait.Time,
+		FindSocket: o.app.FindSocketAgain,
+	}
 	err := follower.Do(ctx, o.app.Socket, func(ctx context.Context, socket string) (err error) {
 		if o.app.Socket = socket; clients[socket] == nil {
 			c, err := client.Dial(socket)

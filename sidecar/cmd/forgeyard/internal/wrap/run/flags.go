@@ -81,7 +81,7 @@ func (f *runFlags) addScopeFlags(set *pflag.FlagSet) {
 
 func (f *runFlags) addWaitFlags(set *pflag.FlagSet) {
 	f.wait = cli.Period{Longest: lease.MaxWait}
-	set.Var(&f.wait, "wait", "how long to wait for a busy scope (default: not at all)")
+	set.Var(&f.wait, "wait", "how long to wait for a busy scope, or for a sidecar that is starting (default: not at all)")
 	f.skip.addFlags(set)
 	set.Func("mode", lease.ModeNames()+" (default: as the policy says)", f.setMode)
 	set.Func("priority", fmt.Sprintf("0 to %d; higher priorities are served earlier (default 0)", waitqueue.MaxPriority), f.setPriority)

@@ -42,7 +42,7 @@ func (r *scopeRun) newSidecarConn() (*sidecarConn, error) {
 // and the command finds that sidecar in its environment.
 func (r *scopeRun) acquireAtOwningSite(ctx context.Context, at *sidecarConn, signals <-chan os.Signal) (hold *client.Hold, err error) {
 	first, began, retries := r.request, r.clock.Boot(), false
-	follower := wrap.SiteFollower{Route: r.app.SidecarRoute(first.routeScopes()...), Say: r.app.Say, Clock: r.clock, Wait: first.wait}
+	follower := wrap.SiteFollower{Route: r.app.SidecarRoute(first.routeScopes()...), Say: r.app.Say, Clock: r.clock, Wait: first.wait, FindSocket: r.app.FindSocketAgain}
 	if r.flags.skip.ifBusy {
 		follower.Say = func(string, ...any) {}
 	}
