@@ -317,10 +317,15 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 }
 
 func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *localapi.Server {
+	var providers []string
+	for _, p := range s.cfg.Providers {
+		providers = append(providers, p.Name)
+	}
 	server := localapi.New(localapi.Config{
 		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses,
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
-		Explain: up.Explain,
+		Explain:   up.Explain,
+		Providers: providers,
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

@@ -5,8 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 )
 
@@ -17,7 +19,7 @@ import (
 func (p Part) HTTPClient(provider string) (*http.Client, error) {
 	base, ok := p.BaseURLs()[provider]
 	if !ok {
-		return nil, fmt.Errorf("provider %q: is not configured on this sidecar", provider)
+		return nil, fmt.Errorf("provider %q: is not configured on this sidecar for %s, which can use %q", provider, p.scope, slices.Sorted(maps.Keys(p.BaseURLs())))
 	}
 	u, err := url.Parse(base)
 	if err != nil {

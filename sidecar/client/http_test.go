@@ -45,7 +45,7 @@ func TestHTTPClientGoesThroughTheHold(t *testing.T) {
 	resp.Body.Close()
 	require.Equal(t, "POST /h/"+h.Key()+"/tracker/issues/a%2Fb?x=1%2C2 plan", <-got)
 	_, err = h.HTTPClient("nowhere")
-	require.EqualError(t, err, `provider "nowhere": is not configured on this sidecar`)
+	require.EqualError(t, err, `provider "nowhere": is not configured on this sidecar for acme/environment:prod, which can use ["tracker"]`)
 }
 
 func TestHTTPClientFollowsNoRedirect(t *testing.T) {

@@ -226,7 +226,7 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	}
 	c.key, c.base, c.path = key, base, path
 	if c.upstream = p.providers[name]; c.upstream == nil {
-		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: fmt.Sprintf("provider %q: is not configured on this sidecar", name)}
+		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: fmt.Sprintf("provider %q: is not configured on this sidecar%s", name, p.formatProviderNames(key))}
 	}
 	if refused := p.checkProviderScope(c); refused != nil {
 		return c, refused

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"io"
 	"log"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
 
 	"go.uber.org/zap"
 
@@ -12,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // drainLimit is how much of a refused body is read, so that the caller sees
@@ -146,4 +150,17 @@ type redactingWriter struct{ log *zap.Logger }
 func (r redactingWriter) Write(text []byte) (int, error) {
 	r.log.Debug("http server", zap.Int("message_bytes", len(text)))
 	return len(text), nil
+}
+
+// formatProviderNames lists the providers of a hold, for the end of a refusal. A caller without a
+// valid key learns none.
+func (p *Proxy) formatProviderNames(key ownership.Key) string {
+	if _, refused := p.cfg.Gate.AdmitRead(key); refused != nil {
+		return ""
+	}
+	names := slices.Sorted(maps.Keys(p.BaseURLs(key)))
+	if len(names) == 0 {
+		return ""
+	}
+	return "; this hold can use " + strings.Join(names, ", ")
 }

@@ -76,6 +76,9 @@ func addStatusRows(g *show.Grid, r *pb.StatusResponse) {
 	}
 	g.Row("confirmed", show.Yes(r.GetConfirmedAgo() == nil, "never", show.Span(r.GetConfirmedAgo())+" ago"))
 	g.Row("proxy", r.GetProxy())
+	if providers := r.GetProviders(); len(providers) > 0 {
+		g.Row("providers", strings.Join(providers, ", "))
+	}
 	if r.GetWarning() != "" {
 		g.Row("warning", r.GetWarning())
 	}
