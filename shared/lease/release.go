@@ -20,6 +20,7 @@ type ReleaseRequest struct {
 	Why        EndReason // Released, CallerGone, or HandedOff by a rule that grants the scope on
 	Quiescence Quiescence
 	Succeeded  bool // the operation did what it was for: older ones are outdated from now on
+	Unfenced   bool // the sidecar admitted no request of the job. It changes only EndDetail
 }
 
 // Release ends the lease that r names, on the holder's quiescence receipt,
@@ -56,6 +57,9 @@ func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
 		how.leftBehind = joinDetail(how.leftBehind, "the journal of its node does not reach back to the grant")
 	}
 	how.detail = how.leftBehind
+	if r.Unfenced && how.clean && l.State == Live {
+		how.detail = "its sidecar fenced no request"
+	}
 	why := r.Why
 	switch l.State {
 	case Draining: // the first reason stays; this is the receipt it waited for

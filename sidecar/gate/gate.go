@@ -21,6 +21,8 @@ type Gate struct {
 	idle    map[ownership.Key][]chan struct{}
 
 	cuts, finalCuts, releases, forgets holdCallbacks
+
+	counters leaseCounters
 }
 
 // New returns a gate without holds: nothing is admitted.
@@ -30,6 +32,7 @@ func New(c clock.Clock) *Gate {
 		cuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, releases: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
 		forgets: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, finalCuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
 	}
+	g.counters.byLease = map[string]*leaseCounter{}
 	g.Trust(node.Trust{})
 	return g
 }
@@ -54,6 +57,9 @@ func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
 	if r := p.Check(); r != nil {
 		p.Done()
 		return Permit{}, r
+	}
+	if c := h.counter.Load(); c != nil {
+		c.admitted.Add(1)
 	}
 	return p, nil
 }

@@ -11,6 +11,7 @@ import (
 type hold struct {
 	entry    atomic.Pointer[node.Entry] // nil: forgotten
 	inFlight atomic.Int64
+	counter  atomic.Pointer[leaseCounter] // nil: it has no lease
 }
 
 // Publish adds holds, or replaces their entries. Calls of Publish, Trust and Forget must not overlap.
@@ -21,6 +22,7 @@ func (g *Gate) Publish(entries ...node.Entry) {
 			h = &hold{}
 			g.holds.Store(e.Term.Key, h)
 		}
+		g.counters.assignLease(h, e.Term.Lease, e.Restored)
 		h.entry.Store(&e)
 	}
 }
@@ -32,6 +34,7 @@ func (g *Gate) Trust(t node.Trust) { g.trust.Store(&t) }
 func (g *Gate) Forget(key ownership.Key) {
 	if h, ok := g.holds.LoadAndDelete(key); ok {
 		h.(*hold).entry.Store(nil)
+		g.counters.assignLease(h.(*hold), "", false)
 	}
 	g.cuts.forget(key)
 	g.finalCuts.forget(key)

@@ -54,5 +54,15 @@ func (k *Keeper) flushKilledWork() error {
 
 func (k *Keeper) countEffects(c node.Count) node.Counted {
 	open, unknown := k.cfg.Effects.Counts(c.Lease)
-	return node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, maxLeftEffects)}
+	counted := node.Counted{Of: c, Unknown: open + unknown, Left: k.cfg.Effects.Left(c.Lease, maxLeftEffects)}
+	if gate, ok := k.cfg.Gate.(admissionCounter); ok {
+		n, known := gate.CountAdmitted(c.Lease)
+		counted.Unfenced = known && n == 0
+	}
+	return counted
+}
+
+// admissionCounter is a Gate that counts the requests which it has admitted under a lease.
+type admissionCounter interface {
+	CountAdmitted(lease string) (n int64, known bool)
 }

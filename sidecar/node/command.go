@@ -80,6 +80,8 @@ type ReleaseCommand struct {
 	lease.Quiescence
 	Ending
 	KeepFor time.Duration // the scope stays with the lineage of the lease; 0: it does not
+
+	Unfenced bool // a command or the steps of a job had the lease, and the gate admitted no request
 }
 
 // GiveBackCommand ends the keep of a pipeline.

@@ -29,6 +29,7 @@ type Entry struct {
 	Limit   boottime.Instant // its latest deadline; zero: none
 
 	Pausable bool // its caller pauses its work while it is not confirmed
+	Restored bool // its lease is from the previous process
 }
 
 // Under returns the term of the hold under the trust of its session.

@@ -99,6 +99,8 @@ type (
 		Of      Count
 		Unknown int             // effects without an outcome
 		Left    []effect.Effect // those, and settled ones that the authority may believe open
+
+		Unfenced bool // the gate is known to have admitted no request under the lease
 	}
 	// ResetEnded answers Work.Reset: nothing of the hook runs any more.
 	ResetEnded struct {

@@ -53,6 +53,7 @@ type endState struct {
 	ending          Ending
 	sharerSucceeded bool   // a hold that has left its lease has succeeded
 	confirmed       bool   // its release has ended the lease
+	unfenced        bool   // the gate is known to have admitted no request under its lease
 	keeps           bool   // its release asks for a keep
 	noHandOnReason  string // why the scope was not handed on
 	reset           Reset  // the outcome of its reset hook
@@ -84,7 +85,7 @@ func (h *hold) isFinal() bool {
 func (h *hold) leaseRef() LeaseRef { return RefOf(h.term) }
 
 func (h *hold) gateEntry() Entry {
-	return Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit, Pausable: h.isPausable()}
+	return Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit, Pausable: h.isPausable(), Restored: h.fromRestart}
 }
 
 // holdsForKey lists the holds that the key of h stands for. The key of the first hold stands for

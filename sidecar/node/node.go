@@ -167,7 +167,10 @@ func (n *Node) dispatchEffectCount(c Counted) {
 	q := lease.Quiescence{Unknown: c.Unknown, Left: c.Left, Partial: !n.accounts.isCovered(id)}
 	switch c.Of.purpose {
 	case toRelease:
-		n.withHold(c.Of.hold, func(h *hold) { n.releases.onEffectsCounted(h, q) })
+		n.withHold(c.Of.hold, func(h *hold) {
+			h.unfenced = c.Unfenced
+			n.releases.onEffectsCounted(h, q)
+		})
 	case toGiveBack:
 		n.strays.sendRelease(id, q)
 	case toAccount:

@@ -124,6 +124,7 @@ func (n *releases) sendRelease(h *hold, q lease.Quiescence) {
 	q.Partial = q.Partial && h.reliance != unused
 	c := ReleaseCommand{LeaseRef: h.leaseRef(), Why: h.endReason, Quiescence: q, Ending: h.ending}
 	c.Succeeded = c.Succeeded || h.sharerSucceeded
+	c.Unfenced = h.unfenced && !h.shared && (h.request.Binding.Work != "" || h.request.Binding.Detach > 0)
 	if h.keeps {
 		c.KeepFor = h.request.KeepFor
 	}

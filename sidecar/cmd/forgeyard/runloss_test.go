@@ -218,9 +218,9 @@ func TestFC104_WhatTheCommandLeavesBehindEndsBeforeTheScopeIsGivenBack(t *testin
 		r := released(t, s)
 		require.ErrorIs(t, unix.Kill(daemon, 0), unix.ESRCH, "released while it still worked")
 		require.Equal(t, lease.Released, r.Why)
-		code, line := p.end()
+		code, _ := p.end()
 		require.Zero(t, code)
-		require.Regexp(t, fmt.Sprintf(`^forgeyard: KILL to .*sh \(%d\).*: left behind by the command, and still running after TERM$`, daemon), line)
+		require.Regexp(t, fmt.Sprintf(`(?m)^forgeyard: KILL to .*sh \(%d\).*: left behind by the command, and still running after TERM$`, daemon), p.stderr())
 	})
 }
 

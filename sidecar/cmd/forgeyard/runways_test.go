@@ -60,7 +60,7 @@ func (w way) start(t *testing.T, socket string, flags []string, args ...string) 
 	t.Helper()
 	p := startRunBy(t, w.by, socket, append([]string{"--verbose"}, flags...), args...)
 	line := p.hear(p.errs)
-	for strings.Contains(line, ": waiting up to ") { // the run before is still giving it back
+	for !strings.Contains(line, " runs in ") { // it may wait first, and lists its providers
 		line = p.hear(p.errs)
 	}
 	_, p.cgroup, _ = strings.Cut(line, " runs in /")

@@ -110,6 +110,9 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 		if peer.canSeeHoldOf(h.UID) {
 			e := v.termToEvent(h.Term, peer.canUseHoldOf(h.UID))
 			e.InFlight = int32(h.InFlight)
+			if n, known := v.s.cfg.CountAdmitted(h.Term.Lease); known {
+				e.FencedRequests = &n
+			}
 			if peer.canUseHoldOf(h.UID) {
 				e.Lineage, e.Link, e.DetachedFor = h.Lineage, h.Link, v.remainingDetachTime(h.Binding)
 			}

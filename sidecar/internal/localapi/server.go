@@ -95,8 +95,11 @@ type Config struct {
 	// CheckOwner asks the authority whether its site grants some scopes.
 	CheckOwner func(ctx context.Context, scopes []string) (owner bool, whyNot string, err error)
 	// Explain asks the authority about a request or a lease of this node. It may be nil.
-	Explain   func(ctx context.Context, id string) (*pb.ExplainResponse, error)
-	Providers []string // the names of the configured providers
+	Explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
+
+	// CountAdmitted returns how many requests the gate has admitted under a lease.
+	CountAdmitted func(lease string) (n int64, known bool)
+	Providers     []string // the names of the configured providers
 }
 
 // Server serves the local API. Use New, then Serve.

@@ -56,7 +56,7 @@ func (u *Uplink) toRelease(r node.ReleaseCommand) *pb.Release {
 	return &pb.Release{
 		Lease: toRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
 		Left: wire.ToEffects(r.Left, u.cfg.Node), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
-		KeepFor: optionalDuration(r.KeepFor),
+		KeepFor: optionalDuration(r.KeepFor), Unfenced: r.Unfenced,
 	}
 }
 

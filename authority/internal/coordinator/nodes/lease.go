@@ -76,6 +76,7 @@ type Ending struct {
 	Succeeded  bool          // requests with a lower ordinal are outdated from now on
 	HandOnTo   string        // the request that gets the scope next; empty: the first that waits
 	KeepFor    time.Duration // the scope stays with the lineage of the lease; 0: it does not
+	Unfenced   bool          // the sidecar admitted no request. Not in the digest: a retry after a restart lacks it
 }
 
 // Release ends a lease on its holder's quiescence receipt.
@@ -98,7 +99,7 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 	}
 	sum := coordinator.Digest("release", e.digestFields(r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo))
 	return c.planScopeCommand(caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
-		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
+		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded, Unfenced: e.Unfenced}
 		if e.HandOnTo != "" {
 			return decide.HandOn(s, release, e.HandOnTo)
 		}

@@ -132,6 +132,7 @@ func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	q.Partial = m.GetPartial()
 	return nodes.Ending{
 		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
+		Unfenced: m.GetUnfenced(),
 	}, err
 }
 

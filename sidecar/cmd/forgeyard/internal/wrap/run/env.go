@@ -36,13 +36,17 @@ func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
 	own := map[string]string{wrap.LineageVariable: r.request.lineage}
 	r.flags.from.addToEnv(own)
 	for i, part := range parts {
-		prefix := cli.OwnPrefix
-		if i > 0 {
-			prefix += strconv.Itoa(i+1) + "_"
-		}
-		addScopeVariables(own, prefix, part)
+		addScopeVariables(own, variablePrefix(i), part)
 	}
 	return own
+}
+
+// variablePrefix begins the variables of the scope with this index.
+func variablePrefix(i int) string {
+	if i == 0 {
+		return cli.OwnPrefix
+	}
+	return cli.OwnPrefix + strconv.Itoa(i+1) + "_"
 }
 
 func addScopeVariables(own map[string]string, prefix string, p client.Part) {

@@ -108,7 +108,7 @@ func (f *runFlags) addCommandFlags(set *pflag.FlagSet) {
 	f.keepOnFailure = cli.Period{Longest: maxDetach}
 	set.Var(&f.keepOnFailure, "keep-on-failure", "if the command fails, hold the scopes this long for debugging, before any reset; at most 24h")
 	set.StringVar(&f.statusFile, "status-file", "", "`file` to write lease, epoch and outcome to, as JSON")
-	set.BoolVarP(&f.verbose, "verbose", "v", false, "report the epoch and the cgroup of the command on standard error")
+	set.BoolVarP(&f.verbose, "verbose", "v", false, "report the epoch, the providers, the first use of a scope, the cgroup and the number of fenced requests on standard error")
 }
 
 // scopeArg is one --scope with the flags that follow it.

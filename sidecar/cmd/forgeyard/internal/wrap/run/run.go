@@ -112,6 +112,13 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 		r.releaseHold(ctx, hold, signals)
 		return r.finishNotAcquired(err)
 	}
+	return r.runAndRelease(ctx, at, hold, parts, signals)
+}
+
+// runAndRelease runs the command under a hold, and releases that.
+func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *client.Hold, parts []client.Part, signals <-chan os.Signal) error {
+	r.reportScopes(parts)
+	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
 	group, err := r.startCommand(hold, parts, at.dialer, signals)
 	if err != nil {
 		r.releaseHold(ctx, hold, signals)
@@ -119,6 +126,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	}
 	err = r.watchCommand(group, hold, signals, at.events)
 	r.status.CommandExitCode = new(group.Code())
+	r.reportFencedRequests(parts, fencedBefore, r.countFencedRequests(hold.Context(), at.Client))
 	var unconfirmed *wrap.UnconfirmedError
 	var superseded *client.SupersededError
 	if err != nil && !errors.As(err, &unconfirmed) && !errors.As(err, &superseded) {
