@@ -89,10 +89,7 @@ func withAllowedFields(err error, text []byte, m proto.Message) error {
 	if in == nil {
 		return err
 	}
-	var allowed []string
-	for i := range in.Fields().Len() {
-		allowed = append(allowed, string(in.Fields().Get(i).Name()))
-	}
+	allowed := listFieldNames(in)
 	if len(allowed) == 0 {
 		return fmt.Errorf("unknown field %q: none is allowed here", name)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
 	"time"
 	"unicode"
 	"unicode/utf8"
@@ -139,9 +140,25 @@ func normalizeMemberValue(m protoreflect.Message, name string, value json.RawMes
 		return nil, fmt.Errorf("%s %.100q: %w", f.Name(), text, err)
 	}
 	if read == text {
-		return nil, nil
+		return nil, checkNotAnObject(f, text)
 	}
 	return json.Marshal(read)
+}
+
+// checkNotAnObject rejects a string for a field that is an object. The error of protojson names no field.
+func checkNotAnObject(f protoreflect.FieldDescriptor, text string) error {
+	m := f.Message()
+	if m == nil || f.IsList() || f.IsMap() || m.FullName().Parent() == "google.protobuf" {
+		return nil
+	}
+	return fmt.Errorf("%s %.100q: must be an object with the fields %s", f.Name(), text, strings.Join(listFieldNames(m), ", "))
+}
+
+func listFieldNames(m protoreflect.MessageDescriptor) (names []string) {
+	for i := range m.Fields().Len() {
+		names = append(names, string(m.Fields().Get(i).Name()))
+	}
+	return names
 }
 
 func findFieldByName(m protoreflect.MessageDescriptor, name string) protoreflect.FieldDescriptor {

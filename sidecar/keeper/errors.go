@@ -17,13 +17,13 @@ func (e *RefusedError) Error() string {
 
 // Errors that callers distinguish.
 var (
-	ErrUnreachable = errors.New("keeper: authority unreachable")
-	ErrStopped     = errors.New("keeper: stopped")
+	ErrUnreachable = errors.New("authority unreachable")
+	ErrStopped     = errors.New("the sidecar is stopping")
 )
 
 // ErrNotConfirmed says that the authority does not count the lease of an effect
 // any more: it must not be sent.
-var ErrNotConfirmed = errors.New("keeper: the authority did not confirm the effect")
+var ErrNotConfirmed = errors.New("the authority did not confirm the effect")
 
 // ErrSuccessNotStored says that a hold is released, and a crash would lose the success of its ordinal.
 var ErrSuccessNotStored = errors.New("the hold is released, but the success of its ordinal could not be stored")

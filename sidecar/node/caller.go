@@ -152,4 +152,4 @@ func (e *CommandIDError) Error() string {
 }
 
 // ErrNoHold is returned for an event whose hold does not exist, or is in the wrong state for it.
-var ErrNoHold = errors.New("keeper: no such hold")
+var ErrNoHold = errors.New("no such hold")

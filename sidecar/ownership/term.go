@@ -78,7 +78,7 @@ const (
 type Key [16]byte
 
 // ErrKey says that a text is not a hold key. It does not repeat the text.
-var ErrKey = errors.New("ownership: hold key: must be 32 hexadecimal digits")
+var ErrKey = errors.New("hold key: must be 32 hexadecimal digits")
 
 // NewKey returns a random key.
 func NewKey() Key {

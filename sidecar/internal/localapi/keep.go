@@ -2,7 +2,6 @@ package localapi
 
 import (
 	"context"
-	"fmt"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -25,7 +24,7 @@ func checkKeep(m node.Manner) error {
 func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.GiveBackResponse, error) {
 	s, err := scope.Parse(r.GetScope())
 	if err != nil {
-		return nil, toStatus(fmt.Errorf("scope: %w", err))
+		return nil, toStatus(err)
 	}
 	if r.GetLineage() == "" {
 		return nil, toStatus(&inputError{"lineage", "", "must name the pipeline"})

@@ -88,7 +88,7 @@ func hasExited(pidfd int) bool {
 }
 
 // errNoPeer says that the kernel did not name the caller.
-var errNoPeer = errors.New("localapi: caller has no peer credentials")
+var errNoPeer = errors.New("the caller has no peer credentials")
 
 func peerFromContext(ctx context.Context) (Peer, error) {
 	p, ok := ctx.Value(peerKey{}).(Peer)

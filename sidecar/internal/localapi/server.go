@@ -207,7 +207,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 func (s *Server) newJSONHandler(ctx context.Context, svc *service) (http.Handler, error) {
 	mux := runtime.NewServeMux(runtime.WithMarshalerOption(runtime.MIMEWildcard, &door.JSON{JSONPb: runtime.JSONPb{
 		MarshalOptions: protojson.MarshalOptions{UseProtoNames: true},
-	}}))
+	}}), runtime.WithRoutingErrorHandler(handleRoutingError))
 	if err := errors.Join(
 		pb.RegisterLocalServiceHandlerServer(ctx, mux, svc), pb.RegisterHoldServiceHandlerServer(ctx, mux, svc), pb.RegisterHeldDeviceServiceHandlerServer(ctx, mux, svc),
 	); err != nil {

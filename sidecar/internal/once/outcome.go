@@ -15,7 +15,7 @@ import (
 )
 
 // ErrNoAttempt says that no attempt of this node has that id.
-var ErrNoAttempt = errors.New("once: no attempt with this id runs on this node")
+var ErrNoAttempt = errors.New("no attempt with this id runs on this node")
 
 // Finding is how an attempt ended, as its process says.
 type Finding struct {

@@ -169,7 +169,7 @@ func (d *Effects) trackRunning(a Declaration, life *egress.RunningEffect) {
 }
 
 // ErrNoEffect says that no declared effect of the caller's has that id.
-var ErrNoEffect = errors.New("declared: you have no effect with this id")
+var ErrNoEffect = errors.New("you have no effect with this id")
 
 // OutcomeReport is how an effect ended, as its caller says.
 type OutcomeReport struct {
