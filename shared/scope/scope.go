@@ -45,7 +45,11 @@ func (e *InvalidError) Error() string {
 	if len(value) > maxValueInError {
 		value = value[:maxValueInError] + "..."
 	}
-	return fmt.Sprintf("scope: %s %q: %s", e.Field, value, e.Allowed)
+	text := fmt.Sprintf("%s %q: %s", e.Field, value, e.Allowed)
+	if e.Field == "scope" {
+		return text
+	}
+	return "scope: " + text
 }
 
 // New validates and canonicalises the parts. It fails with *InvalidError.

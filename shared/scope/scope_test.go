@@ -78,7 +78,8 @@ func TestParseErrorsNameFieldValueAndWhatIsAllowed(t *testing.T) {
 		require.Equal(t, tc.field, invalid.Field, tc.text)
 		require.Equal(t, tc.value, invalid.Value)
 		require.Contains(t, invalid.Allowed, tc.allowed)
-		require.ErrorContains(t, err, "scope: "+tc.field+" ")
+		require.Regexp(t, "^(scope: )?"+tc.field+" ", err.Error())
+		require.NotContains(t, err.Error(), "scope: scope")
 	}
 }
 

@@ -25,7 +25,7 @@ type BusyError struct {
 	Holder  lease.Summary
 	Waited  bool // the request has waited for as long as it was to
 	Message string
-	Request string // the id that `forgeyard concurrency explain` takes; empty: there is none
+	Request string // the id that `forgeyard explain` takes; empty: there is none
 }
 
 // Error implements error.
@@ -48,7 +48,7 @@ type RefusedError struct {
 	Detail  string
 	Scope   string         // that was asked for, or the first of several; empty when the error is about something else
 	Holder  *lease.Summary // of the scope, if it is in the way
-	Request string         // the id that `forgeyard concurrency explain` takes; empty: there is none
+	Request string         // the id that `forgeyard explain` takes; empty: there is none
 
 	// RetryAfter is above 0 when a quota or a rate has refused the request: asking earlier is useless.
 	RetryAfter time.Duration

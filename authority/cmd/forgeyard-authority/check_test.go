@@ -78,7 +78,7 @@ func TestCheckConfigRefusesWhatNoRequestMayAsk(t *testing.T) {
 	t.Parallel()
 	path, _ := configured(t)
 	for want, args := range map[string][]string{
-		`scope: scope "prod": must read tenant/kind:name`:                                   {"--scope", "prod"},
+		`scope "prod": must read tenant/kind:name`:                                          {"--scope", "prod"},
 		`priority "64": acme/device:d allows 0 to 63 (default of device)`:                   {"--scope", "acme/device:d", "--priority", "64"},
 		`mode "fifo": must be queue, cancel-previous, reject-new, allow-parallel or latest`: {"--scope", "acme/device:d", "--mode", "fifo"},
 	} {

@@ -83,7 +83,7 @@ func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	s.until(prod, "blocked")
 
 	seen := s.types("forgeyard concurrency blocked")
-	require.Contains(t, seen, "nobody knows the outcome of PUT /plans/billing")
+	require.Contains(t, seen, "the outcome of PUT /plans/billing at provider")
 	require.Contains(t, s.types(advised(t, seen, "check the provider")), "open: 1, refused: 0")
 
 	v := s.as("oncall-1")

@@ -2,6 +2,7 @@ package firststeps_test
 
 import (
 	"net/http"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -80,17 +81,14 @@ func TestTheFirstRequestFails(t *testing.T) {
 	require.Len(t, s.puts, 2)
 
 	commands := strings.Split(printed, "`")
-	require.Len(t, commands, 7, "three commands are named: %s", printed)
-	code, printed = n.enter(commands[5])
-	require.Zero(t, code, printed)
-	require.Contains(t, printed, "acme/environment:prod")
+	require.Len(t, commands, 3, "one command is named: %s", printed)
 	code, printed = n.enter(commands[1])
 	require.Zero(t, code, printed)
-	require.Regexp(t, `plans +PUT /prod +unknown`, printed)
-	code, printed = n.enter(commands[3])
+	code, printed = n.enter(printed[strings.LastIndex(printed, "\n  "):])
 	require.Zero(t, code, printed)
-	effect := strings.Fields(printed[strings.Index(printed, "RESOLUTION"):])[1]
-	code, printed = n.enter(`forgeyard concurrency resolve acme/environment:prod --effect ` + effect + ` --outcome failed --seen "no plan" --reopen "first try"`)
+	require.Contains(t, printed, "the outcome of PUT /prod at provider plans")
+	reopen := regexp.MustCompile(`forgeyard .*reopen .*`).FindString(printed)
+	code, printed = n.enter(strings.Replace(reopen, "succeeded|failed", "failed", 1))
 	require.Zero(t, code, printed)
 	code, printed = n.enter(deploy)
 	require.Zero(t, code, printed)

@@ -79,7 +79,7 @@ func TestARefusedRunNamesTheCommandThatExplainsIt(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		const prod, db = "acme/environment:prod", "acme/migration:db"
 		explained := func(lastLine string) string {
-			command := regexp.MustCompile("`forgeyard (concurrency explain [0-9A-Z]{26})`").FindStringSubmatch(lastLine)
+			command := regexp.MustCompile("`forgeyard (explain [0-9A-Z]{26})`").FindStringSubmatch(lastLine)
 			require.NotNil(q.t, command, lastLine)
 			return q.types(0, command[1])
 		}

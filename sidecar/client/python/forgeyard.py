@@ -111,7 +111,7 @@ def _describe_holder(summary: _Message) -> str:
 def _build_refusal(scope: str, event: _Message) -> Error:
     """Return the error for the last event of a request that was not granted."""
     reason, detail = event.get("reason", ""), event.get("detail", "")
-    advice = f"See `forgeyard concurrency explain {event.get('request', scope)}`"
+    advice = f"See `forgeyard explain {event.get('request', scope)}`"
     if reason == "authority-unreachable":
         return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason)
     if "holder" in event and reason in ("refused", "wait-timeout"):

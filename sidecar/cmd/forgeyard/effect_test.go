@@ -151,7 +151,7 @@ func TestAnEffectIsRefusedWhenItsScopeIsNotOwned(t *testing.T) {
 	code, line := startEffect(t, s, h, nil, "touch", mark).end()
 	require.Contains(t, []int{cli.ExitLost, cli.ExitRefused}, code, line) // it is forgotten after a moment
 	require.Contains(t, line, `forgeyard: begin "push" of "git": `)
-	require.Contains(t, line, "; the command was not started. See `forgeyard concurrency explain ")
+	require.Contains(t, line, "; the command was not started. See `forgeyard explain ")
 	s.Stop()
 	code, _ = startEffect(t, s, h, nil, "touch", mark).end()
 	require.Equal(t, cli.ExitUnreachable, code)

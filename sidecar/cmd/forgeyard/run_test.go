@@ -46,14 +46,13 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 	}{
 		"busy for the whole wait": {busy, []string{"--wait", "300ms"}, nil, cli.ExitWaitTimeout,
 			"forgeyard: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; its node is alive. " +
-				"Wait longer (--wait), or see `forgeyard concurrency explain ID`", "wait-timeout"},
+				"Wait longer (--wait), or see `forgeyard explain ID`", "wait-timeout"},
 		"busy without a wait": {busy, nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
 		"others go first": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "others wait for it, and go first"})
 		}, nil, nil, cli.ExitWaitTimeout, "forgeyard: acme/environment:prod was not granted: the scope is busy: others wait for it, and go first. Wait longer (--wait)", "wait-timeout"},
 		"blocked": {blocked(lease.ScopeBlocked), nil, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended with 1 unknown effect. " +
-			"See why with `forgeyard concurrency evidence acme/environment:prod`. " +
-			"To reopen the scope, begin with `forgeyard concurrency reconcile acme/environment:prod --reason TEXT`. `forgeyard concurrency explain ID` shows this refusal", "blocked"},
+			"See `forgeyard explain ID`", "blocked"},
 		"blocked while somebody reconciles it": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Reject(parse(t, prod), lease.Answer{
 				Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "lease X ended: expired",
@@ -64,7 +63,7 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 		"waited for too long": {blocked(lease.WaitOver), nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
 		"replaced by another": {blocked(lease.ReplacedByNewer), nil, nil, cli.ExitSuperseded, "forgeyard: acme/environment:prod was not granted: superseded: ", "superseded"},
 		"full queue":          {blocked(lease.QueueFull), nil, nil, cli.ExitRefused, "forgeyard: acme/environment:prod was not granted: queue-full: ", "queue-full"},
-		"refused":             {blocked(lease.NeverFits), nil, nil, cli.ExitRefused, "See `forgeyard concurrency explain ID`", "never-fits"},
+		"refused":             {blocked(lease.NeverFits), nil, nil, cli.ExitRefused, "See `forgeyard explain ID`", "never-fits"},
 		"frozen": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "by person:ann until noon: holidays"})
 		}, nil, nil, cli.ExitRefused, "forgeyard: acme/environment:prod was not granted: frozen by person:ann until noon: holidays. See ", "refused"},
@@ -112,7 +111,7 @@ func TestRunRefusesMalformedArguments(t *testing.T) {
 		"no command":     {[]string{"run", "--scope", prod}, "give it after the flags"},
 		"no scope":       {[]string{"run", "--", "true"}, "--scope: must be given before the command, as tenant/kind:name"},
 		"scope twice":    {[]string{"run", "--scope", prod, "--scope", prod, "--", "true"}, `--scope "acme/environment:prod": is given twice; --units asks for more of it`},
-		"scope":          {[]string{"run", "--scope", "prod", "--", "true"}, `--scope: scope: scope "prod": must read tenant/kind:name`},
+		"scope":          {[]string{"run", "--scope", "prod", "--", "true"}, `--scope "prod": must read tenant/kind:name`},
 		"holder":         {[]string{"run", "--scope", prod, "--holder", "web", "--", "true"}, `--holder "web": must read kind:id`},
 		"holder's kind":  {[]string{"run", "--scope", prod, "--holder", "robot:r", "--", "true"}, `--holder "robot:r": the kind must be one of [run job-attempt `},
 		"holder's id":    {[]string{"run", "--scope", prod, "--holder", "run:" + strings.Repeat("x", 201), "--", "true"}, `: must have at most 200 characters`},

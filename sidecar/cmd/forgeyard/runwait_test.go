@@ -71,7 +71,7 @@ func TestFC25_CtrlCOnATerminalEndsTheWaitAndLeavesACleanLine(t *testing.T) {
 	// The shell stays: what is written just before a session ends can be lost.
 	o := startOnTerminal(t, "sh", "-c", `trap : INT; "$@"; echo code $?; read name`, "sh", "env", "TERM=xterm", "CI=", self, "run", "--socket", s.Socket, "--scope", prod, "--wait", "2h", "--", "touch", mark)
 	o.see("waiting up to 2h: acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; its node is alive")
-	o.see("the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain acme/environment:prod`")
+	o.see("the command has not been started; press Ctrl-C to give up, or see `forgeyard explain ")
 	o.see("forgeyard: next in the queue")
 	o.types("\x03")
 	require.Regexp(t, `^forgeyard: waited \d+s of 2h, held for \d+h.*\r\x1b\[K\x1b\[A\r\x1b\[Kforgeyard: interrupted while waiting`, o.see("interrupted"))

@@ -43,7 +43,7 @@ func (e *refusedError) Error() string {
 		} else {
 			text += "; its node is silent, and the scope becomes free when the lease expires"
 		}
-		text += ". Wait for it (wait), or see `forgeyard concurrency explain " + ev.GetScope() + "`"
+		text += ". Wait for it (wait), or see `forgeyard explain " + ev.GetScope() + "`"
 	}
 	return text
 }

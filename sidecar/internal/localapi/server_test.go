@@ -141,7 +141,7 @@ func TestFC85_RefusalNamesHolderEpochSinceLivenessAndWhatToDo(t *testing.T) {
 	}
 	require.NoError(t, json.Unmarshal([]byte(text), &problem))
 	require.Equal(t, "acme/environment:prod is held by deployment:web-42 on node node-b with epoch 1099511627777 since 15:04:05 UTC; "+
-		"its node is alive. Wait for it (wait), or see `forgeyard concurrency explain acme/environment:prod`", problem.Message)
+		"its node is alive. Wait for it (wait), or see `forgeyard explain acme/environment:prod`", problem.Message)
 }
 
 func TestStreamHoldTellsEveryChangeUpToItsRelease(t *testing.T) {

@@ -88,7 +88,7 @@ func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
 		line := fmt.Sprintf("forgeyard concurrency reopen %s --epoch %d", s.GetScope(), s.GetEpoch())
 		for _, e := range s.GetClosure().GetCalls() {
-			a.Say("%s: nobody knows the outcome of %s to %s, sent at %s", s.GetScope(), e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))
+			a.Say("%s: %s", s.GetScope(), describeUnknownEffect(e))
 			line += " --effect " + e.GetId() + " --outcome succeeded|failed"
 		}
 		if len(s.GetClosure().GetCalls()) > 0 {

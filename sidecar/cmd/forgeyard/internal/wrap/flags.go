@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
@@ -39,6 +40,19 @@ func EndFlagsAtCommand(cmd *cobra.Command) {
 		}
 		return &cli.ExitError{Code: cli.ExitUsage, Text: text}
 	})
+}
+
+// ParseScopeFlag reads a value of --scope. Its error names the flag.
+func ParseScopeFlag(text string) (scope.Scope, error) {
+	s, err := scope.Parse(text)
+	invalid, ok := errors.AsType[*scope.InvalidError](err)
+	switch {
+	case !ok:
+		return s, err
+	case invalid.Field == "scope":
+		return s, fmt.Errorf("--scope %.200q: %s", text, invalid.Allowed)
+	}
+	return s, fmt.Errorf("--scope: %s %.200q: %s", invalid.Field, invalid.Value, invalid.Allowed)
 }
 
 // IsMisleadingRune reports whether a name must not have the character: it ends a line, changes the

@@ -80,5 +80,5 @@ func (u *effectRun) adviceForRefusal(err *client.RefusedError) string {
 	case gate.CodeUncertain:
 		return "See `forgeyard sidecar status`"
 	}
-	return fmt.Sprintf("See `forgeyard concurrency explain %s`", scope)
+	return fmt.Sprintf("See `forgeyard explain %s`", scope)
 }

@@ -59,8 +59,8 @@ func parseScopesAndCheckLineage(names []string, lineage string) ([]scope.Scope, 
 	scopes := make([]scope.Scope, len(names))
 	for i, name := range names {
 		var err error
-		if scopes[i], err = scope.Parse(name); err != nil {
-			return nil, fmt.Errorf("--scope: %w", err)
+		if scopes[i], err = wrap.ParseScopeFlag(name); err != nil {
+			return nil, err
 		}
 	}
 	return scopes, wrap.CheckName("--lineage", lineage)

@@ -99,7 +99,7 @@ func (p *waitProgress) printReasonIfChanged() {
 	p.printWaitLine(what)
 	if p.live {
 		if first {
-			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard concurrency explain %s`\n", cmp.Or(p.request.firstName(), p.event.Place.Request))
+			fmt.Fprintf(p.out, "forgeyard: the command has not been started; press Ctrl-C to give up, or see `forgeyard explain %s`\n", cmp.Or(p.event.Place.Request, p.request.firstName()))
 		}
 		p.drawStatusLines()
 	}

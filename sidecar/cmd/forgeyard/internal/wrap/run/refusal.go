@@ -39,18 +39,9 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 	case strings.HasPrefix(err.Detail, foreignTenant): // `explain` would not find the scope
 		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, foreignTenant))
 	case err.Reason != string(ownership.Blocked):
-		return fmt.Sprintf("%s was not granted: %s. See `forgeyard concurrency explain %s`", a, reasonToPhrase.Replace(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, reasonToPhrase.Replace(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
 	case len(a.scopes) != 1: // the response does not say which of them is closed
-		return fmt.Sprintf("%s was not granted: %s. `forgeyard concurrency blocked` lists the closed scopes%s", a, err.Detail, formatExplainHint(err))
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, err.Detail, cmp.Or(err.Request, err.Scope))
 	}
-	return fmt.Sprintf("%s is %s. See why with `forgeyard concurrency evidence %[1]s`. "+
-		"To reopen the scope, begin with `forgeyard concurrency reconcile %[1]s --reason TEXT`%[3]s", err.Scope, err.Detail, formatExplainHint(err))
-}
-
-// formatExplainHint names the command that shows this refusal later.
-func formatExplainHint(err *client.RefusedError) string {
-	if err.Request == "" {
-		return ""
-	}
-	return ". `forgeyard concurrency explain " + err.Request + "` shows this refusal"
+	return fmt.Sprintf("%s is %s. See `forgeyard explain %s`", err.Scope, err.Detail, cmp.Or(err.Request, err.Scope))
 }

@@ -109,9 +109,9 @@ func (f *runFlags) parseScopes(a *scopeRequest) error {
 		return fmt.Errorf("--scope: is given %d times, must be given at most %d times", len(f.scopes), lease.MaxScopes)
 	}
 	for i, w := range f.scopes {
-		s, err := scope.Parse(w.scope)
+		s, err := wrap.ParseScopeFlag(w.scope)
 		if err != nil {
-			return fmt.Errorf("--scope: %w", err)
+			return err
 		}
 		if slices.Contains(a.scopes, s) {
 			return fmt.Errorf("--scope %q: is given twice; --units asks for more of it", w.scope)

@@ -130,7 +130,7 @@ func (r *scopeRun) finishWaitTimeout(err error, scope string) error {
 	if errors.As(err, &refused) {
 		text = scope + " was not granted: " + reasonToPhrase.Replace(refused.Detail)
 	}
-	return r.finishWithStatus(cli.ExitWaitTimeout, "wait-timeout", fmt.Sprintf("%s. Wait longer (--wait), or see `forgeyard concurrency explain %s`", text, cmp.Or(r.status.Request, scope)))
+	return r.finishWithStatus(cli.ExitWaitTimeout, "wait-timeout", fmt.Sprintf("%s. Wait longer (--wait), or see `forgeyard explain %s`", text, cmp.Or(r.status.Request, scope)))
 }
 
 // finishNotStarted maps what happened between the grant and the start of the command to its code.

@@ -1,0 +1,144 @@
+package scenario_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/places"
+)
+
+// runAsJob runs a shell script with the sidecar s and without an operator's file.
+func (b *bench) runAsJob(s *cluster.Sidecar, code int, script string) string {
+	b.t.Helper()
+	if places.Of(nil).OperatorConfig() != "" {
+		b.t.Skip("this machine has an operator's file, which is found first")
+	}
+	cmd := exec.CommandContext(within(b.t, waitTimeout), "sh", "-ec", script)
+	cmd.Env = []string{"PATH=" + b.opts.Bin + string(filepath.ListSeparator) + os.Getenv("PATH"), places.SocketVariable + "=" + s.Socket}
+	out, _ := cmd.CombinedOutput() // the exit code is compared
+	require.Equal(b.t, code, cmd.ProcessState.ExitCode(), "%s\n%s", script, out)
+	return string(out)
+}
+
+func findRequestID(t *testing.T, message string) string {
+	t.Helper()
+	found := regexp.MustCompile("`forgeyard explain (\\w{26})`").FindStringSubmatch(message)
+	require.NotNil(t, found, message)
+	return found[1]
+}
+
+func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
+	onBoth(t, func(q *queue) {
+		const prod, explain = "acme/environment:prod", "forgeyard concurrency explain "
+		own, other := q.nodes[0], q.nodes[1]
+		q.runs(1, "", "--scope", prod, "--holder", "run:web").started()
+		refused := findRequestID(q.t, q.b.runAsJob(own, 113, "forgeyard run --scope "+prod+" true"))
+		require.Regexp(q.t, `(?s)refused at .*: busy\n.*└─ run:web on node-b, holder of `+prod, q.b.runAsJob(own, 0, explain+refused))
+		waiting := q.runs(0, "", "--scope", prod, "--wait", "1h").request()
+		require.Contains(q.t, q.b.runAsJob(own, 0, explain+waiting), "position 1")
+		require.Contains(q.t, q.b.runAsJob(own, 0, `forgeyard run --scope acme/custom:x sh -c '`+explain+`$FORGEYARD_LEASE'`), "was granted acme/custom:x")
+
+		for _, id := range []string{refused, waiting, ulid.Make().String()} {
+			require.Equal(q.t, `forgeyard: id "`+id+`": the authority has no request or lease of node node-b with this id. `+
+				"Run the command on the machine of the job, or as an operator (--config)\n", q.b.runAsJob(other, 1, explain+id))
+		}
+		require.Contains(q.t, q.b.runAsJob(own, 1, explain+prod), "A job needs no such file for `forgeyard explain ID`")
+	})
+}
+
+// The holder of the job's scope waits for a scope of another tenant, and for one that the job's node may not acquire.
+func TestAJobLearnsNothingOfScopesThatItsNodeCannotAcquire(t *testing.T) {
+	t.Parallel()
+	const prod, foreign, denied, explain = "acme/environment:prod", "globex/environment:secret", "acme/migration:secret", "forgeyard concurrency explain "
+	b := start(t, "sqlite")
+	require.NoError(t, b.authority.Reconfigure("nodes", []any{map[string]any{"match": "runner", "acquire": []string{"acme/environment:*"}}}))
+	b.shows(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
+	runner := b.sidecar(cluster.SidecarConfig{Node: "runner", Session: patient()})
+	shared := b.sidecar(cluster.SidecarConfig{Node: "shared", Session: patient(), Tenants: []string{"acme", "globex"}})
+	outer := b.runs(shared, "", "$FORGEYARD_LINEAGE", "--scope", prod, "--holder", "run:web").started()
+	for _, s := range []string{foreign, denied} {
+		b.runs(shared, "", "", "--scope", s, "--holder", "run:secret").started()
+		b.runs(shared, outer, "", "--scope", s, "--wait", "1h").request()
+	}
+	id := b.runs(runner, "", "", "--scope", prod, "--wait", "1h").request()
+	all := b.operate("concurrency", "explain", id)
+	require.Contains(t, all, foreign)
+	require.Contains(t, all, denied)
+
+	require.Regexp(t, `run:web on shared, holder of .*\n +└─ jobs on a scope that you cannot see`, b.runAsJob(runner, 0, explain+id))
+	require.NotRegexp(t, "secret|globex", b.runAsJob(runner, 0, explain+id+" -o json"))
+}
+
+func TestTheAuthorityRecordsThatNoRequestOfARunWasFenced(t *testing.T) {
+	t.Parallel()
+	const unfenced = "its sidecar fenced no request"
+	q := startQueue(t, "sqlite")
+	for name, c := range map[string]struct {
+		script, prints string
+		recorded       bool
+	}{
+		"write": {`forgeyard run -v --scope $S sh -c 'curl -sf -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/a"'`, "fenced requests: 1\n", false},
+		"read":  {`forgeyard run -v --scope $S sh -c 'curl -s "$FORGEYARD_URL_PLANS/plans/a"'`, "fenced requests: 0. ", true},
+		"typo":  {`forgeyard run --scope $S sh -c 'curl -s -X PUT "${FORGEYARD_URL_PLANS%s}/plans/a"'`, "this hold can use plans", true},
+		"steps": {`eval "$(forgeyard acquire --scope $S --for 1h)"; forgeyard sidecar status; forgeyard release`, "providers +plans\n", true},
+	} {
+		s := "acme/environment:" + name
+		require.Regexp(t, c.prints, q.b.runAsJob(q.nodes[0], 0, "S="+s+"; "+c.script))
+		if explained := q.b.operate("concurrency", "explain", s); c.recorded {
+			require.Contains(t, explained, "released: "+unfenced)
+		} else {
+			require.NotContains(t, explained, unfenced)
+		}
+	}
+}
+
+func TestATenantListsItsScopes(t *testing.T) {
+	t.Parallel()
+	const prod, held, kept, blocked = "acme/environment:prod", "acme/environment:held", "acme/environment:kept", "acme/environment:blocked"
+	b := startWith(t, "sqlite", map[string]any{"version": 1})
+	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Tenants: []string{"acme", "globex"}})
+	run := func(code int, args string) string { return b.runAsJob(s, code, "forgeyard run "+args) }
+	holder := b.runs(s, "", "", "--scope", held)
+	holder.started()
+	waiter := b.runs(s, "", "", "--scope", held, "--wait", "1h")
+	waiter.request()
+	run(0, "--scope "+kept+" --lineage p --keep-for 1h true")
+	run(137, "--scope "+blocked+" sh -c 'kill -9 $$'")
+	explained := b.runAsJob(s, 0, "forgeyard concurrency explain "+findRequestID(t, run(118, "--scope "+blocked+" true")))
+	require.Contains(t, explained, "\n  forgeyard blocked --scope "+blocked+"\n")
+
+	require.NoError(t, b.authority.Reconfigure("policy", map[string]any{"version": 2, "scopes": []string{prod, "acme/environment:preview-*"}}))
+	b.shows("forgeyard_policy_version 2")
+	run(0, "--scope "+prod+" --scope acme/environment:preview-7 --scope globex/environment:any true")
+	for _, scopes := range []string{"acme/environment:prdo", "acme/environment:preview-7 --scope acme/environment:prdo"} {
+		require.Contains(t, run(117, "--wait 1h --scope "+scopes+" true"), `"acme/environment:prdo": is not listed in policy.scopes; did you mean `+prod+"?")
+	}
+	code, said := b.forgeyard(s, "concurrency", "preview", "acme/environment:prdo")
+	require.Equal(t, 1, code, said)
+	require.Contains(t, said, "did you mean "+prod)
+
+	holder.ends(0)
+	waiter.started()
+	waiter.ends(0)
+	run(0, "--scope "+kept+" --lineage p --if-kept true")
+	require.Contains(t, run(117, "--scope acme/environment:prdo --lineage p --if-kept true"), "not-kept")
+	require.Contains(t, b.operate("concurrency", "blocked"), "the command `sh` was killed; its outcome is unknown")
+	b.operate("concurrency", "reconcile", blocked, "--reason", "it is no longer used")
+	for _, unlisted := range []string{held, kept} {
+		require.Contains(t, run(117, "--scope "+unlisted+" true"), "is not listed")
+	}
+
+	require.NoError(t, b.authority.Reconfigure("devices", []any{map[string]any{"scope": "acme/device:rack-1", "labels": map[string]any{"model": "a"}}}))
+	b.shows(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
+	require.Contains(t, run(117, "--scope acme/device:rack-2 true"), "is not listed")
+	run(0, "--scope acme/device:rack-1 true")
+	tenantOnly := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()}) // --any needs a node of one tenant
+	b.runAsJob(tenantOnly, 0, "forgeyard run --any model=a true")
+}
