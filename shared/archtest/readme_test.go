@@ -65,16 +65,41 @@ func TestTheGoCodeOfTheManualCompiles(t *testing.T) {
 	}
 }
 
-// compile checks a program with the packages of this module.
+func TestTheExamplesCompileOutsideTheCheckout(t *testing.T) {
+	t.Parallel()
+	files, err := filepath.Glob(filepath.Join("..", "..", "docs", "examples", "*", "main.go"))
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
+	for _, file := range files {
+		program, err := os.ReadFile(file)
+		require.NoError(t, err)
+		compile(t, file, string(program))
+	}
+}
+
+// compile checks a program in a module of its own, which requires this one.
 func compile(t *testing.T, page, program string) {
 	t.Helper()
-	file := filepath.Join(t.TempDir(), "main.go")
-	require.NoError(t, os.WriteFile(file, []byte(program), 0o600))
-	vet := exec.Command("go", "vet", file)
-	vet.Dir = filepath.Join("..", "..")
-	vet.Env = append(os.Environ(), "CGO_ENABLED=0") // as in the Makefile, so that nothing compiles twice
-	out, err := vet.CombinedOutput()
-	require.NoError(t, err, "%s: %s\n%s", page, out, program)
+	const module = "github.com/forgeyard/concurrency"
+	root, err := filepath.Abs(filepath.Join("..", ".."))
+	require.NoError(t, err)
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "main.go"), []byte(program), 0o600))
+	for _, name := range []string{"go.mod", "go.sum"} { // the same versions, so that nothing is downloaded
+		text, err := os.ReadFile(filepath.Join(root, name))
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), text, 0o600))
+	}
+	for _, args := range [][]string{
+		{"mod", "edit", "-module=example.com/reader", "-require=" + module + "@v0.0.0", "-replace=" + module + "=" + root},
+		{"vet", "."},
+	} {
+		cmd := exec.Command("go", args...)
+		cmd.Dir = dir
+		cmd.Env = append(os.Environ(), "CGO_ENABLED=0") // as in the Makefile, so that nothing compiles twice
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s: %s\n%s", page, out, program)
+	}
 }
 
 // testedCode is the text of all test files.
