@@ -61,7 +61,7 @@ func (c Config) Explain(request string) (string, error) {
 		e.writeLine("upgrade", "may become a tunnel, which is one effect and lasts as long as the hold")
 	}
 	if len(op.Links) > 0 {
-		e.writeLine("links", "addresses in %s of the answer lead back to the proxy", strings.Join(op.Links, ", "))
+		e.writeLine("links", "addresses in %s of the response lead back to the proxy", strings.Join(op.Links, ", "))
 	}
 	if op.Note != "" {
 		e.writeLine("note", "%s", op.Note)
@@ -123,11 +123,11 @@ func (e *explanation) writeKind() {
 func (e *explanation) writeIdempotencyToken(signed []route.Signature) {
 	t := e.op.Token
 	if t.Header == "" {
-		e.writeLine("token", "%s, from the effect's id; nothing says that the provider recognises a repeat by it", proxy.HeaderKey)
+		e.writeLine("token", "%s, from the effect's id; nothing says that the provider recognises a retry by it", proxy.HeaderKey)
 	} else {
 		e.writeLine("token", "%s, from the effect's id, at most %d characters; known to the provider for %s", t.Header, t.MaxLength, moment.Short(t.Lifetime))
 		if t.Replays {
-			e.writeLine("", "a repeat is sent, and the provider gives its first answer again")
+			e.writeLine("", "a retry is sent, and the provider gives its first response again")
 		}
 		if len(t.Account) > 0 {
 			e.writeLine("", "it counts for one account, which these name: %s", strings.Join(t.Account, ", "))
@@ -166,7 +166,7 @@ func (e *explanation) writePrecondition() {
 func (e *explanation) writeProbe() {
 	p := e.op.Probe
 	if len(p.Answers) == 0 {
-		e.writeLine("probe", "none: people find out")
+		e.writeLine("probe", "none: an operator checks")
 		return
 	}
 	path, _ := p.Path.Fill(func(at route.Place) (string, bool) {

@@ -69,7 +69,7 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	}()
 	err := s.serve(life)
 	if life.Err() != nil && !s.isServing.Load() { // the job ended before the node had enrolled
-		s.log.Warn("the job is over, and the sidecar has not served it", zap.Error(err))
+		s.log.Warn("the job has ended, and the sidecar has not served it", zap.Error(err))
 		err = nil
 	}
 	end()

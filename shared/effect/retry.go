@@ -81,7 +81,7 @@ func Again(e Effect, t Terms, p Probe, now time.Time) Ruling {
 func ruleOnUnknownEffect(e Effect, t Terms, p Probe, now time.Time) Ruling {
 	class := t.At(now.Sub(e.StartedAt))
 	if class != Idempotent && class != ProviderIdempotent && class != InspectBeforeRetry {
-		return Ruling{Next: Ask, Why: "the operation is manual-only: a probe informs a person, and settles nothing"}
+		return Ruling{Next: Ask, Why: "the operation is manual-only: a probe informs an operator, and settles nothing"}
 	}
 	switch p.Seen {
 	case Applied:
@@ -95,7 +95,7 @@ func ruleOnUnknownEffect(e Effect, t Terms, p Probe, now time.Time) Ruling {
 		}
 	case Differs:
 		if class != ProviderIdempotent { // which finds out by itself
-			return Ruling{Next: Ask, Why: "the provider has something else, and a repeat might undo a later change"}
+			return Ruling{Next: Ask, Why: "the provider has something else, and a retry might undo a later change"}
 		}
 	}
 	return rulingWithoutProof(class, t)
@@ -104,13 +104,13 @@ func ruleOnUnknownEffect(e Effect, t Terms, p Probe, now time.Time) Ruling {
 func rulingWithoutProof(class Safety, t Terms) Ruling {
 	switch {
 	case class == Idempotent:
-		return Ruling{Next: Repeat, Why: "a repeat has no further effect"}
+		return Ruling{Next: Repeat, Why: "a retry has no further effect"}
 	case class == ProviderIdempotent:
 		return Ruling{Next: Repeat, Why: "the provider recognises the token"}
 	case t.Safety == ProviderIdempotent:
 		return Ruling{Next: Inspect, Why: "the provider may have forgotten the token"}
 	}
-	return Ruling{Next: Inspect, Why: "a repeat could have the effect twice"}
+	return Ruling{Next: Inspect, Why: "a retry could have the effect twice"}
 }
 
 // keyMargin is the part of a key's lifetime, one in so many, that is not used:

@@ -115,7 +115,7 @@ func (h *Hold) hasEnded() bool {
 func (h *Hold) markSidecarUnreachable() Event {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.event.Reason, h.event.Detail, h.event.Place = ownership.AuthorityUnreachable, "the sidecar does not answer", ownership.Place{}
+	h.event.Reason, h.event.Detail, h.event.Place = ownership.AuthorityUnreachable, "the sidecar does not respond", ownership.Place{}
 	if h.owned {
 		h.event.State = ownership.Uncertain
 	}

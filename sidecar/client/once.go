@@ -146,7 +146,7 @@ const withdrawTimeout = 10 * time.Second
 func (c *Client) withdrawExecution(e *Execution) {
 	ctx, giveUp := context.WithTimeout(context.Background(), withdrawTimeout)
 	defer giveUp()
-	missed := idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller missed the answer"}
+	missed := idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller missed the response"}
 	_ = e.Complete(ctx, missed, true) // usually there is nothing to withdraw
 }
 

@@ -244,7 +244,7 @@ func TestI6_NothingIsAccountedForWhileACallRuns(t *testing.T) {
 	b.returned(expired(l))
 	b.beats() // those of the former session too
 	require.Zero(t, b.link.asked(accounts), "it is in flight")
-	b.journal.Settle(e.ID, effect.Unknown, "no answer: cut", 0)
+	b.journal.Settle(e.ID, effect.Unknown, "no response: cut", 0)
 	permit.Done()
 	b.advance(b.budget.Interval)
 	b.beats()

@@ -469,7 +469,7 @@ func TestAWaiterHearsThatTheAuthorityIsAway(t *testing.T) {
 	require.Empty(t, parked(b.term(key)), "one lost heartbeat is no news")
 	b.eventually(func() bool {
 		b.advance(b.budget.Interval)
-		return parked(b.term(key)) == "the authority does not answer; it keeps the place in the queue"
+		return parked(b.term(key)) == "the authority does not respond; it keeps the place in the queue"
 	}, "the waiter was told nothing")
 
 	b.interval()

@@ -76,7 +76,7 @@ func TestFC11_AReleaseWaitsForWhatRuns(t *testing.T) {
 	b.advance(b.budget.Interval)
 	b.beats()
 	require.Zero(t, b.link.asked(releases), "it is in flight: the lease is kept")
-	b.journal.Settle(e.ID, effect.Unknown, "no answer: timeout", 0)
+	b.journal.Settle(e.ID, effect.Unknown, "no response: timeout", 0)
 	permit.Done()
 	r := b.link.next(releases).command.Release
 	require.Equal(t, 1, r.Unknown)

@@ -8,7 +8,7 @@ import (
 )
 
 // errTimeout ends an attempt that got no response in time, from the disk or from the authority.
-var errTimeout = errors.New("no answer in time")
+var errTimeout = errors.New("no response in time")
 
 // heartbeat renews the session. Each one waits for a write, so a node with a stalled disk loses its
 // leases by itself.

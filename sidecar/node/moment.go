@@ -36,7 +36,7 @@ func (m Moment) uncertaintyReason() (ownership.Reason, string) {
 func (m Moment) describeDelay() string {
 	switch m.Delayed {
 	case ownership.StoodStill:
-		return "the sidecar stood still; it was stopped, or its machine was paused or overloaded"
+		return "the sidecar did not run; it was stopped, or its machine was paused or overloaded"
 	case ownership.SlowDisk:
 		return "the sidecar could not write to its data directory in time"
 	}

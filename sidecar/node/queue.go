@@ -21,7 +21,7 @@ const (
 const queuePollStagger = 150 * time.Millisecond
 
 // authorityDownDetail is shown to waiting callers while the authority does not respond.
-const authorityDownDetail = "the authority does not answer; it keeps the place in the queue"
+const authorityDownDetail = "the authority does not respond; it keeps the place in the queue"
 
 // queue follows the requests that wait in the authority's queues. A grant, or why there will be
 // none, comes with a set.

@@ -64,7 +64,7 @@ func (n *requests) onWaitTimeout(r *request) {
 	holder := r.holds[0].term.Successor
 	switch noResponse := r.queueState == unqueued && !r.behindQueued && holder == nil; {
 	case r.hasAnyGrant() && r.Claims && !r.callerClaimed:
-		n.failRequest(r, ownership.WaitTimeout, "its turn came, but the waiting process stood still and did not take the scope in time", nil)
+		n.failRequest(r, ownership.WaitTimeout, "its turn came, but the waiting process was paused and did not claim the scope in time", nil)
 	case r.hasAnyGrant():
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority granted the scope and did not confirm the claim in time"+reasonSuffix(n.session.siteWaitReason), nil)
 	case n.session.siteWaitReason != "": // not busy: a replica without its database says the same
@@ -74,9 +74,9 @@ func (n *requests) onWaitTimeout(r *request) {
 	case noResponse && n.session.connected && r.holds[0].term.RetryAt != 0:
 		n.failRequest(r, ownership.WaitTimeout, r.holds[0].term.Detail, nil)
 	case noResponse:
-		n.failRequest(r, ownership.AuthorityUnreachable, "the authority did not answer in time; check `forgeyard sidecar status`", nil)
+		n.failRequest(r, ownership.AuthorityUnreachable, "the authority did not respond in time; check `forgeyard sidecar status`", nil)
 	case !n.session.connected:
-		n.failRequest(r, ownership.AuthorityUnreachable, "the authority does not answer, so the state of the scope is unknown; check `forgeyard sidecar status`", holder)
+		n.failRequest(r, ownership.AuthorityUnreachable, "the authority does not respond, so the state of the scope is unknown; check `forgeyard sidecar status`", holder)
 	case isWaitingForDomain(r.holds[0].term.Place):
 		n.failRequest(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait: "+r.holds[0].term.Place.Parked, nil)
 	case holder == nil: // a pause after a restore, for example

@@ -49,7 +49,7 @@ func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 		require.Equal(t, "7\n7\n7\n7\n7\n6\nown", p.output())
 		var said []string
 		for line := range strings.Lines(p.stderr()) {
-			what, _, _ := strings.Cut(strings.TrimPrefix(line, "forgeyard: "), ": with --confine only the sidecar answers")
+			what, _, _ := strings.Cut(strings.TrimPrefix(line, "forgeyard: "), ": with --confine only the sidecar is reachable")
 			said = append(said, strings.TrimSuffix(what, ". If that is a service of this machine"))
 		}
 		require.Equal(t, []string{

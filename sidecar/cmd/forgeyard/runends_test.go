@@ -77,7 +77,7 @@ func TestACommandThatIgnoresTermLearnsWhatItsTimeWasOverFor(t *testing.T) {
 type replayed struct {
 	pb.UnimplementedLocalServiceServer
 	events chan *pb.HoldEvent
-	away   bool // the authority does not answer
+	away   bool // the authority does not respond
 }
 
 // Hold implements pb.LocalServiceServer.

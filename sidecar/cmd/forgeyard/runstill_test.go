@@ -73,6 +73,6 @@ func TestFC15_ARunThatStandsStillWhenItIsGrantedGetsNothing(t *testing.T) {
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGCONT))
 	code, line := p.end()
 	require.Equal(t, cli.ExitWaitTimeout, code, line)
-	require.Contains(t, line, "its turn came, but the waiting process stood still and did not take the scope in time")
+	require.Contains(t, line, "its turn came, but the waiting process was paused and did not claim the scope in time")
 	require.NoFileExists(t, mark)
 }

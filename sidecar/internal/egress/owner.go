@@ -79,7 +79,7 @@ func (q sockDiagRequest) roundTrip() (a sockDiagResponse, err error) {
 	}
 	n, from, err := unix.Recvfrom(fd, text[:cap(text)], 0)
 	if sender, ok := from.(*unix.SockaddrNetlink); err != nil || !ok || sender.Pid != 0 {
-		return a, errors.Join(errors.New("no answer of the kernel"), err)
+		return a, errors.Join(errors.New("no response from the kernel"), err)
 	}
 	_, err = binary.Decode(text[:n], binary.NativeEndian, &a)
 	return a, err

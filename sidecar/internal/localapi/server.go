@@ -122,7 +122,7 @@ func Listen(path string) (net.Listener, error) {
 			conn.Close()
 		}
 		if err == nil || os.IsTimeout(err) { // a busy one has a full queue
-			return nil, fmt.Errorf("listen on %s: another process answers there", path)
+			return nil, fmt.Errorf("listen on %s: another process listens there", path)
 		}
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {

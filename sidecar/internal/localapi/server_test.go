@@ -28,7 +28,7 @@ func TestSocketIsPrivateAndNotTakenFromALivingOne(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 	_, err = localapi.Listen(path)
-	require.ErrorContains(t, err, "another process answers there")
+	require.ErrorContains(t, err, "another process listens there")
 	require.NoError(t, first.Close()) // the file stays, as after kill -9
 	syscall.ForkLock.RLock()          // a program that another test starts has the socket open until then
 	//lint:ignore SA2001 it only waits
@@ -54,7 +54,7 @@ func TestABusySidecarKeepsItsSocket(t *testing.T) {
 	require.NoError(t, err)
 	defer waits.Close()
 	_, err = localapi.Listen(path)
-	require.ErrorContains(t, err, "another process answers there")
+	require.ErrorContains(t, err, "another process listens there")
 }
 
 // Another sidecar has published itself there, for want of one that is configured to
@@ -71,7 +71,7 @@ func TestAPublishedLinkGivesWayToASocket(t *testing.T) {
 	require.NoError(t, err)
 	defer second.Close()
 	_, err = localapi.Listen(other)
-	require.ErrorContains(t, err, "another process answers there", "the other sidecar still has its own socket")
+	require.ErrorContains(t, err, "another process listens there", "the other sidecar still has its own socket")
 }
 
 func TestBadInputNamesFieldAndValueAndChangesNothing(t *testing.T) {

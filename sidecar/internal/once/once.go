@@ -113,7 +113,7 @@ func (at *attempt) hasEnded() bool { return at.Outcome.State != "" }
 
 // notExecutedOutcome returns the outcome of an attempt that no caller was told to execute.
 func notExecutedOutcome() (o idempotency.Outcome, rerun bool) {
-	return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller was gone before the answer"}, true
+	return idempotency.Outcome{State: idempotency.FailedTerminal, Ref: "it was never executed: its caller was gone before the response"}, true
 }
 
 func unknownOutcome(why string) idempotency.Outcome {

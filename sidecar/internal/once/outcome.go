@@ -60,7 +60,7 @@ func (a *Attempts) Complete(ctx context.Context, f Finding) (idempotency.Answer,
 	if durable != nil {
 		return idempotency.Answer{}, durable
 	}
-	return idempotency.Answer{Code: idempotency.Kept, Detail: "the authority does not answer; the sidecar reports the outcome when it does"}, nil
+	return idempotency.Answer{Code: idempotency.Kept, Detail: "the authority does not respond; the sidecar reports the outcome when it does"}, nil
 }
 
 // setOutcomeTrace puts the report to the authority into the trace of the caller that ends the attempt.

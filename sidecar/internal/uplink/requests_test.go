@@ -181,7 +181,7 @@ func TestFC57_LateRepliesAreDropped(t *testing.T) {
 	require.Equal(t, 3*time.Second, got.got.Remaining)
 }
 
-// An unexpected kind of answer than was asked for decides nothing: taken as a
+// An unexpected kind of response than was asked for decides nothing: taken as a
 // set it would be an empty one, and end every hold.
 func TestAnAnswerOfAnotherKindDecidesNothing(t *testing.T) {
 	t.Parallel()

@@ -13,7 +13,7 @@ import (
 var (
 	// errHeartbeatTimeout abandons a replica that is connected and does not respond: it is paused,
 	// or its store does not respond.
-	errHeartbeatTimeout = errors.New("a heartbeat was not answered in time")
+	errHeartbeatTimeout = errors.New("a heartbeat timed out")
 	// errNoRenewals abandons a replica that responds, but renews nothing.
 	errNoRenewals = errors.New("no heartbeat was renewed for too long")
 )

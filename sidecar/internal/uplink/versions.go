@@ -36,13 +36,13 @@ func toUpgradeError(err error) error {
 }
 
 // errUnexpectedResponse is a response of another kind than was asked for. It decides nothing.
-var errUnexpectedResponse = fmt.Errorf("%w: authority: unexpected kind of answer", keeper.ErrUnreachable)
+var errUnexpectedResponse = fmt.Errorf("%w: authority: unexpected kind of response", keeper.ErrUnreachable)
 
 // unexpectedResponseError is the error for a response of another kind than was asked for. A kind
 // that is not known here comes from a newer authority.
 func unexpectedResponseError(f *pb.DownFrame) error {
 	if f.GetBody() == nil && len(f.ProtoReflect().GetUnknown()) > 0 {
-		return toUpgradeError(&ability.OutdatedError{Side: ability.Sidecar, Unknown: "the answer of the authority"})
+		return toUpgradeError(&ability.OutdatedError{Side: ability.Sidecar, Unknown: "the response of the authority"})
 	}
 	return errUnexpectedResponse
 }

@@ -1842,7 +1842,7 @@ func (x *BeginEffectRequest) GetSupervised() bool {
 type BeginEffectResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Effect        *Effect                `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"` // started: do it now; in another state it is the stored outcome of the key: do nothing
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`   // the same for every attempt: for providers that recognise repeats
+	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`   // the same for every attempt: for providers that recognise retries
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }

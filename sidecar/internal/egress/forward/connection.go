@@ -216,7 +216,7 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	var refused *gate.Refusal
 	switch {
 	case errors.Is(err, egress.ErrClosedWithoutResponse):
-		return effect.Unknown, "the provider ended it without an answer"
+		return effect.Unknown, "the provider ended it without a response"
 	case err == nil:
 		return effect.Succeeded, ""
 	case c.written == 0 && errors.As(err, &refused):
@@ -224,5 +224,5 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	case c.written == 0:
 		return effect.Failed, "not-sent: " + egress.Cause(err)
 	}
-	return effect.Unknown, "did not end in order: " + egress.Cause(err)
+	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
 }

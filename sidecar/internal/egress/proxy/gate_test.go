@@ -339,5 +339,5 @@ func TestAnAnswerThatIsCutAtItsLimitIsUnknown(t *testing.T) {
 	require.Error(t, err)
 	e := b.settled()
 	require.Equal(t, effect.Unknown, e.State)
-	require.Contains(t, e.Reason, "cut in the middle of the answer: timeout")
+	require.Contains(t, e.Reason, "cut in the middle of the response: timeout")
 }

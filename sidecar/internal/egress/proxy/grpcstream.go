@@ -71,7 +71,7 @@ func (s *mutation) relayGRPCResponse(w http.ResponseWriter, resp *http.Response)
 	}
 	status = cmp.Or(status, resp.Trailer.Get(rpcStatus))
 	if status == "" && resp.StatusCode == http.StatusOK {
-		return effect.Attempt{Sent: effect.Partly, Cause: "the answer ended without a status"}
+		return effect.Attempt{Sent: effect.Partly, Cause: "the response ended without a status"}
 	}
 	return s.classifyGRPCResponse(resp, status)
 }
@@ -84,7 +84,7 @@ func (s *mutation) writeInterruptedTrailers(h http.Header, err error) {
 		h.Set(http.TrailerPrefix+HeaderOwnership, string(why.Code))
 	}
 	setGRPCRefusal(h, http.TrailerPrefix, &gate.Refusal{
-		Code: gate.CodeOutcomeUnknown, Detail: "the answer broke off (" + cause + "); check the service before you retry", Effect: s.life.Effect.ID,
+		Code: gate.CodeOutcomeUnknown, Detail: "the response was interrupted (" + cause + "); check the service before you retry", Effect: s.life.Effect.ID,
 	})
 }
 

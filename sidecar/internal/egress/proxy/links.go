@@ -55,7 +55,7 @@ func (l linkRewriter) rewriteLocation(address string) string {
 	}
 	if l.bypassesProxy(address) {
 		u, _ := url.Parse(address) // bypassesProxy has parsed it
-		l.p.cfg.Log.Warn("an answer contains an address outside the proxy; configure its host as an alias or as a provider",
+		l.p.cfg.Log.Warn("a response contains an address outside the proxy; configure its host as an alias or as a provider",
 			zap.String("node", l.p.cfg.Node), zap.String("provider", l.call.upstream.provider.Name), zap.String("operation", l.call.op.Name),
 			zap.String("host", u.Host), zap.Int("status", l.status))
 	}
@@ -102,7 +102,7 @@ func (l linkRewriter) rewriteJSONBody(resp *http.Response) {
 		err = errTooLarge
 	}
 	if err != nil {
-		l.p.cfg.Log.Warn("the addresses in an answer were not checked", zap.String("node", l.p.cfg.Node),
+		l.p.cfg.Log.Warn("the addresses in a response were not checked", zap.String("node", l.p.cfg.Node),
 			zap.String("provider", l.call.upstream.provider.Name), zap.String("operation", l.call.op.Name), zap.Error(err))
 	}
 	if !bytes.Equal(changed, text) {

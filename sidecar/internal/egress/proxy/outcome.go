@@ -70,7 +70,7 @@ func (s *mutation) applyOutcomeRules(rules route.Outcomes, status int, header ht
 	}
 }
 
-var errIncompleteBody = errors.New("the answer is incomplete or too long")
+var errIncompleteBody = errors.New("the response is incomplete or too long")
 
 // capturedBody is a reader that keeps what passes through it, up to maxResponseSize.
 type capturedBody struct {
@@ -98,7 +98,7 @@ func (k *capturedBody) decodedReader() io.Reader {
 	case k.encoding == "" || k.encoding == "identity" || len(k.text) == 0:
 		return bytes.NewReader(k.text)
 	case k.encoding != "gzip":
-		return errorReader{fmt.Errorf("the answer has the encoding %q", k.encoding)}
+		return errorReader{fmt.Errorf("the response has the encoding %q", k.encoding)}
 	}
 	plain, err := gzip.NewReader(bytes.NewReader(k.text))
 	if err != nil {

@@ -75,7 +75,7 @@ routes:
 
 func TestARuleReadsTheAnswerAndTheCallerGetsItWhole(t *testing.T) {
 	t.Parallel()
-	const inside, unread = "an error inside", "the answer may contain an error, and could not be read"
+	const inside, unread = "an error inside", "the response may contain an error, and could not be read"
 	for name, tc := range map[string]struct {
 		reply
 		state  effect.State

@@ -73,7 +73,7 @@ func (s *mutation) startProbing(target *url.URL, header http.Header) {
 	}
 	probeOp, err := q.upstream.provider.Routes.Match(cmp.Or(op.Probe.Method, http.MethodGet), path, query)
 	if err != nil || probeOp.Fenced() {
-		s.p.cfg.Log.Warn("the probe is not a free read, so a person has to find out the outcome", zap.String("provider", s.life.Effect.Provider),
+		s.p.cfg.Log.Warn("the probe is not a free read, so an operator has to find out the outcome", zap.String("provider", s.life.Effect.Provider),
 			zap.String("operation", op.Name), zap.Error(err))
 		return
 	}
@@ -207,7 +207,7 @@ func (q *prober) sendProbe() (effect.Sight, error) {
 		return effect.Unclear, err
 	}
 	if len(text) > maxResponseSize {
-		return effect.Unclear, errors.New("the answer is too long")
+		return effect.Unclear, errors.New("the response is too long")
 	}
 	answer := message{header: resp.Header, body: func() io.Reader { return bytes.NewReader(text) }}
 	broken := false
@@ -217,7 +217,7 @@ func (q *prober) sendProbe() (effect.Sight, error) {
 		return v, there
 	}}, q.requestValue)
 	if broken { // an unreadable response does not prove absence
-		return effect.Unclear, errors.New("the answer cannot be read")
+		return effect.Unclear, errors.New("the response cannot be read")
 	}
 	return seen, nil
 }

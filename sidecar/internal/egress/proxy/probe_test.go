@@ -140,5 +140,5 @@ func TestAProbeThatIsNoFreeReadIsNotMade(t *testing.T) {
 	require.Eventually(t, func() bool { return b.logs.FilterMessageSnippet("not a free read").Len() == 1 }, 20*time.Second, 5*time.Millisecond)
 	require.Equal(t, "PUT", (<-up.got).method)
 	up.nothing(t)
-	require.True(t, strings.HasPrefix(b.settled().Reason, "no answer"))
+	require.True(t, strings.HasPrefix(b.settled().Reason, "no response"))
 }

@@ -71,7 +71,7 @@ func (p *Proxy) reverseProxyRead(w http.ResponseWriter, r *http.Request, c call)
 
 func (p *Proxy) writeReadFailure(w http.ResponseWriter, r *http.Request, c call, err error) {
 	p.cfg.Log.Warn("read", zap.String("operation", c.op.Name), zap.String("cause", egress.Cause(err)))
-	p.writeRefusal(w, r, &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: c.upstream.provider.describe() + " did not answer" + p.describeReadError(err)})
+	p.writeRefusal(w, r, &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: c.upstream.provider.describe() + " did not respond" + p.describeReadError(err)})
 }
 
 // describeReadError returns the end of a sentence that says that the provider did not respond.

@@ -83,7 +83,7 @@ func refusalTitle(c gate.Code) string {
 	case gate.CodeBadRequest:
 		return "Malformed request"
 	case gate.CodeProviderUnreachable:
-		return "The provider did not answer"
+		return "The provider did not respond"
 	case gate.CodeOutcomeUnknown:
 		return "The outcome is unknown"
 	}

@@ -63,7 +63,7 @@ func (p *Proxy) waitForRunningAttempt(r *http.Request, permit gate.Permit, e eff
 		return false
 	}
 	p.metrics.repeats.WithLabelValues(repeatWaited).Inc()
-	p.cfg.Log.Info("a repeat waits for the running attempt", zap.String("scope", scope), zap.String("node", p.cfg.Node),
+	p.cfg.Log.Info("a retry waits for the running attempt", zap.String("scope", scope), zap.String("node", p.cfg.Node),
 		zap.String("provider", e.Provider), zap.String("operation", e.Operation))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -91,7 +91,7 @@ func (p *Proxy) replayOutcome(w http.ResponseWriter, r *http.Request, e effect.E
 	if library && e.Status != http.StatusNoContent {
 		p.effects.Metrics.Refused.WithLabelValues(string(gate.CodeEffectDone)).Inc()
 		p.writeRefusal(w, r, &gate.Refusal{Code: gate.CodeEffectDone, Effect: e.ID,
-			Detail: "an earlier attempt of this call has succeeded as effect " + e.ID + ", and its answer was not kept; do not repeat the call, read the result from the service"})
+			Detail: "an earlier attempt of this call has succeeded as effect " + e.ID + ", and its response was not kept; do not repeat the call, read the result from the service"})
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
@@ -127,7 +127,7 @@ func (s *mutation) unknownOutcomeAdvice() string {
 	safe := op.Safety == effect.Idempotent && (again || s.canMatchByDigest()) || op.Safety == effect.ProviderIdempotent && again
 	switch {
 	case first != nil:
-		return ". It repeated effect " + first.ID + ", which has succeeded: send it again to get the provider's answer"
+		return ". It repeated effect " + first.ID + ", which has succeeded: send it again to get the provider's response"
 	case safe && s.life.Permit.Check() == nil:
 		return ". Or send the same request again under this lease: that is safe, and its success settles the outcome"
 	case s.canProbe():

@@ -118,7 +118,7 @@ func TestARepeatWaitsForTheRunningAttempt(t *testing.T) {
 	calls.Go(pay)
 	<-up.got
 	calls.Go(pay)
-	b.logged("a repeat waits for the running attempt", 1)
+	b.logged("a retry waits for the running attempt", 1)
 	up.nothing(t)
 	close(leave)
 	calls.Wait()

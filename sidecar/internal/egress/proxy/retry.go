@@ -100,7 +100,7 @@ func (s *mutation) settleEarlierAttempts() {
 	switch {
 	case s.state == effect.Unknown && s.attempt.Verdict == effect.VerdictFailed && s.call.op.Token.Replays:
 		// A provider that keeps its responses gives all attempts the same one.
-		p.settleByRetry(e, effect.Failed, "the provider's answer to the repeat stands for every attempt")
+		p.settleByRetry(e, effect.Failed, "the provider's response to the retry stands for every attempt")
 		s.state = effect.Reconciled
 	case s.call.op.Safety != effect.Idempotent || !s.canMatchByDigest():
 	case s.state == effect.Unknown:
@@ -116,6 +116,6 @@ func (s *mutation) settleEarlierAttempts() {
 func (p *Proxy) settleByRetry(e effect.Effect, outcome effect.State, why string) {
 	p.cfg.Journal.Prove(e, outcome, why)
 	p.metrics.repeats.WithLabelValues(repeatSettled).Inc()
-	p.cfg.Log.Info("a repeat settled an effect", zap.Stringer("scope", e.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", e.Epoch),
+	p.cfg.Log.Info("a retry settled an effect", zap.Stringer("scope", e.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", e.Epoch),
 		zap.String("effect", e.ID), zap.String("state", string(outcome)), zap.String("reason", why))
 }

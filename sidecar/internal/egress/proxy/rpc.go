@@ -105,7 +105,7 @@ func replayGRPCOutcome(w http.ResponseWriter, e effect.Effect) {
 		first, _ := strconv.Atoi(strings.TrimPrefix(e.Reason, rejectedRPC))
 		code = cmp.Or(first, rpcFailedPrecondition)
 	}
-	setGRPCStatus(w.Header(), "", code, fmt.Sprintf("effect %s had this idempotency key: it has %s, and its answer was not kept", e.ID, e.State))
+	setGRPCStatus(w.Header(), "", code, fmt.Sprintf("effect %s had this idempotency key: it has %s, and its response was not kept", e.ID, e.State))
 	w.Header().Set(HeaderEffect, e.ID)
 	w.Header().Set("Idempotent-Replayed", "true")
 	w.WriteHeader(http.StatusOK)

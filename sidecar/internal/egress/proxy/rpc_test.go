@@ -214,7 +214,7 @@ func TestFC83_AStreamThatHasBegunLastsAsLongAsItsHold(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.UnaryCall(t.Context(), &testpb.SimpleRequest{FillUsername: true}) // begins later, and takes the whole limit
 		require.Equal(t, codes.FailedPrecondition, status.Code(err), err)
-		require.Contains(t, status.Convert(err).Message(), "not answered (timeout)")
+		require.Contains(t, status.Convert(err).Message(), "got no response (timeout)")
 	}
 	require.NoError(t, both.CloseSend())
 	_, err = both.Recv()

@@ -201,7 +201,7 @@ func (s *mutation) forwardResponse(w http.ResponseWriter, r *http.Request) error
 // writeSendFailure responds for an attempt that got no response from the provider.
 func (p *Proxy) writeSendFailure(w http.ResponseWriter, r *http.Request, s *mutation) {
 	why := &gate.Refusal{Term: s.life.Permit.Term(), Code: gate.CodeOutcomeUnknown,
-		Detail: "the request was sent and not answered (" + s.attempt.Cause + "); check the service before you retry" + s.unknownOutcomeAdvice()}
+		Detail: "the request was sent and got no response (" + s.attempt.Cause + "); check the service before you retry" + s.unknownOutcomeAdvice()}
 	if s.attempt.Sent == effect.NotSent {
 		why.Code, why.Detail = gate.CodeProviderUnreachable, "nothing was sent to "+s.call.upstream.provider.describe()+": "+s.attempt.Cause+egress.Advice(s.attempt.Cause)
 		if s.refused != nil {
@@ -230,7 +230,7 @@ func (s *mutation) localAbortReason() string {
 func (s *mutation) settleAndRelease(whole bool) {
 	if s.state == "" { // the response went on until now
 		if why := s.localAbortReason(); why != "" && !whole {
-			s.attempt = effect.Attempt{Sent: effect.Partly, Cause: "cut in the middle of the answer: " + why}
+			s.attempt = effect.Attempt{Sent: effect.Partly, Cause: "cut in the middle of the response: " + why}
 		}
 		s.recordOutcome()
 	}

@@ -77,7 +77,7 @@ func TestAnImagePushWithOpaqueSessionsLeavesNothingUnknown(t *testing.T) {
 		require.Equal(t, map[string]int{
 			"start upload succeeded": 3, "upload chunk failed": 1, "upload chunk succeeded": 2, "finish upload succeeded": 2, "push manifest by tag succeeded": 1,
 		}, got, sessions)
-		require.Contains(t, b.journal.List(journal.Filter{State: effect.Failed})[0].Reason, "leaves nothing that others use: no answer")
+		require.Contains(t, b.journal.List(journal.Filter{State: effect.Failed})[0].Reason, "leaves nothing that others use: no response")
 	}
 }
 

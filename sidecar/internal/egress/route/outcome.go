@@ -83,7 +83,7 @@ func (rules Outcomes) Judge(status int, response, request Lookup) (Outcome, bool
 		}
 		fits, err := o.matches(response, request)
 		if err != nil && status < http.StatusMultipleChoices && o.Says != effect.VerdictDone {
-			return Outcome{Status: status, Says: effect.VerdictUnknown, Why: "the answer may contain an error, and could not be read"}, true
+			return Outcome{Status: status, Says: effect.VerdictUnknown, Why: "the response may contain an error, and could not be read"}, true
 		}
 		if fits {
 			return o, true

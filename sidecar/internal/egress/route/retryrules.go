@@ -93,7 +93,7 @@ func (r Route) checkRetryRules(p pattern) error {
 		return nil
 	}
 	if r.Safety == effect.ManualOnly || r.Safety == "" {
-		return errors.New("probe: a manual-only operation is settled by people; say in note how they find out")
+		return errors.New("probe: a manual-only operation is resolved by operators; say in note how they find out")
 	}
 	if err := r.Probe.check(p); err != nil {
 		return fmt.Errorf("probe.%w", err)
@@ -129,7 +129,7 @@ func (p Probe) check(named pattern) error {
 		return fmt.Errorf("window %s: must be above 0: before it has passed, nothing found proves nothing", p.Window)
 	}
 	if len(p.Answers) == 0 {
-		return errors.New("answers: must say what an answer means")
+		return errors.New("answers: must say what a response means")
 	}
 	for i, a := range p.Answers {
 		if a.Status == 0 && a.At.text == "" {

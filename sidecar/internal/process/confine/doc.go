@@ -1,4 +1,4 @@
-// Package confine gives a command a network namespace in which only the sidecar answers.
+// Package confine gives a command a network namespace in which only the sidecar is reachable.
 //
 // The first process in the namespace calls Enter. It opens a listener for each address of the sidecar,
 // passes the listeners to the Network outside, drops its capabilities and becomes the supervisor of the

@@ -16,7 +16,7 @@ import (
 // maxExplained is how many destinations of each kind the log names.
 const maxExplained = 10
 
-const useProvider = "with --confine only the sidecar answers. Use the FORGEYARD_URL_ or FORGEYARD_ADDR_ variable of a provider, or add one to the sidecar"
+const useProvider = "with --confine only the sidecar is reachable. Use the FORGEYARD_URL_ or FORGEYARD_ADDR_ variable of a provider, or add one to the sidecar"
 
 // explainer writes to the job's log why a destination cannot be reached, once for each.
 type explainer struct {

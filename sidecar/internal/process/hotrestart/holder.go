@@ -65,7 +65,7 @@ func StartHolder(path string, sockets []*os.File, limit time.Duration) error {
 // sockets were taken, or after the timeout.
 func RunHolder(args []string) error {
 	if len(args) != 2 {
-		return errors.New("keep sockets: needs a time limit and a number")
+		return errors.New("keep sockets: needs a timeout and a number")
 	}
 	limit, err := time.ParseDuration(args[0])
 	if err != nil {

@@ -233,7 +233,7 @@ func (c *Credential) obtainCertificate(ctx context.Context, from Issuer) error {
 // checkIssued rejects a certificate that this node did not request.
 func (c *Credential) checkIssued(got Issued, key crypto.Signer) error {
 	if len(got.Chain) == 0 {
-		return errors.New("the answer holds none")
+		return errors.New("the response has none")
 	}
 	leaf, err := x509.ParseCertificate(got.Chain[0])
 	if err != nil {

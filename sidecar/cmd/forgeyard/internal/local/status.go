@@ -54,7 +54,7 @@ func printStatus(ctx context.Context, a *cli.App, c pb.LocalServiceClient) error
 	defer cancel()
 	r, err := c.Status(ctx, &pb.StatusRequest{})
 	if status.Code(err) == codes.DeadlineExceeded {
-		text := fmt.Sprintf("the sidecar at %s did not answer within %s: it is frozen or overloaded; check its log", a.Socket, statusTimeout)
+		text := fmt.Sprintf("the sidecar at %s did not respond within %s: it is frozen or overloaded; check its log", a.Socket, statusTimeout)
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: text}
 	}
 	if err != nil {

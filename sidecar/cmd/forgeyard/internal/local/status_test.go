@@ -56,7 +56,7 @@ func TestStatusHasATimeLimit(t *testing.T) {
 		}
 		return status.Error(codes.DeadlineExceeded, "as if the time had passed")
 	})
-	require.ErrorContains(t, err, "did not answer within 15s")
+	require.ErrorContains(t, err, "did not respond within 15s")
 	require.Equal(t, cli.ExitUnreachable, cli.CodeOf(err))
 }
 

@@ -21,7 +21,7 @@ const pollInterval = 100 * time.Millisecond
 func awaitSession(ctx context.Context, a *cli.App, wait time.Duration) error {
 	ctx, giveUp := context.WithTimeout(ctx, wait)
 	defer giveUp()
-	why := "it did not answer"
+	why := "it did not respond"
 	for {
 		a.FindSocketAgain()
 		var r *pb.StatusResponse

@@ -130,5 +130,5 @@ func FindAcquiredKey(holds []*pb.HoldEvent, scope, lease string) (string, error)
 func AcquiredEnded(scope, lease string) *cli.ExitError {
 	return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
 		"%s: lease %s of `forgeyard acquire` has ended, or is not on this machine; the command was not started. "+
-			"See `forgeyard explain %[2]s`. To go on under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable)}
+			"See `forgeyard explain %[2]s`. To continue under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable)}
 }

@@ -246,7 +246,7 @@ routes:
     outcomes:
       - {status: 200, at: 'json:/error', says: unknown, why: 'the operation has failed, and may have done a part of its work'}
       - {status: 200, at: 'json:/done', is: 'true', says: done}
-      - {status: 200, says: unknown, why: 'the operation goes on after the answer, and can still fail'}
+      - {status: 200, says: unknown, why: 'the operation goes on after the response, and can still fail'}
     note: GET of b/BUCKET/operations shows how it has ended
     source: api
   - {<<: *operation, path: '/storage/v1/b/{bucket}/relocate'}
@@ -300,7 +300,7 @@ routes:
     retry_safety: inspect-before-retry
     outcomes:
       - {status: 200, at: 'xml:/CompleteMultipartUploadResult', says: done}
-      - {status: 200, says: unknown, why: the answer has the status 200 and no result}
+      - {status: 200, says: unknown, why: the response has the status 200 and no result}
     note: HEAD of the object shows its generation and hash
     source: xml-multipart
   - &part

@@ -113,7 +113,7 @@ routes:
     path: /{repo...}/info/lfs/locks/{id}/unlock
     kind: mutation
     retry_safety: inspect-before-retry
-    note: the API does not say what a repeat gets; `git lfs locks` shows whether the lock is there
+    note: the API does not say what a retry gets; `git lfs locks` shows whether the lock is there
     source: locks
 
   # The url of the provider can be that of one repository. Then the paths have no name in front.

@@ -45,7 +45,7 @@ outcomes:
   - {<<: *secondary, is: 'https://docs.github.com/free-pro-team@latest/rest/overview/rate-limits-for-the-rest-api#about-secondary-rate-limits'}
   - {<<: *secondary, is: 'https://docs.github.com/rest/using-the-rest-api/rate-limits-for-the-rest-api#about-secondary-rate-limits'}
   - {<<: *secondary, is: 'https://docs.github.com/en/rest/overview/resources-in-the-rest-api#abuse-rate-limits'}
-  - {status: 207, says: failed, why: 'done in part: the answer lists what GitHub has skipped', source: records}
+  - {status: 207, says: failed, why: 'done in part: the response lists what GitHub has skipped', source: records}
 routes:
   - name: merge pull request
     methods: [PUT]
@@ -102,7 +102,7 @@ routes:
     kind: mutation
     retry_safety: inspect-before-retry
     note: >-
-      sha names content and no commit, so a repeat fails after a success, or commits again if that content is back.
+      sha names content and no commit, so a retry fails after a success, or commits again if that content is back.
       GET of the contents shows the blob that is there
     source: contents
   - name: delete file
@@ -111,7 +111,7 @@ routes:
     kind: mutation
     retry_safety: inspect-before-retry
     precondition: {one_of: ['json:/sha', 'query:sha']}
-    note: a repeat also deletes a file that was restored since; GET of the contents shows whether it is there
+    note: a retry also deletes a file that was restored since; GET of the contents shows whether it is there
     source: contents
   - name: create ref
     methods: [POST]
@@ -138,7 +138,7 @@ routes:
     path: /repos/{owner}/{repo}/git/refs/{ref...}
     kind: mutation
     retry_safety: inspect-before-retry
-    note: a repeat also deletes a ref that was created again since; GET of git/ref/heads/NAME shows whether it is there
+    note: a retry also deletes a ref that was created again since; GET of git/ref/heads/NAME shows whether it is there
     source: refs
   - name: read release
     methods: [GET]
@@ -185,7 +185,7 @@ routes:
     retry_safety: inspect-before-retry
     outcomes:
       - {status: 202, says: failed, why: 'GitHub merged the default branch into the ref (auto_merge) and created no deployment'}
-    note: a repeat makes another one; list them by sha and environment, and carry an id of yours in payload
+    note: a retry makes another one; list them by sha and environment, and carry an id of yours in payload
     source: deployments
   - name: set commit status
     methods: [POST]
@@ -199,7 +199,7 @@ routes:
     path: /repos/{owner}/{repo}/check-runs
     kind: mutation
     retry_safety: inspect-before-retry
-    note: a repeat makes another one; list those of the commit and compare external_id
+    note: a retry makes another one; list those of the commit and compare external_id
     source: checks
   - name: update check run
     methods: [PATCH]

@@ -76,7 +76,7 @@ routes:
     kind: mutation
     retry_safety: inspect-before-retry
     note: >-
-      with last_commit_id a repeat fails after a success, but GitLab skips that check if the file has no history at
+      with last_commit_id a retry fails after a success, but GitLab skips that check if the file has no history at
       that commit. GET of the file shows its last_commit_id
     source: files, changed
   - name: commit

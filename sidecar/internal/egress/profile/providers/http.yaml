@@ -45,7 +45,7 @@ routes:
       missing: inspect-before-retry
       source: conditions
     outcomes:
-      - &kept {status: 207, says: failed, why: the answer lists members that were not deleted, source: collections}
+      - &kept {status: 207, says: failed, why: the response lists members that were not deleted, source: collections}
     note: what GET finds may have been made anew, unless it has the ETag of If-Match
     probe:
       path: /{resource}
@@ -68,7 +68,7 @@ routes:
     path: /**
     kind: mutation
     outcomes:
-      - {status: 207, says: failed, why: the answer lists members for which the request failed}
+      - {status: 207, says: failed, why: the response lists members for which the request failed}
     source: members
   - name: set properties
     methods: [PROPPATCH]
@@ -81,6 +81,6 @@ routes:
       - {<<: *refused, has: HTTP/1.1 409 Conflict}
       - {<<: *refused, has: HTTP/1.1 424 Failed Dependency}
       - {<<: *refused, has: HTTP/1.1 507 Insufficient Storage}
-      - {status: 207, says: unknown, why: the answer does not say whether the properties were set}
+      - {status: 207, says: unknown, why: the response does not say whether the properties were set}
     note: PROPFIND shows the properties
     source: properties

@@ -293,7 +293,7 @@ routes:
       missing: inspect-before-retry
       source: preconditions
     note: >-
-      a controller may create an object of the same name again, and without the uid a repeat would delete that one.
+      a controller may create an object of the same name again, and without the uid a retry would delete that one.
       Compare its creationTimestamp with the time of the request
     probe:
       path: /{object}

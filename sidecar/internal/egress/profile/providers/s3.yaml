@@ -21,12 +21,12 @@ sources:
   restore-job: aws/aws-sdk-go-v2 service/s3/types/types.go (RestoreRequest with an OutputLocation)
 refusals: s3
 outcomes:
-  - {status: 200, at: 'xml:/Error', says: unknown, why: the answer has the status 200 and contains an error, source: copy}
+  - {status: 200, at: 'xml:/Error', says: unknown, why: the response has the status 200 and contains an error, source: copy}
   - {status: 409, at: 'xml:/Error/Code', is: ConditionalRequestConflict, says: not-begun, why: another write of the key was under way, source: conditions}
   - {status: 409, at: 'xml:/Error/Code', is: OperationAborted, says: not-begun, why: another operation was under way, source: errors}
   - {status: 400, at: 'xml:/Error/Code', is: RequestTimeout, says: not-begun, why: the body did not arrive in time, source: errors}
   # No document says that S3 has not processed a request that it throttles. The retry of the SDK settles it.
-  - {status: 503, at: 'xml:/Error/Code', is: SlowDown, says: unknown, why: throttled by an answer that does not say whether the provider acted, source: retry}
+  - {status: 503, at: 'xml:/Error/Code', is: SlowDown, says: unknown, why: throttled by a response that does not say whether the provider acted, source: retry}
 signed:
   - {at: 'header:Authorization', prefix: AWS, source: signature}
   - {at: 'query:X-Amz-Signature', source: signature}
@@ -48,7 +48,7 @@ routes:
       - {<<: *conflict, status: 200}
       # S3 sends spaces while it works, so only the result shows that it has finished.
       - {status: 200, at: 'xml:/CompleteMultipartUploadResult', says: done}
-      - {status: 200, says: unknown, why: the answer has the status 200 and no result, source: 'complete, sdk'}
+      - {status: 200, says: unknown, why: the response has the status 200 and no result, source: 'complete, sdk'}
     note: an upload id makes one object only. HEAD of the object shows the ETag that the parts make
     source: complete
   - name: tag object
@@ -111,7 +111,7 @@ routes:
     retry_safety: inspect-before-retry
     outcomes: &expedited
       - {status: 503, at: 'xml:/Error/Code', is: GlacierExpeditedRetrievalNotAvailable, says: not-begun, why: S3 has no capacity for an expedited retrieval}
-    note: it starts a job that writes objects later, and a repeat may start another one; list the output location
+    note: it starts a job that writes objects later, and a retry may start another one; list the output location
     source: restore-job
   - name: restore object
     methods: [POST]
@@ -130,10 +130,10 @@ routes:
     kind: mutation
     retry_safety: idempotent
     outcomes:
-      - &kept {status: 200, at: 'xml:/DeleteResult/Error/Code', is: AccessDenied, says: failed, why: the answer lists keys that were not deleted}
+      - &kept {status: 200, at: 'xml:/DeleteResult/Error/Code', is: AccessDenied, says: failed, why: the response lists keys that were not deleted}
       - {<<: *kept, is: PreconditionFailed}
-      - {status: 200, at: 'xml:/DeleteResult/Error', says: unknown, why: the answer lists keys that may not have been deleted}
-    note: in a bucket with versions a repeat adds delete markers
+      - {status: 200, at: 'xml:/DeleteResult/Error', says: unknown, why: the response lists keys that may not have been deleted}
+    note: in a bucket with versions a retry adds delete markers
     source: delete-many, retry
   # These follow the routes above, so that a query which also names one of those is neither harmless nor a read.
   - name: start multipart upload
@@ -176,7 +176,7 @@ routes:
     retry_safety: idempotent
     outcomes:
       - {status: 200, at: 'xml:/CopyObjectResult', says: done}
-      - {status: 200, says: unknown, why: the answer has the status 200 and no result, source: 'copy, sdk'}
+      - {status: 200, says: unknown, why: the response has the status 200 and no result, source: 'copy, sdk'}
     note: HEAD of the copy shows when it was written
     source: copy, retry
   - name: put object
@@ -188,7 +188,7 @@ routes:
       one_of: ['header:If-None-Match', 'header:If-Match']
       missing: idempotent
       source: conditions
-    note: without a condition a stale writer is not refused, and a repeat writes the same bytes over whatever is there
+    note: without a condition a stale writer is not refused, and a retry writes the same bytes over whatever is there
     probe:
       method: HEAD
       path: /{bucket}/{key}
@@ -215,7 +215,7 @@ routes:
       one_of: ['header:If-Match']
       missing: idempotent
       source: conditional-delete, retry
-    note: without a condition a repeat deletes whatever is there; in a bucket with versions it adds a delete marker
+    note: without a condition a retry deletes whatever is there; in a bucket with versions it adds a delete marker
     probe:
       method: HEAD
       path: /{bucket}/{key}

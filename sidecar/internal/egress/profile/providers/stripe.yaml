@@ -40,7 +40,7 @@ routes:
       lifetime: 720h
       replays: true
       account: [Authorization, Stripe-Account, Stripe-Context]
-    note: a repeat does nothing twice, and may finish what has failed
+    note: a retry does nothing twice, and may finish what has failed
     source: v2
   - name: change
     methods: [POST]
@@ -58,7 +58,7 @@ routes:
       - {status: 402, says: failed, why: the parameters were valid and the request failed, source: statuses}
       - {status: 400, at: 'header:Idempotent-Replayed', is: 'true', says: failed, source: errors}
       - {status: 404, at: 'header:Idempotent-Replayed', is: 'true', says: failed, source: errors}
-    note: a repeat gets the first answer again, a 500 too; find the request by its key in the logs of the dashboard
+    note: a retry gets the first response again, a 500 too; find the request by its key in the logs of the dashboard
     source: idempotency
   - &delete
     name: delete
@@ -67,7 +67,7 @@ routes:
     when: [{segment: kind, is: [coupons, plans, products]}]
     kind: mutation
     retry_safety: inspect-before-retry
-    note: the same address can name a newer object by now, and a repeat would delete that one
+    note: the same address can name a newer object by now, and a retry would delete that one
     probe: &gone
       path: /v1/{kind}/{id}
       answers:

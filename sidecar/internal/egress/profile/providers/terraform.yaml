@@ -25,7 +25,7 @@ routes:
     kind: mutation
     retry_safety: idempotent
     precondition: {one_of: ['json:/ID'], missing: inspect-before-retry}
-    note: without an ID a repeat removes any lock. The error of the next `terraform plan` shows the ID of the lock that is there
+    note: without an ID a retry removes any lock. The error of the next `terraform plan` shows the ID of the lock that is there
     source: backend, client
   - &lock
     name: lock
@@ -45,7 +45,7 @@ routes:
     kind: mutation
     retry_safety: inspect-before-retry
     note: >-
-      as GitLab has it, with unlock_method DELETE. A repeat gets 409 after a success, and without an ID removes any lock.
+      as GitLab has it, with unlock_method DELETE. A retry gets 409 after a success, and without an ID removes any lock.
       The error of the next `terraform plan` shows the ID of the lock that is there
     source: server, locks
   # The url of the provider can be the address of the state. Then the paths have no name in front.

@@ -252,7 +252,7 @@ routes:
     done: [202]
     outcomes:
       - &partly {status: 400, says: unknown, why: Vault may have revoked some leases before it failed}
-    note: a repeat also revokes the leases that were created since; LIST of sys/leases/lookup/PREFIX shows what is left
+    note: a retry also revokes the leases that were created since; LIST of sys/leases/lookup/PREFIX shows what is left
     source: leases, revoke
   - {<<: *revoke-all, path: /v1/sys/leases/revoke-force/**}
   - {<<: *renew, path: /v1/sys/renew/**, source: 'leases, paths'}
@@ -301,7 +301,7 @@ routes:
     path: /v1/{engine...}/data/{path...}
     kind: mutation
     retry_safety: inspect-before-retry
-    note: cas is the version that is replaced, 0 for none. With it a repeat fails after a success, and without it makes one more version
+    note: cas is the version that is replaced, 0 for none. With it a retry fails after a success, and without it makes one more version
     probe: # 404 proves nothing: version 1 of the engine has no metadata, and metadata can be deleted
       path: /v1/{engine}/metadata/{path}
       answers:

@@ -23,7 +23,7 @@ import (
 // maxHeaderBytes is the size of the heads of one response, in bytes, as in net/http.
 const maxHeaderBytes = 10 << 20
 
-var errLongHead = errors.New("the head of the answer is larger than 10 MiB")
+var errLongHead = errors.New("the response header is larger than 10 MiB")
 
 // Socket is a connection without TLS.
 type Socket interface {

@@ -139,7 +139,7 @@ func TestAnEndlessHeadIsRefused(t *testing.T) {
 	c, server := connect(t, false)
 	answer(server, strings.Repeat("HTTP/1.1 103 Early Hints\r\nLink: "+strings.Repeat("x", 1<<20)+"\r\n\r\n", 11))
 	_, err := c.RoundTrip(request(t, t.Context(), nil), nil)
-	require.EqualError(t, err, "the head of the answer is larger than 10 MiB")
+	require.EqualError(t, err, "the response header is larger than 10 MiB")
 }
 
 func TestAMalformedRequestIsNotWritten(t *testing.T) {

@@ -13,7 +13,7 @@ import (
 // JudgeBatch reads a multipart response in which each part is the HTTP response to one call.
 // Google's APIs respond to a batch like this: https://cloud.google.com/storage/docs/batch.
 func JudgeBatch(contentType string, body []byte) Judgement {
-	unclear := Judgement{effect.VerdictUnknown, "the answer has no complete list of the calls of the batch"}
+	unclear := Judgement{effect.VerdictUnknown, "the response has no complete list of the calls of the batch"}
 	_, parameters, _ := mime.ParseMediaType(contentType) // without a boundary no part is found
 	parts := multipart.NewReader(bytes.NewReader(body), parameters["boundary"])
 	var calls tally

@@ -16,7 +16,7 @@ const (
 // JudgePush reads the response of git-receive-pack, with or without side bands. Its form is in
 // "Report Status" of gitprotocol-pack(5).
 func JudgePush(body []byte) Judgement {
-	unclear := Judgement{effect.VerdictUnknown, "the answer has no complete report of the refs; compare `git ls-remote` with what was pushed"}
+	unclear := Judgement{effect.VerdictUnknown, "the response has no complete report of the refs; compare `git ls-remote` with what was pushed"}
 	lines, whole := parsePushReport(string(body))
 	if !whole || len(lines) < 2 || !strings.HasPrefix(lines[0], "unpack ") {
 		return unclear

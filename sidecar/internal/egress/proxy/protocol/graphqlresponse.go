@@ -50,7 +50,7 @@ func (e graphQLError) describeType() string {
 
 // Judge reads the body of a 2xx response to a mutation, or to a list of requests.
 func (known GraphQLErrors) Judge(body []byte) Judgement {
-	unreadable := Judgement{effect.VerdictUnknown, "the answer is no complete GraphQL response; query what the mutation changes"}
+	unreadable := Judgement{effect.VerdictUnknown, "the body is no complete GraphQL response; query what the mutation changes"}
 	responses, ok := splitJSONBatch(body)
 	if !ok {
 		return unreadable
@@ -67,7 +67,7 @@ func (known GraphQLErrors) Judge(body []byte) Judgement {
 			unbegun++
 			fields.addRejected("a request with " + a.Errors[0].describeType())
 		} else if e := known.tallyFields(a, &fields); e != nil {
-			return Judgement{effect.VerdictUnknown, "the answer has " + e.describeType() + " that does not say whether the provider acted; query what the mutation changes"}
+			return Judgement{effect.VerdictUnknown, "the response has " + e.describeType() + " that does not say whether the provider acted; query what the mutation changes"}
 		}
 	}
 	if unbegun == len(responses) {

@@ -61,7 +61,7 @@ func (f *effectFlags) addFlags(set *pflag.FlagSet) {
 	set.StringVar(&f.what.Provider, "provider", "", "`name` of the provider: git, adb, helm (required)")
 	set.StringVar(&f.what.Operation, "operation", "", "`name` of the operation: push, install, upgrade (required)")
 	set.Func("key", "`name` of the effect; once it has succeeded, it is not repeated for this scope on this machine", wrap.KeyFlagSetter(&f.what.Key))
-	set.StringVar(&f.safety, "retry-safety", string(effect.ManualOnly), "whether a repeat with the same key is safe: idempotent, inspect-before-retry or manual-only")
+	set.StringVar(&f.safety, "retry-safety", string(effect.ManualOnly), "whether a retry with the same key is safe: idempotent, inspect-before-retry or manual-only")
 	set.StringVar(&f.scope, "scope", "", "scope of the run that the effect belongs to (default: the first)")
 	set.Func("failed", "exit `codes` that mean that nothing was done; for curl: 2-7,35,58-60", f.failed.Add)
 }

@@ -17,7 +17,7 @@ const effectExamples = `  Push a tag inside a run. Pushing it again is safe, so 
     forgeyard effect --provider shop --operation order --key "order-$ORDER" --failed 2-7,35,58-60 -- \
       curl --fail -d @order.json https://shop.example.com/orders
 
-  Upgrade a chart. After a failure a person has to check the cluster:
+  Upgrade a chart. After a failure an operator has to check the cluster:
     forgeyard effect --provider helm --operation upgrade -- helm upgrade shop ./chart`
 
 const effectHelpEnd = `Exit code of the command, and outcome of the effect:
@@ -29,17 +29,17 @@ const effectHelpEnd = `Exit code of the command, and outcome of the effect:
 A command that was ended by a signal, or because the scope was lost, has an unknown outcome.
 
 A later run does not repeat an unknown effect. With the policy ` + "`reconcile`" + `, it keeps the
-scope blocked until a person resolves it. With other policies, check the service and then
+scope blocked until an operator resolves it. With other policies, check the service and then
 continue with a new key.
 
 The command's environment, beside that of the run:
   FORGEYARD_EFFECT         id of the effect
-  FORGEYARD_EFFECT_TOKEN   the same for every attempt, for providers that recognise repeats
+  FORGEYARD_EFFECT_TOKEN   the same for every attempt, for providers that recognise retries
   FORGEYARD_EFFECT_SCOPE, FORGEYARD_EFFECT_EPOCH   scope and epoch that fence the effect
 
 Exit codes: that of the command or, with a last line that starts with "forgeyard:",
   114, 115     the scope was lost; the command was ended or not started
-  116          the sidecar did not answer; the command was not started
+  116          the sidecar did not respond; the command was not started
   117          the effect was refused; the command was not started
   118          the command was told to end and ended with 0, so its outcome is unknown
   127          the command was not found or could not be started

@@ -19,23 +19,23 @@ const onceExamples = `  Publish a release once, and have its address in any case
 
 const onceHelpEnd = `The command can write its result into the file that $FORGEYARD_RESULT names. The last
 line counts. It is printed on standard output after the command has succeeded, and for
-every repeat of the request.
+every retry of the request.
 
-The exit code of the command decides what a repeat of the request gets:
+The exit code of the command decides what a retry of the request gets:
   0            success: the result, and exit code 0
   1 to 127     failure: the same exit code. With --retry-failed the command runs again
   124          unknown outcome: the command ran out of time, as timeout(1) reports it
   128+n        unknown outcome: signal n ended the command
   --unclear    unknown outcome: the codes that you list
 The outcome is also unknown if the command was told to end, or if this process or its
-machine is lost while the command runs. Nobody runs such a request again until a person
+machine is lost while the command runs. Such a request is not run again until an operator
 has checked it and used ` + "`forgeyard concurrency idempotency resolve`" + `.
 
 Exit codes: that of the command, or of the one that ran before. With a last line that
 starts with "forgeyard:",
   113          another process was still running the request after --wait
-               (or could be running it, after the authority lost a part of its history)
-  116          the sidecar or the authority did not answer; the command was not started
+               (or could be running it, after a data loss of the authority)
+  116          the sidecar or the authority did not respond; the command was not started
   117          refused, or the key belongs to another request; the command was not started
   118          the outcome is unknown; the command was not started. Also instead of 0, if the
                command was told to end or --unclear lists 0

@@ -33,7 +33,7 @@ until that run ends. A scope that is kept between two jobs has no lease on this 
 const helpEnd = `Exit codes:
   0     the scopes are released, or nothing was acquired
   115   the lease had ended before, so the last steps may have worked without it
-  116   the sidecar did not answer
+  116   the sidecar did not respond
   117   --succeeded could not keep a scope that was acquired with --keep-for
   2     invalid arguments`
 
@@ -155,7 +155,7 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 	for _, scope := range slices.Sorted(maps.Keys(leases)) {
 		if !wrap.StillAcquired(all, leases[scope]) {
 			return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
-				"%s: lease %s of `forgeyard acquire` had ended before: its --for was over, it was lost, or it was released already", scope, leases[scope])}
+				"%s: lease %s of `forgeyard acquire` had ended before: its --for expired, it was lost, or it was released already", scope, leases[scope])}
 		}
 	}
 	return nil

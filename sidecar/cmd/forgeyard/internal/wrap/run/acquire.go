@@ -183,7 +183,7 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}
 	if ends := s.hold.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < f.limit.Time {
-		r.app.Say("%s: the lease ends before --for is over, in %s", r.request, show.ShortDuration(ends.Sub(r.clock.Boot()).Round(time.Second)))
+		r.app.Say("%s: the lease expires before the end of --for, in %s", r.request, show.ShortDuration(ends.Sub(r.clock.Boot()).Round(time.Second)))
 	}
 	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout)
 	defer cancelWait()

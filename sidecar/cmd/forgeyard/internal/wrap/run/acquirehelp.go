@@ -3,7 +3,7 @@
 package run
 
 const acquireHelp = `Acquire scopes and exit. The sidecar keeps the lease until ` + "`forgeyard release`" + `, or until
---for is over, or until the process of --pid ends. Use it if the steps of a job are separate
+--for expires, or until the process of --pid ends. Use it if the steps of a job are separate
 commands on one machine.
 
 It prints variables for the following steps. With them, ` + "`forgeyard run`" + ` and

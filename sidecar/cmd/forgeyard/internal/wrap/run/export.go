@@ -64,7 +64,7 @@ func (f *exportFlags) check(a *cli.App) error {
 	case form == githubFormat && a.Env(githubFile, "") == "":
 		return errors.New("--format github: needs the variable " + githubFile + ", which GitHub Actions sets")
 	case form == dotenvFormat && f.withKey:
-		return errors.New("--with-key: cannot be combined with --format dotenv, because people can download that report; use `forgeyard run` in the following jobs")
+		return errors.New("--with-key: cannot be combined with --format dotenv, because users can download that report; use `forgeyard run` in the following jobs")
 	case f.format == "" && form != shellFormat && form != jsonFormat:
 		return fmt.Errorf("--output %s: must be json here; --format has the other forms", form)
 	}

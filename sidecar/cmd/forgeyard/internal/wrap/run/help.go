@@ -74,7 +74,7 @@ Processes that the command leaves behind get TERM after a second, then KILL afte
 --kill-grace. When ` + "`forgeyard run`" + ` itself is killed, all processes of the command are killed
 too, and the outcome of the command is unknown. It is also unknown when a signal other than
 HUP, INT, QUIT or TERM ended the command. With the policy ` + "`reconcile`" + `, the scope then
-stays blocked until a person resolves it.
+stays blocked until an operator resolves it.
 
 Exit codes:
 %s

@@ -30,7 +30,7 @@ func second(seconds float64) boottime.Instant {
 	return boottime.Instant(0).Add(time.Hour + time.Duration(seconds*float64(time.Second)))
 }
 
-// Without --wait a run asks again for a moment when the authority does not answer.
+// Without --wait a run asks again for a moment when the authority does not respond.
 func TestARunWithoutWaitSaysThatItStillTries(t *testing.T) {
 	t.Parallel()
 	var out bytes.Buffer
