@@ -123,7 +123,7 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 	case s.State == waitqueue.Left:
 		n.markDequeued(r)
 		n.requests.failRequest(r, toHoldReason(s.Reason), string(s.Reason)+": "+s.Detail, nil)
-	case s.Parked != "" && !r.Patient && !r.Heir && !r.isParkedBehindPeer(s) && !reopensAutomatically(s.parkReason()): // closed while it waited
+	case s.Parked != "" && !r.Patient && !r.Heir && !r.isParkedBehindPeer(s) && !waitqueue.ReopensAutomatically(s.parkReason()): // closed while it waited
 		n.requests.failRequest(r, toHoldReason(s.parkReason()), s.Parked, nil)
 	case s.Parked == "" && isWaitingForDomain(r.sent[0].term.Place): // only a poll reports that
 	default:
@@ -136,12 +136,6 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 func (s *Standing) parkReason() lease.Reason {
 	why, _, _ := strings.Cut(s.Parked, ":")
 	return cmp.Or(s.ParkedFor, lease.Reason(why))
-}
-
-// reopensAutomatically reports whether a scope that is closed for this reason opens without an operator:
-// reservations begin and end in time, a reset hook runs by itself, and nodes report after a data loss.
-func reopensAutomatically(why lease.Reason) bool {
-	return why == lease.ScopeReserved || why == lease.ReservationNotDue || why == lease.ScopeCleaning || why == lease.HistoryCut
 }
 
 // notifyParked tells a caller why time and releases alone will not end its wait.

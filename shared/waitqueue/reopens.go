@@ -1,0 +1,10 @@
+package waitqueue
+
+import "github.com/forgeyard/concurrency/shared/lease"
+
+// ReopensAutomatically reports whether a scope that is closed for this reason opens without an operator:
+// reservations begin and end in time, a reset hook runs by itself, and nodes report after a data loss.
+// A request that is parked for any other reason fails, unless it is patient.
+func ReopensAutomatically(why lease.Reason) bool {
+	return why == lease.ScopeReserved || why == lease.ReservationNotDue || why == lease.ScopeCleaning || why == lease.HistoryCut
+}
