@@ -47,6 +47,8 @@ type Engine interface {
 	Set(ctx context.Context, session string, known []string) (store.Set, error)
 	Confirm(ctx context.Context, c store.Confirmation) (bool, error)
 	ChangeNode(ctx context.Context, c store.NodeChange) error
+	NewDryRun(ctx context.Context, scopes ...scope.Scope) (*engine.DryRun, error)
+	AddDeadlockCandidates(ctx context.Context, d *engine.DryRun) error
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error
 	History() engine.History
