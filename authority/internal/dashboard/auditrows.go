@@ -107,7 +107,7 @@ func allAuditTopics() []auditTopic {
 			{lease.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
 		}},
 		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a call in"}, {"idempotency-resolved", "set the outcome of"}}},
-		{"reopened", [][2]string{{"scope-reopened", "reopened"}, {"reconcile-claimed", "began to look at"}}},
+		{"reopened", [][2]string{{"scope-reopened", "reopened"}, {"reconcile-claimed", "began to reconcile"}}},
 		{"freeze and override", [][2]string{
 			{"freeze-made", "froze"}, {"freeze-prolonged", "extended the freeze of"}, {"freeze-released", "lifted the freeze of"},
 			{store.FreezeOverridden, "overrode the freeze of"}, {"drain-made", "drained"}, {"drain-released", "lifted the drain of"},
@@ -128,13 +128,13 @@ func allAuditTopics() []auditTopic {
 func siteActionPhrases() [][2]string {
 	return [][2]string{
 		{string(domain.SiteAdded), "added a site"}, {string(domain.SiteJoined), "joined a site"},
-		{string(domain.SiteRemoved), "removed a site"}, {string(domain.CameBack), "came back"},
-		{string(domain.PutBack), "noticed that it was put back"}, {string(domain.Defended), "rejected an outdated claim to"},
+		{string(domain.SiteRemoved), "removed a site"}, {string(domain.CameBack), "restarted"},
+		{string(domain.PutBack), "detected that it was restored"}, {string(domain.Defended), "rejected an outdated claim to"},
 		{string(domain.Made), "made the domain"}, {string(domain.Confirmed), "was confirmed as the owner of"},
-		{string(domain.GivenUp), "had no answer about"}, {string(domain.Gained), "gained"},
+		{string(domain.GivenUp), "got no response about"}, {string(domain.Gained), "gained"},
 		{string(domain.Lost), "lost"}, {string(domain.Tied), "met a second owner of"},
 		{string(domain.Opened), "opened, after its take-over,"}, {string(domain.StandbyNamed), "named a standby of"},
-		{string(domain.StandbyDismissed), "dismissed the standby of"}, {string(domain.StandbyLetGo), "let the standby go of"},
+		{string(domain.StandbyDismissed), "dismissed the standby of"}, {string(domain.StandbyLetGo), "removed the standby of"},
 		{string(domain.HandoverBegun), "began to hand over"}, {string(domain.HandoverCancelled), "cancelled the handover of"},
 		{string(domain.HandedOver), "handed over"}, {string(domain.TakenOver), "took over"},
 	}

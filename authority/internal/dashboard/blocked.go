@@ -19,11 +19,13 @@ const maxSingleRows = 100
 // caseView is a case with its scopes sorted into those that one decision can open, and the others.
 type caseView struct {
 	overview.Case
-	Together []*overview.Scope // nothing was under way
-	Single   []*overview.Scope
-	Unknown  int    // of Single: a call has an unknown outcome
-	Place    string // of all Nodes
-	Names    []string
+	Together   []*overview.Scope // no call without an outcome is known
+	Single     []*overview.Scope
+	Unknown    int    // of Single: a call has an unknown outcome
+	Killed     int    // of Single: no call has, but a command was killed
+	Unreported int    // of Together: the node of the last holder has not reported
+	Place      string // of all Nodes
+	Names      []string
 }
 
 func buildCaseViews(cases []overview.Case) []caseView {
@@ -34,18 +36,28 @@ func buildCaseViews(cases []overview.Case) []caseView {
 			e.Names = append(e.Names, n.Name)
 		}
 		for _, s := range c.Scopes {
-			if s.Closure != nil && s.Closure.Clean() && len(c.Scopes) > 1 {
-				e.Together = append(e.Together, s)
-			} else {
-				e.Single = append(e.Single, s)
-			}
-			if s.Closure != nil && len(s.Closure.Calls) > 0 {
-				e.Unknown++
-			}
+			e.addScope(s)
 		}
 		out[i] = e
 	}
 	return out
+}
+
+func (e *caseView) addScope(s *overview.Scope) {
+	c := s.Closure
+	if c != nil && c.Clean() && len(e.Scopes) > 1 {
+		if e.Together = append(e.Together, s); c.IsHolderUnreported() {
+			e.Unreported++
+		}
+		return
+	}
+	switch e.Single = append(e.Single, s); {
+	case c == nil:
+	case len(c.ProviderCalls()) > 0:
+		e.Unknown++
+	case len(c.Calls) > 0:
+		e.Killed++
+	}
 }
 
 // Shown returns the first rows of Single.
@@ -75,9 +87,13 @@ func (r *request) Reopening(e caseView) reopenForm {
 	return out
 }
 
-// Ticked reports whether a scope's box is ticked: all are, until the form is shown again.
+// Ticked reports whether a scope's box is ticked: the user has to tick one whose holder may have sent
+// calls that the authority does not know.
 func (r *request) Ticked(s *overview.Scope) bool {
-	return r.Problem == "" || slices.Contains(r.Form["scope"], string(r.Checked(s)))
+	if r.IsResent() {
+		return slices.Contains(r.Form["scope"], string(r.Checked(s)))
+	}
+	return !s.Closure.IsHolderUnreported() || r.Value("select") == "all"
 }
 
 // Checked returns the value of a scope's box: the epoch that the page shows, and the scope.
@@ -89,6 +105,9 @@ type blockedData struct {
 	Events   []caseView
 	Together int // the most that one decision can open
 	Unlisted int
+
+	Preview   *operator.Forecast // of the ticked scopes
+	PreviewOf int                // index of their event
 }
 
 func (d *Dashboard) showBlockedPage(r *request) (view, error) {
@@ -98,10 +117,35 @@ func (d *Dashboard) showBlockedPage(r *request) (view, error) {
 		data.Together = max(data.Together, min(len(e.Together), operator.MaxReopened))
 		fmt.Fprint(shape, e.Cause, e.Names, len(e.Single) > 0)
 		for _, s := range e.Together {
-			fmt.Fprint(shape, r.Checked(s))
+			fmt.Fprint(shape, r.Checked(s), s.Closure.IsHolderUnreported())
 		}
 	}
-	return view{Template: "blocked", Nav: "blocked", Shape: fmt.Sprint(shape.Sum64()), Data: data}, nil
+	err := d.addReopenPreview(r, &data)
+	return view{Template: "blocked", Nav: "blocked", Shape: fmt.Sprint(shape.Sum64()), Data: data}, err
+}
+
+// addReopenPreview runs only on request, because it reads each ticked scope.
+func (d *Dashboard) addReopenPreview(r *request, data *blockedData) error {
+	if !r.asksForPreview() {
+		return nil
+	}
+	for i, e := range data.Events {
+		var ticked []operator.Closure
+		for _, s := range filterRows(e.Together, r.Ticked) {
+			ticked = append(ticked, *s.Closure)
+		}
+		if len(ticked) > 0 {
+			forecast, err := d.Operator.ForecastReopen(r.Context(), r.Person, ticked)
+			data.Preview, data.PreviewOf = &forecast, i
+			return err
+		}
+	}
+	r.Problem = errNothingTicked().Error()
+	return nil
+}
+
+func errNothingTicked() error {
+	return &input.Error{Field: "scope", Problem: "tick at least one scope"}
 }
 
 // submitReopen opens the ticked scopes.
@@ -116,7 +160,7 @@ func (d *Dashboard) submitReopen(r *request) (view, error) {
 		scopes = append(scopes, operator.Checked{Scope: name, Epoch: e})
 	}
 	if len(scopes) == 0 {
-		return view{}, &input.Error{Field: "scope", Problem: "tick at least one scope"}
+		return view{}, errNothingTicked()
 	}
 	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(scopes...))
 	return reopenedView(answers), err

@@ -49,22 +49,50 @@ func (d *Dashboard) showResolveKeyForm(r *request) (view, error) {
 	if at < 0 {
 		return view{}, fmt.Errorf("attempt %s: %w: its outcome is known by now, or you cannot see its tenant", input.Clip(r.Value("attempt")), coordinator.ErrNotFound)
 	}
-	return view{Template: "key", Nav: "calls", Data: r.Board.Keys[at]}, nil
+	data := keyData{Record: r.Board.Keys[at], Choices: keyChoices()}
+	var findings []operator.KeyFinding
+	for _, c := range data.Choices {
+		findings = append(findings, c.finding)
+	}
+	retries, err := d.Operator.ForecastResolveKey(r.Context(), r.Person, data.Attempt, findings)
+	for i, a := range retries {
+		data.Choices[i].Retry = a
+	}
+	return view{Template: "key", Nav: "calls", Data: data}, err
+}
+
+type keyData struct {
+	idempotency.Record
+	Choices []keyChoice
+}
+
+// keyChoice is an outcome that an operator can give a key.
+type keyChoice struct {
+	Value, Label string
+	Retry        idempotency.Answer // that a retry gets afterwards
+
+	finding operator.KeyFinding
+}
+
+func keyChoices() []keyChoice {
+	succeeded, failed := idempotency.Outcome{State: idempotency.Succeeded}, idempotency.Outcome{State: idempotency.FailedTerminal}
+	return []keyChoice{
+		{Value: "succeeded", Label: "It succeeded", finding: operator.KeyFinding{Outcome: succeeded}},
+		{Value: "rerun", Label: "It had no effect", finding: operator.KeyFinding{Outcome: failed, Rerun: true}},
+		{Value: "failed", Label: "It failed", finding: operator.KeyFinding{Outcome: failed}},
+	}
 }
 
 func (d *Dashboard) submitResolveKey(r *request) (view, error) {
-	const rerun = "rerun"
-	outcome := r.Value("outcome")
-	if err := input.CheckOneOf("outcome", outcome, []string{"succeeded", "failed", rerun}); err != nil {
+	var values []string
+	for _, c := range keyChoices() {
+		values = append(values, c.Value)
+	}
+	if err := input.CheckOneOf("outcome", r.Value("outcome"), values); err != nil {
 		return view{}, err
 	}
-	found := operator.KeyFinding{
-		Attempt: r.Value("attempt"), Seen: r.Value("seen"), Rerun: outcome == rerun,
-		Outcome: idempotency.Outcome{State: idempotency.FailedTerminal, Ref: r.Value("ref")},
-	}
-	if outcome == "succeeded" {
-		found.Outcome.State = idempotency.Succeeded
-	}
+	found := keyChoices()[slices.Index(values, r.Value("outcome"))].finding
+	found.Attempt, found.Seen, found.Outcome.Ref = r.Value("attempt"), r.Value("seen"), r.Value("ref")
 	a, err := d.Operator.ResolveKey(r.Context(), r.Person, found)
 	if err == nil && a.Code != idempotency.Resolved {
 		err = refusal{lease.Answer{Detail: cmp.Or(a.Detail, string(a.Code))}}

@@ -88,10 +88,10 @@ func (d *Dashboard) buildRouter() http.Handler {
 		"priority":       {d.showPriorityForm, d.submitPriority},
 
 		"handover":        {d.showHandoverForm, d.submitHandover},
-		"cancel-handover": {d.newDomainFormHandler("cancel-handover"), d.submitCancelHandover},
-		"standby":         {d.newDomainFormHandler("standby"), d.submitStandby},
-		"take-over":       {d.newDomainFormHandler("take-over"), d.submitTakeOver},
-		"open-domain":     {d.newDomainFormHandler("open-domain"), d.submitOpenDomain},
+		"cancel-handover": {d.newDomainFormHandler("cancel-handover", d.forecastCancelHandover), d.submitCancelHandover},
+		"standby":         {d.newDomainFormHandler("standby", d.forecastStandby), d.submitStandby},
+		"take-over":       {d.showTakeOverForm, d.submitTakeOver},
+		"open-domain":     {d.newDomainFormHandler("open-domain", d.forecastOpenDomain), d.submitOpenDomain},
 	} {
 		mux.Handle("GET /"+path, d.signedInHandler(path, f.show))
 		mux.Handle("POST /"+path, d.signedInHandler(path, f.handleSubmit))

@@ -15,6 +15,8 @@
 //     (TestADecisionFromAnotherSiteIsRefused). Sending the form twice decides once.
 //   - A decision names the epoch that its page showed, and ends no other lease
 //     (TestFC84_AForceReleaseAfterTheHolderChangedEndsNothing).
+//   - The preview of a decision is a dry run of its rules (TestThePreviewOfADecisionIsWhatThenHappens,
+//     TestEveryDecisionHasAPreviewCase).
 //   - Every value that a template prints is escaped as HTML, and its invisible characters are
 //     shown (TestTextsOfUsersStayText).
 //   - No page has inline script or style, and the Content-Security-Policy allows none.

@@ -39,8 +39,8 @@ func (d *Dashboard) errorView(r *request, err error) view {
 	}
 	d.Log.Warn("a page of the dashboard has failed", zap.String("path", r.URL.Path), zap.Error(err))
 	if errors.Is(err, store.ErrOutcomeUnknown) || r.Method == http.MethodPost && r.Board != nil {
-		return messageView(http.StatusServiceUnavailable, "Nobody knows yet whether your decision was stored.",
-			"the database did not answer. Reload this page to send the same decision again: it takes effect once")
+		return messageView(http.StatusServiceUnavailable, "It is unknown whether your decision was stored.",
+			"the database did not respond. Reload this page to send the same decision again: it takes effect once")
 	}
 	r.Board = d.Overview.LastSeen(r.Person)
 	return view{Template: "error", Status: http.StatusServiceUnavailable, Shape: "error"}

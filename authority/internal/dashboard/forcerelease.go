@@ -1,17 +1,14 @@
 package dashboard
 
 import (
-	"html/template"
 	"net/http"
+	"reflect"
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
-	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
-	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // releaseData is what a force release of one lease would do.
@@ -20,6 +17,8 @@ type releaseData struct {
 	Holder *liveLease  // nil: the lease has ended
 	Epoch  epoch.Epoch // that was asked for
 	Ended  lease.Lease // with that epoch, if it is among the latest
+
+	Preview operator.ReleaseForecast
 }
 
 // loadReleaseData reads the scope and the lease that the request names. Without an epoch that is the
@@ -54,7 +53,10 @@ func (d *Dashboard) showForceReleaseForm(r *request) (view, error) {
 	case data.Holder == nil || data.Holder.State == lease.Draining:
 		return view{Redirect: scopePageURL(data.Scope)}, nil
 	}
-	data.Calls, err = d.Operator.CallsOf(r.Context(), data.Holder.Lease)
+	if data.Calls, err = d.Operator.CallsOf(r.Context(), data.Holder.Lease); err != nil {
+		return view{}, err
+	}
+	data.Preview, err = d.Operator.ForecastForceRelease(r.Context(), r.Person, data.Scope, data.Holder.Epoch, false)
 	return view{Template: "force-release", Nav: "leases", Data: data}, err
 }
 
@@ -96,51 +98,21 @@ func errorIfForceReleaseRejected(a lease.Answer, replayed bool, err error) error
 	return errorIfRejected(a, replayed, err)
 }
 
-// Risky reports whether an outcome will be unknown, unless the calls end first.
-func (d releaseData) Risky() bool { return len(d.Calls.InFlight)+len(d.Calls.Unknown) > 0 }
-
-// Closes reports whether the scope will be closed afterwards.
-func (d releaseData) Closes() bool { return d.Risky() && d.Policy.OnUncleanEnd == lease.ReconcileAfter }
-
-// MayClose reports whether a killed command or a silent node would close it.
-func (d releaseData) MayClose() bool {
-	return d.Policy.OnUncleanEnd == lease.ReconcileAfter && d.Holder.Node != ""
+// LeavesUnknown reports whether the holder leaves an unknown outcome, however its job stops. A call that an
+// earlier report has as in flight may have ended since.
+func (d releaseData) LeavesUnknown() bool {
+	return len(d.Calls.Unknown) > 0 || d.Calls.Asked && len(d.Calls.InFlight) > 0
 }
 
-// Others counts the holders that go on. With any, nobody can say who is next.
-func (d releaseData) Others() int { return len(d.Holders) - 1 }
-
-// Waiting returns the names of all who wait.
-func (d releaseData) Waiting() []string { return holderIDs(d.Queue) }
-
-// Behind returns the names of those who go on waiting.
-func (d releaseData) Behind() []string {
-	next := d.Next()
-	return holderIDs(filterRows(d.Queue, func(w waitqueue.Waiter) bool { return next == nil || w.ID != next.ID }))
-}
-
-func holderIDs(waiters []waitqueue.Waiter) (ids []string) {
-	for _, w := range waiters {
-		ids = append(ids, w.Holder.ID)
+// Certain returns the forecast if it does not depend on how the job stops, or nil.
+func (d releaseData) Certain() *operator.Forecast {
+	switch p := d.Preview; {
+	case p.Unclean != nil && d.LeavesUnknown():
+		return p.Unclean
+	case p.Unclean == nil || reflect.DeepEqual(buildForecastRows(p.Forecast), buildForecastRows(*p.Unclean)):
+		return &p.Forecast
 	}
-	return ids
-}
-
-// Picture draws the holder, its end, and what follows.
-func (d releaseData) Picture() template.HTML {
-	const end, next = 52, 66
-	c := picture.New(44).Bar("held", 0, end, actorDisplayName(d.Holder.Holder.ID)+", "+words.Span(d.Window.Now.Sub(d.Holder.AcquiredAt))).Post(end)
-	switch {
-	case d.Closes() || d.Closure != nil:
-		c.Box("bad", end, 100, -2, 4).Text(end+2, 16, "start", "closed until somebody has looked")
-	case d.Others() > 0:
-		c.Level("now", end, 100, 0).Text(end+2, 16, "start", "the other holders go on")
-	case d.Next() != nil:
-		c.Level("now", end, next, 0).Bar("next", next, 100, d.Next().Holder.ID).Post(next)
-	default:
-		c.Level("now", end, 100, 0).Text(end+2, 16, "start", "free")
-	}
-	return c.HTML()
+	return nil
 }
 
 func (d *Dashboard) showOpenUncheckedForm(r *request) (view, error) {
@@ -151,7 +123,8 @@ func (d *Dashboard) showOpenUncheckedForm(r *request) (view, error) {
 	if s.Record.State != lease.Blocked || len(s.Held) > 0 {
 		return view{Redirect: scopePageURL(s.Scope)}, nil
 	}
-	return view{Template: "open-unchecked", Nav: "blocked", Data: s}, nil
+	preview, err := d.Operator.ForecastForceRelease(r.Context(), r.Person, s.Scope, s.Record.Epoch, true)
+	return view{Template: "open-unchecked", Nav: "blocked", Data: releaseData{scopeData: s, Preview: preview}}, err
 }
 
 // submitOpenUnchecked reopens a scope although nobody has checked what its holder left. The same

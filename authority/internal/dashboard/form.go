@@ -17,14 +17,19 @@ import (
 // form is a decision: show renders its page, and decide handles the POST.
 type form struct{ show, decide handler }
 
-// handleSubmit decides. If the input is wrong or a rule refuses, it shows the form again with the
+// handleSubmit decides, or shows the preview. If the input is wrong or a rule refuses, it shows the form again with the
 // reason and with what was typed.
 func (f form) handleSubmit(r *request) (view, error) {
+	if r.asksForPreview() {
+		v, err := f.show(r)
+		v.Shape = "" // an update would load the page without the form
+		return v, err
+	}
 	v, err := f.decide(r)
 	status := http.StatusBadRequest
 	if why, refused := errors.AsType[refusal](err); why.Reason == lease.KeyConflict { // as when "2h" has become another time
 		r.refreshBoard()
-		return messageView(http.StatusConflict, "This form was sent before.", "its first answer stands, and nothing more was changed. The page Audit shows what it did"), nil
+		return messageView(http.StatusConflict, "This form was sent before.", "its first result stands, and nothing more was changed. The page Audit shows what it did"), nil
 	} else if refused {
 		status = http.StatusConflict
 	} else if errors.Is(err, access.ErrDenied) {

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"html/template"
 	"slices"
 	"strconv"
@@ -62,6 +63,17 @@ func (r *request) parseSearch() (search, error) {
 	return search(strings.ToLower(q)), input.CheckOptionalText("q", q, 2*scope.MaxName)
 }
 
+// searchForm is the form of a list that has a search and no other filter.
+type searchForm struct {
+	Label, Action string
+	Typed         verbatim
+}
+
+// SearchForm returns the form for this page.
+func (r *request) SearchForm(label string) searchForm {
+	return searchForm{label, r.URL.Path, r.Typed("q")}
+}
+
 func (s search) matchesAny(texts ...string) bool {
 	return s == "" || slices.ContainsFunc(texts, func(text string) bool {
 		if !strings.Contains(string(s), "*") {
@@ -76,6 +88,11 @@ type filterSelect struct {
 	Label, Name string
 	Options     []string
 	Chosen      string
+}
+
+// OptionLabel returns the word for an option. Values with older words stay, because links have them.
+func (filterSelect) OptionLabel(option string) string {
+	return cmp.Or(map[string]string{"people": "operators", "somebody": "with waiters", "shaky": "unstable", "well": "healthy"}[option], option)
 }
 
 func newFilterSelect[T ~string](r *request, label, name string, options ...T) filterSelect {

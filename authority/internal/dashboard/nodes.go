@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -161,7 +162,12 @@ type nodeData struct {
 	Window     picture.Window
 	Neighbours locationGroup // in its location, without it
 	Lack       *missingRole  // to revoke it
-	TwoPerson  []string      // its scopes whose force release needs two operators; only in the form that revokes it
+}
+
+type revokeData struct {
+	nodeData
+	NeedApproval []string // its scopes whose force release needs two operators
+	Preview      operator.RevokeForecast
 }
 
 // loadNodeData finds the node that the request names. t tells nodes of one name apart.
@@ -207,7 +213,7 @@ func (n nodeData) Renewals() template.HTML {
 		return min(limit*float64(d)/float64(max(n.Health.UncertainAfter, 1)), 100)
 	}
 	return picture.New(34).Box("own", 0, x(n.Health.Renewal.Usual), -9, 8).Box("past-bar", 0, x(n.Health.Renewal.Slowest), 1, 8).
-		Rule("limit", limit).Text(limit+1, 4, "start", "uncertain").HTML()
+		Rule("limit", limit).Text(limit+1, 4, "start", "limit: "+words.Span(n.Health.UncertainAfter)).HTML()
 }
 
 // Shown returns the leases that get a line, the worst first.
@@ -241,16 +247,17 @@ func (n nodeData) Causes() (out []cause) {
 }
 
 func (d *Dashboard) showRevokeNodeForm(r *request) (view, error) {
-	data, err := d.loadNodeData(r)
+	node, err := d.loadNodeData(r)
 	if err != nil {
 		return view{}, err
 	}
 	var held []scope.Scope
-	for _, h := range data.Held {
+	for _, h := range node.Held {
 		held = append(held, h.Lease.Scope)
 	}
-	data.TwoPerson = d.Operator.ScopesNeedingApproval(held)
-	return view{Template: "revoke", Nav: "nodes", Data: data}, nil
+	data := revokeData{nodeData: node, NeedApproval: d.Operator.ScopesNeedingApproval(held)}
+	data.Preview, err = d.Operator.ForecastRevokeNode(r.Context(), r.Person, *node.Row)
+	return view{Template: "revoke", Nav: "nodes", Data: data}, err
 }
 
 func (d *Dashboard) submitRevokeNode(r *request) (view, error) {

@@ -72,7 +72,7 @@ type freezeData struct {
 	Pattern  string
 	Matches  operator.Found
 	Held     int
-	Waiting  int
+	Preview  *operator.Forecast
 	Overlaps []reservation.Reservation
 	Lack     *missingRole
 }
@@ -90,24 +90,48 @@ func (d *Dashboard) showFreezeForm(r *request) (_ view, err error) {
 	data.Pattern, data.Lack = pattern.String(), r.Lacks(access.ManageReservation, pattern)
 	hit := func(s *overview.Scope) bool { return scope.Match(data.Pattern, s.Name) }
 	data.Held = len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return hit(h.Of) }))
-	data.Waiting = overview.WaitingFor(filterRows(r.Board.Queues, hit))
 	data.Overlaps = firstN(filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return scope.Overlap(p.On, data.Pattern) }), shownRisk)
-	data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3})
+	if data.Matches, err = d.Operator.FindScopes(r.Context(), r.Person, operator.ScopeQuery{Pattern: data.Pattern, Limit: 3}); err != nil {
+		return v, err
+	}
+	if data.Preview, err = d.previewReservation(r, r.parseFreezeForm); data.Preview != nil {
+		data.Preview.Kept = nil // it has only those that are waited for, and Held counts all
+	}
 	return v, err
+}
+
+// previewReservation assumes a short time as long as the form has no end.
+func (d *Dashboard) previewReservation(r *request, parse func() (operator.Promise, error)) (*operator.Forecast, error) {
+	var forecast operator.Forecast
+	want, err := parse()
+	if want.ExpiresAt.IsZero() {
+		want.For = time.Minute
+	}
+	if err == nil {
+		forecast, err = d.Operator.ForecastReservation(r.Context(), r.Person, want)
+	}
+	return toPreview(r, forecast, err)
+}
+
+func (r *request) parseFreezeForm() (operator.Promise, error) {
+	from, until, err := r.parsePeriodFields("until")
+	return operator.Promise{CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until}, err
 }
 
 // submitFreeze first shows what the pattern hits, and freezes only the pattern that it has shown.
 func (d *Dashboard) submitFreeze(r *request) (view, error) {
-	if r.Value("look") != "" || canonicalPattern(r.scopePatternField()) != r.Value("shown") {
+	if canonicalPattern(r.scopePatternField()) != r.Value("shown") {
 		return d.showFreezeForm(r)
 	}
-	from, until, err := r.parsePeriodFields("until")
+	return d.createReservation(r, r.parseFreezeForm)
+}
+
+func (d *Dashboard) createReservation(r *request, parse func() (operator.Promise, error)) (view, error) {
+	want, err := parse()
 	if err != nil {
 		return view{}, err
 	}
-	return view{Redirect: reservationsPath}, errorIfRejected(d.Operator.CreateReservation(r.Context(), r.Person, operator.Promise{
-		CommandID: r.Value("command"), Kind: reservation.Freeze, On: r.scopePatternField(), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
-	}))
+	return view{Redirect: reservationsPath}, errorIfRejected(d.Operator.CreateReservation(r.Context(), r.Person, want))
 }
 
 func canonicalPattern(text string) string {
@@ -129,39 +153,51 @@ func (r *request) parsePeriodFields(end string) (from, until time.Time, err erro
 	return from, until, err
 }
 
-func (d *Dashboard) showReserveForm(r *request) (view, error) {
+type reserveData struct {
+	Planned []reservation.Reservation
+	Preview *operator.Forecast // nil until a scope and a time are given
+}
+
+func (d *Dashboard) showReserveForm(r *request) (_ view, err error) {
 	on := canonicalPattern(r.scopePatternField())
 	around := filterRows(r.Board.Reservations, func(p reservation.Reservation) bool { return on == "" || scope.Overlap(p.On, on) })
-	return view{Template: "reserve", Nav: "reservations", Data: firstN(around, pageRows/4)}, nil
+	data := reserveData{Planned: firstN(around, pageRows/4)}
+	if on != "" && r.Value("for") != "" {
+		data.Preview, err = d.previewReservation(r, r.parseReserveForm)
+	}
+	return view{Template: "reserve", Nav: "reservations", Data: data}, err
+}
+
+func (r *request) parseReserveForm() (operator.Promise, error) {
+	from, until, err := r.parsePeriodFields("for")
+	units, errUnits := typed.Int(cmp.Or(r.Value("units"), "1"))
+	if err == nil && (errUnits != nil || units < 1) {
+		err = &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
+	}
+	return operator.Promise{
+		CommandID: r.Value("command"), On: r.scopePatternField(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
+	}, err
 }
 
 func (d *Dashboard) submitReservation(r *request) (view, error) {
-	from, until, err := r.parsePeriodFields("for")
-	if err != nil {
-		return view{}, err
-	}
-	units, err := typed.Int(cmp.Or(r.Value("units"), "1"))
-	if err != nil || units < 1 {
-		return view{}, &input.Error{Field: "units", Value: input.Clip(r.Value("units")), Problem: "must be a number above 0"}
-	}
-	return view{Redirect: reservationsPath}, errorIfRejected(d.Operator.CreateReservation(r.Context(), r.Person, operator.Promise{
-		CommandID: r.Value("command"), On: r.scopePatternField(), Units: units, Owner: r.Value("owner"), Why: r.Value("reason"), StartsAt: from, ExpiresAt: until,
-	}))
+	return d.createReservation(r, r.parseReserveForm)
 }
 
 type liftData struct {
 	reservation.Reservation
-	Waiting int
+	Preview *operator.Forecast
 }
 
 func (d *Dashboard) showReleaseReservationForm(r *request) (view, error) {
 	at := slices.IndexFunc(r.Board.Reservations, func(p reservation.Reservation) bool { return p.ID == r.Value("id") })
 	if at < 0 {
-		return view{}, fmt.Errorf("reservation %s: %w: it is over, or you cannot see it", input.Clip(r.Value("id")), coordinator.ErrNotFound)
+		return view{}, fmt.Errorf("reservation %s: %w: it has ended, or you cannot see it", input.Clip(r.Value("id")), coordinator.ErrNotFound)
 	}
-	p := r.Board.Reservations[at]
-	waiting := overview.WaitingFor(filterRows(r.Board.Queues, func(s *overview.Scope) bool { return s.Shut != nil && s.Shut.ID == p.ID }))
-	return view{Template: "lift", Nav: "reservations", Data: liftData{p, waiting}}, nil
+	data := liftData{Reservation: r.Board.Reservations[at]}
+	forecast, err := d.Operator.ForecastReleaseReservation(r.Context(), r.Person, data.ID)
+	forecast.Kept = nil // those of a freeze are incomplete, and no lease ends
+	data.Preview, err = toPreview(r, forecast, err)
+	return view{Template: "lift", Nav: "reservations", Data: data}, err
 }
 
 func (d *Dashboard) submitReleaseReservation(r *request) (view, error) {

@@ -26,6 +26,7 @@ const (
 	shownHolders      = 20
 	shownWaiters      = 15
 	shownPast         = 10
+	shownCalls        = 3
 	shownReservations = 3
 )
 
@@ -36,8 +37,10 @@ type scopeData struct {
 	Scope   scope.Scope
 	Holders []liveLease
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
-	Calls   operator.Calls           // of the only holder
+	Calls   operator.Calls           // of the only holder, or of the last one if its command was killed
 	Window  picture.Window
+
+	Reopening operator.Forecast // of a closed scope that the user may reopen
 
 	r *request
 }
@@ -89,23 +92,52 @@ func (s *scopeData) timelineStart(now time.Time) time.Time {
 }
 
 func (d *Dashboard) showScopePage(r *request) (view, error) {
+	if r.Value("at") != "" {
+		return d.showScopeAtPage(r)
+	}
+	return d.showPresentScope(r)
+}
+
+// isScopeUnknown reports whether an error says that this site has no record of a scope that the user reads.
+func isScopeUnknown(err error) bool {
+	other, ok := errors.AsType[*domain.RefusedError](err)
+	return errors.Is(err, coordinator.ErrNotFound) || ok && other.Reason == domain.OtherSite
+}
+
+func (d *Dashboard) showPresentScope(r *request) (view, error) {
 	s, err := d.loadScopeData(r, r.Value("s"))
-	if other, ok := errors.AsType[*domain.RefusedError](err); errors.Is(err, coordinator.ErrNotFound) || ok && other.Reason == domain.OtherSite {
+	if isScopeUnknown(err) {
 		similar, err := d.findMatches(r, r.Value("s"))
 		return view{Template: "find", Status: http.StatusNotFound, Data: similar}, err
 	}
 	if err != nil {
 		return view{}, err
 	}
-	if c := s.Closure; c != nil {
-		shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID)
-		return view{Template: "scope-closed", Nav: "blocked", Shape: shape, Data: s}, nil
+	if s.Closure != nil {
+		return d.showClosedScope(r, s)
 	}
 	if h := s.Only(); h != nil {
 		s.Calls, err = d.Operator.CallsOf(r.Context(), h.Lease)
 	}
 	return view{Template: "scope", Nav: "leases", Shape: fixedShape, Data: s}, err
 }
+
+func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error) {
+	c := s.Closure
+	if len(c.KilledCommands()) > 0 {
+		if s.Calls, err = d.Operator.CallsOf(r.Context(), c.Last); err != nil {
+			return view{}, err
+		}
+	}
+	if r.Person.MayOn(s.Role(), s.Scope.String()) == nil {
+		s.Reopening, err = d.Operator.ForecastReopen(r.Context(), r.Person, []operator.Closure{*c})
+	}
+	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID)
+	return view{Template: "scope-closed", Nav: "blocked", Shape: shape, Data: s}, err
+}
+
+// LastCalls returns the latest calls of Calls that got a response.
+func (s *scopeData) LastCalls() []effect.Effect { return firstN(s.Calls.Answered, shownCalls) }
 
 // submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.
 func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
@@ -157,7 +189,7 @@ func (s *scopeData) Notes() []reservation.Reservation {
 // Former returns the former holders that get a line.
 func (s *scopeData) Former() []lease.Lease { return firstN(s.Past, shownPast) }
 
-// Next returns the request that is granted first when the scope is free, or nil.
+// Next returns the first request that no other scope has parked, or nil. Only a dry run can tell whether it is granted.
 func (s *scopeData) Next() *waitqueue.Waiter {
 	if at := slices.IndexFunc(s.Queue, func(w waitqueue.Waiter) bool { return w.Parked == "" || w.ParkedBy == s.Scope }); at >= 0 {
 		return &s.Queue[at]

@@ -1,6 +1,7 @@
 package dashboard
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -34,12 +35,64 @@ func siteErrorToRefusal(err error) error {
 	return err
 }
 
+// domainForecast is the dry run of the decision of a form.
+type domainForecast func(*request, *domainData) (sites.Forecast, error)
+
 // newDomainFormHandler returns the handler of a form that needs nothing but its domain.
-func (d *Dashboard) newDomainFormHandler(template string) handler {
+func (d *Dashboard) newDomainFormHandler(template string, forecast domainForecast) handler {
 	return func(r *request) (view, error) {
-		data, err := d.loadDomainData(r)
+		data, err := d.loadDomainWithPreview(r, forecast)
 		return view{Template: template, Nav: "sites", Data: data}, err
 	}
+}
+
+func (d *Dashboard) loadDomainWithPreview(r *request, forecast domainForecast) (*domainData, error) {
+	data, err := d.loadDomainData(r)
+	if err != nil {
+		return nil, err
+	}
+	found, err := forecast(r, data)
+	found.Rejection = r.Hide(found.Rejection)
+	data.Preview, err = toPreview(r, found, err)
+	return data, err
+}
+
+// chosenSite returns the site that the select of a form shows.
+func (r *request) chosenSite(of *domainData) string {
+	var first string
+	if len(of.All.Sites) > 0 {
+		first = of.All.Sites[0].Name
+	}
+	return cmp.Or(r.Value("site"), of.Standby, first)
+}
+
+func (d *Dashboard) forecastHandover(r *request, of *domainData) (sites.Forecast, error) {
+	w := r.buildHandoverRequest(of.Asked)
+	w.Site = r.chosenSite(of)
+	return d.Sites.ForecastHandover(r.Context(), r.Person, w)
+}
+
+func (d *Dashboard) forecastCancelHandover(r *request, of *domainData) (sites.Forecast, error) {
+	return d.Sites.ForecastCancelHandover(r.Context(), r.Person, string(of.Pattern))
+}
+
+func (d *Dashboard) forecastStandby(r *request, of *domainData) (sites.Forecast, error) {
+	if of.Standby != "" {
+		return d.Sites.ForecastDismissStandby(r.Context(), r.Person, string(of.Asked))
+	}
+	return d.Sites.ForecastNameStandby(r.Context(), r.Person, sites.Wish{Pattern: string(of.Asked), Site: r.chosenSite(of)})
+}
+
+func (d *Dashboard) forecastOpenDomain(r *request, of *domainData) (sites.Forecast, error) {
+	o := r.buildOpening(of.Asked)
+	o.Scopes = o.Scopes || !r.IsResent() // its box is ticked at first
+	return d.Sites.ForecastOpen(r.Context(), r.Person, o)
+}
+
+// showTakeOverForm has no preview: submitTakeOver responds with the dry run.
+func (d *Dashboard) showTakeOverForm(r *request) (view, error) {
+	data, err := d.loadDomainData(r)
+	return view{Template: "take-over", Nav: "sites", Data: data}, err
 }
 
 // checkDomainAdmin returns the form's pattern, and fails unless the user administers it. Call it
@@ -67,6 +120,14 @@ func (r *request) buildSiteRequest(p domain.Pattern) sites.Wish {
 	return sites.Wish{Pattern: string(p), Site: r.Value("site"), Reason: r.Value("reason"), Offline: r.Value("offline") != ""}
 }
 
+func (r *request) buildHandoverRequest(p domain.Pattern) sites.HandoverWish {
+	return sites.HandoverWish{Wish: r.buildSiteRequest(p), IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != ""}
+}
+
+func (r *request) buildOpening(p domain.Pattern) sites.Opening {
+	return sites.Opening{Pattern: string(p), Scopes: r.Value("scopes") != "", Keys: r.Value("keys") != "", Seen: r.Value("seen")}
+}
+
 // handoverData is what a handover would hit.
 type handoverData struct {
 	*domainData
@@ -74,7 +135,7 @@ type handoverData struct {
 }
 
 func (d *Dashboard) showHandoverForm(r *request) (view, error) {
-	of, err := d.loadDomainData(r)
+	of, err := d.loadDomainWithPreview(r, d.forecastHandover)
 	if err != nil {
 		return view{}, err
 	}
@@ -92,9 +153,7 @@ func (d *Dashboard) showHandoverForm(r *request) (view, error) {
 func (d *Dashboard) submitHandover(r *request) (view, error) {
 	p, err := r.checkDomainConfirmed()
 	if err == nil {
-		_, err = d.Sites.Handover(r.Context(), r.Person, sites.HandoverWish{
-			Wish: r.buildSiteRequest(p), IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != "",
-		})
+		_, err = d.Sites.Handover(r.Context(), r.Person, r.buildHandoverRequest(p))
 	}
 	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
 }
@@ -121,7 +180,7 @@ func (d *Dashboard) submitStandby(r *request) (view, error) {
 
 func (d *Dashboard) submitOpenDomain(r *request) (view, error) {
 	p, err := r.checkDomainConfirmed()
-	o := sites.Opening{Pattern: string(p), Scopes: r.Value("scopes") != "", Keys: r.Value("keys") != "", Seen: r.Value("seen")}
+	o := r.buildOpening(p)
 	switch {
 	case err != nil:
 	case !o.Scopes && !o.Keys:

@@ -57,6 +57,8 @@ type domainData struct {
 	sites.Domain
 	Asked domain.Pattern // the domain, or a part of it
 	All   sites.Overview
+
+	Preview *sites.Forecast // of the form that shows it; nil: the user may not decide
 }
 
 func (d *Dashboard) loadDomainData(r *request) (*domainData, error) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
@@ -33,6 +34,7 @@ func (d *Dashboard) templateFuncs() template.FuncMap {
 		"sub":   func(a, b int) int { return a - b },
 		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
 		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
+		"forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
 	}
 }
 

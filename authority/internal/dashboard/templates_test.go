@@ -8,9 +8,6 @@ import (
 	"github.com/jba/templatecheck"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"github.com/forgeyard/concurrency/shared/idempotency"
-	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
 // typeChecked is a frame whose Data has a type that the checker can follow.
@@ -24,13 +21,13 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 	t.Parallel()
 	data := map[string]any{
 		"audit": typeChecked[*auditData]{}, "authority": frame{}, "blocked": typeChecked[blockedData]{}, "calls": typeChecked[callsData]{}, "error": frame{},
-		"devices": typeChecked[devicesData]{},
-		"find":    typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
+		"devices": typeChecked[devicesData]{}, "scope-at": typeChecked[scopeAtData]{},
+		"find": typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
 		"freeze": typeChecked[*freezeData]{}, "home": typeChecked[homeData]{}, "job": typeChecked[jobData]{}, "job-ended": typeChecked[jobData]{},
-		"key": typeChecked[idempotency.Record]{}, "leases": typeChecked[*leasesData]{}, "legend": frame{}, "lift": typeChecked[liftData]{},
-		"message": typeChecked[message]{}, "node": typeChecked[nodeData]{}, "nodes": typeChecked[nodesData]{}, "open-unchecked": typeChecked[*scopeData]{},
-		"priority": typeChecked[jobData]{}, "reopened": typeChecked[reopenedData]{}, "reservations": typeChecked[reservationsData]{},
-		"reserve": typeChecked[[]reservation.Reservation]{}, "revoke": typeChecked[nodeData]{}, "scope": typeChecked[*scopeData]{},
+		"key": typeChecked[keyData]{}, "leases": typeChecked[*leasesData]{}, "legend": frame{}, "lift": typeChecked[liftData]{},
+		"message": typeChecked[message]{}, "node": typeChecked[nodeData]{}, "nodes": typeChecked[nodesData]{}, "open-unchecked": typeChecked[releaseData]{},
+		"priority": typeChecked[priorityData]{}, "reopened": typeChecked[reopenedData]{}, "reservations": typeChecked[reservationsData]{},
+		"reserve": typeChecked[reserveData]{}, "revoke": typeChecked[revokeData]{}, "scope": typeChecked[*scopeData]{},
 		"scope-closed": typeChecked[*scopeData]{}, "sign-in": typeChecked[struct{ OIDC bool }]{}, "waiting": typeChecked[waitingData]{},
 
 		"sites": typeChecked[*sitesData]{}, "domain": typeChecked[*domainData]{}, "overlap": typeChecked[overlapData]{},

@@ -171,7 +171,7 @@ func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {
 	b.advanceClock(ttl + time.Second)
 	got = explain()
 	require.False(t, got.GetHolder().GetAlive())
-	require.Contains(t, strings.Join(got.GetAdvice(), "\n"), "its session has gone silent")
+	require.Contains(t, strings.Join(got.GetAdvice(), "\n"), "its session has expired")
 
 	b.advanceClock(lockDelay + ttl) // and the sweeper's grace
 	got = explain()

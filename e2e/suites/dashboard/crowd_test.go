@@ -86,6 +86,7 @@ func busyPages(request string) []string {
 		"/", "/leases", "/leases?sort=scope&after=9000", "/leases?q=service-1*-3", "/leases?state=ended", "/waiting", "/blocked", "/reservations",
 		"/freeze?on=acme/environment:service-1*", "/reserve", "/calls", "/nodes", "/node?n=runner-00000", "/revoke?n=runner-00000", "/audit",
 		"/audit?by=everybody", "/authority", "/legend", "/find?q=service-12", "/find?q=srevice-1999", scopePage(held(0, 0)), scopePage(services(1)[0]),
+		scopePage(held(0, 0)) + "&at=now",
 		"/force-release?s=" + held(0, 0), "/open-unchecked?s=" + services(1)[0], "/job?id=" + request, "/priority?id=" + request,
 		"/sites", "/domain?d=acme/*", "/handover?d=acme/*", "/standby?d=acme/*", "/take-over?d=acme/*", "/open-domain?d=acme/*",
 	}

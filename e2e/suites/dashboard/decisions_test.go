@@ -45,9 +45,9 @@ func TestTheFormForOneHolderShowsOnlyTheRequestsForIt(t *testing.T) {
 	longest := strings.Repeat("x", lease.MaxReason)
 	first.press(first.open(one), "End one", "reason", longest, "holder", "one")
 
-	require.NotContains(t, second.open(other).Text(), "has asked for it")
-	require.Contains(t, second.open(other).Text(), "1 other holder goes on")
-	require.Contains(t, second.open(one).Text(), "oncall-1 has asked for it")
+	require.NotContains(t, second.open(other).Text(), "has requested it")
+	require.Contains(t, second.open(other).Text(), "Leases that continue one")
+	require.Contains(t, second.open(one).Text(), "oncall-1 has requested it")
 	require.Equal(t, http.StatusOK, second.press(second.open(one), "End one", "reason", longest, "holder", "one").Status)
 	require.Contains(t, s.mustRun("audit", pool, "--action", "force-released"), "requested by")
 }

@@ -16,7 +16,7 @@ func pages() []string {
 	return []string{
 		"/", "/find?q=o", "/scope?s=" + prod, "/leases", "/leases?state=ended", "/leases?as=csv", "/waiting", "/blocked", "/reservations", "/calls", "/nodes",
 		"/node?n=node-a", "/audit", "/audit?by=everybody", "/audit?as=text", "/authority", "/legend", "/force-release?s=" + prod,
-		"/open-unchecked?s=" + billing, "/scope?s=" + billing, "/freeze?on=acme/*", "/reserve", "/revoke?n=node-a", "/sites", "/devices",
+		"/open-unchecked?s=" + billing, "/scope?s=" + billing, "/freeze?on=acme/*", "/reserve", "/revoke?n=node-a", "/scope?s=" + prod + "&at=now", "/sites", "/devices",
 	}
 }
 
@@ -116,13 +116,13 @@ func TestAForceReleaseByTwoPeopleIsOnTheFirstPage(t *testing.T) {
 	s := start(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": prod, "force_release_people": 2}}}})
 	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
 	first, second := s.as("oncall-1"), s.as("oncall-2")
-	require.Contains(t, first.open("/revoke?n=node-a").Text(), "A force release needs two people for "+prod)
+	require.Contains(t, first.open("/revoke?n=node-a").Text(), "A force release needs two operators for "+prod)
 	asked := first.press(first.open("/force-release?s="+prod), "End web-6", "reason", "hangs", "holder", "web-6")
-	require.Contains(t, asked.Text(), "It needs a second person")
+	require.Contains(t, asked.Text(), "It needs a second operator")
 	require.Contains(t, s.mustRun("leases"), " live ")
 
-	request := second.click(second.sees("/", "oncall-1 needs a second person"), "See the request")
-	second.press(second.click(request, "Confirm it"), "End web-6", "reason", "agreed", "holder", "web-6")
+	request := second.click(second.sees("/", "oncall-1 needs a second operator"), "See the request")
+	second.press(second.click(request, "Approve it"), "End web-6", "reason", "agreed", "holder", "web-6")
 	require.Contains(t, s.mustRun("audit", prod, "--action", "force-released"), "agreed (requested by person:oncall-1: hangs)")
 }
 

@@ -87,9 +87,9 @@ func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	require.Contains(t, s.types(advised(t, seen, "check the provider")), "open: 1, refused: 0")
 
 	v := s.as("oncall-1")
-	form := v.clicks("1 scope is closed because node node-a went silent", "Settle it")
+	form := v.clicks("1 scope is closed because node node-a went silent", "Resolve")
 	require.Contains(t, form.Text(), "PUT /plans/prod")
-	done := v.press(form, "Settle and reopen", "outcome-"+form.Value("call"), "succeeded", "seen", "plan 2 is there")
+	done := v.press(form, "Resolve and reopen", "outcome-"+form.Value("call"), "succeeded", "seen", "plan 2 is there")
 	require.Contains(t, done.Text(), "1 scope is open again.")
 	require.NotContains(t, s.mustRun("blocked"), "acme/")
 }
@@ -143,7 +143,7 @@ func TestIncidentC_AFailoverBlocks42Scopes(t *testing.T) {
 		t.Parallel()
 		s := failedOver(t)
 		v := s.as("oncall-1")
-		form := v.clicks("42 scopes are closed because the database was restored or failed over", "Decide 42")
+		form := v.clicks("42 scopes are closed because the database was restored or failed over", "Decide 42", "tick all")
 		require.Contains(t, v.press(form, "Reopen the ticked", "seen", "all run").Text(), "No scope was opened.", "node-a was not named")
 		done := v.press(form, "Reopen the ticked", "seen", "all run", "without", form.Value("without"), "command", v.open("/blocked").Value("command"))
 		require.Contains(t, done.Text(), "41 scopes are open again. Back to the other 1")
@@ -172,5 +172,5 @@ func TestIncidentE_ANodeFlaps(t *testing.T) {
 
 	s.until("flapping", "nodes")
 	require.Regexp(t, `node-d .*stood-still`, s.types("forgeyard concurrency nodes --health"))
-	require.Contains(t, s.as("developer").clicks("node-d lost sight of the authority", "See the node").Text(), "The machine stands still now and then")
+	require.Contains(t, s.as("developer").clicks("node-d failed to renew in time", "See the node").Text(), "The sidecar was paused")
 }

@@ -14,5 +14,5 @@ func TestAQueueSaysWhoReplacedAJobAndWhichSetCanBePassed(t *testing.T) {
 	for _, holder := range []string{"run:older", "run:newer"} {
 		s.job(node, holder, pool, "--scope", prod, "--mode", "latest")
 	}
-	s.as("developer").sees(scopePage(pool), "replaced an older job and has its place; jobs that need only this scope may pass it until")
+	s.as("developer").sees(scopePage(pool), "replaced an older job and has its position; jobs that need only this scope may pass it until")
 }

@@ -137,12 +137,12 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	}
 	require.Equal(t, 1, strings.Count(v.open("/audit").Text(), "took over"))
 
-	v.sees("/leases", europe+" waits for a person")
+	v.sees("/leases", europe+" waits for an operator")
 	require.NotContains(t, v.open("/").Text(), "Nothing needs you")
 	require.Contains(t, v.open(scopePage(berlin)).Text(), "the calls of the other site are not known here")
 	checkEverySitePage(t, east)
 	v.gets("State ok", v.click(v.open(about("/domain", europe)), "Open it"), "Open it", "scopes", "on", "seen", hostile, "name", europe)
-	require.NotContains(t, v.open("/leases").Text(), "waits for a person")
+	require.NotContains(t, v.open("/leases").Text(), "waits for an operator")
 
 	require.NoError(t, east.authority.Kill())
 	require.NoError(t, east.authority.Restart(t.Context()))
@@ -156,7 +156,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 	require.Contains(t, there.click(lost, "What this site granted meanwhile").Text(), "No lease of this site in "+europe)
 
 	v.sees(about("/domain", europe), "State ok")
-	v.gets("Standby", v.open(about("/standby", europe)), "Let west go", "reason", "apart for a year", "name", europe)
+	v.gets("Standby", v.open(about("/standby", europe)), "Dismiss west", "reason", "apart for a year", "name", europe)
 	v.sees(about("/domain", europe), "none: no other site can take it over")
 	v.gets("Standby west", v.open(about("/standby", europe)), "Name it", "site", "west", "reason", "together again", "name", europe)
 }
@@ -206,7 +206,7 @@ func TestChromiumDrivesEveryPageOfSites(t *testing.T) {
 	b.do("click", "Hand it over")
 	b.check("domain", "1 lease is left")
 	b.visit(about("/cancel-handover", europe), "handover-cancel", "east grants again")
-	b.visit(about("/standby", "acme/*"), "standby", "Let west go")
+	b.visit(about("/standby", "acme/*"), "standby", "Dismiss west")
 	b.do("open", "/sites")
 	holder.stop()
 	b.do("see", "elsewhere") // without a reload
@@ -223,9 +223,9 @@ func TestChromiumDrivesEveryPageOfSites(t *testing.T) {
 	b.check("take-over-confirm", "You say that no replica of west")
 	b.do("fill", "Type the name", "west")
 	b.do("click", "Take over from west")
-	b.visit("/sites", "sites-unseen", "waits for a person")
+	b.visit("/sites", "sites-unseen", "waits for an operator")
 	b.visit(about("/overlap", europe)+"&since=1h+ago", "overlap", "deployment web-6")
-	b.visit(about("/open-domain", europe), "open-domain", "Look at the providers")
+	b.visit(about("/open-domain", europe), "open-domain", "Check the providers")
 	b.do("fill", "What did you check?", "no deployment ran")
 	b.do("fill", "Type the scopes", europe)
 	b.do("click", "Open it")

@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -195,7 +196,13 @@ type job struct {
 // job starts one, and returns when the authority knows of it.
 func (s *stack) job(on *cluster.Sidecar, holder, scope string, flags ...string) job {
 	s.t.Helper()
-	cmd := s.command(on, append(append([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags...), "--", "cat")...)
+	return s.jobOf([]string{"cat"}, on, holder, scope, flags...)
+}
+
+// jobOf is job for a command that ends with its input.
+func (s *stack) jobOf(command []string, on *cluster.Sidecar, holder, scope string, flags ...string) job {
+	s.t.Helper()
+	cmd := s.command(on, slices.Concat([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags, []string{"--"}, command)...)
 	input, err := cmd.StdinPipe()
 	require.NoError(s.t, err)
 	var log strings.Builder

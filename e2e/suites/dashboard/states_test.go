@@ -197,10 +197,10 @@ func TestEveryLinkOfEveryStateAnswersAlsoWhenMistyped(t *testing.T) {
 	admin.mistypeForm(admin.open("/freeze?on=acme/custom:x*"), "Freeze 0", "until", "2h", "reason", long)
 	admin.mistypeForm(admin.open("/reserve"), "Reserve it", "on", "acme/custom:y", "for", "2h")
 	admin.mistypeForm(admin.click(admin.open("/reservations"), "Lift"), "Lift")
-	admin.mistypeForm(admin.click(admin.open("/calls"), "Settle: 1"), "Settle the key", "outcome", "failed")
+	admin.mistypeForm(admin.click(admin.open("/calls"), "Resolve: 1"), "Resolve the key", "outcome", "failed")
 	admin.mistypeForm(admin.open("/priority?id="+admin.open("/find?q=set").URL.Query().Get("id")), "Move", "priority", "3", "reason", long)
 	closed := admin.open(scopePage(billing))
-	admin.mistypeForm(closed, "Settle and reopen", "outcome-"+closed.Value("call"), "maybe", "seen", long, "without", "node-a")
+	admin.mistypeForm(closed, "Resolve and reopen", "outcome-"+closed.Value("call"), "maybe", "seen", long, "without", "node-a")
 	admin.mistypeForm(admin.open("/open-unchecked?s="+billing), "without a check", "accept", "on", "name", "billing", "reason", long)
 	admin.mistypeForm(admin.open("/force-release?s="+prod), "End one-unit", "holder", "one-unit", "reason", long)
 }

@@ -22,7 +22,7 @@ func adviseDataLoss(x Explanation) []string {
 	if !x.LostData {
 		return nil
 	}
-	return []string{"The database may have lost recent freezes of this scope, and ordinals that no node repeats. Set a freeze again before the scope reopens."}
+	return []string{"The database may have lost recent freezes of this scope, and ordinals that no node reports again. Set a freeze again before the scope reopens."}
 }
 
 // adviseOrdinal names the ordinal below which runs are refused (FC-38).
@@ -73,7 +73,7 @@ func adviseHolder(x Explanation) []string {
 	case x.State == string(lease.Quarantined):
 		return []string{
 			"The scope is quarantined: " + x.Reason + ".",
-			"A person with the role concurrency.admin must check it before it can be granted again: " + reconcileCommandLine(x),
+			"An operator with the role concurrency.admin must check it before it can be granted again: " + reconcileCommandLine(x),
 		}
 	}
 	return adviseFree(x)
@@ -88,7 +88,7 @@ func adviseManualReconcile(x Explanation) []string {
 	}
 	return []string{
 		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn)),
-		"Wait until that person has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch, false),
+		"Wait until that operator has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch, false),
 	}
 }
 
@@ -118,7 +118,7 @@ func describeSidecarReport(x Explanation) []string {
 		return []string{"Its sidecar is connected to the replica " + x.Via + ": ask there for its present state."}
 	}
 	if !x.Reached {
-		return []string{"Its sidecar is not connected to this authority or did not answer, so its present state is unknown."}
+		return []string{"Its sidecar is not connected to this authority or did not respond, so its present state is unknown."}
 	}
 	out := []string{}
 	for _, hold := range x.Holds {
@@ -129,16 +129,16 @@ func describeSidecarReport(x Explanation) []string {
 
 func adviseExpired(x Explanation) []string {
 	h := x.Holder
-	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d, but its session has gone silent.",
+	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d, but its session has expired.",
 		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
 	if x.TimePause > 0 {
-		out = append(out, fmt.Sprintf("The authority is in a time pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
+		out = append(out, fmt.Sprintf("The authority is in an expiry pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
 	}
 	switch x.Policy.OnUncleanEnd {
 	case lease.FreeAfter:
 		out = append(out, fmt.Sprintf("You can acquire the scope: the lease ends %s after its expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay))
 	case lease.ReconcileAfter:
-		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until a person has checked what the holder left behind (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
+		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until an operator has checked what the holder left behind (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
 	case lease.CleanAfter:
 		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until it has been reset (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
 	}
@@ -161,7 +161,7 @@ func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
 	}
-	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until a person resolves it."
+	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until an operator resolves it."
 }
 
 // describeHowScopeReopens says whether it is worth waiting for the nodes of these leases.
@@ -169,11 +169,11 @@ func describeHowScopeReopens(unsettled []lease.Lease) string {
 	for _, l := range unsettled {
 		if l.Accounted && l.Unknown > 0 {
 			return fmt.Sprintf("Node %s has reported effects with an unknown outcome: %d. "+
-				"A person must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
+				"An operator must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
 		}
 	}
 	return "The end of a lease is no proof that its effects stopped. " +
-		"When its node comes back and every call was answered, the scope reopens by itself."
+		"If its node reconnects and reports a response to every call, the scope reopens by itself."
 }
 
 func adviseBlocked(x Explanation) []string {
@@ -181,8 +181,8 @@ func adviseBlocked(x Explanation) []string {
 		"The scope is blocked for reconciliation: " + x.Reason + ".",
 		describeHowScopeReopens(x.Unsettled),
 		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
-		"Claim it, look at the provider, say what you saw: " + reconcileCommandLine(x),
-		"Only if nobody can look any more: " + forceReleaseCommandLine(x, x.Epoch, true),
+		"Claim it, check the provider, and record the outcome: " + reconcileCommandLine(x),
+		"Only if no check is possible: " + forceReleaseCommandLine(x, x.Epoch, true),
 	}
 }
 

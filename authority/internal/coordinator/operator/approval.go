@@ -103,9 +103,9 @@ func adviseApproval(x Explanation) []string {
 	if x.Policy.ForceReleasePeople < 2 || x.Holder == nil && len(x.Forces) == 0 {
 		return nil
 	}
-	out := []string{"A force release of this scope needs two people."}
+	out := []string{"A force release of this scope needs two operators."}
 	for _, r := range x.Forces {
-		out = append(out, fmt.Sprintf("%s has requested a force release at %s: %q. Until %s another person can confirm it: %s",
+		out = append(out, fmt.Sprintf("%s has requested a force release at %s: %q. Until %s another operator can approve it: %s",
 			r.Actor, formatTime(r.At), r.Reason, formatTime(r.Until), r.Command()))
 	}
 	return out

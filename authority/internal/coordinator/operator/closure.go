@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -33,8 +34,8 @@ type Closure struct {
 	TurnedAway int              // requests that were refused since it closed
 }
 
-// Clean reports whether nothing is known that could have been under way. An operator may reopen such
-// scopes together.
+// Clean reports whether no call without an outcome is known, so that an operator may reopen the scope
+// together with others. It is no proof that nothing ran: see IsHolderUnreported.
 func (c Closure) Clean() bool {
 	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
 	return len(c.Calls) == 0 && !unknown && c.Present.ID == "" && c.Cause != CauseQuarantine && c.Cause != CauseReset
@@ -50,6 +51,31 @@ func (c Closure) Unreported() []string {
 	}
 	slices.Sort(out)
 	return slices.Compact(out)
+}
+
+// IsHolderUnreported reports whether the node of the last holder may have sent calls that Calls lacks.
+func (c Closure) IsHolderUnreported() bool { return slices.Contains(c.Unreported(), c.Last.Node) }
+
+// IsKilledCommand reports whether an effect is no call, but a sidecar's record that the command of a job
+// was killed. Its StartedAt is the time of the kill.
+func IsKilledCommand(e effect.Effect) bool { return e.Provider == "command" }
+
+// KilledCommands returns those of Calls that stand for a killed command.
+func (c Closure) KilledCommands() []lease.Evidence {
+	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return !IsKilledCommand(e.Effect) })
+}
+
+// ProviderCalls returns the others.
+func (c Closure) ProviderCalls() []lease.Evidence {
+	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return IsKilledCommand(e.Effect) })
+}
+
+// LeaseOf returns the lease under which one of Calls ran.
+func (c Closure) LeaseOf(e lease.Evidence) lease.Lease {
+	if at := slices.IndexFunc(c.Unsettled, func(l lease.Lease) bool { return l.ID == e.Effect.Lease }); at >= 0 {
+		return c.Unsettled[at]
+	}
+	return c.Last
 }
 
 // deriveFields fills in what follows from the other fields, the policy and the latest leases.

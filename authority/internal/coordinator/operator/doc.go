@@ -14,6 +14,7 @@
 //     TestCountsAreExactBeyondTheLargestPage).
 //   - No row names a scope that the user does not read, and no filter matches such a scope
 //     (authority/internal/rpc: TestFC86_NoRowNamesAScopeThatTheCallerDoesNotRead).
+//   - A Forecast begins no transaction (TestAForecastFollowsSetsWithoutATransactionAndHidesOtherTenants).
 //
 // Not guaranteed: that a list or an explanation shows one moment. It is made of several reads.
 package operator

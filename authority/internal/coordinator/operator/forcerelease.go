@@ -89,7 +89,7 @@ func (c *Coordinator) runOperatorDecision(ctx context.Context, p access.Person, 
 		if len(named) == 0 {
 			named = []zap.Field{zap.Stringer("epoch", a.Epoch)}
 		}
-		c.cfg.Log.With(named...).Warn("decided by a person", zap.String("action", string(cmd.Action.Verb)), zap.Stringer("scope", s), zap.Stringer("scope_epoch", a.Epoch),
+		c.cfg.Log.With(named...).Warn("decided by an operator", zap.String("action", string(cmd.Action.Verb)), zap.Stringer("scope", s), zap.Stringer("scope_epoch", a.Epoch),
 			zap.String("actor", p.Principal()), zap.String("reason", why), zap.String("state", string(a.Code)), zap.String("detail", a.Detail))
 	}
 	return a, replayed, err

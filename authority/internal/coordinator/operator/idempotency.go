@@ -111,6 +111,10 @@ type KeyFinding struct {
 	Rerun   bool // nothing has happened, and a retry may execute
 }
 
+func (k KeyFinding) toResolveRequest(p access.Person, rec idempotency.Record) idempotency.ResolveRequest {
+	return idempotency.ResolveRequest{Name: rec.Name, Attempt: rec.Attempt, Actor: p.Principal(), Outcome: k.Outcome, Seen: k.Seen, Rerun: k.Rerun}
+}
+
 // ResolveKey records the outcome that an operator has observed. It needs the right to reconcile.
 func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found KeyFinding) (idempotency.Answer, error) {
 	if err := p.May(access.ForceRelease); err != nil {
@@ -124,9 +128,7 @@ func (c *Coordinator) ResolveKey(ctx context.Context, p access.Person, found Key
 	if err != nil {
 		return idempotency.Answer{}, err
 	}
-	r, err := c.cfg.Engine.Do(ctx, decide.Command{Action: decide.ResolveKey(c.core.KeyPolicy(rec.Name), idempotency.ResolveRequest{
-		Name: rec.Name, Attempt: rec.Attempt, Actor: p.Principal(), Outcome: found.Outcome, Seen: found.Seen, Rerun: found.Rerun,
-	})})
+	r, err := c.cfg.Engine.Do(ctx, decide.Command{Action: decide.ResolveKey(c.core.KeyPolicy(rec.Name), found.toResolveRequest(p, rec))})
 	if err == nil {
 		c.cfg.Log.Warn("idempotency key resolved", zap.Stringer("key", rec.Name), zap.String("attempt", found.Attempt),
 			zap.String("actor", p.Principal()), zap.String("reason", found.Seen), zap.String("state", string(r.Key.Code)), zap.String("detail", r.Key.Detail))

@@ -48,7 +48,7 @@ func (c *Coordinator) Prioritize(ctx context.Context, p access.Person, r NewPrio
 		Request: w.ID, Scopes: w.Scopes(), Priority: r.Priority, Actor: p.Principal(), Reason: r.Reason,
 	})))
 	if err == nil && !replayed {
-		c.cfg.Log.Warn("decided by a person", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.Asks[0].Scope), zap.String("request", w.ID),
+		c.cfg.Log.Warn("decided by an operator", zap.String("action", string(decide.VerbPrioritize)), zap.Stringer("scope", w.Asks[0].Scope), zap.String("request", w.ID),
 			zap.String("actor", p.Principal()), zap.String("reason", r.Reason), zap.String("state", string(a.Code)), zap.String("detail", a.Detail))
 	}
 	return a, replayed, err

@@ -124,7 +124,7 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 
 func (c *Coordinator) logReopened(p access.Person, seen string, r Reopened) {
 	if !r.Replayed {
-		c.cfg.Log.Warn("decided by a person", zap.String("action", "reopen"), zap.String("scope", r.Scope), zap.Stringer("epoch", r.Answer.Epoch),
+		c.cfg.Log.Warn("decided by an operator", zap.String("action", "reopen"), zap.String("scope", r.Scope), zap.Stringer("epoch", r.Answer.Epoch),
 			zap.String("actor", p.Principal()), zap.String("reason", seen), zap.String("state", string(r.Answer.Code)), zap.String("detail", r.Answer.Detail))
 	}
 }

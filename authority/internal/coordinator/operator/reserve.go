@@ -36,25 +36,31 @@ type Promise struct {
 
 // CreateReservation makes the reservation, freeze or drain, or says what is in the way.
 func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r Promise) (lease.Answer, bool, error) {
+	want, on, err := r.check(p)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	return c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("promise", []any{want, r.For}), c.buildReserveAction(p, on, want, r.For))
+}
+
+func (c *Coordinator) buildReserveAction(p access.Person, on scope.Scope, want reservation.Reservation, lasts time.Duration) decide.Action {
+	want.ID = c.cfg.NewID()
+	return decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: lasts, Actor: p.Principal()})
+}
+
+// check checks rights and values, and returns the reservation with its scope.
+func (r Promise) check(p access.Person) (want reservation.Reservation, on scope.Scope, err error) {
 	if err := checkAnyReserveRole(p); err != nil {
-		return lease.Answer{}, false, err
+		return want, on, err
 	}
-	want, err := r.toReservation(p)
-	if err != nil {
-		return lease.Answer{}, false, err
+	if want, err = r.toReservation(p); err != nil {
+		return want, on, err
 	}
-	on, err := normalizeReservationTarget(&want)
-	if err != nil {
-		return lease.Answer{}, false, err
+	if on, err = normalizeReservationTarget(&want); err != nil {
+		return want, on, err
 	}
 	hidden := fmt.Errorf("%s of tenant %s: %w: you cannot see it", want.On, want.Tenant(), coordinator.ErrNotFound)
-	if err := checkMayReserve(p, want, hidden); err != nil {
-		return lease.Answer{}, false, err
-	}
-	sum := coordinator.Digest("promise", []any{want, r.For})
-	want.ID = c.cfg.NewID()
-	return c.runReservationCommand(ctx, p, r.CommandID, sum,
-		decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: r.For, Actor: p.Principal()}))
+	return want, on, checkMayReserve(p, want, hidden)
 }
 
 func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {

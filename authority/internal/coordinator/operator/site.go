@@ -56,8 +56,8 @@ func adviseSiteState(x Explanation) []string {
 func adviseAfterTakeover(x Explanation) []string {
 	return []string{
 		"The scope is blocked for reconciliation: " + x.Reason + ".",
-		fmt.Sprintf("Look at the providers, and make the freezes again that the other site had. Then open the whole domain: forgeyard domains open '%s' --seen \"<what you saw>\"", x.Site.Domain),
-		"Or claim this scope alone, look at the provider, say what you saw: " + reconcileCommandLine(x),
+		fmt.Sprintf("Check the providers, and set the freezes of the other site again. Then open the whole domain: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain),
+		"Or claim this scope alone, check the provider, and record the outcome: " + reconcileCommandLine(x),
 	}
 }
 

@@ -50,7 +50,7 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 	sc := view.Record.Scope
 	s := Situation{Record: view.Record, Policy: c.cfg.Policies.Find(sc).Policy, Held: view.Leases, Sessions: view.Sessions}
 	x := Explanation{Scope: sc}
-	if err := errors.Join(c.explainReservations(ctx, ViewOf(p), &x), c.addEndedLeases(ctx, &s), c.addClosure(ctx, &s)); err != nil {
+	if err := errors.Join(c.explainReservations(ctx, ViewOf(p), &x), c.addEndedLeases(ctx, ViewOf(p), &s), c.addClosure(ctx, &s)); err != nil {
 		return Situation{}, err
 	}
 	s.Promises = x.Promises
@@ -63,10 +63,14 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 	return s, err
 }
 
-func (c *Coordinator) addEndedLeases(ctx context.Context, s *Situation) error {
+func (c *Coordinator) addEndedLeases(ctx context.Context, v View, s *Situation) error {
 	sc := s.Record.Scope
 	latest, err := c.cfg.Store.LastLeases(ctx, []scope.Scope{sc}, len(s.Held)+2*coordinator.UsualOf)
-	s.Past = slices.DeleteFunc(latest[sc], func(l lease.Lease) bool { return l.State != lease.Ended })
+	for _, l := range latest[sc] {
+		if l.State == lease.Ended {
+			s.Past = append(s.Past, v.Lease(l))
+		}
+	}
 	s.Usual = coordinator.UsualDuration(s.Past)
 	return err
 }
@@ -114,7 +118,7 @@ func groupCallsByState(l lease.Lease, effects []effect.Effect) (calls Calls) {
 	slices.SortStableFunc(effects, func(a, b effect.Effect) int { return b.StartedAt.Compare(a.StartedAt) })
 	for _, e := range effects {
 		switch {
-		case e.Lease != l.ID:
+		case e.Lease != l.ID || IsKilledCommand(e):
 		case e.Open():
 			calls.InFlight = append(calls.InFlight, e)
 		case e.State == effect.Unknown:

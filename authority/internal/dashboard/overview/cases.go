@@ -133,7 +133,7 @@ func (b *Board) unhealthyNodeCases() []Case {
 
 func (n *Node) unhealthySince(now time.Time) time.Time {
 	if n.State == Flapping {
-		return n.Health.Uncertain[0].Start
+		return n.OwnUncertain()[0].Start
 	}
 	return now.Add(-n.Health.RenewedAgo)
 }

@@ -60,6 +60,11 @@ func (n *Node) Tenant() string { return strings.Join(n.Tenants[:min(len(n.Tenant
 // Shaky reports whether the node is alive, but does not renew as it should.
 func (n *Node) Shaky() bool { return n.Health.Condition.Unwell() && n.State != Silent }
 
+// OwnUncertain returns the periods in which the node was uncertain, without those of a failover of the authority.
+func (n *Node) OwnUncertain() []nodehealth.Period {
+	return slices.DeleteFunc(slices.Clone(n.Health.Uncertain), func(p nodehealth.Period) bool { return p.Cause == nodehealth.Failover })
+}
+
 // Waiting counts the requests that wait for what the node holds or has left closed.
 func (n *Node) Waiting() (requests int) {
 	for _, h := range n.Held {

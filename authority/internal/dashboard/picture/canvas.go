@@ -53,12 +53,6 @@ func (c *Canvas) Post(x float64) *Canvas {
 	return c
 }
 
-// Level draws a horizontal line.
-func (c *Canvas) Level(class string, from, to float64, y int) *Canvas {
-	fmt.Fprintf(&c.front, `<line class="%s" x1="%.2f%%" x2="%.2f%%" y1="%d" y2="%[4]d"/>`, class, from, to, y)
-	return c
-}
-
 // Text writes a label. anchor is start, middle or end.
 func (c *Canvas) Text(x float64, y int, anchor, label string) *Canvas {
 	fmt.Fprintf(&c.front, `<text x="%.2f%%" y="%d" text-anchor="%s">%s</text>`, x, y, anchor, template.HTMLEscapeString(plaintext.Visible(label)))

@@ -2,6 +2,7 @@ package picture
 
 import (
 	"html/template"
+	"slices"
 	"time"
 )
 
@@ -29,6 +30,14 @@ func Before(now, since time.Time) Window {
 // Last returns the window of that length which ends now.
 func Last(now time.Time, length time.Duration) Window {
 	return Window{From: now.Add(-length), To: now, Now: now}
+}
+
+// Around returns a window that shows at and all times, with a margin. Its dashed line is at at.
+func Around(at time.Time, times []time.Time) Window {
+	times = append(slices.Clip(times), at.Add(-time.Minute), at.Add(time.Minute))
+	from, to := slices.MinFunc(times, time.Time.Compare), slices.MaxFunc(times, time.Time.Compare)
+	margin := to.Sub(from) / 20
+	return Window{From: from.Add(-margin), To: to.Add(margin), Now: at}
 }
 
 // X returns the position of t in percent, within the window.
