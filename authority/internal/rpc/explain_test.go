@@ -174,8 +174,8 @@ func TestFC85_ExplainPromisesNoReopeningAfterAForcedRelease(t *testing.T) {
 	require.Equal(t, "blocked-for-reconciliation", state)
 	require.NotContains(t, advice, "by itself")
 	require.Contains(t, advice, "Node node-a has reported effects with an unknown outcome: 1.")
-	require.Contains(t, whileOwned, "blocked instead, until a person")
-	require.Contains(t, whileDraining, "blocked instead, until a person")
+	require.Contains(t, whileOwned, "blocked instead, until an operator")
+	require.Contains(t, whileDraining, "blocked instead, until an operator")
 }
 
 func TestFC85_ExplainSaysThatASilentNodeCanStillReopenItsScope(t *testing.T) {

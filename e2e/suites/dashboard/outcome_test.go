@@ -79,16 +79,17 @@ func (c *scene) run(on *cluster.Sidecar, scope string, names ...string) {
 	}
 }
 
-// decide sends a form, which must be accepted.
-func (c *scene) decide(form *web.Page, label string, values ...string) *web.Page {
+// decide sends a form until it is accepted: a site that was paused refuses for a moment.
+func (c *scene) decide(form *web.Page, label string, values ...string) {
 	c.t.Helper()
 	action, _, err := form.Form(label)
 	require.NoError(c.t, err)
 	path, _, _ := strings.Cut(action, "?")
 	c.decided = append(c.decided, path)
-	done := c.v.press(form, label, values...)
-	require.Equal(c.t, http.StatusOK, done.Status, done.Text())
-	return done
+	require.EventuallyWithT(c.t, func(t *assert.CollectT) {
+		done := c.v.press(form, label, values...)
+		assert.Equal(t, http.StatusOK, done.Status, done.Text())
+	}, waitTimeout, often)
 }
 
 // records is what the commands list.

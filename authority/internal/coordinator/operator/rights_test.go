@@ -98,7 +98,7 @@ func TestTheLogOfAForceReleaseHasTheEpochThatWasGiven(t *testing.T) {
 	t.Parallel()
 	b := newGuarded(t)
 	after := b.reopens("oncall-1", b.closed("acme/environment:prod", lease.Blocked)).Epoch
-	line := b.logs.FilterMessage("decided by a person").All()[0].ContextMap()
+	line := b.logs.FilterMessage("decided by an operator").All()[0].ContextMap()
 	require.Equal(t, []any{"7", after.String()}, []any{line["epoch"], line["scope_epoch"]})
 }
 

@@ -44,7 +44,8 @@ func (c *Coordinator) ScopeAt(ctx context.Context, p access.Person, text string,
 	if err != nil {
 		return PastScope{}, err
 	}
-	if now := c.StoreNow(); at.After(now) || at.Before(now.Add(-c.cfg.Retention.Ended)) {
+	const estimateError = time.Second // of StoreNow
+	if now := c.StoreNow(); at.After(now.Add(estimateError)) || at.Before(now.Add(-c.cfg.Retention.Ended)) {
 		return PastScope{}, &input.Error{Field: "at", Value: formatTime(at), Problem: fmt.Sprintf(
 			"must be between %s and now, because retention.ended is %s", formatTime(now.Add(-c.cfg.Retention.Ended)), c.cfg.Retention.Ended)}
 	}
