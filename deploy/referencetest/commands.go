@@ -19,7 +19,6 @@ import (
 type command struct {
 	*cobra.Command
 	Own, Shared []commandFlag // Shared also apply to its subcommands
-	SameAs      string        // a shorter path to the same command
 }
 
 type commandFlag struct{ Syntax, Meaning string }
@@ -51,6 +50,7 @@ func CheckProgram(t *testing.T, root string, program *cobra.Command, update bool
 }
 
 // listCommands returns a program and all its commands that are not hidden, in the order of their paths.
+// A command with several paths is listed once, under the shortest.
 func listCommands(program *cobra.Command) ([]command, error) {
 	var errs []error
 	all := []command{{Command: program}}
@@ -60,8 +60,9 @@ func listCommands(program *cobra.Command) ([]command, error) {
 			errs = append(errs, fmt.Errorf("%s has no description: set its Short", c.CommandPath()))
 		}
 		errs = append(errs, c.collectFlags())
-		if same := slices.IndexFunc(all[:i], c.isSameAs); same >= 0 {
-			c.SameAs = all[same].CommandPath()
+		if slices.ContainsFunc(all[:i], c.isSameAs) {
+			all = slices.Delete(all, i, i+1)
+			i--
 			continue
 		}
 		for _, sub := range c.Commands() {

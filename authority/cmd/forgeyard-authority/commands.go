@@ -28,16 +28,17 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 		return err
 	}
 	root.SetOut(out)
-	return root.ExecuteContext(ctx)
+	return cmdline.Execute(ctx, root)
 }
 
 func newRootCommand(environ []string) *cobra.Command {
-	root := &cobra.Command{
-		Use: "forgeyard-authority", Short: "Grant leases with fencing epochs to sidecars",
-		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(authority.Software),
-	}
+	root := cmdline.NewParentCommand("forgeyard-authority", "The server that grants leases and fencing tokens to sidecars")
+	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(authority.Software)
 	l := &configLoader{environ: environ}
-	root.AddCommand(newInitCommand(), newServeCommand(l), newMigrateCommand(l), newCheckConfigCommand(l), newDevCommand(l), newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
+	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newCheckConfigCommand(l), newMigrateCommand(l))
+	cmdline.AddCommandGroup(root, "Run", newServeCommand(l), newDevCommand(l))
+	cmdline.AddCommandGroup(root, "Maintain", newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
+	root.AddCommand(cmdline.NewVersionCommand())
 	return root
 }
 
@@ -65,7 +66,7 @@ func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command
 }
 
 func newServeCommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "serve", Short: "Serve sidecars and people until SIGTERM", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cobra.NoArgs,
 		Long: "Serve sidecars and people until SIGTERM.\n\n" +
 			"On SIGHUP the authority reads its configuration again. It uses the new policies, roles\n" +
 			"and quotas if they are valid, and keeps the present ones otherwise. Other changes need\n" +

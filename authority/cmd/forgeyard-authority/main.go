@@ -6,12 +6,13 @@ import (
 	"os"
 	_ "time/tzdata" // times in forms and requests may name a zone, and an image has no database of them
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
 func main() {
 	if err := run(context.Background(), os.Args[1:], os.Environ(), os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, "forgeyard-authority:", plaintext.Lines(err.Error()))
-		os.Exit(1)
+		os.Exit(cmdline.ExitCode(err))
 	}
 }

@@ -33,15 +33,14 @@ func runCLI(ctx context.Context, args, environ []string, out io.Writer) error {
 		return err
 	}
 	root.SetOut(out)
-	return root.ExecuteContext(ctx)
+	return cmdline.Execute(ctx, root)
 }
 
 func newRootCommand(environ []string) *cobra.Command {
-	root := &cobra.Command{
-		Use: "forgeyard-sidecar", Short: "Keeps leases beside controllers and fences what they send",
-		SilenceUsage: true, SilenceErrors: true, Version: buildinfo.Software(sidecar.Software),
-	}
+	root := cmdline.NewParentCommand("forgeyard-sidecar", "The agent that holds the leases of a machine's jobs and fences their requests")
+	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(sidecar.Software)
 	root.AddCommand(newRunCommand(environ), newDevCommand(environ), newCheckConfigCommand(environ), newStatusCommand(environ), newSuperviseHookCommand(environ))
+	root.AddCommand(cmdline.NewVersionCommand())
 	return root
 }
 
@@ -66,7 +65,7 @@ func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 }
 
 func newRunCommand(environ []string) *cobra.Command {
-	return addConfigFlags(&cobra.Command{Use: "run", Short: "Serve controllers until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
+	return addConfigFlags(&cobra.Command{Use: "run", Aliases: []string{"serve"}, Short: "Run the sidecar until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks

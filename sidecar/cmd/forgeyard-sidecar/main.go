@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/pid1"
@@ -38,7 +39,7 @@ func exitWithError(err error) {
 		os.Exit(int(code))
 	case err != nil:
 		fmt.Fprintln(os.Stderr, "forgeyard-sidecar:", plaintext.Lines(err.Error()))
-		os.Exit(1)
+		os.Exit(cmdline.ExitCode(err))
 	}
 	os.Exit(0)
 }

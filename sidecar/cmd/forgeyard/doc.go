@@ -12,7 +12,7 @@
 // This package assembles the commands, and tests the program as a whole. The folders of
 // internal are:
 //
-//	operator  `concurrency` and `token`, which call the authority
+//	operator  `leases`, `explain`, `token` and the other commands that call the authority
 //	sites     `sites`, `domains`, `handover` and `take-over`
 //	wrap      `run`, `effect` and `once`, which run another command; `acquire` and `release`
 //	local     `sidecar`, which calls the sidecar of this machine

@@ -99,8 +99,8 @@ func TestRefusalsSayWhatToDoInOneLine(t *testing.T) {
 	}{
 		"wrong epoch": {[]string{"concurrency", "force-release", prod, "--epoch", "7", "--reason", "r", "--config", config}, cli.ExitRefused,
 			[]string{"not released: wrong-epoch: epoch 7: the holder has 18446744073709551615; held by deployment:web-42 on node-b with epoch 18446744073709551615 since 2026-01-02 15:04:05 UTC (alive: its node keeps renewing the lease)"}},
-		"no epoch":         {[]string{"concurrency", "force-release", prod, "--reason", "r", "--config", config}, 1, []string{`"epoch"`}},
-		"no reason":        {[]string{"concurrency", "nodes", "revoke", "node-a", "--config", config}, 1, []string{`"reason"`}},
+		"no epoch":         {[]string{"concurrency", "force-release", prod, "--reason", "r", "--config", config}, 1, []string{"--epoch is required: ", "forgeyard explain"}},
+		"no reason":        {[]string{"concurrency", "nodes", "revoke", "node-a", "--config", config}, 1, []string{"--reason is required: "}},
 		"malformed scope":  {[]string{"concurrency", "explain", "prod", "--config", config}, 1, []string{`scope "prod"`}},
 		"unknown token":    {[]string{"concurrency", "status", "--config", operatorFile(t, stranger, address, "wrong-token")}, cli.ExitRefused, []string{"refuses: the bearer token is not known"}},
 		"token for ever":   {[]string{"token", "create", "--tenant", "acme", "--valid-for", "0s", "--config", config}, cli.ExitUsage, []string{"--valid-for 0s"}},
@@ -112,8 +112,8 @@ func TestRefusalsSayWhatToDoInOneLine(t *testing.T) {
 			[]string{"no sidecar responds (--socket or FORGEYARD_SOCKET names it): dial unix /nowhere/s: ", startsOne}},
 		"output format":   {[]string{"sidecar", "status", "-o", "xml"}, 1, []string{`output "xml"`, "table, json or yaml"}},
 		"unknown flag":    {[]string{"sidecar", "status", "--socked", "x"}, cli.ExitUsage, []string{"--socked"}},
-		"unknown command": {[]string{"concurrency", "waitres"}, cli.ExitUsage, []string{`no command "waitres"`, "did you mean waiters?"}},
-		"none of ours":    {[]string{"lock"}, cli.ExitUsage, []string{`no command "lock"`}},
+		"unknown command": {[]string{"concurrency", "waitres"}, cli.ExitUsage, []string{`unknown command "waitres"`, "did you mean waiters?"}},
+		"none of ours":    {[]string{"lock"}, cli.ExitUsage, []string{`unknown command "lock"`, "did you mean run"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -29,7 +29,7 @@ func newLinuxOnlyCommand(name, short string) *cobra.Command {
 	return &cobra.Command{
 		Use: name, Short: short + " (on Linux)", DisableFlagParsing: true,
 		RunE: func(c *cobra.Command, _ []string) error {
-			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux and a sidecar on the same machine; the commands of `forgeyard concurrency` work here", c.CommandPath())}
+			return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("`%s` needs Linux and a sidecar on the same machine; the operator commands, such as `forgeyard leases`, work here", c.CommandPath())}
 		},
 	}
 }

@@ -25,15 +25,15 @@ func runCLI(ctx context.Context, args []string, p cli.Process) error {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 	}
 	root.SetArgs(args)
-	return root.ExecuteContext(ctx)
+	return cmdline.Execute(ctx, root)
 }
 
 // newRootCommand is the command that has all others. If the arguments begin with a command that needs the
 // sidecar, it leaves out those for users, because `forgeyard run` starts this program three times.
 func newRootCommand(a *cli.App, args ...string) *cobra.Command {
-	root := cli.NewParentCommand("forgeyard", "See, take and end leases on things that must not be touched by two at once")
+	root := cli.NewParentCommand("forgeyard", "Run jobs under leases, and inspect and manage those leases")
 	root.Example = "  forgeyard run --scope acme/environment:prod --wait 30m -- ./deploy\n" +
-		"  forgeyard concurrency explain acme/environment:prod"
+		"  forgeyard explain acme/environment:prod"
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()
 	f.StringVarP(&a.Config, "config", "c", a.Env(places.ConfigVariable, ""),
@@ -45,18 +45,31 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root.PersistentPreRunE = a.Prepare
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()} })
 	for _, c := range localCommands(a) {
-		root.AddCommand(cli.NeedsSidecar(c))
+		cmdline.AddCommandGroup(root, "Run jobs", cli.NeedsSidecar(c))
 	}
 	if len(args) == 0 || !slices.ContainsFunc(root.Commands(), func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		root.AddCommand(operator.ConcurrencyCommand(a), operator.DevicesCommand(a), operator.TokenCommand(a), guards.NewCommand(a), convert.Command(a))
-		root.AddCommand(sites.Commands(a)...)
+		operator.AddCommands(a, root)
+		cmdline.AddCommandGroup(root, "Manage sites", sites.Commands(a)...)
+		root.AddCommand(guards.NewCommand(a), convert.Command(a), cmdline.NewVersionCommand())
+		addSynonyms(root)
 	}
 	addTracingToCommands(a, root)
-	root.SetUsageFunc(cli.Usage)
+	root.SetUsageFunc(cmdline.Usage)
 	a.Complete(root)
 	a.NormalizeFlagInput(root)
 	root.SetIn(a.In)
 	root.SetOut(a.Out)
 	root.SetErr(a.Err)
 	return root
+}
+
+// addSynonyms makes the commands of similar tools lead to a hint.
+func addSynonyms(root *cobra.Command) {
+	synonyms := map[string][]string{
+		"run": {"lock", "exec"}, "force-release": {"unlock", "revoke"}, "leases": {"list", "ls", "get", "locks"}, "waiters": {"queue"},
+		"explain": {"describe", "show", "inspect"}, "doctor": {"health"}, "reopen": {"unblock"}, "audit": {"log", "logs", "history"},
+	}
+	for _, c := range root.Commands() {
+		c.SuggestFor = synonyms[c.Name()]
+	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/archtest"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
@@ -46,7 +47,7 @@ func requireComplete(t *testing.T, line string) {
 	if err := c.ParseFlags(rest); !errors.Is(err, pflag.ErrHelp) {
 		require.NoError(t, err, line)
 	}
-	if c.Annotations[cli.FamilyAnnotation] != "" {
+	if c.Annotations[cmdline.ParentAnnotation] != "" {
 		require.Empty(t, c.Flags().Args(), "%s: no such command", line)
 	}
 	given := 0

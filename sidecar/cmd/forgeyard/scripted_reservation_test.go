@@ -48,7 +48,7 @@ func TestRenderedReservations(t *testing.T) {
 		"reservations.yaml":      {"reservations", "-o", "yaml"},
 		"reserve.txt":            {"reserve", "acme/device:board-1", "--from", "2026-01-02 15:30", "--until", "2026-01-02 16:30", "--owner", "nightly run"},
 		"freeze.txt":             {"freeze", "acme/environment:prod-*", "--until", "2026-01-05", "--reason", "no deployments until Monday"},
-		"drain.json":             {"drain", "acme/device:board-1", "--cause", "unhealthy", "--note", "no console", "-o", "json"},
+		"drain.json":             {"drain", "acme/device:board-1", "--cause", "unhealthy", "--reason", "no console", "-o", "json"},
 		"undrain.txt":            {"undrain", "acme/device:board-1", "--reason", "new cable"},
 		"reservations-renew.txt": {"reservations", "renew", "01JF8Z6M0000000000000000R4", "--until", "2026-01-02 18:00"},
 	} {
@@ -62,7 +62,7 @@ func TestRenderedReservations(t *testing.T) {
 	for text, args := range map[string][]string{
 		"reservation-conflict: no room at": {"reserve", "acme/device:taken", "--for", "1h"},
 		`--until "soon": must be a time`:   {"freeze", "acme/*", "--until", "soon", "--reason", "x"},
-		`required flag(s) "reason"`:        {"unfreeze", "acme/*"},
+		"--reason is required":             {"unfreeze", "acme/*"},
 	} {
 		code, out, errOut := forgeyard(t, append(append([]string{"concurrency"}, args...), "--config", config)...)
 		require.NotZero(t, code)

@@ -18,7 +18,9 @@ const parentVariable = "TRACEPARENT"
 
 // addTracingToCommands gives a span to each command that acquires or changes something for a job.
 func addTracingToCommands(a *cli.App, root *cobra.Command) {
-	for _, path := range [][]string{{"run"}, {"once"}, {"effect"}, {"concurrency", "reserve"}, {"concurrency", "freeze"}, {"concurrency", "drain"}} {
+	for _, path := range [][]string{
+		{"run"}, {"once"}, {"effect"}, {"reserve"}, {"freeze"}, {"drain"}, {"concurrency", "reserve"}, {"concurrency", "freeze"}, {"concurrency", "drain"},
+	} {
 		cmd, rest, err := root.Find(path)
 		if err != nil || len(rest) > 0 { // some exist on Linux only
 			continue

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client/operator"
@@ -187,6 +188,8 @@ func toUserError(err error, who string) error {
 		return &ExitError{Code: ExitUnreachable, Text: fmt.Sprintf("%s cannot be reached: %s", who, s.Message())}
 	case codes.Unauthenticated, codes.PermissionDenied:
 		return &ExitError{Code: ExitRefused, Text: fmt.Sprintf("%s refuses: %s", who, s.Message())}
+	case codes.InvalidArgument:
+		return cmdline.Usagef("%s", s.Message())
 	default:
 		return errors.New(s.Message())
 	}

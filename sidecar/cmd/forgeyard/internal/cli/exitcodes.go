@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"github.com/forgeyard/concurrency/shared/cmdline"
 )
 
 // The exit codes of DESIGN 6.10. `forgeyard run` ends with the command's own
@@ -54,7 +56,7 @@ func CodeOf(err error) int {
 	if errors.As(err, &exit) {
 		return exit.Code
 	}
-	return 1
+	return cmdline.ExitCode(err)
 }
 
 // ExitError carries an exit code of its own; an empty text prints nothing.

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -25,7 +26,7 @@ func checkFormat(f string) error {
 	case TableFormat, jsonFormat, yamlFormat:
 		return nil
 	}
-	return fmt.Errorf("output %q: must be table, json or yaml", f)
+	return cmdline.Usagef("output %q: must be table, json or yaml", f)
 }
 
 // Print shows a response: as it is, or as the table that rows makes.

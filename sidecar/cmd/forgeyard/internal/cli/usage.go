@@ -1,144 +1,26 @@
 package cli
 
 import (
-	"fmt"
-	"io"
-	"slices"
-	"strings"
-
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
+
+	"github.com/forgeyard/concurrency/shared/cmdline"
 )
 
-// usageWidth is where the lines about flags are broken.
-const usageWidth = 110
-
-// Annotations: the group that a flag is shown in, what the help of a command ends
-// with, and that it does nothing itself.
+// Annotations for the help of a command.
 const (
-	GroupAnnotation  = "group"
-	EndAnnotation    = "end"
-	FamilyAnnotation = "family"
+	GroupAnnotation = cmdline.GroupAnnotation
+	EndAnnotation   = cmdline.EndAnnotation
 )
 
-// Usage shows how a command is used: subcommands and flags by group, in the order
-// in which they were declared.
-func Usage(c *cobra.Command) error {
-	var b strings.Builder
-	b.WriteString("Usage:\n")
-	if c.Annotations[FamilyAnnotation] == "" {
-		fmt.Fprintf(&b, "  %s\n", c.UseLine())
-	}
-	if c.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "  %s <command>\n", c.CommandPath())
-	}
-	if c.HasExample() {
-		fmt.Fprintf(&b, "\nExamples:\n%s\n", c.Example)
-	}
-	writeCommandList(&b, c)
-	writeFlagList(&b, c.LocalFlags(), "Flags")
-	writeFlagList(&b, c.InheritedFlags(), "Flags of every command")
-	if end := c.Annotations[EndAnnotation]; end != "" {
-		fmt.Fprintf(&b, "\n%s\n", end)
-	}
-	if c.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, "\nRun `%s <command> --help` for details.\n", c.CommandPath())
-	}
-	_, err := io.WriteString(c.OutOrStdout(), b.String())
-	return err
-}
-
-// writeCommandList lists the subcommands under the titles of their groups.
-func writeCommandList(b *strings.Builder, c *cobra.Command) {
-	width := 0
-	for _, sub := range c.Commands() {
-		if sub.IsAvailableCommand() {
-			width = max(width, len(sub.Name()))
-		}
-	}
-	others := &cobra.Group{Title: "Commands"}
-	if len(c.Groups()) > 0 {
-		others.Title = "More"
-	}
-	for _, g := range append(c.Groups(), others) {
-		title := "\n" + g.Title + ":\n"
-		for _, sub := range c.Commands() {
-			if sub.GroupID == g.ID && (sub.IsAvailableCommand() || sub.Name() == "help") {
-				fmt.Fprintf(b, "%s  %-*s  %s\n", title, width, sub.Name(), sub.Short)
-				title = ""
-			}
-		}
-	}
-}
-
-// NewParentCommand returns a command that only has subcommands.
+// NewParentCommand returns a command that only has subcommands. An unknown one exits with ExitUsage.
 func NewParentCommand(name, short string) *cobra.Command {
-	own := map[string]string{FamilyAnnotation: "yes"}
-	return &cobra.Command{Use: name, Short: short, Annotations: own, Args: cobra.ArbitraryArgs, RunE: func(c *cobra.Command, args []string) error {
-		if len(args) == 0 {
-			return c.Help()
+	c := cmdline.NewParentCommand(name, short)
+	run := c.RunE
+	c.RunE = func(c *cobra.Command, args []string) error {
+		if err := run(c, args); err != nil {
+			return &ExitError{Code: ExitUsage, Text: err.Error()}
 		}
-		text := fmt.Sprintf("no command %q: `%s --help` lists them", args[0], c.CommandPath())
-		c.SuggestionsMinimumDistance = 2
-		if close := c.SuggestionsFor(args[0]); len(close) > 0 {
-			text += "; did you mean " + strings.Join(close, " or ") + "?"
-		}
-		return &ExitError{Code: ExitUsage, Text: text}
-	}}
-}
-
-// AddCommandGroup adds commands under a title of their own.
-func AddCommandGroup(to *cobra.Command, title string, commands ...*cobra.Command) {
-	to.AddGroup(&cobra.Group{ID: title, Title: title})
-	for _, c := range commands {
-		c.GroupID = title
+		return nil
 	}
-	to.AddCommand(commands...)
+	return c
 }
-
-// writeFlagList lists flags under the titles of their groups.
-func writeFlagList(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
-	var titles []string
-	sets := map[string]*pflag.FlagSet{}
-	flags.SortFlags = false
-	flags.VisitAll(func(f *pflag.Flag) {
-		if f.Hidden || f.Name == "help" {
-			return
-		}
-		title := otherwise
-		if g := f.Annotations[GroupAnnotation]; len(g) > 0 {
-			title = g[0]
-		}
-		if !slices.Contains(titles, title) {
-			titles, sets[title] = append(titles, title), pflag.NewFlagSet(title, pflag.ContinueOnError)
-			sets[title].SortFlags = false
-		}
-		shown := *f
-		shown.Value = plainFlag{f.Value}
-		sets[title].AddFlag(&shown)
-	})
-	for _, title := range titles {
-		fmt.Fprintf(b, "\n%s:\n%s", title, sets[title].FlagUsagesWrapped(usageWidth))
-	}
-}
-
-// plainFlag shows a flag without details of its type: a switch without true and false, a number
-// without its size.
-type plainFlag struct{ pflag.Value }
-
-// Type implements pflag.Value.
-func (p plainFlag) Type() string {
-	switch t := p.Value.Type(); t {
-	case "bool":
-		return "boolfunc"
-	case "int32", "uint64":
-		return "number"
-	case "func":
-		return "value"
-	default:
-		return t
-	}
-}
-
-// IsBoolFlag is what pflag asks of a flag that needs no value.
-func (p plainFlag) IsBoolFlag() bool { return p.Value.Type() == "bool" }

@@ -7,28 +7,52 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// ConcurrencyCommand returns `forgeyard concurrency`.
-func ConcurrencyCommand(a *cli.App) *cobra.Command {
-	cmd := cli.NewParentCommand("concurrency", "Inspect and manage leases, queues and reservations")
-	cli.AddCommandGroup(cmd, "Inspect", newDoctorCommand(a), newStatusCommand(a), newLeasesCommand(a), newWaitersCommand(a), newExplainCommand(a), newNodesCommand(a), newEffectsCommand(a), newIdempotencyCommand(a), newAuditCommand(a))
-	cli.AddCommandGroup(cmd, "Before a run", newPreviewCommand(a), newGroupCommand(a))
-	cli.AddCommandGroup(cmd, "Reserve and close scopes", newReservationCommands(a)...)
-	cli.AddCommandGroup(cmd, "End leases and reopen scopes", newForceReleaseCommand(a), newBlockedCommand(a), newReopenCommand(a), newEvidenceCommand(a), newReconcileCommand(a), newResolveCommand(a), newLowerOrdinalCommand(a))
-	cli.AddCommandGroup(cmd, "Change a queue", newPrioritizeCommand(a))
+// AddCommands adds the operators' commands to the program, by task. They also stay below
+// `concurrency`, where a usage error keeps its released exit code.
+func AddCommands(a *cli.App, root *cobra.Command) {
+	for _, c := range addTaskGroups(a, root) {
+		cmdline.StrictUsage(c)
+	}
+	prefix := cli.NewParentCommand("concurrency", "Optional prefix of the operator commands, such as leases and explain")
+	addTaskGroups(a, prefix)
+	root.AddCommand(prefix)
+	cmdline.AddCommandGroup(root, inspectGroup, newDevicesCommand(a))
+	cmdline.AddCommandGroup(root, nodesGroup, newTokenCommand(a))
+}
+
+// Titles in the help that have commands with and without the prefix.
+const (
+	inspectGroup = "Inspect"
+	nodesGroup   = "Manage nodes"
+)
+
+// addTaskGroups adds the commands that have both spellings, and returns them.
+func addTaskGroups(a *cli.App, parent *cobra.Command) (added []*cobra.Command) {
+	add := func(title string, commands ...*cobra.Command) {
+		cmdline.AddCommandGroup(parent, title, commands...)
+		added = append(added, commands...)
+	}
+	add(inspectGroup, newDoctorCommand(a), newStatusCommand(a), newLeasesCommand(a), newWaitersCommand(a), newExplainCommand(a),
+		newEffectsCommand(a), newIdempotencyCommand(a), newAuditCommand(a), newPreviewCommand(a), newGroupCommand(a))
+	add("Unblock a scope or a queue", newForceReleaseCommand(a), newBlockedCommand(a), newReopenCommand(a), newEvidenceCommand(a),
+		newReconcileCommand(a), newResolveCommand(a), newLowerOrdinalCommand(a), newPrioritizeCommand(a))
+	add("Reserve, freeze and drain", newReservationCommands(a)...)
+	add(nodesGroup, newNodesCommand(a))
 	for _, path := range []string{
 		"explain", "preview", "reserve", "freeze", "drain", "unfreeze", "undrain", "reservations renew", "reservations release", "idempotency resolve",
 		"force-release", "reopen", "evidence", "reconcile", "resolve", "lower-ordinal", "prioritize",
 	} {
-		cli.FindsOwner(findSubcommand(cmd, path))
+		cli.FindsOwner(findSubcommand(parent, path))
 	}
 	for _, path := range []string{"leases", "waiters", "nodes", "effects", "idempotency", "reservations", "blocked"} {
-		cli.ListsAnySite(findSubcommand(cmd, path))
+		cli.ListsAnySite(findSubcommand(parent, path))
 	}
-	return cmd
+	return added
 }
 
 // findSubcommand returns the command with these words below parent. It panics if there is none.

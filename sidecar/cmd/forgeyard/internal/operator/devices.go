@@ -15,8 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// DevicesCommand returns `forgeyard devices`.
-func DevicesCommand(a *cli.App) *cobra.Command {
+func newDevicesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListDevicesRequest{}
 	var pages cli.Pages
 	cmd := &cobra.Command{

@@ -126,7 +126,7 @@ func newForceReleaseCommand(a *cli.App) *cobra.Command {
 				return printForceReleaseResult(a, answer)
 			})
 		}}
-	cmd.Flags().Func("epoch", "epoch of the lease to end: the long `number` or the short form that explain shows (required)", func(text string) (err error) {
+	cmd.Flags().Func("epoch", "epoch of the lease to end, as forgeyard explain shows it: the long `number` or its short form (required)", func(text string) (err error) {
 		r.Epoch, err = cli.ParseEpoch(text)
 		return err
 	})

@@ -1,11 +1,10 @@
 package operator
 
 import (
-	"fmt"
-
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -69,7 +68,7 @@ func newResolveKeyCommand(a *cli.App) *cobra.Command {
 			case outcomeFailed, outcomeNotExecuted:
 				r.State, r.Rerun = string(idempotency.FailedTerminal), outcome == outcomeNotExecuted
 			default:
-				return fmt.Errorf("--outcome %q: must be %s, %s or %s", outcome, outcomeSucceeded, outcomeFailed, outcomeNotExecuted)
+				return cmdline.Usagef("--outcome %q: must be %s, %s or %s", outcome, outcomeSucceeded, outcomeFailed, outcomeNotExecuted)
 			}
 			r.Attempt = args[0]
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {

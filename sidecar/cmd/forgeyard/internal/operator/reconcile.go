@@ -1,7 +1,6 @@
 package operator
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -11,6 +10,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -107,15 +107,15 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 // buildResolutions joins the flags that belong together.
 func buildResolutions(effects, outcomes, seen []string) ([]*pb.Resolution, error) {
 	if len(effects) != len(outcomes) || len(effects) != len(seen) {
-		return nil, fmt.Errorf("--effect is given %d times, --outcome %d times, --seen %d times: each effect needs one of each", len(effects), len(outcomes), len(seen))
+		return nil, cmdline.Usagef("--effect is given %d times, --outcome %d times, --seen %d times: each effect needs one of each", len(effects), len(outcomes), len(seen))
 	}
 	var out []*pb.Resolution
 	for i, id := range effects {
 		if outcomes[i] != "succeeded" && outcomes[i] != "failed" {
-			return nil, fmt.Errorf("--outcome %q: must be succeeded or failed", outcomes[i])
+			return nil, cmdline.Usagef("--outcome %q: must be succeeded or failed", outcomes[i])
 		}
 		if seen[i] == "" {
-			return nil, errors.New("--seen \"\": must describe what you found")
+			return nil, cmdline.Usagef("--seen \"\": must describe what you found")
 		}
 		out = append(out, &pb.Resolution{Effect: id, Outcome: outcomes[i], Seen: seen[i]})
 	}

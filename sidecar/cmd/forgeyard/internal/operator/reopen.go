@@ -3,7 +3,6 @@ package operator
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -14,6 +13,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -77,22 +77,22 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 func (r *reopenRun) checkArguments(args []string) (err error) {
 	switch {
 	case slices.Contains(args, ""): // as a filter it would list every scope
-		return errors.New(`scope "": must be a scope or a pattern; '*' stands for all that had nothing under way`)
+		return cmdline.Usagef(`scope "": must be a scope or a pattern; '*' stands for all that had nothing under way`)
 	case strings.TrimSpace(r.seen) == "":
-		return fmt.Errorf("--seen %q: must say what you have checked", r.seen)
+		return cmdline.Usagef("--seen %q: must say what you have checked", r.seen)
 	case (len(args) > 1 || strings.Contains(args[0], "*")) && (r.epoch != "" || len(r.effects) > 0):
-		return errors.New("--epoch and --effect belong to one scope: name only that scope, without *")
+		return cmdline.Usagef("--epoch and --effect belong to one scope: name only that scope, without *")
 	case len(r.effects) != len(r.outcomes):
-		return fmt.Errorf("--effect is given %d times and --outcome %d times: each effect needs its outcome", len(r.effects), len(r.outcomes))
+		return cmdline.Usagef("--effect is given %d times and --outcome %d times: each effect needs its outcome", len(r.effects), len(r.outcomes))
 	}
 	if r.epoch != "" {
 		if r.seenEpoch, err = cli.ParseEpoch(r.epoch); err != nil {
-			return fmt.Errorf("--epoch %q: %w", r.epoch, err)
+			return cmdline.Usagef("--epoch %q: %w", r.epoch, err)
 		}
 	}
 	if r.closedBefore != "" {
 		if r.before, err = moment.Last(r.closedBefore, clock.System().Now()); err != nil {
-			return fmt.Errorf("--closed-before %w", err)
+			return cmdline.Usagef("--closed-before %w", err)
 		}
 	}
 	r.resolutions, err = buildResolutions(r.effects, r.outcomes, slices.Repeat([]string{r.seen}, len(r.effects)))

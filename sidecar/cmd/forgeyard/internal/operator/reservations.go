@@ -2,7 +2,6 @@ package operator
 
 import (
 	"context"
-	"fmt"
 	"strings"
 	"time"
 
@@ -13,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -80,14 +80,14 @@ func (m periodFlags) applyToRequest(a *cli.App, r *pb.CreateReservationRequest, 
 	if m.from != "" && !strings.EqualFold(m.from, "now") { // the authority's now, not that of this machine
 		from, err := parsePlannedTime(a, m.from, now)
 		if err != nil {
-			return fmt.Errorf("--from %w", err)
+			return cmdline.Usagef("--from %w", err)
 		}
 		r.StartsAt = timestamppb.New(from)
 	}
 	if m.until != "" {
 		until, err := parsePlannedTime(a, m.until, now)
 		if err != nil {
-			return fmt.Errorf("--until %w", err)
+			return cmdline.Usagef("--until %w", err)
 		}
 		r.ExpiresAt = timestamppb.New(until)
 	}
@@ -146,16 +146,18 @@ func newDrainCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "drain <scope>", Short: "Refuse new runs until the scope is undrained",
 		Long:    "Refuse new runs on the scope until `forgeyard concurrency undrain`. The current\nholder keeps its lease.",
-		Example: "  forgeyard concurrency drain acme/device:board-1 --cause unhealthy --note 'no console since noon'",
+		Example: "  forgeyard concurrency drain acme/device:board-1 --cause unhealthy --reason 'no console since noon'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return createReservation(a, cmd.Context(), r, args[0], periodFlags{})
 		},
 	}
 	cmd.Flags().StringVar(&r.Cause, "cause", "", "maintenance, unhealthy, retired or other (required)")
-	cmd.Flags().StringVar(&r.Why, "note", "", "what is wrong; shown to runs that are refused (required)")
+	cmd.Flags().StringVar(&r.Why, "reason", "", "what is wrong, shown to rejected runs (required)")
+	cmd.Flags().StringVar(&r.Why, "note", "", "same as --reason")
 	_ = cmd.MarkFlagRequired("cause")
-	_ = cmd.MarkFlagRequired("note")
+	cmd.MarkFlagsOneRequired("reason", "note")
+	cmd.MarkFlagsMutuallyExclusive("reason", "note")
 	return cmd
 }
 
@@ -180,7 +182,7 @@ func newRenewReservationCommand(a *cli.App) *cobra.Command {
 		RunE: func(cmd *cobra.Command, args []string) error {
 			end, err := parsePlannedTime(a, until, time.Now())
 			if err != nil {
-				return fmt.Errorf("--until %w", err)
+				return cmdline.Usagef("--until %w", err)
 			}
 			r.CommandId, r.Reservation, r.ExpiresAt = ulid.Make().String(), args[0], timestamppb.New(end)
 			return changeReservation(a, func(c pb.ConcurrencyServiceClient) (proto.Message, *pb.Reservation, error) {

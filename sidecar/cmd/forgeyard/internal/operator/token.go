@@ -13,8 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// TokenCommand returns `forgeyard token`.
-func TokenCommand(a *cli.App) *cobra.Command {
+func newTokenCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("token", "Manage join tokens for new nodes")
 	cmd.AddCommand(newCreateTokenCommand(a), newListTokensCommand(a), newRevokeTokenCommand(a))
 	return cmd

@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -47,9 +48,9 @@ func newDomainsCommand(a *cli.App) *cobra.Command {
 		}
 		return withSiteClient(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
-	cli.AddCommandGroup(cmd, "Before a disaster", cli.FindsOwner(newStandbyCommand(a)))
-	cli.AddCommandGroup(cmd, "After a take-over", cli.FindsOwner(newOpenDomainsCommand(a)), cli.NoRedirect(newOverlapCommand(a)))
-	cli.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(newQuestionCommand(a)), cli.NoRedirect(newAnswerCommand(a)), cli.NoRedirect(newLearnCommand(a)))
+	cmdline.AddCommandGroup(cmd, "Before a disaster", cli.FindsOwner(newStandbyCommand(a)))
+	cmdline.AddCommandGroup(cmd, "After a take-over", cli.FindsOwner(newOpenDomainsCommand(a)), cli.NoRedirect(newOverlapCommand(a)))
+	cmdline.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(newQuestionCommand(a)), cli.NoRedirect(newAnswerCommand(a)), cli.NoRedirect(newLearnCommand(a)))
 	return cmd
 }
 

@@ -1,0 +1,35 @@
+package cmdline
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+)
+
+// NewParentCommand returns a command that only has subcommands. It suggests some for an unknown one.
+func NewParentCommand(name, short string) *cobra.Command {
+	return &cobra.Command{
+		Use: name, Short: short, Annotations: map[string]string{ParentAnnotation: "yes"},
+		Args: cobra.ArbitraryArgs, SuggestionsMinimumDistance: 2,
+		RunE: func(c *cobra.Command, args []string) error {
+			if len(args) == 0 {
+				return c.Help()
+			}
+			hint := ""
+			if similar := c.SuggestionsFor(args[0]); len(similar) > 0 {
+				hint = "; did you mean " + strings.Join(similar, " or ") + "?"
+			}
+			return Usagef("unknown command %q: `%s --help` lists all commands%s", args[0], c.CommandPath(), hint)
+		},
+	}
+}
+
+// NewVersionCommand returns a command that prints the same as --version.
+func NewVersionCommand() *cobra.Command {
+	return StrictUsage(&cobra.Command{Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+		RunE: func(c *cobra.Command, _ []string) error {
+			_, err := fmt.Fprintln(c.OutOrStdout(), c.Root().Name(), "version", c.Root().Version)
+			return err
+		}})
+}

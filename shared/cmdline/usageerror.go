@@ -1,0 +1,105 @@
+package cmdline
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+const strictAnnotation = "strict-usage"
+
+// usageError is an invalid command line.
+type usageError struct {
+	error
+	strict bool
+}
+
+func (e *usageError) Unwrap() error { return e.error }
+
+// Usagef returns an error for an invalid flag or argument. It formats like fmt.Errorf.
+func Usagef(format string, args ...any) error { return &usageError{error: fmt.Errorf(format, args...)} }
+
+// StrictUsage makes the usage errors of a command and its subcommands exit with 2. Without it they
+// exit with 1, which scripts may expect of the commands of earlier releases.
+func StrictUsage(c *cobra.Command) *cobra.Command {
+	if c.Annotations == nil {
+		c.Annotations = map[string]string{}
+	}
+	c.Annotations[strictAnnotation] = "yes"
+	return c
+}
+
+// ExitCode returns the exit code for an error of Execute.
+func ExitCode(err error) int {
+	if usage, ok := errors.AsType[*usageError](err); ok && usage.strict {
+		return 2
+	}
+	return 1
+}
+
+// Execute runs a program. What cobra rejects becomes a usage error.
+func Execute(ctx context.Context, root *cobra.Command) error {
+	onFlagError := root.FlagErrorFunc()
+	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error {
+		if own := onFlagError(c, err); own != err {
+			return own
+		}
+		return Usagef("%w", err)
+	})
+	addUsageChecks(root)
+	c, err := root.ExecuteContextC(ctx)
+	if usage, ok := errors.AsType[*usageError](err); ok {
+		for ; c != nil && !usage.strict; c = c.Parent() {
+			usage.strict = c.Annotations[strictAnnotation] != ""
+		}
+	}
+	return err
+}
+
+func addUsageChecks(c *cobra.Command) {
+	if check := c.Args; check != nil {
+		c.Args = func(c *cobra.Command, args []string) error { return checkArguments(c, args, check) }
+	}
+	if c.PreRunE == nil && c.PreRun == nil { // cobra makes its own checks of the flags right after it
+		c.PreRunE = checkRequiredFlags
+	}
+	for _, sub := range c.Commands() {
+		addUsageChecks(sub)
+	}
+}
+
+func checkArguments(c *cobra.Command, args []string, check cobra.PositionalArgs) error {
+	switch err := check(c, args); {
+	case err == nil:
+		return nil
+	case len(args) == 0:
+		return Usagef("an argument is missing. Usage: %s", c.UseLine())
+	default:
+		return Usagef("%w", err)
+	}
+}
+
+// checkRequiredFlags describes each missing flag, because its help says where to find the value.
+func checkRequiredFlags(c *cobra.Command, _ []string) error {
+	if c.DisableFlagParsing {
+		return nil
+	}
+	var missing []string
+	c.Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Annotations[cobra.BashCompOneRequiredFlag] != nil && !f.Changed {
+			_, help := pflag.UnquoteUsage(f)
+			missing = append(missing, fmt.Sprintf("--%s is required: %s", f.Name, strings.Replace(help, " (required)", "", 1)))
+		}
+	})
+	if len(missing) > 0 {
+		return Usagef("%s", strings.Join(missing, ". "))
+	}
+	if err := c.ValidateFlagGroups(); err != nil {
+		return Usagef("%w", err)
+	}
+	return nil
+}
