@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/sdnotify"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
@@ -78,7 +79,10 @@ func newServeCommand(l *configLoader) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return serve(cmd.Context(), cfg, serveHooks{hangups: hangups, reload: func() (authority.Config, error) { return l.load(cmd) }})
+			return serve(cmd.Context(), cfg, serveHooks{
+				announced: func(authority.Addresses) error { return sdnotify.Send(l.environ, sdnotify.Ready) },
+				hangups:   hangups, reload: func() (authority.Config, error) { return l.load(cmd) },
+			})
 		}}
 	l.addFlags(cmd)
 	return cmd

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/places"
+	"github.com/forgeyard/concurrency/shared/sdnotify"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
@@ -109,6 +110,9 @@ func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, hangu
 	go func() {
 		select {
 		case ready := <-s.Serving():
+			if err := sdnotify.Send(environ, sdnotify.Ready); err != nil {
+				log.Error("systemd was not told that the sidecar is ready", zap.Error(err))
+			}
 			announced(ready)
 		case <-ctx.Done():
 		}

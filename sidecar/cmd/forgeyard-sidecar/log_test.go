@@ -19,6 +19,7 @@ const asProgram = "FORGEYARD_TEST_PROGRAM"
 
 func TestMain(m *testing.M) {
 	if os.Getenv(asProgram) != "" {
+		reportEnvironmentOfChild()
 		main()
 	}
 	os.Exit(m.Run())

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/sdnotify"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/pid1"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
@@ -28,7 +29,11 @@ func main() {
 		}
 		fmt.Fprintln(os.Stderr, "forgeyard-sidecar:", err) // it serves, and says what does not work
 	}
-	exitWithError(runCLI(context.Background(), os.Args[1:], os.Environ(), os.Stdout))
+	environ := os.Environ()
+	if err := os.Unsetenv(sdnotify.SocketVariable); err != nil { // reset hooks and other children inherit the rest
+		exitWithError(err)
+	}
+	exitWithError(runCLI(context.Background(), os.Args[1:], environ, os.Stdout))
 }
 
 // exitWithError exits with 0 if err is nil.

@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/sdnotify"
 )
 
 // listenFDsStart is SD_LISTEN_FDS_START.
@@ -54,7 +56,7 @@ func StoreInSystemd(environ []string, socket *os.File, address string) error {
 		return fmt.Errorf("store socket: %w", err)
 	}
 	ctl := raw.Control(func(fd uintptr) {
-		err = notifySystemd(environ, "FDSTORE=1\nFDNAME="+systemdFDName(address), unix.UnixRights(int(fd)))
+		err = sdnotify.Send(environ, "FDSTORE=1\nFDNAME="+systemdFDName(address), int(fd))
 	})
 	if err := errors.Join(ctl, err); err != nil {
 		return fmt.Errorf("store socket: %w", err)
@@ -64,7 +66,7 @@ func StoreInSystemd(environ []string, socket *os.File, address string) error {
 
 // RemoveFromSystemd undoes StoreInSystemd.
 func RemoveFromSystemd(environ []string, address string) error {
-	if err := notifySystemd(environ, "FDSTOREREMOVE=1\nFDNAME="+systemdFDName(address), nil); err != nil {
+	if err := sdnotify.Send(environ, "FDSTOREREMOVE=1\nFDNAME="+systemdFDName(address)); err != nil {
 		return fmt.Errorf("forget socket: %w", err)
 	}
 	return nil
@@ -72,17 +74,3 @@ func RemoveFromSystemd(environ []string, address string) error {
 
 // systemdFDName replaces colons, which systemd does not allow.
 func systemdFDName(address string) string { return strings.ReplaceAll(address, ":", "-") }
-
-// notifySystemd sends a message to the service manager (sd_notify(3)).
-func notifySystemd(environ []string, text string, rights []byte) error {
-	address := lookupEnv(environ, "NOTIFY_SOCKET")
-	if address == "" {
-		return nil
-	}
-	s, err := unix.Socket(unix.AF_UNIX, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, 0)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(s)
-	return unix.Sendmsg(s, []byte(text), rights, &unix.SockaddrUnix{Name: address}, 0)
-}

@@ -1,0 +1,7 @@
+// Package sdnotify sends the messages of sd_notify(3) to systemd. Both daemons use it.
+//
+// Guarantees: without NOTIFY_SOCKET, nothing is sent and nothing fails. The variable may name a
+// path, or an abstract socket with a leading @ (TestReadyReachesTheServiceManager).
+//
+// Not guaranteed: that systemd accepts a message. It does not respond.
+package sdnotify

@@ -1,0 +1,52 @@
+package main
+
+import (
+	"bytes"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/sdnotify"
+)
+
+// reportSocket names a socket to which each child of the sidecar sends its NOTIFY_SOCKET.
+const reportSocket = "FORGEYARD_TEST_REPORT"
+
+func reportEnvironmentOfChild() {
+	if socket := os.Getenv(reportSocket); socket != "" && os.Args[1] != "serve" {
+		_ = sdnotify.Send([]string{"NOTIFY_SOCKET=" + socket}, "CHILD="+os.Getenv("NOTIFY_SOCKET")) // the test times out
+	}
+}
+
+// The child is the self-test of the watchdog. The authority is down, which must not delay the
+// start of an enrolled sidecar.
+func TestOnlyTheSidecarTellsSystemdThatItIsReady(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	systemd, err := net.ListenPacket("unixgram", filepath.Join(dir, "n"))
+	require.NoError(t, err)
+	defer systemd.Close()
+	require.NoError(t, systemd.SetDeadline(time.Now().Add(time.Minute)))
+	config := certified(t, dir)
+	cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "-c", config)
+	cmd.Env = append(os.Environ(), asProgram+"=1", "XDG_RUNTIME_DIR="+dir, "NOTIFY_SOCKET="+filepath.Join(dir, "n"), reportSocket+"="+filepath.Join(dir, "n"))
+	require.NoError(t, cmd.Start())
+	for heard := map[string]bool{}; !heard["READY=1"] || !heard["CHILD="]; {
+		message := make([]byte, 200)
+		n, _, err := systemd.ReadFrom(message)
+		require.NoError(t, err)
+		require.NotContains(t, string(message[:n]), "CHILD=/")
+		heard[string(message[:n])] = true
+	}
+	var out bytes.Buffer
+	require.NoError(t, runCLI(t.Context(), []string{"status", "--socket", filepath.Join(dir, "data", "sidecar.sock")}, nil, &out))
+	require.Contains(t, out.String(), `"node":"n1"`)
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, cmd.Wait())
+}
