@@ -91,5 +91,5 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	if operator := made.In("operator.yaml"); operator != places.SystemConfig {
 		fmt.Fprintf(out, "  export %s\n", places.CommandLine(places.ConfigVariable+"="+operator))
 	}
-	fmt.Fprint(out, "  forgeyard concurrency status\n  forgeyard token create --tenant acme   # lets one sidecar join, for the tenant acme\n")
+	fmt.Fprint(out, "  forgeyard status\n  forgeyard token create --tenant acme | forgeyard-sidecar init --provider NAME=URL   # a sidecar for the tenant acme\n")
 }

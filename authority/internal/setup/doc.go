@@ -1,9 +1,10 @@
 // Package setup makes the files of a new authority: CA, server certificate, keys,
-// configuration, and the token of the first administrator.
+// configuration, and the token of the first administrator. AddUser adds more tokens.
 //
 // Guarantees: Make overwrites nothing that somebody has written. It leaves all files
 // or none: a call that was killed is finished by the next one
 // (TestAKilledCallIsFinishedByTheNext). Secrets are readable for their owner only.
+// AddUser changes no line of the configuration (TestAddUserOnlyInsertsLines).
 //
 // Not guaranteed: anything about the database, which `migrate` and `serve` handle.
 package setup

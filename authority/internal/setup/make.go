@@ -104,7 +104,7 @@ func lockDir(dir string) (unlock func(), err error) {
 	}
 	if err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB); err != nil {
 		f.Close()
-		return nil, fmt.Errorf("%s is in use by another call of init: %w", dir, err)
+		return nil, fmt.Errorf("%s is in use by another call of init or add-user: %w", dir, err)
 	}
 	return func() { f.Close() }, nil
 }

@@ -41,7 +41,7 @@ func newRootCommand(environ []string) *cobra.Command {
 	root := cmdline.NewParentCommand("forgeyard-sidecar", "The agent that holds the leases of a machine's jobs and fences their requests")
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(sidecar.Software)
 	root.AddCommand(newRunCommand(environ), newDevCommand(environ), newCheckConfigCommand(environ), newStatusCommand(environ), newSuperviseHookCommand(environ))
-	root.AddCommand(cmdline.NewVersionCommand())
+	root.AddCommand(newInitCommand(), cmdline.NewVersionCommand())
 	return root
 }
 

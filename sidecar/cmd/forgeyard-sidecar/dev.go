@@ -21,6 +21,8 @@ file.
 Ports, leases and the node's name are kept when it is started again. Its files are
 in the directory of the authority, so that removing that one starts afresh.`
 
+const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can be repeated"
+
 func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
 	cmd := addConfigFlags(&cobra.Command{
@@ -44,7 +46,7 @@ func newDevCommand(environ []string) *cobra.Command {
 		},
 	})
 	f := cmd.Flags()
-	f.StringArrayVar(&o.Providers, "provider", nil, "service to protect, as `NAME=URL`; may be repeated")
+	f.StringArrayVar(&o.Providers, "provider", nil, providerFlagHelp)
 	f.StringVar(&o.Authority, "authority", "", "data `directory` of the dev authority; needed when that one was started with --data-dir")
 	f.StringVar(&o.DataDir, "data-dir", "", "`directory` for the sidecar's own files; without it: sidecar, in that of the authority")
 	f.StringVar(&o.Node, "node", "", "`name` of this node; without it: that of the machine")

@@ -1,0 +1,86 @@
+package main
+
+import (
+	"bytes"
+	"io"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority"
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/conffile"
+)
+
+func readText(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestAddUserOnlyInsertsLines(t *testing.T) {
+	t.Parallel()
+	dir, _ := initialised(t)
+	fromInit := readText(t, filepath.Join(dir, "authority.yaml"))
+	for layout, before := range map[string]string{
+		"init":       fromInit,
+		"keys after": fromInit + "\n# more\nlog: {level: warn}",
+		"CRLF":       strings.ReplaceAll(fromInit, "\n", "\r\n"),
+		"no indent":  "people:\n tokens:\n -\n   name: a\n   sha256: " + strings.Repeat("a", 64) + "\n   tenants: [acme]\n",
+	} {
+		config, tokenFile := filepath.Join(t.TempDir(), "a.yaml"), filepath.Join(t.TempDir(), "kim.token")
+		require.NoError(t, os.WriteFile(config, []byte(before), 0o600))
+		var out bytes.Buffer
+		require.NoError(t, run(t.Context(), []string{"add-user", "kim: #1", "-c", config, "--role", "read,concurrency.acquire", "--tenant", "*", "--token-file", tokenFile}, nil, &out), layout)
+		require.Equal(t, before, regexp.MustCompile(` *- name: 'kim: #1'\n(.*\n){3}`).ReplaceAllString(readText(t, config), ""), layout)
+
+		cfg, token := authority.DefaultConfig(), secret(t, tokenFile)
+		require.NoError(t, conffile.Load(&cfg, conffile.Sources{Path: config}), layout)
+		users, err := access.NewUsers(cfg.People.Tokens)
+		require.NoError(t, err, layout)
+		kim, err := users.Authenticate("Bearer " + token)
+		require.NoError(t, err, layout)
+		require.Equal(t, "kim: #1", kim.Name)
+		require.Equal(t, []access.Role{access.Read, access.Acquire}, kim.Roles)
+		require.Equal(t, []string{"*"}, kim.Tenants)
+		require.NotContains(t, out.String()+readText(t, config), token)
+		for _, file := range []string{config, tokenFile} {
+			info, err := os.Stat(file)
+			require.NoError(t, err)
+			require.Equal(t, os.FileMode(0o600), info.Mode(), file)
+		}
+	}
+}
+
+func TestAddUserChangesNothingAfterAMistake(t *testing.T) {
+	t.Parallel()
+	dir, _ := initialised(t)
+	config, flow, tokenFile := filepath.Join(dir, "authority.yaml"), filepath.Join(dir, "flow.yaml"), filepath.Join(dir, "kim.token")
+	require.NoError(t, os.WriteFile(flow, []byte("people: {tokens: [{name: a}]}\n"), 0o600))
+	before := readText(t, config) + readText(t, flow) + readText(t, dir+"/admin.token")
+	for want, c := range map[string]struct {
+		args []string
+		code int
+	}{
+		`--role "root": must be one of read, `: {[]string{"kim", "--role", "root"}, 2},
+		`--tenant "Acme Corp": must be`:        {[]string{"kim", "--tenant", "Acme Corp"}, 2},
+		"must not be empty":                    {[]string{" "}, 2},
+		"an argument is missing":               {nil, 2},
+		"unknown flag":                         {[]string{"kim", "--roles", "read"}, 2},
+		`user "admin" has a token already`:     {[]string{"admin"}, 1},
+		"exists, and is not overwritten":       {[]string{"kim", "--token-file", dir + "/admin.token"}, 1},
+		"must be a list in block style":        {[]string{"kim", "-c", flow}, 1},
+	} {
+		err := run(t.Context(), append([]string{"add-user", "-c", config, "--role", "read", "--tenant", "acme", "--token-file", tokenFile}, c.args...), nil, io.Discard)
+		require.ErrorContains(t, err, want)
+		require.Equal(t, c.code, cmdline.ExitCode(err), want)
+		require.Equal(t, before, readText(t, config)+readText(t, flow)+readText(t, dir+"/admin.token"))
+		require.NoFileExists(t, tokenFile)
+	}
+}
