@@ -59,9 +59,11 @@ build: ## Build forgeyard, forgeyard-authority and forgeyard-sidecar into bin/
 	$(GO) build $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
 
 .PHONY: install
-install: build ## Install the programs into /usr/bin and their units; starts and restarts nothing (needs root)
+install: build ## Install the programs into /usr/bin, with their units and users; starts and restarts nothing (needs root)
+	for service in authority sidecar; do sh deploy/packages/$$service/preinstall.sh; done
 	install -m 0755 $(BIN)/forgeyard $(BIN)/forgeyard-authority $(BIN)/forgeyard-sidecar /usr/bin/
 	install -D -m 0644 -t /usr/lib/systemd/system deploy/systemd/forgeyard-authority.service deploy/systemd/forgeyard-sidecar.service
+	sh deploy/packages/authority/postinstall.sh
 
 .PHONY: bin/demo
 bin/demo:

@@ -14,8 +14,7 @@ import (
 
 // The pages on deployment, backup, upgrade and certificates are run as printed: each shell block,
 // in order, as root of a machine that exists for this test only. systemd does not run there,
-// so `systemctl start` is played by starting the ExecStart of the unit as its User; see
-// testdata/systemctl.
+// so testdata/systemctl starts the ExecStart of the unit as its User, and waits for READY=1.
 func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -40,11 +39,36 @@ func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 			out, err := cmd.CombinedOutput()
 			t.Logf("%s", out)
 			require.NoError(t, err)
-			for _, want := range []string{"the first protected command", "machine-1", "runner-2 has joined", "backups are private"} {
-				require.Contains(t, afterSteps(string(out)), want)
+			printed := afterSteps(string(out))
+			sent := regexp.MustCompile(`(?m)^with token (\d+): 204$`).FindStringSubmatch(printed)
+			require.NotNil(t, sent)
+			for _, want := range []string{`PUT "/prod" with token ` + sent[1], "machine-1", "runner-2 has joined", "backups are private"} {
+				require.Contains(t, printed, want)
 			}
 		})
 	}
+}
+
+func TestTheFirstFencedRequestTakesAtMostTenCommands(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../../docs/operate/deploy.md")
+	require.NoError(t, err)
+	steps, _, found := strings.Cut(string(page), "\n## Add machines\n")
+	require.True(t, found)
+	require.Equal(t, 4, countCommands("a <<'END'\nb;\nEND\nc 'd;\ne' | f \\\n g && h\n"))
+	for _, other := range []string{"With Postgres", "With the embedded store"} {
+		script := strings.Join(blocks(steps, other), "")
+		t.Logf("%d commands without the section %q", countCommands(script), other)
+		require.LessOrEqual(t, countCommands(script), 10)
+		require.Contains(t, script, "FORGEYARD_URL_PLANS")
+		require.NotRegexp(t, `>|\bsed\b|\btee\b`, script, "no file is edited")
+	}
+}
+
+// countCommands counts the simple commands of a script, also each one of a pipeline.
+func countCommands(script string) int {
+	script = regexp.MustCompile(`(?s)<<'?END'?\n.*?\nEND|'[^']*'|"[^"]*"|\\\n`).ReplaceAllString(script, " ")
+	return len(regexp.MustCompile(`[^\s|&;][^\n|&;]*`).FindAllString(script, -1))
 }
 
 // readSteps returns the shell blocks of the pages. A reader begins each page in the checkout.
