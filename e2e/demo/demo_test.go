@@ -81,7 +81,7 @@ func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {
 		return string(out)
 	}
 	// Nodes that never held anything answer too: a question must not end them.
-	require.NotContains(t, forgeyard("concurrency", "effects"), "did not answer")
+	require.NotContains(t, forgeyard("concurrency", "effects"), "did not respond")
 	require.Contains(t, forgeyard("concurrency", "nodes"), "node-b")
 	forgeyard("run", "--scope", prod, "--", "true")
 	require.Contains(t, forgeyard("concurrency", "explain", prod), "is free")

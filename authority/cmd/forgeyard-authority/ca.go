@@ -9,11 +9,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/authority"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
 func newCACommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "ca", Short: "Manage the CA that issues the certificates of nodes"}
+	cmd := cmdline.NewParentCommand("ca", "Manage the CA that issues the certificates of nodes")
 	cmd.AddCommand(newShowCACommand(l), newRotateCACommand(l), newRetireCACommand(l), newRenewServerCommand(l))
 	return cmd
 }
@@ -84,7 +85,7 @@ func newRotateCACommand(l *configLoader) *cobra.Command {
 
 func newRetireCACommand(l *configLoader) *cobra.Command {
 	force := false
-	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "retire", Short: "Stop trusting the former CA; refused while a node still needs it"},
+	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "retire", Short: "Stop trusting the former CA; fails while a node still needs it"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
 			status, err := authority.RetireCA(cmd.Context(), cfg, time.Now(), force)
 			if err != nil {
@@ -94,22 +95,22 @@ func newRetireCACommand(l *configLoader) *cobra.Command {
 			fmt.Fprintf(cmd.OutOrStdout(), "Next: copy %s to every replica and restart them.\n", cfg.TLS.CA)
 			return nil
 		})
-	cmd.Flags().BoolVar(&force, "force", false, "retire it although nodes need it; those nodes must enrol again")
+	cmd.Flags().BoolVar(&force, "force", false, "retire it even if nodes need it; those nodes must enrol again")
 	return cmd
 }
 
 func newRenewServerCommand(l *configLoader) *cobra.Command {
 	force, hosts := false, []string(nil)
-	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "renew-server", Short: "Replace the certificate of the server; refused while a node trusts only a former CA"},
+	cmd := withConfigOrDevDir(l, &cobra.Command{Use: "renew-server", Short: "Replace the certificate of the server; fails while a node trusts only a former CA"},
 		func(cmd *cobra.Command, cfg authority.Config) error {
 			to, err := authority.RenewServer(cmd.Context(), cfg, hosts, time.Now(), force)
 			if err != nil {
 				return err
 			}
-			fmt.Fprintf(cmd.OutOrStdout(), "The new certificate is valid for %s.\nNext: bring %s and %s to every replica and restart them.\n", to, cfg.TLS.Certificate, cfg.TLS.Key)
+			fmt.Fprintf(cmd.OutOrStdout(), "The new certificate is valid for %s.\nNext: copy %s and %s to every replica and restart them.\n", to, cfg.TLS.Certificate, cfg.TLS.Key)
 			return nil
 		})
-	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`name` or address by which sidecars and people reach the authority, several with commas (default: those of the present certificate)")
-	cmd.Flags().BoolVar(&force, "force", false, "although nodes cannot connect any more: they must enrol anew")
+	cmd.Flags().StringSliceVar(&hosts, "host", nil, "`name` or address by which sidecars and operators reach the authority; separate several by commas (default: those of the present certificate)")
+	cmd.Flags().BoolVar(&force, "force", false, "replace it even if nodes can no longer connect; they must enrol again")
 	return cmd
 }

@@ -31,7 +31,7 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 	show, query := false, policyQuery{}
 	cmd := &cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cobra.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
-			"names. If a Postgres answers, check that the authority can work with it. Run it as the\n" +
+			"names. If Postgres responds, check that the authority can work with it. Run it as the\n" +
 			"user of the service. It changes nothing.",
 		Example: "  forgeyard-authority check-config -c authority.yaml --scope acme/environment:prod --operation rollback",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -69,7 +69,7 @@ func newCheckConfigCommand(l *configLoader) *cobra.Command {
 		}}
 	l.addFlags(cmd)
 	f := cmd.Flags()
-	f.BoolVar(&show, "print", false, "print the configuration in force, without secrets")
+	f.BoolVar(&show, "print", false, "print the effective configuration, without secrets")
 	f.StringArrayVar(&query.scopes, "scope", nil, "check the policies only, and show what a request for this scope gets and which rule decides it; may be repeated")
 	f.StringVar(&query.operation, "operation", "", "with --scope: operation of the request, for example rollback")
 	f.StringVar(&query.mode, "mode", "", "with --scope: mode of the request")

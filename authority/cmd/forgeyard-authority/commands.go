@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -51,12 +53,21 @@ type configLoader struct {
 
 func (l *configLoader) addFlags(cmd *cobra.Command) {
 	cmd.Flags().StringVarP(&l.path, "config", "c", "", "configuration file in YAML")
-	cmd.Flags().String("log.level", "info", "level of the log: debug, info, warn or error")
-	cmd.Flags().String("log.format", "json", "format of the log: json or console")
+	cmd.Flags().String("log.level", "info", "log level: debug, info, warn or error")
+	cmd.Flags().String("log.format", "json", "log format: json or console")
 }
 
 func (l *configLoader) load(cmd *cobra.Command) (authority.Config, error) {
 	return l.loadOverDefaults(authority.DefaultConfig(), cmd)
+}
+
+// loadRequired is load for commands that the defaults cannot satisfy. One hint is clearer than an
+// error for each required key.
+func (l *configLoader) loadRequired(cmd *cobra.Command) (authority.Config, error) {
+	if l.path == "" && !slices.ContainsFunc(l.environ, func(v string) bool { return strings.HasPrefix(v, authority.EnvPrefix+"_") }) {
+		return authority.Config{}, errors.New("no configuration: name a file with -c, create one with `forgeyard-authority init`, or try `forgeyard-authority dev`")
+	}
+	return l.load(cmd)
 }
 
 func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command) (authority.Config, error) {
@@ -68,14 +79,14 @@ func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command
 
 func newServeCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cobra.NoArgs,
-		Long: "Serve sidecars and people until SIGTERM.\n\n" +
-			"On SIGHUP the authority reads its configuration again. It uses the new policies, roles\n" +
+		Long: "Serve sidecars, the operator API and the dashboard until SIGTERM.\n\n" +
+			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles\n" +
 			"and quotas if they are valid, and keeps the present ones otherwise. Other changes need\n" +
 			"a restart.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // from here to the exit: a reload during the start or the stop must not end the process
-			cfg, err := l.load(cmd)
+			cfg, err := l.loadRequired(cmd)
 			if err != nil {
 				return err
 			}
@@ -144,9 +155,9 @@ func reloadOnSignal(ctx context.Context, hangups <-chan os.Signal, a *authority.
 }
 
 func newMigrateCommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Update the schema of the store to this version", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the schema of the store to this version", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := l.load(cmd)
+			cfg, err := l.loadRequired(cmd)
 			if err != nil {
 				return err
 			}

@@ -16,13 +16,15 @@ import (
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
-const devLong = `Serve an authority for this machine, without a configuration file. It has its own CA
+const devLong = `Run a local authority for development, without a configuration file. It has its own CA
 and an embedded store, and listens on loopback only.
 
-Everything that it makes is kept in one directory: records, certificates and tokens
+All its state is kept in one directory: records, certificates and tokens
 are the same after a restart, and so are ports that no --listen flag names. Without
 --data-dir that is forgeyard/dev in $XDG_STATE_HOME, or in ~/.local/state, where the
-other programs look for it.`
+other programs look for it.
+
+On a terminal, it logs only warnings and errors, unless you give --log.level.`
 
 // devOptions are dev's own flags.
 type devOptions struct {
@@ -33,10 +35,12 @@ type devOptions struct {
 
 func newDevCommand(l *configLoader) *cobra.Command {
 	o := devOptions{}
-	cmd := &cobra.Command{Use: "dev", Short: "Serve an authority for this machine, without a configuration file", Long: devLong, Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "dev", Short: "Run a local authority for development, without a configuration file", Long: devLong, Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := authority.DefaultConfig()
-			cfg.Log.Format = telemetry.Format()
+			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {
+				cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps
+			}
 			cfg, err := l.loadOverDefaults(cfg, cmd)
 			if err != nil {
 				return err
@@ -45,9 +49,9 @@ func newDevCommand(l *configLoader) *cobra.Command {
 		}}
 	l.addFlags(cmd)
 	f := cmd.Flags()
-	f.StringVar(&o.dir, "data-dir", "", "directory for everything that it makes")
+	f.StringVar(&o.dir, "data-dir", "", "directory for all its state")
 	f.StringVar(&o.nodes, "listen-nodes", "127.0.0.1:0", "address for sidecars")
-	f.StringVar(&o.operators, "listen-people", "127.0.0.1:0", "address for gRPC and JSON")
+	f.StringVar(&o.operators, "listen-people", "127.0.0.1:0", "address of the operator API and the dashboard")
 	f.StringVar(&o.ops, "listen-ops", "127.0.0.1:0", "address for health and metrics")
 	f.StringVar(&o.policyFile, "policy-file", "", "YAML file with the policy section of the configuration")
 	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; later starts keep it")
@@ -127,7 +131,7 @@ func printDevNextSteps(out io.Writer, d *authority.Dev, usual, address string) {
 	sidecar, operatorHint := []string{"forgeyard-sidecar", "dev"}, ""
 	if d.Dir() != usual {
 		sidecar = append(sidecar, "--authority", d.Dir())
-		operatorHint = "\nTo use `forgeyard concurrency` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
+		operatorHint = "\nTo use `forgeyard` with this authority:\n\n  export " + places.CommandLine(places.ConfigVariable+"="+d.OperatorConfig()) + "\n"
 	}
 	sidecar = append(sidecar, "--provider", "plans=http://127.0.0.1:8080")
 	fmt.Fprintf(out, `

@@ -105,7 +105,7 @@ func TestDevPrintsTheNextCommand(t *testing.T) {
 	usual, other := filepath.Join(state, "forgeyard", "dev"), filepath.Join(t.TempDir(), "with space")
 	for dir, want := range map[string]string{
 		"":    "\n  forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080\n",
-		other: "\n  forgeyard-sidecar dev --authority '" + other + "' --provider plans=http://127.0.0.1:8080\n\nTo use `forgeyard concurrency` with this authority:\n\n  export 'FORGEYARD_CONFIG=" + other + "/operator.yaml'\n",
+		other: "\n  forgeyard-sidecar dev --authority '" + other + "' --provider plans=http://127.0.0.1:8080\n\nTo use `forgeyard` with this authority:\n\n  export 'FORGEYARD_CONFIG=" + other + "/operator.yaml'\n",
 	} {
 		ctx, stop := context.WithCancel(t.Context())
 		out := &firstText{written: stop}

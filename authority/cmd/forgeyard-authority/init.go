@@ -36,23 +36,23 @@ type initOptions struct {
 func newInitCommand() *cobra.Command {
 	o := initOptions{}
 	cmd := &cobra.Command{
-		Use: "init", Short: "Make certificates, keys, configuration and the first administrator of a new authority", Args: cobra.NoArgs,
-		Long: "Make everything that a new authority needs: a CA, the server certificate, keys, the\n" +
+		Use: "init", Short: "Set up a new authority: certificates, keys, configuration and an admin token", Args: cobra.NoArgs,
+		Long: "Create everything that a new authority needs: a CA, the server certificate, keys, the\n" +
 			"configuration, and the token of the first administrator. Then print the next commands.\n\n" +
-			"init overwrites nothing. Where an authority is set up already it says so and changes\n" +
-			"nothing. Replicas share the files: make them once, with a --host for each replica.",
+			"init overwrites nothing. If an authority is already set up, it says so and changes\n" +
+			"nothing. Replicas share the files: create them once, with a --host for each replica.",
 		Example: "  forgeyard-authority init --host authority.example.com\n" +
 			"  forgeyard-authority init --host authority.example.com --store 'postgres:///forgeyard?host=/var/run/postgresql'",
 		RunE: func(cmd *cobra.Command, _ []string) error { return o.run(cmd.OutOrStdout(), cmd.Flags().Changed) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&o.dir, "dir", packagedDir, "folder for configuration, certificates and keys")
-	f.StringVar(&o.data, "data-dir", packagedData, "folder for the embedded store, and for the file that notices a restored store")
+	f.StringVar(&o.dir, "dir", packagedDir, "directory for configuration, certificates and keys")
+	f.StringVar(&o.data, "data-dir", packagedData, "directory for the embedded store and the restore marker file")
 	f.StringVar(&o.store, "store", authority.StoreSQLite, "sqlite, or the postgres:// address of a database")
-	f.StringSliceVar(&o.hosts, "host", nil, "`name` or address by which sidecars and people reach this authority, several with commas (default: those of this machine)")
+	f.StringSliceVar(&o.hosts, "host", nil, "`name` or address by which sidecars and operators reach this authority; separate several by commas (default: those of this machine)")
 	f.StringVar(&o.admin, "admin", "admin", "name of the first administrator, as the audit log shows it")
-	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; makes its key")
-	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which gets the keys; only root can give them away")
+	f.StringVar(&o.site, "site", "", "`name` of this authority as one of several sites; also creates its key")
+	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which will own the keys; only root can name another user")
 	return cmd
 }
 

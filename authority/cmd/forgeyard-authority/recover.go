@@ -15,10 +15,10 @@ import (
 func newRecoverCommand(l *configLoader) *cobra.Command {
 	reason := ""
 	cmd := &cobra.Command{
-		Use: "recover", Short: "Declare that the store has lost some of its history",
-		Long: "Use this command when a table was restored by hand. Authorities notice a new\n" +
-			"database or a new timeline by themselves.\n\n" +
-			"The command raises the generation, so that all former tokens are too low. It ends\n" +
+		Use: "recover", Short: "Declare data loss after a manual restore of the store",
+		Long: "Use this command when a table was restored by hand. Authorities detect a new\n" +
+			"database or a new timeline automatically.\n\n" +
+			"The command raises the generation, so that all earlier fencing tokens are stale. It ends\n" +
 			"all leases early, and closes the scopes with the policy reconcile. Replicas may keep\n" +
 			"running. An authority with the embedded store must be stopped first.",
 		Args: cobra.NoArgs,
@@ -26,7 +26,7 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 			if strings.TrimSpace(reason) == "" {
 				return fmt.Errorf("--reason %q: must say why, for the audit log", reason)
 			}
-			cfg, err := l.load(cmd)
+			cfg, err := l.loadRequired(cmd)
 			if err != nil {
 				return err
 			}
@@ -44,12 +44,12 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 			out := cmd.OutOrStdout()
 			fmt.Fprintf(out, "generation %d: all former tokens are lower than the new ones\n", r.Generation)
 			fmt.Fprintf(out, "leases that are ending: %d; no lease is granted for %s\n", r.Draining, r.Pause)
-			fmt.Fprintf(out, "closed scopes: %d. They reopen when their nodes have reported everything, or when a person resolves them. List them with `forgeyard concurrency blocked`\n", r.Closed)
+			fmt.Fprintf(out, "closed scopes: %d. They reopen when their nodes have reported everything, or when an operator reopens them. List them with `forgeyard blocked`\n", r.Closed)
 			return nil
 		},
 	}
 	l.addFlags(cmd)
-	cmd.Flags().StringVar(&reason, "reason", "", "reason for the audit log and for everyone who finds a closed scope (required)")
+	cmd.Flags().StringVar(&reason, "reason", "", "reason for the audit log and for the runs that a closed scope rejects (required)")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
 }
@@ -57,7 +57,7 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 func newSwitchoverCommand(l *configLoader) *cobra.Command {
 	cancel := false
 	cmd := &cobra.Command{
-		Use: "prepare-switchover", Short: "Prepare the promotion of a standby, so that it ends no lease",
+		Use: "prepare-switchover", Short: "Prepare the promotion of a Postgres standby, so that it ends no lease",
 		Long: "Stops all grants for ten minutes, and writes a nonce to the database. Promote the\n" +
 			"standby when it has received the nonce. The authority finds the nonce on the new\n" +
 			"timeline, raises the generation and keeps the leases. Each promotion needs a\n" +
@@ -65,7 +65,7 @@ func newSwitchoverCommand(l *configLoader) *cobra.Command {
 			"or if a replica may be lost with the primary.",
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := l.load(cmd)
+			cfg, err := l.loadRequired(cmd)
 			if err != nil {
 				return err
 			}

@@ -16,11 +16,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-const siteKeyLong = `Make the key with which this authority signs what it tells other sites. All replicas
+const siteKeyLong = `Create the key that signs this authority's messages to other sites. All replicas
 need the same file. An existing file is never replaced.
 
-To change the key, use --rotate and restart the replicas. The other sites take the new
-key over with its next answer. When "forgeyard sites" shows the new code at each of
+To change the key, use --rotate and restart the replicas. The other sites learn the new
+key from its next response. When "forgeyard sites" shows the new code at each of
 them, use --retire and restart again.`
 
 // siteKeyOptions are site-key's flags.
@@ -32,7 +32,7 @@ type siteKeyOptions struct {
 func newSiteKeyCommand() *cobra.Command {
 	var o siteKeyOptions
 	cmd := &cobra.Command{
-		Use: "site-key FILE", Short: "Make or change the key of this site", Long: siteKeyLong, Args: cobra.ExactArgs(1),
+		Use: "site-key FILE", Short: "Create or rotate the signing key of this site", Long: siteKeyLong, Args: cobra.ExactArgs(1),
 		Example: "  forgeyard-authority site-key " + packagedDir + "/" + setup.SiteKeyFile,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			path, err := filepath.Abs(args[0])
@@ -46,9 +46,9 @@ func newSiteKeyCommand() *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.BoolVar(&o.rotate, "rotate", false, "put a new key before the one in the file")
-	f.BoolVar(&o.retire, "retire", false, "keep only the first key of the file")
-	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which gets a new file; only root can give it away")
+	f.BoolVar(&o.rotate, "rotate", false, "add a new key, and keep the old one until --retire")
+	f.BoolVar(&o.retire, "retire", false, "remove the old key after --rotate")
+	f.StringVar(&o.user, "user", packagedUser, "`name` or number of the service's user, which will own a new file; only root can name another user")
 	cmd.MarkFlagsMutuallyExclusive("rotate", "retire")
 	return cmd
 }

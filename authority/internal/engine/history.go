@@ -179,7 +179,11 @@ func (e *Engine) recordPauseLocked(cause storeclock.Cause) {
 	}
 	e.history.stepped = e.history.stepped || cause == storeclock.Stepped
 	e.metrics.pauses.WithLabelValues(string(cause)).Inc()
-	e.opts.Log.Warn("expiry pause", zap.String("cause", string(cause)), zap.Duration("longest", e.history.watch.Remaining(at)))
+	log := e.opts.Log.Warn
+	if cause == storeclock.Start { // every start has one
+		log = e.opts.Log.Info
+	}
+	log("expiry pause", zap.String("cause", string(cause)), zap.Duration("longest", e.history.watch.Remaining(at)))
 }
 
 // recordCommit records that the store acknowledged a write.

@@ -100,7 +100,7 @@ func (p *project) forceRelease(scope string) {
 func (p *project) reopen() {
 	p.t.Helper()
 	advice := p.sh("forgeyard concurrency blocked")
-	command := regexp.MustCompile(`forgeyard concurrency reopen .* --outcome`).FindString(advice)
+	command := regexp.MustCompile(`forgeyard reopen .* --outcome`).FindString(advice)
 	require.NotEmpty(p.t, command, advice)
 	p.sh(command + ` failed --seen "the job has ended"`)
 }

@@ -124,7 +124,7 @@ func failedOver(t *testing.T) *stack {
 	way.Target(address(standby))
 	way.Cut()
 	require.NoError(t, s.authority.Restart(t.Context()))
-	s.until("41 of 42 had nothing under way", "blocked")
+	s.until("41 of 42 had no request in flight", "blocked")
 	s.until("--without node-a --seen", "blocked")
 	s.until(`"time_pause": false`, "status", "-o", "json")
 	return s

@@ -74,7 +74,7 @@ func (n *night) loseZone() {
 	require.Eventually(s.t, func() bool { return strings.Count(s.mustRun("nodes", "--health"), "eu-west-2c") >= 2 }, waitTimeout, often, "both have told their place")
 	require.NoError(s.t, first.Kill())
 	require.NoError(s.t, second.Kill())
-	s.until("8 of 10 had nothing under way", "blocked")
+	s.until("8 of 10 had no request in flight", "blocked")
 }
 
 // The browser goes through every page and every decision of one night.

@@ -64,6 +64,6 @@ func TestARevocationNamesTheScopesThatNeedTwoPeople(t *testing.T) {
 	node.holds(staging)
 	code, out := s.as("root", "concurrency nodes revoke node-a --in-advance --reason stolen")
 	require.Zero(t, code, out)
-	require.Contains(t, out, "force release needs two people: "+prod+". ")
+	require.Contains(t, out, "force release requires two operators: "+prod+". ")
 	require.Contains(t, out, "leases that end: 2")
 }

@@ -9,6 +9,8 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -59,9 +61,9 @@ func loadConfigOver(cfg sidecar.Config, cmd *cobra.Command, environ []string) (s
 }
 
 func addConfigFlags(cmd *cobra.Command) *cobra.Command {
-	cmd.Flags().StringP("config", "c", "", "YAML file of the configuration")
-	cmd.Flags().String("log.level", "info", "debug, info, warn or error")
-	cmd.Flags().String("log.format", "json", "json or console")
+	cmd.Flags().StringP("config", "c", "", "configuration file in YAML")
+	cmd.Flags().String("log.level", "info", "log level: debug, info, warn or error")
+	cmd.Flags().String("log.format", "json", "log format: json or console")
 	return cmd
 }
 
@@ -70,6 +72,9 @@ func newRunCommand(environ []string) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
+			if !cmd.Flags().Changed("config") && !slices.ContainsFunc(environ, func(v string) bool { return strings.HasPrefix(v, sidecar.EnvPrefix+"_") }) {
+				return errors.New("no configuration: name a file with -c, create one with `forgeyard-sidecar init`, or try `forgeyard-sidecar dev`")
+			}
 			cfg, err := loadConfig(cmd, environ)
 			if err != nil {
 				return err
@@ -160,14 +165,14 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 			return nil
 		}})
 	cmd.Flags().StringVar(&explain, "explain", "",
-		"check the routes of one provider only, and print what a request is to the proxy, written \"METHOD provider /path\", and where each fact comes from")
+		"show how the proxy classifies a request, given as \"METHOD provider /path\", and by which route. Only that provider is checked")
 	return cmd
 }
 
 // newStatusCommand asks a running sidecar over its socket.
 func newStatusCommand(environ []string) *cobra.Command {
 	socket := ""
-	cmd := &cobra.Command{Use: "status", Short: "Print what a running sidecar knows, as JSON", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "status", Short: "Print the status of a running sidecar as JSON", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("socket") {
 				socket = places.Of(environ).Socket(places.UnitSocket)
@@ -195,7 +200,7 @@ func newStatusCommand(environ []string) *cobra.Command {
 		}}
 	redact.AddFlag(cmd.Flags())
 	cmd.Flags().StringVar(&socket, "socket", places.StatusSocket,
-		"the sidecar's socket. Otherwise FORGEYARD_SOCKET, the socket of the packaged unit, this one or that of your own sidecar, in this order")
+		"the sidecar's socket. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then the default, then your own sidecar")
 	return cmd
 }
 

@@ -15,22 +15,26 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 )
 
-const devLong = `Serve this machine for the dev authority that runs on it, without a configuration
+const devLong = `Run a sidecar for the dev authority of this machine, without a configuration
 file.
 
-Ports, leases and the node's name are kept when it is started again. Its files are
-in the directory of the authority, so that removing that one starts afresh.`
+Ports, leases and the node's name are kept across restarts. Its files are
+in the directory of the authority, so deleting that directory resets both.
+
+On a terminal, it logs only warnings and errors, unless you give --log.level.`
 
 const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can be repeated"
 
 func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
 	cmd := addConfigFlags(&cobra.Command{
-		Use: "dev", Short: "Serve controllers for the dev authority of this machine", Long: devLong, Args: cobra.NoArgs,
+		Use: "dev", Short: "Run a sidecar for the dev authority of this machine", Long: devLong, Args: cobra.NoArgs,
 		Example: "  forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := sidecar.DefaultConfig()
-			cfg.Log.Format = telemetry.Format()
+			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {
+				cfg.Log.Level = "warn" // on a terminal, the log would hide the next steps
+			}
 			cfg, err := loadConfigOver(cfg, cmd, environ)
 			if err != nil {
 				return err
@@ -47,9 +51,9 @@ func newDevCommand(environ []string) *cobra.Command {
 	})
 	f := cmd.Flags()
 	f.StringArrayVar(&o.Providers, "provider", nil, providerFlagHelp)
-	f.StringVar(&o.Authority, "authority", "", "data `directory` of the dev authority; needed when that one was started with --data-dir")
-	f.StringVar(&o.DataDir, "data-dir", "", "`directory` for the sidecar's own files; without it: sidecar, in that of the authority")
-	f.StringVar(&o.Node, "node", "", "`name` of this node; without it: that of the machine")
+	f.StringVar(&o.Authority, "authority", "", "data `directory` of the dev authority; needed if it was started with --data-dir")
+	f.StringVar(&o.DataDir, "data-dir", "", "`directory` for the sidecar's own files (default: sidecar, in the authority's directory)")
+	f.StringVar(&o.Node, "node", "", "`name` of this node (default: the host name)")
 	return cmd
 }
 
@@ -101,7 +105,7 @@ func (d *devSidecar) printNextSteps(ready sidecar.Ready) {
 	}
 	tenant, other := d.pickAllowedAndDeniedTenant()
 	run = append(run, "--scope", tenant+"/environment:prod", "--", "sh", "-c", d.cfg.FirstCommand())
-	leases := []string{"forgeyard", "concurrency", "leases"}
+	leases := []string{"forgeyard", "leases"}
 	if find.OperatorConfig() != d.authority.OperatorConfig {
 		leases = append(leases, "--config", d.authority.OperatorConfig)
 	}

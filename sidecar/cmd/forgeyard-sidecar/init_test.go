@@ -109,3 +109,9 @@ func TestInitWritesNothingAfterAMistake(t *testing.T) {
 		require.NoFileExists(t, dir+"/join.token")
 	}
 }
+
+func TestRunWithoutAConfigurationNamesInit(t *testing.T) {
+	t.Parallel()
+	require.ErrorContains(t, runCLI(t.Context(), []string{"run"}, nil, io.Discard), "no configuration: name a file with -c, create one with `forgeyard-sidecar init`")
+	require.ErrorContains(t, runCLI(t.Context(), []string{"run"}, []string{"FORGEYARD_SIDECAR_NODE=n1"}, io.Discard), "data_dir", "variables are a configuration too")
+}

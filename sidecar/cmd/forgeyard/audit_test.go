@@ -24,7 +24,7 @@ func TestARefusedAuditWithoutAFilterNamesTheCommandForScopes(t *testing.T) {
 	config := serveService(t, closedAudit{})
 	code, _, said := forgeyard(t, "concurrency", "audit", "--config", config)
 	require.Equal(t, cli.ExitRefused, code)
-	require.Regexp(t, `oncall-1 lacks a role.*forgeyard concurrency audit '\*'`, said)
+	require.Regexp(t, `oncall-1 lacks a role.*forgeyard audit '\*'`, said)
 
 	code, _, said = forgeyard(t, "concurrency", "audit", "--config", config, prod)
 	require.Equal(t, cli.ExitRefused, code)

@@ -157,5 +157,5 @@ func TestRevokeWarnsOfScopesThatNeedTwoPeople(t *testing.T) {
 	t.Parallel()
 	code, errOut := operate(t, serveService(t, newWest()), "concurrency nodes revoke node-a --reason stolen")
 	require.Zero(t, code, errOut)
-	require.Contains(t, errOut, "force release needs two people: "+prod+", acme/migration:shop.")
+	require.Contains(t, errOut, "force release requires two operators: "+prod+", acme/migration:shop.")
 }

@@ -41,7 +41,7 @@ func TestThePortForSidecarsIsRecognised(t *testing.T) {
 	config := operatorFile(t, dir, l.Addr().String(), token)
 	code, _, errOut := forgeyard(t, "concurrency", "status", "--config", config)
 	require.Equal(t, cli.ExitUnreachable, code)
-	require.Equal(t, "forgeyard: "+l.Addr().String()+": this is the port for sidecars. Change address in "+config+" to the port for people, 7401 by default\n", errOut)
+	require.Equal(t, "forgeyard: "+l.Addr().String()+": this is the port for sidecars. Change address in "+config+" to the port of the operator API, 7401 by default\n", errOut)
 }
 
 // longestList is the largest page. So many rows exceed the default size of a gRPC message.

@@ -72,7 +72,7 @@ func TestAListIsPrintedWholeOrSaysWhatIsMissing(t *testing.T) {
 		{paged, "leases --page-token 1300", 1650, "acme/custom:2949", ""},
 		{first, "leases", 2950, "acme/custom:2949", ""},
 		{first, "leases --limit 5", 5, "acme/custom:4", "the first 5; there may be more: --limit 0 prints all"},
-		{huge, "leases", 10000, "acme/custom:9999", "the first 10,000; there may be more, but this authority has no pages. Use a filter, or upgrade the authority"},
+		{huge, "leases", 10000, "acme/custom:9999", "the first 10,000; there may be more, but this authority has no pagination. Use a filter, or upgrade the authority"},
 		{first, "nodes --limit 1", 2, "node-a", "1 of 2; --limit 0 prints all"}, // with the line about its revocation
 		{paged, "leases --scope acme/environment:staging", 0, "SCOPE", "scope acme/environment:staging: not found"},
 		{paged, "leases --scope " + prod, 0, "SCOPE", ""},

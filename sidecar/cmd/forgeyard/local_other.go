@@ -14,14 +14,14 @@ import (
 // run on Linux only.
 func localCommands(*cli.App) []*cobra.Command {
 	return []*cobra.Command{
-		newLinuxOnlyCommand("sidecar", "What the sidecar of this machine knows"),
+		newLinuxOnlyCommand("sidecar", "Inspect the sidecar of this machine"),
 		newLinuxOnlyCommand("run", "Run a command while holding a scope"),
 		newLinuxOnlyCommand("acquire", "Acquire a scope for the following steps of a job"),
 		newLinuxOnlyCommand("release", "Release what `forgeyard acquire` holds"),
-		newLinuxOnlyCommand("effect", "Run a command that changes something outside this machine"),
+		newLinuxOnlyCommand("effect", "Run a command and record it as one effect"),
 		newLinuxOnlyCommand("give-back", "Give back the scopes that a pipeline has kept"),
 		newLinuxOnlyCommand("offline", "Take the device of this job out of service"),
-		newLinuxOnlyCommand("once", "Run a command unless somebody has, on whatever machine"),
+		newLinuxOnlyCommand("once", "Run a command only once across all machines"),
 	}
 }
 

@@ -37,11 +37,11 @@ func newRootCommand(a *cli.App, args ...string) *cobra.Command {
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software("forgeyard")
 	f := root.PersistentFlags()
 	f.StringVarP(&a.Config, "config", "c", a.Env(places.ConfigVariable, ""),
-		"YAML file with address, ca and token_file of the authority. Otherwise FORGEYARD_CONFIG, "+places.SystemConfig+" or the file of your dev authority, in this order")
+		"YAML file with address, ca and token_file of the authority. Without the flag: FORGEYARD_CONFIG, then "+places.SystemConfig+", then your dev authority")
 	f.StringVar(&a.Socket, "socket", a.Env(cli.SocketVariable, places.UnitSocket),
-		"socket of this machine's sidecar. Otherwise FORGEYARD_SOCKET, the socket of the packaged unit or that of your own sidecar, in this order")
-	f.StringVar(&a.Site, "site", "", "`name` of a site under sites in that YAML file: ask its authority or its sidecar, and no other")
-	f.StringVarP(&a.Output, "output", "o", cli.TableFormat, "table, json or yaml")
+		"socket of this machine's sidecar. Without the flag: FORGEYARD_SOCKET, then the systemd unit's socket, then your own sidecar")
+	f.StringVar(&a.Site, "site", "", "`name` of an entry under sites in the --config file; only that site is contacted")
+	f.StringVarP(&a.Output, "output", "o", cli.TableFormat, "output format: table, json or yaml")
 	root.PersistentPreRunE = a.Prepare
 	root.SetFlagErrorFunc(func(_ *cobra.Command, err error) error { return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()} })
 	for _, c := range localCommands(a) {

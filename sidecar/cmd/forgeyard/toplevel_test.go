@@ -24,7 +24,7 @@ func TestEveryOperatorCommandWorksWithoutItsPrefix(t *testing.T) {
 	require.Greater(t, len(prefix.Commands()), 20)
 	for _, c := range prefix.Commands() {
 		long := outputOf(t, "concurrency", c.Name(), "--help")
-		require.Equal(t, strings.ReplaceAll(long, "forgeyard concurrency ", "forgeyard "), strings.ReplaceAll(outputOf(t, c.Name(), "--help"), "forgeyard concurrency ", "forgeyard "))
+		require.Equal(t, strings.ReplaceAll(long, "forgeyard concurrency ", "forgeyard "), outputOf(t, c.Name(), "--help"))
 	}
 	require.Equal(t, outputOf(t, "concurrency", "group", "acme", "project=shop"), outputOf(t, "group", "acme", "project=shop"))
 }

@@ -16,7 +16,7 @@ func ParseEpoch(text string) (uint64, error) {
 	}
 	short, err := epoch.ParseTyped(text)
 	if err != nil {
-		return 0, errors.New("must be an epoch, as `forgeyard concurrency explain` shows it: the long number, or generation and counter such as 101038.15")
+		return 0, errors.New("must be an epoch, as `forgeyard explain` shows it: the long number, or generation and counter such as 101038.15")
 	}
 	return uint64(short), nil
 }

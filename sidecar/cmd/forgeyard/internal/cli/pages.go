@@ -34,7 +34,7 @@ func (p *Pages) Flags(cmd *cobra.Command, rows string) {
 	}
 	cmd.Flags().Int32Var(&p.Limit, "limit", p.Limit, help)
 	cmd.Flags().Lookup("limit").DefValue = "0" // the help names the default itself
-	cmd.Flags().StringVar(&p.Token, "page-token", "", "continue a list that --limit has cut")
+	cmd.Flags().StringVar(&p.Token, "page-token", "", "continue a list that --limit has truncated")
 }
 
 // Page is the response of a list call. Its rows are its field number 1.
@@ -68,7 +68,7 @@ func ReadPages[Q proto.Message, R Page](ctx context.Context, p Pages, request Q,
 		case err != nil:
 			return all, err
 		case token != "" && isUnpagedResponse(page):
-			return all, errors.New("a replica of the authority that has no pages answered, and started the list again; upgrade all replicas")
+			return all, errors.New("a replica without pagination responded, and restarted the list; upgrade all replicas")
 		case token == p.Token:
 			all = page
 		default:
@@ -104,7 +104,7 @@ func applyLimitToUnpaged(p Pages, list Page) string {
 	read, limit := rowsOf(list).Len(), int(p.Limit)
 	switch read {
 	case maxPageSize:
-		return fmt.Sprintf("the first %s; there may be more, but this authority has no pages. Use a filter, or upgrade the authority", formatThousands(read))
+		return fmt.Sprintf("the first %s; there may be more, but this authority has no pagination. Use a filter, or upgrade the authority", formatThousands(read))
 	case limit:
 		return fmt.Sprintf("the first %s; there may be more: --limit 0 prints all", formatThousands(read))
 	}

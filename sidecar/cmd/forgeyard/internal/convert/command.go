@@ -74,7 +74,7 @@ func newSystemCommand(a *cli.App, system plan.System, what, example string, read
 		Use: string(system) + " <file>...", Short: "Convert " + what, Args: cobra.ArbitraryArgs,
 		Long: "Convert " + what + ".\n\n" +
 			"It prints the policy section for the authority, and below it the line of `forgeyard run` for\n" +
-			"each job. Standard error says what has another meaning now, or was not converted. It changes\n" +
+			"each job. Standard error lists settings that change their meaning or were not converted. It changes\n" +
 			"no file and needs no authority.",
 		Example: fmt.Sprintf("  forgeyard convert %s --tenant acme %s", system, example),
 		RunE: func(_ *cobra.Command, names []string) error {
@@ -88,9 +88,9 @@ func newSystemCommand(a *cli.App, system plan.System, what, example string, read
 	f := c.Flags()
 	f.StringVar(&v.tenant, "tenant", "", "`tenant` of the scopes (required)")
 	f.Var(&v.wait, "wait", "how long a job waits for its scope (default 6h)")
-	f.Var(&v.keepFor, "keep-for", "how long a pipeline keeps its scope between two lines (default 6h)")
+	f.Var(&v.keepFor, "keep-for", "how long a pipeline keeps its scope between two of its runs (default 6h)")
 	f.BoolVar(&v.jobs, "jobs", false, "print only the lines of the jobs, ready to copy")
-	f.BoolVar(&v.strict, "strict", false, "exit with 1 if anything has another meaning now, or was not converted")
+	f.BoolVar(&v.strict, "strict", false, "exit with 1 if any setting changes its meaning, or was not converted")
 	return c
 }
 

@@ -14,7 +14,7 @@ import (
 // NewCommand is for owners of databases and repositories. It needs neither the
 // authority nor a sidecar.
 func NewCommand(a *cli.App) *cobra.Command {
-	cmd := cli.NewParentCommand("guard", "Make a database or a repository refuse stale holders")
+	cmd := cli.NewParentCommand("guard", "Make a database or a repository reject stale fencing tokens")
 	cmd.AddCommand(newGuardSQLCommand(a), newPreReceiveCommand(a))
 	return cmd
 }
@@ -36,7 +36,7 @@ func newPreReceiveCommand(a *cli.App) *cobra.Command {
 	var marks string
 	cmd := &cobra.Command{
 		Use: "pre-receive <ref>=<scope>...", Short: "Check a push; for the pre-receive hook of a git repository", Args: cobra.MinimumNArgs(1),
-		Long: "Refuse pushes whose token is stale. Each argument maps a ref to its scope; * on\n" +
+		Long: "Reject pushes whose fencing token is stale. Each argument maps a ref to its scope; * on\n" +
 			"both sides stands for one name. Refs that no argument matches need no token.\n\n" +
 			"The token comes from the sidecar that forwards the push, from the push option\n" +
 			"fence=scope,token,lease (git config receive.advertisePushOptions true) or, for a\n" +

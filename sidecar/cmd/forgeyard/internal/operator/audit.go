@@ -29,12 +29,12 @@ type auditFlags struct {
 func newAuditCommand(a *cli.App) *cobra.Command {
 	f := &auditFlags{pages: cli.Pages{Limit: 100}}
 	cmd := &cobra.Command{
-		Use: "audit [scope]", Short: "Show who did what, newest first",
-		Long: "The argument is a scope, a pattern such as 'acme/*', or the attempt of a request that runs once.\n" +
-			"With a filter and without an argument, the list covers everything that you may see.\n" +
-			"Without both, it has the lines about nodes, join tokens and sites.",
-		Example: "  forgeyard concurrency audit --people --since 'yesterday 18:00'\n" +
-			"  forgeyard concurrency audit 'acme/environment:*' --action force-released --since monday",
+		Use: "audit [scope]", Short: "Show the audit log, newest first",
+		Long: "The argument is a scope, a pattern such as 'acme/*', or the attempt id of a request with an idempotency key.\n" +
+			"With only a filter, the list covers everything that you may read.\n" +
+			"With neither, it has the entries about nodes, join tokens and sites.",
+		Example: "  forgeyard audit --people --since 'yesterday 18:00'\n" +
+			"  forgeyard audit 'acme/environment:*' --action force-released --since monday",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := f.buildRequest(strings.Join(args, ""), time.Now())
@@ -52,13 +52,13 @@ func newAuditCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&f.since, "since", "", "only lines from this time on: "+moment.LastHelp)
-	cmd.Flags().StringVar(&f.until, "until", "", "only lines before this time")
-	cmd.Flags().BoolVar(&f.onlyOperators, "people", false, "only the decisions of people, and overridden freezes")
-	cmd.Flags().StringVar(&f.actor, "actor", "", "only this actor: the name of a person, or the text in the column ACTOR")
+	cmd.Flags().StringVar(&f.since, "since", "", "only entries from this time on: "+moment.LastHelp)
+	cmd.Flags().StringVar(&f.until, "until", "", "only entries before this time")
+	cmd.Flags().BoolVar(&f.onlyOperators, "people", false, "only the decisions of operators, and overridden freezes")
+	cmd.Flags().StringVar(&f.actor, "actor", "", "only this actor: the name of a user, or the text in the column ACTOR")
 	cmd.Flags().StringSliceVar(&f.actions, "action", nil, "only this `action`, such as force-released; can be repeated")
 	cmd.Flags().StringVar(&f.node, "node", "", "only this node")
-	cmd.Flags().StringVar(&f.search, "search", "", "only lines with this text in scope, node or actor")
+	cmd.Flags().StringVar(&f.search, "search", "", "only entries with this text in scope, node or actor")
 	f.pages.Flags(cmd, "lines")
 	cmd.AddCommand(newVerifyAuditCommand(a))
 	return cmd
@@ -70,7 +70,7 @@ func addFilterAdvice(err error, aboutNodes bool) error {
 		return err
 	}
 	return status.Errorf(codes.PermissionDenied, "%s. Without an argument or a filter, the list has only the lines about nodes and join tokens. "+
-		"List those of your scopes with `forgeyard concurrency audit '*'`", status.Convert(err).Message())
+		"List those of your scopes with `forgeyard audit '*'`", status.Convert(err).Message())
 }
 
 func (f *auditFlags) buildRequest(of string, now time.Time) (r *pb.ListAuditRequest, err error) {

@@ -21,9 +21,9 @@ const maxAdvisedScopes = 10
 func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
-		Use: "blocked", Short: "List the scopes that stay closed until a person resolves them", Args: cobra.NoArgs,
-		Long: "List the scopes that stay closed until a person resolves them, the most urgent first.\n" +
-			"CALLS are those without an outcome. The commands that reopen the scopes follow on\n" +
+		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cobra.NoArgs,
+		Long: "List the scopes that stay closed until an operator reopens them, the most urgent first.\n" +
+			"CALLS are requests with an unknown outcome. The commands that reopen the scopes follow on\n" +
 			"standard error.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
@@ -34,7 +34,7 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), compareByUrgency)
 				if err = a.PrintList(pages, list, func(g *show.Grid) { writeBlockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
 					if left := reportsDueIn(cmd.Context(), c, urgent); left > 0 {
-						a.Say("the nodes report what they have left in %s, and scopes with nothing left then reopen by themselves. List them again after that", left)
+						a.Say("the nodes report their unfinished requests in %s, and scopes without any then reopen automatically. List them again after that", left)
 						return nil
 					}
 					printUnknownCallAdvice(a, urgent)
@@ -86,7 +86,7 @@ func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState) {
 // printUnknownCallAdvice names the calls without an outcome, with the command that settles them.
 func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
-		line := fmt.Sprintf("forgeyard concurrency reopen %s --epoch %d", s.GetScope(), s.GetEpoch())
+		line := fmt.Sprintf("forgeyard reopen %s --epoch %d", s.GetScope(), s.GetEpoch())
 		for _, e := range s.GetClosure().GetCalls() {
 			a.Say("%s: %s", s.GetScope(), describeUnknownEffect(e))
 			line += " --effect " + e.GetId() + " --outcome succeeded|failed"
@@ -109,8 +109,8 @@ func printReopenCleanAdvice(a *cli.App, pattern string, scopes []*pb.ClosedState
 			last = since
 		}
 	}
-	a.Say("%d of %d had nothing under way, as far as their nodes have reported", len(clean), len(scopes))
-	a.Say("check the services, then: forgeyard concurrency reopen '%s' --closed-before %s%s --seen TEXT",
+	a.Say("%d of %d had no request in flight, as far as their nodes have reported", len(clean), len(scopes))
+	a.Say("check the services, then: forgeyard reopen '%s' --closed-before %s%s --seen TEXT",
 		pattern, last.Add(time.Microsecond).Format(time.RFC3339Nano), formatWithoutFlag(clean...))
 }
 

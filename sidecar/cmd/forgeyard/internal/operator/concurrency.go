@@ -65,7 +65,7 @@ func findSubcommand(parent *cobra.Command, path string) *cobra.Command {
 }
 
 func newStatusCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "Show the state of the authority", Args: cobra.NoArgs,
+	return &cobra.Command{Use: "status", Short: "Show the status of the authority", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.GetStatus(cmd.Context(), &pb.GetStatusRequest{})
@@ -82,7 +82,7 @@ func newStatusCommand(a *cli.App) *cobra.Command {
 					g.Row("leases live", r.GetLeasesLive())
 					g.Row("leases draining", r.GetLeasesDraining())
 					g.Row("scopes closed", r.GetScopesBlocked())
-					g.Row("time pause", show.Yes(r.GetTimePause(), "yes, for "+show.Span(r.GetTimePauseRemaining()), "no"))
+					g.Row("expiry pause", show.Yes(r.GetTimePause(), "yes, for "+show.Span(r.GetTimePauseRemaining()), "no"))
 				})
 			})
 		}}

@@ -24,11 +24,11 @@ const (
 
 const doctorExits = `Exit codes:
   0    every check passes
-  3    warning: a person must act, during working hours
+  3    warning: an operator must act, during working hours
   4    a check could not run
   5    critical: a guarantee is at risk, or the authority cannot work
-  116  the authority did not answer
-  117  the authority refused the token`
+  116  the authority did not respond
+  117  the authority rejected the token`
 
 func newDoctorCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
@@ -81,7 +81,7 @@ func writeDoctorReport(g *show.Grid, r *pb.RunChecksResponse) {
 	}
 	if s := r.GetStore(); s.GetTimePauseRemaining() != nil {
 		g.Line("")
-		g.Line("Time pause (%s): for up to %s, the checks expect no lease to expire.", s.GetTimePauseCause(), s.GetTimePauseRemaining().AsDuration().Round(time.Second))
+		g.Line("Expiry pause (%s): for up to %s, the checks expect no lease to expire.", s.GetTimePauseCause(), s.GetTimePauseRemaining().AsDuration().Round(time.Second))
 	}
 	for _, c := range r.GetChecks() {
 		writeFindingLines(g, c)

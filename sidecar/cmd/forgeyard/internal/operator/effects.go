@@ -16,7 +16,7 @@ const maxNamedNodes = 5
 
 func newEffectsCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListEffectsRequest{}
-	cmd := &cobra.Command{Use: "effects", Short: "List the requests to providers, from the journals of the sidecars", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "effects", Short: "List effects: the writes to providers that the sidecars have recorded", Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				list, err := cli.ReadPages(cmd.Context(), cli.Pages{SizeField: "page_size"}, r, c.ListEffects)
@@ -43,11 +43,11 @@ func printEffects(a *cli.App, list *pb.ListEffectsResponse) error {
 	err := a.Print(list, func(g *show.Grid) {
 		writeEffectRows(g, list.GetEffects())
 		for _, n := range list.GetUnreachableNodes() {
-			g.Line("node %s did not answer; its effects are missing from this list", n)
+			g.Line("node %s did not respond; its effects are missing from this list", n)
 		}
 	})
 	if cut := list.GetCutNodes(); len(cut) > 0 {
-		a.Say("older effects are missing of the nodes %s%s; raise --limit, at most to 1000, or use --scope or --state",
+		a.Say("older effects are missing from the nodes %s%s; raise --limit, at most to 1000, or use --scope or --state",
 			strings.Join(cut[:min(len(cut), maxNamedNodes)], ", "), show.Yes(len(cut) > maxNamedNodes, " and others", ""))
 	}
 	return err

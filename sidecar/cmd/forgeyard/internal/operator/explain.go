@@ -114,8 +114,8 @@ func newForceReleaseCommand(a *cli.App) *cobra.Command {
 	r := &pb.ForceReleaseRequest{}
 	cmd := &cobra.Command{Use: "force-release <scope>", Short: "End the current lease of a scope by force", Args: cobra.ExactArgs(1),
 		Long: "End the current lease of a scope by force.\n\n" +
-			"Where the policy needs two people, the first call records a request, releases nothing\n" +
-			"and exits with 119. A second person completes it with the same command.",
+			"If the policy requires two operators, the first call records a request, releases nothing\n" +
+			"and exits with 119. A second operator completes it with the same command.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Scope, r.CommandId = args[0], ulid.Make().String()
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
@@ -131,7 +131,7 @@ func newForceReleaseCommand(a *cli.App) *cobra.Command {
 		return err
 	})
 	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason, shown to the holder and in the audit log (required)")
-	cmd.Flags().BoolVar(&r.AcceptUnreconciled, "accept-unreconciled", false, "open the scope without resolving the effects that the holder left behind, and without resetting a device")
+	cmd.Flags().BoolVar(&r.AcceptUnreconciled, "accept-unreconciled", false, "reopen the scope even if the holder has requests with an unknown outcome, and do not reset a device")
 	_ = cmd.MarkFlagRequired("epoch")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd

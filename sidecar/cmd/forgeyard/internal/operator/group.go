@@ -17,7 +17,7 @@ func newGroupCommand(a *cli.App) *cobra.Command {
 		Use: "group <tenant> <type>=<value>...", Short: "Print the scope of a workflow group", Args: cobra.MinimumNArgs(2),
 		Long: "Print the scope of the workflow group for a project, environment, component or\n" +
 			"branch, or for types of your own. The order of the arguments does not matter.",
-		Example: `  forgeyard run --scope "$(forgeyard concurrency group acme project=shop branch=$BRANCH)" -- make test`,
+		Example: `  forgeyard run --scope "$(forgeyard group acme project=shop branch=$BRANCH)" -- make test`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			var parts []subject.Part
 			for i, text := range args[1:] {

@@ -16,8 +16,8 @@ func newIdempotencyCommand(a *cli.App) *cobra.Command {
 		Use: "idempotency", Short: "List requests with an idempotency key and their outcomes",
 		Long: "List requests with an idempotency key. Requests without an outcome come first.\n" +
 			"A request is unknown when the job or the node that executed it was lost. It is not\n" +
-			"executed again until a person records its outcome with `forgeyard concurrency\n" +
-			"idempotency resolve`. `forgeyard concurrency audit <attempt>` shows earlier decisions.\n" +
+			"executed again until an operator records its outcome with\n" +
+			"`forgeyard idempotency resolve`. `forgeyard audit <attempt>` shows earlier decisions.\n" +
 			"With -o json, records with the same semantic_operation_id belong to one request\n" +
 			"that was sent with several keys.",
 	}
@@ -40,7 +40,7 @@ func writeKeyRows(g *show.Grid, records []*pb.IdempotencyRecord) {
 			g.Line("%s: its node reported on %s that it is %s: %s", r.GetAttempt(), show.When(r.GetLateAt()), r.GetLateState(), r.GetLateRef())
 		}
 		if r.GetResolvedBy() != "" {
-			g.Line("%s: resolved by %s on %s: %s%s", r.GetAttempt(), r.GetResolvedBy(), show.When(r.GetResolvedAt()), r.GetSeen(), show.Yes(r.GetRerun(), "; a repeat may execute it", ""))
+			g.Line("%s: resolved by %s on %s: %s%s", r.GetAttempt(), r.GetResolvedBy(), show.When(r.GetResolvedAt()), r.GetSeen(), show.Yes(r.GetRerun(), "; a retry may execute it", ""))
 		}
 	}
 }
@@ -57,9 +57,9 @@ func newResolveKeyCommand(a *cli.App) *cobra.Command {
 	outcome := ""
 	cmd := &cobra.Command{
 		Use: "resolve <attempt>", Short: "Record the outcome of a request whose outcome is unknown",
-		Long: "Record the outcome of a request. With succeeded or failed, every repeat gets this\n" +
-			"outcome as its answer. With not-executed, the next repeat executes the request.",
-		Example: "  forgeyard concurrency idempotency resolve 01J.. --outcome succeeded --ref web-42 --seen 'web-42 runs everywhere'",
+		Long: "Record the outcome of a request. With succeeded or failed, every retry gets this\n" +
+			"outcome as its response. With not-executed, the next retry executes the request.",
+		Example: "  forgeyard idempotency resolve 01J.. --outcome succeeded --ref web-42 --seen 'web-42 runs everywhere'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			switch outcome {
@@ -81,7 +81,7 @@ func newResolveKeyCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&outcome, "outcome", "", "its outcome: succeeded, failed or not-executed (required)")
-	cmd.Flags().StringVar(&r.Ref, "ref", "", "its result, which every repeat gets")
+	cmd.Flags().StringVar(&r.Ref, "ref", "", "reference to its result, which every retry gets")
 	cmd.Flags().StringVar(&r.Seen, "seen", "", "what you found, and where, for the audit log (required)")
 	_ = cmd.MarkFlagRequired("outcome")
 	_ = cmd.MarkFlagRequired("seen")

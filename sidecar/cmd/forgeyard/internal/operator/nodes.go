@@ -18,7 +18,7 @@ func newNodesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListNodesRequest{}
 	cmd := &cobra.Command{Use: "nodes", Short: "List nodes with their sessions and certificates"}
 	cmd.Flags().StringVarP(&r.Q, "search", "q", "", "only nodes with this text in name, tenants, software or replica")
-	health := cmd.Flags().Bool("health", false, "show how well each node renews its session, the worst first")
+	health := cmd.Flags().Bool("health", false, "show the health of each node's heartbeats, worst first")
 	cmd.AddCommand(newRevokeNodeCommand(a), newRestoreNodeCommand(a), newRemoveNodeCommand(a))
 	return makeListCommand(a, cmd, "nodes", r, pb.ConcurrencyServiceClient.ListNodes, func(g *show.Grid, list *pb.ListNodesResponse) {
 		if *health {
@@ -77,7 +77,7 @@ func newNodeDecisionCommand(a *cli.App, use, short, long string, decide func(ctx
 
 func newRevokeNodeCommand(a *cli.App) *cobra.Command {
 	early := false
-	cmd := newNodeDecisionCommand(a, "revoke", "Revoke a node", "Close the connections of a node, and refuse its certificates and its enrolment. Its scopes become free when its leases have expired.",
+	cmd := newNodeDecisionCommand(a, "revoke", "Disconnect a node, and reject its certificates", "Close the connections of a node, and reject its certificates and its enrolment. Its scopes become free when its leases have expired.",
 		func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
 			if !early {
 				if err := checkNodeIsKnown(ctx, c, d.node); err != nil {
@@ -89,7 +89,7 @@ func newRevokeNodeCommand(a *cli.App) *cobra.Command {
 				return err
 			}
 			if scopes := r.GetTwoPersonScopes(); len(scopes) > 0 {
-				a.Say("warning: this takes scopes from their holders whose force release needs two people: %s. The audit log names you alone", strings.Join(scopes, ", "))
+				a.Say("warning: this ends leases whose force release requires two operators: %s. The audit log names you alone", strings.Join(scopes, ", "))
 			}
 			return a.Print(r, func(g *show.Grid) { writeNodeRemovalLine(g, d.node, "revoked", r.GetLeases(), r.GetSilentIn()) })
 		})
@@ -106,7 +106,7 @@ func checkNodeIsKnown(ctx context.Context, c pb.ConcurrencyServiceClient, node s
 	if slices.ContainsFunc(list.GetNodes(), func(n *pb.Node) bool { return n.GetName() == node }) {
 		return nil
 	}
-	return fmt.Errorf("node %s: not found: `forgeyard concurrency nodes` lists those that have connected; to revoke another one, add --in-advance", node)
+	return fmt.Errorf("node %s: not found: `forgeyard nodes` lists those that have connected; to revoke another one, add --in-advance", node)
 }
 
 // warnIfTenantHasNoNode reports a scope or pattern whose tenant has no node, while other tenants have some.
@@ -145,7 +145,7 @@ func newRestoreNodeCommand(a *cli.App) *cobra.Command {
 }
 
 func newRemoveNodeCommand(a *cli.App) *cobra.Command {
-	return newNodeDecisionCommand(a, "remove", "Remove a node that no longer exists", "Remove a node that no longer exists. Its certificates are refused for good, and a node with this name must enrol again.",
+	return newNodeDecisionCommand(a, "remove", "Remove a node that no longer exists", "Remove a node that no longer exists. Its certificates are rejected permanently, and a node with this name must enrol again.",
 		func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
 			r, err := c.RemoveNode(ctx, &pb.RemoveNodeRequest{Node: d.node, Tenants: d.tenants, Reason: d.reason})
 			if err != nil {

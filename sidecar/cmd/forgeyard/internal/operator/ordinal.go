@@ -12,12 +12,12 @@ import (
 func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
 	r := &pb.LowerOrdinalRequest{}
 	cmd := &cobra.Command{
-		Use: "lower-ordinal <scope>", Short: "Correct the highest successful ordinal of a scope",
-		Long: "After a run with --ordinal has succeeded, runs with a lower ordinal are refused as\n" +
-			"outdated, except rollbacks. This command lowers the mark after a mistyped\n" +
+		Use: "lower-ordinal <scope>", Short: "Correct the highest successful ordinal (build number) of a scope",
+		Long: "After a run with --ordinal has succeeded, runs with a lower ordinal are rejected as\n" +
+			"outdated, except rollbacks. This command lowers that number after a mistyped\n" +
 			"--ordinal, so that runs with smaller ordinals are accepted again. The current\n" +
 			"holder keeps its lease, and its ordinal counts when it succeeds.",
-		Example: "  forgeyard concurrency lower-ordinal acme/environment:prod --from 20261217 --to 412 --reason 'the date instead of the build number'",
+		Example: "  forgeyard lower-ordinal acme/environment:prod --from 20261217 --to 412 --reason 'the date instead of the build number'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.CommandId, r.Scope = ulid.Make().String(), args[0]

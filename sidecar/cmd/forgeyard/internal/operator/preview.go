@@ -13,8 +13,8 @@ import (
 
 func newPreviewCommand(a *cli.App) *cobra.Command {
 	r := &pb.PreviewRequest{}
-	cmd := &cobra.Command{Use: "preview <scope>...", Short: "Show how a request for these scopes would be treated, and by which rule", Args: cobra.MinimumNArgs(1),
-		Example: "  forgeyard concurrency preview acme/environment:prod --operation rollback",
+	cmd := &cobra.Command{Use: "preview <scope>...", Short: "Show the policy that a request would get, and the rules that set it", Args: cobra.MinimumNArgs(1),
+		Example: "  forgeyard preview acme/environment:prod --operation rollback",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Scopes = args
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {

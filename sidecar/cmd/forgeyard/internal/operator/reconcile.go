@@ -17,7 +17,7 @@ import (
 )
 
 func newEvidenceCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "evidence <scope>", Short: "Show which effects the former holders of a scope left behind", Args: cobra.ExactArgs(1),
+	return &cobra.Command{Use: "evidence <scope>", Short: "Show the requests that former holders of a blocked scope sent", Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.GetEvidence(cmd.Context(), &pb.GetEvidenceRequest{Scope: args[0]})
@@ -33,10 +33,10 @@ func newReconcileCommand(a *cli.App) *cobra.Command {
 	r := &pb.ReconcileScopeRequest{}
 	var keep time.Duration
 	cmd := &cobra.Command{
-		Use: "reconcile <scope>", Short: "Claim a blocked scope and show what was left behind",
+		Use: "reconcile <scope>", Short: "Claim a blocked scope while you check it, and show the evidence",
 		Long: "Claim a blocked scope, and print the evidence. The claim has a new epoch, which\n" +
 			"fences all former holders. Check the provider, then record the outcome of each\n" +
-			"effect with `forgeyard concurrency resolve`. A quarantined scope needs the role\n" +
+			"effect with `forgeyard resolve`. A quarantined scope needs the role\n" +
 			"concurrency.admin. The claim ends after --for.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -68,14 +68,14 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 	var reopen, reason string
 	var without []string
 	cmd := &cobra.Command{
-		Use: "resolve <scope>", Short: "Record the outcome of effects, and reopen the scope",
-		Long: "First claim the scope with `forgeyard concurrency reconcile`. Then give --effect ID,\n" +
+		Use: "resolve <scope>", Short: "Record outcomes and reopen a scope that you claimed with reconcile",
+		Long: "First claim the scope with `forgeyard reconcile`. Then give --effect ID,\n" +
 			"--outcome succeeded|failed and --seen TEXT once for each effect, in this order.\n" +
 			"--reopen TEXT describes the state that you found, and opens the scope. It is\n" +
-			"refused while an effect is not resolved. After a failover of the database it is\n" +
-			"also refused while a node has not reported what it left. If a node will never\n" +
+			"rejected while an effect is not resolved. After a failover of the database it is\n" +
+			"also rejected while a node has not reported its effects. If a node will never\n" +
 			"report, name it with --without NODE --reason TEXT.",
-		Example: "  forgeyard concurrency resolve acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider' --reopen 'version 41 runs everywhere'",
+		Example: "  forgeyard resolve acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider' --reopen 'version 41 runs everywhere'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			resolutions, err := buildResolutions(effects, outcomes, seen)
@@ -95,12 +95,12 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringArrayVar(&effects, "effect", nil, "id of an effect")
+	cmd.Flags().StringArrayVar(&effects, "effect", nil, "id of an effect; can be repeated")
 	cmd.Flags().StringArrayVar(&outcomes, "outcome", nil, "its outcome: succeeded or failed")
 	cmd.Flags().StringArrayVar(&seen, "seen", nil, "what you found, and where")
 	cmd.Flags().StringVar(&reopen, "reopen", "", "reopen the scope; describe the state that you found")
 	cmd.Flags().StringSliceVar(&without, "without", nil, "after a failover, do not wait for the report of these `nodes`; needs --reason")
-	cmd.Flags().StringVar(&reason, "reason", "", "why their reports are not needed")
+	cmd.Flags().StringVar(&reason, "reason", "", "with --without: why the reports of those nodes are not needed")
 	return cmd
 }
 
@@ -174,7 +174,7 @@ func writeReconcileNextSteps(g *show.Grid, e *pb.Evidence) {
 	}
 	g.Line("\nCheck the provider. Then:")
 	if open > 0 {
-		g.Line("  forgeyard concurrency resolve %s --effect ID --outcome succeeded|failed --seen TEXT   (%d to resolve)", e.GetScope().GetScope(), open)
+		g.Line("  forgeyard resolve %s --effect ID --outcome succeeded|failed --seen TEXT   (%d to resolve)", e.GetScope().GetScope(), open)
 	}
-	g.Line("  forgeyard concurrency resolve %s --reopen TEXT", e.GetScope().GetScope())
+	g.Line("  forgeyard resolve %s --reopen TEXT", e.GetScope().GetScope())
 }

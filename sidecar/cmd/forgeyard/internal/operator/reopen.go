@@ -38,14 +38,14 @@ type reopenRun struct {
 func newReopenCommand(a *cli.App) *cobra.Command {
 	r := &reopenRun{skipped: map[string]bool{}}
 	cmd := &cobra.Command{
-		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked, with one decision",
+		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked",
 		Long: "Record what you have checked, and reopen blocked scopes. It needs no claim. A pattern\n" +
-			"stands for those scopes that had nothing under way. Name a scope with unknown calls by\n" +
-			"itself, with --effect and --outcome for each call. `forgeyard concurrency blocked`\n" +
+			"matches only scopes that had no request in flight. Name a scope with unknown outcomes by\n" +
+			"itself, with --effect and --outcome for each request. `forgeyard blocked`\n" +
 			"prints both commands.\n\n" +
-			"Each scope is answered by itself. The exit code is 118 if one of them was refused.",
-		Example: "  forgeyard concurrency reopen 'acme/*' --seen 'every service runs the version of before'\n" +
-			"  forgeyard concurrency reopen acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider'",
+			"Each scope succeeds or fails separately. The exit code is 118 if one of them stays closed.",
+		Example: "  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'\n" +
+			"  forgeyard reopen acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider'",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := r.checkArguments(args); err != nil {
@@ -64,10 +64,10 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
-	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of a call without an outcome")
+	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of an effect with an unknown outcome; can be repeated")
 	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "its outcome: succeeded or failed")
-	cmd.Flags().StringVar(&r.epoch, "epoch", "", "refuse the scope unless it still has this epoch")
-	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "leave out scopes that closed at or after this `time`")
+	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
+	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
 	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`")
 	_ = cmd.MarkFlagRequired("seen")
 	return cmd
@@ -77,7 +77,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 func (r *reopenRun) checkArguments(args []string) (err error) {
 	switch {
 	case slices.Contains(args, ""): // as a filter it would list every scope
-		return cmdline.Usagef(`scope "": must be a scope or a pattern; '*' stands for all that had nothing under way`)
+		return cmdline.Usagef(`scope "": must be a scope or a pattern; '*' stands for all that had no request in flight`)
 	case strings.TrimSpace(r.seen) == "":
 		return cmdline.Usagef("--seen %q: must say what you have checked", r.seen)
 	case (len(args) > 1 || strings.Contains(args[0], "*")) && (r.epoch != "" || len(r.effects) > 0):
@@ -160,7 +160,7 @@ func (r *reopenRun) printResults(a *cli.App, got *pb.ReopenScopesResponse) error
 		}
 	})
 	a.Say("open: %d, refused: %d, left out: %d%s", len(got.GetScopes())-refused, refused, len(r.skipped),
-		show.Yes(len(r.skipped) > 0, "; `forgeyard concurrency blocked` says what those need", ""))
+		show.Yes(len(r.skipped) > 0, "; `forgeyard blocked` says what those need", ""))
 	if err == nil && refused > 0 {
 		return &cli.ExitError{Code: cli.ExitBlocked}
 	}

@@ -158,9 +158,9 @@ func newPrioritizeCommand(a *cli.App) *cobra.Command {
 	r := &pb.PrioritizeRequest{Priority: new(int32)}
 	cmd := &cobra.Command{
 		Use: "prioritize <request>", Short: "Change the priority of a waiting request", Args: cobra.ExactArgs(1),
-		Long: "The request gets the place that it would have if it had come with this priority, in all of\n" +
-			"its queues. No holder is affected. `forgeyard concurrency waiters` lists the requests.",
-		Example: "  forgeyard concurrency prioritize 01JFX3T6Z8Q5N2M7K4B9D0C1EA --priority 63 --reason 'the login is broken'",
+		Long: "The request moves to the position that it would have had with this priority, in all of\n" +
+			"its queues. No holder is affected. `forgeyard waiters` lists the requests.",
+		Example: "  forgeyard prioritize 01JFX3T6Z8Q5N2M7K4B9D0C1EA --priority 63 --reason 'the login is broken'",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.CommandId, r.Id = ulid.Make().String(), args[0]
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {

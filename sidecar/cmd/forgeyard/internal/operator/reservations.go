@@ -72,7 +72,7 @@ func formatReservationReason(r *pb.Reservation) string {
 type periodFlags struct{ from, until string }
 
 func (m *periodFlags) addFlags(cmd *cobra.Command) {
-	cmd.Flags().StringVar(&m.from, "from", "", "start: now (also without this flag), or "+moment.NextHelp)
+	cmd.Flags().StringVar(&m.from, "from", "", "start: now (the default), or "+moment.NextHelp)
 	cmd.Flags().StringVar(&m.until, "until", "", "end: "+moment.NextHelp)
 }
 
@@ -100,10 +100,10 @@ func newReserveCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reserve <scope>", Short: "Reserve a scope, or units of it, for a time",
 		Long: "Reserve a scope, or units of it, from --from until the reservation is used,\n" +
-			"released or over. Use it with `forgeyard run --reservation ID --scope ...`. With\n" +
+			"released or expired. Use it with `forgeyard run --reservation ID --scope ...`. With\n" +
 			"the policy `reservations: hard`, leases that are granted after this command end\n" +
 			"before the reservation starts.",
-		Example: "  forgeyard concurrency reserve acme/device:board-1 --from '18:00' --for 2h --owner 'nightly run'",
+		Example: "  forgeyard reserve acme/device:board-1 --from '18:00' --for 2h --owner 'nightly run'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if last != 0 {
@@ -114,8 +114,8 @@ func newReserveCommand(a *cli.App) *cobra.Command {
 	m.addFlags(cmd)
 	cmd.Flags().DurationVar(&last, "for", 0, "duration, instead of --until")
 	cmd.Flags().Int32Var(&r.Units, "units", 1, "number of units, for a scope with a capacity")
-	cmd.Flags().StringVar(&r.Owner, "owner", "", "name of the owner, for people (empty: you)")
-	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to runs that are refused")
+	cmd.Flags().StringVar(&r.Owner, "owner", "", "name of the owner, shown to others (default: you)")
+	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to rejected runs")
 	cmd.MarkFlagsOneRequired("until", "for")
 	cmd.MarkFlagsMutuallyExclusive("until", "for")
 	return cmd
@@ -124,18 +124,18 @@ func newReserveCommand(a *cli.App) *cobra.Command {
 func newFreezeCommand(a *cli.App) *cobra.Command {
 	r, m := &pb.CreateReservationRequest{Kind: "freeze"}, &periodFlags{}
 	cmd := &cobra.Command{
-		Use: "freeze <pattern>", Short: "Refuse new runs for a time",
-		Long: "Refuse new runs on every scope that matches the pattern, until --until or\n" +
-			"`forgeyard concurrency unfreeze`. Current holders keep their leases. In the\n" +
+		Use: "freeze <pattern>", Short: "Reject new runs on matching scopes until a given time",
+		Long: "Reject new runs on every scope that matches the pattern, until --until or\n" +
+			"`forgeyard unfreeze`. Current holders keep their leases. In the\n" +
 			"pattern, * stands for any characters. The tenant must be written out.",
-		Example: "  forgeyard concurrency freeze 'acme/environment:prod-*' --until monday --reason 'no deployments until Monday'",
+		Example: "  forgeyard freeze 'acme/environment:prod-*' --until monday --reason 'no deployments until Monday'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return createReservation(a, cmd.Context(), r, args[0], *m)
 		},
 	}
 	m.addFlags(cmd)
-	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to runs that are refused (required)")
+	cmd.Flags().StringVar(&r.Why, "reason", "", "reason, shown to rejected runs (required)")
 	_ = cmd.MarkFlagRequired("until")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
@@ -144,9 +144,9 @@ func newFreezeCommand(a *cli.App) *cobra.Command {
 func newDrainCommand(a *cli.App) *cobra.Command {
 	r := &pb.CreateReservationRequest{Kind: "drain"}
 	cmd := &cobra.Command{
-		Use: "drain <scope>", Short: "Refuse new runs until the scope is undrained",
-		Long:    "Refuse new runs on the scope until `forgeyard concurrency undrain`. The current\nholder keeps its lease.",
-		Example: "  forgeyard concurrency drain acme/device:board-1 --cause unhealthy --reason 'no console since noon'",
+		Use: "drain <scope>", Short: "Reject new runs until the scope is undrained",
+		Long:    "Reject new runs on the scope until `forgeyard undrain`. The current\nholder keeps its lease.",
+		Example: "  forgeyard drain acme/device:board-1 --cause unhealthy --reason 'no console since noon'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return createReservation(a, cmd.Context(), r, args[0], periodFlags{})
@@ -190,7 +190,7 @@ func newRenewReservationCommand(a *cli.App) *cobra.Command {
 				return longer, longer.GetReservation(), err
 			})
 		}}
-	cmd.Flags().StringVar(&until, "until", "", "its new end (needed): "+moment.NextHelp)
+	cmd.Flags().StringVar(&until, "until", "", "its new end: "+moment.NextHelp)
 	_ = cmd.MarkFlagRequired("until")
 	return cmd
 }

@@ -23,7 +23,7 @@ func newCreateTokenCommand(a *cli.App) *cobra.Command {
 	r := &pb.CreateJoinTokenRequest{}
 	var valid time.Duration
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a join token for the join_token_file of a sidecar", Args: cobra.NoArgs,
+		Use: "create", Short: "Create a join token, with which a new sidecar enrols", Args: cobra.NoArgs,
 		Long: "Create a join token and print it. It is a secret, and is not shown again.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if valid <= 0 || r.GetUses() <= 0 {
@@ -43,7 +43,7 @@ func newCreateTokenCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringSliceVar(&r.Tenants, "tenant", nil, "tenants of the node, separated by commas (required)")
-	cmd.Flags().StringSliceVar(&r.Nodes, "node", nil, "names that the nodes may have, separated by commas, with * for any run of characters (default: any)")
+	cmd.Flags().StringSliceVar(&r.Nodes, "node", nil, "names that the nodes may have, separated by commas, with * as a wildcard (default: any)")
 	cmd.Flags().Int32Var(&r.Uses, "uses", 1, "number of nodes that may join with it")
 	cmd.Flags().DurationVar(&valid, "valid-for", time.Hour, "how long it is valid")
 	_ = cmd.MarkFlagRequired("tenant")

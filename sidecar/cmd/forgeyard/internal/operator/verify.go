@@ -25,8 +25,8 @@ const (
 func newVerifyAuditCommand(a *cli.App) *cobra.Command {
 	r := &pb.VerifyAuditRequest{}
 	cmd := &cobra.Command{
-		Use: "verify", Short: "Check that nobody has changed the audit log", Args: cobra.NoArgs,
-		Long: "Compares each line of the audit log with its chain of hashes. The exit code is 1 if a line was\n" +
+		Use: "verify", Short: "Verify the hash chain of the audit log", Args: cobra.NoArgs,
+		Long: "Compare each line of the audit log with its hash chain. The exit code is 1 if a line was\n" +
 			"changed, deleted, inserted or moved. Keep the head that it prints outside the database:\n" +
 			"with --head, a later run also finds that the end of the log was removed.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -42,7 +42,7 @@ func newVerifyAuditCommand(a *cli.App) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().StringVar(&r.Head, "head", "", "a head that an earlier run or the log of the authority has shown; the chain must still have it")
+	cmd.Flags().StringVar(&r.Head, "head", "", "head hash from an earlier run or from the authority's log; the chain must still contain it")
 	return cmd
 }
 
@@ -78,11 +78,11 @@ func writeVerifyResult(g *show.Grid, v *pb.VerifyAuditResponse) {
 		g.Line("note: the lines after %d are not chained yet, so they were not checked; the first is %s old", v.GetLastLine(), show.ShortDuration(lag))
 	}
 	if v.GetLateLines() > 0 {
-		g.Line("note: %d lines were chained late, the last of them at %s. Unless that was an upgrade or an outage, the chain was made anew then",
+		g.Line("note: %d lines were chained late, the last of them at %s. Unless that was an upgrade or an outage, the chain was rebuilt then",
 			v.GetLateLines(), show.When(v.GetLateUntil()))
 	}
 	if line := v.GetLostBeforeLine(); line > 0 {
-		g.Line("note: a restore or a failover has lost the lines before line %d; see `forgeyard concurrency audit --action audit-tail-lost`", line)
+		g.Line("note: a restore or a failover has lost the lines before line %d; see `forgeyard audit --action audit-tail-lost`", line)
 	}
 }
 

@@ -17,7 +17,7 @@ func newWaitersCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "waiters", Short: "List the waiting requests in the order of the queue",
 		Long: "List the waiting requests in the order in which they are served. POS is the position in\n" +
-			"the queue of --scope. Without one scope it is the position in that queue in which the\n" +
+			"the queue of --scope. Without that flag it is the position in the queue in which the\n" +
 			"request is furthest back. A parked request keeps its position, and lets others pass.",
 	}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)

@@ -23,16 +23,16 @@ import (
 const warningsTimeout = 3 * time.Second
 
 const (
-	reasonHelp  = "why, for the audit log"
-	offlineHelp = "do not ask the other site first, because messages travel as files"
+	reasonHelp  = "reason for the audit log"
+	offlineHelp = "do not contact the other site, because the sites exchange messages as files"
 )
 
 func newDomainsCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("domains [pattern]", "Show which site owns which scopes")
-	cmd.Long = "A domain is one scope, or a pattern that ends with its only *. The most exact domain decides which\n" +
+	cmd.Long = "A domain is one scope, or a pattern that ends with its only *. The most specific domain decides which\n" +
 		"site owns a scope. Its standby is the one other site that may take it over.\n\n" +
 		"With a scope or a pattern, the list has the domain that covers it, and those inside it. Warnings on\n" +
-		"standard error say what would go wrong after a take-over."
+		"standard error say what would go wrong after a takeover."
 	cmd.Example = "  forgeyard domains\n  forgeyard domains acme/environment:prod\n" +
 		"  forgeyard domains standby 'acme/*' --site west --reason 'second data centre'"
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
@@ -49,8 +49,8 @@ func newDomainsCommand(a *cli.App) *cobra.Command {
 		return withSiteClient(a, func(c client) error { return listDomains(cmd.Context(), a, c, strings.Join(args, "")) })
 	}
 	cmdline.AddCommandGroup(cmd, "Before a disaster", cli.FindsOwner(newStandbyCommand(a)))
-	cmdline.AddCommandGroup(cmd, "After a take-over", cli.FindsOwner(newOpenDomainsCommand(a)), cli.NoRedirect(newOverlapCommand(a)))
-	cmdline.AddCommandGroup(cmd, "Carry messages as files", cli.NoRedirect(newQuestionCommand(a)), cli.NoRedirect(newAnswerCommand(a)), cli.NoRedirect(newLearnCommand(a)))
+	cmdline.AddCommandGroup(cmd, "After a takeover", cli.FindsOwner(newOpenDomainsCommand(a)), cli.NoRedirect(newOverlapCommand(a)))
+	cmdline.AddCommandGroup(cmd, "Exchange messages as files", cli.NoRedirect(newQuestionCommand(a)), cli.NoRedirect(newAnswerCommand(a)), cli.NoRedirect(newLearnCommand(a)))
 	return cmd
 }
 
@@ -92,7 +92,7 @@ func printDomainWarnings(ctx context.Context, a *cli.App, c client, listed []*pb
 	defer cancel()
 	list, err := c.ListDomainWarnings(ctx, &pb.ListDomainWarningsRequest{})
 	if status.Code(err) == codes.DeadlineExceeded {
-		a.Say("policies and nodes were not compared: the authority has not answered within %s", warningsTimeout)
+		a.Say("policies and nodes were not compared: the authority has not responded within %s", warningsTimeout)
 	} else if err != nil {
 		a.Say("policies and nodes were not compared: %s", status.Convert(err).Message())
 	}
@@ -107,10 +107,10 @@ func newStandbyCommand(a *cli.App) *cobra.Command {
 	var none bool
 	r := &pb.NameStandbyRequest{}
 	cmd := &cobra.Command{
-		Use: "standby <pattern>", Short: "Name the site that may take a domain over, or let it go",
-		Long: "The pattern becomes a domain if it is none yet. An owner that comes back after an outage asks its\n" +
-			"standby before it grants. So let the standby go before a site is cut off for long: the owner then\n" +
-			"asks nobody, and nobody can take the domain over.",
+		Use: "standby <pattern>", Short: "Set or remove the standby: the site that may take over a domain",
+		Long: "The pattern becomes a domain if it is not one yet. After an outage, the owner checks with its\n" +
+			"standby before it grants leases. So remove the standby before you disconnect a site for long: the\n" +
+			"owner then needs no check, and no site can take over the domain.",
 		Example: "  forgeyard domains standby 'acme/*' --site west --reason 'second data centre'\n" +
 			"  forgeyard domains standby 'acme/*' --none --reason 'no link until March'",
 		Args: checkOnePatternArgument,
@@ -134,7 +134,7 @@ func newStandbyCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&r.Site, "site", "", "the `name` of the standby")
-	cmd.Flags().BoolVar(&none, "none", false, "let the standby go")
+	cmd.Flags().BoolVar(&none, "none", false, "remove the standby")
 	cmd.Flags().StringVar(&r.Reason, "reason", "", reasonHelp+" (required)")
 	cmd.Flags().BoolVar(&r.Offline, "offline", false, offlineHelp)
 	_ = cmd.MarkFlagRequired("reason")
@@ -155,13 +155,13 @@ func writeStandbyRows(g *show.Grid, d *pb.Domain, dismissed, offline bool) {
 func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 	r := &pb.OpenDomainsRequest{}
 	cmd := &cobra.Command{
-		Use: "open <pattern>", Short: "Open all scopes that a take-over has closed, after you have looked",
-		Long: "After a take-over this site does not know what the other one had under way. So scopes\n" +
+		Use: "open <pattern>", Short: "Reopen all scopes that a takeover has closed, after you have checked them",
+		Long: "After a takeover, this site does not know the other one's requests in flight. So scopes\n" +
 			"stay closed unless their policy says on_unclean_end: free. This opens them in all domains inside the\n" +
-			"pattern. `forgeyard concurrency reopen` opens single ones.\n\n" +
+			"pattern. `forgeyard reopen` opens single ones.\n\n" +
 			"Freezes, ordinals and idempotency keys from after the last copy are lost. With --keys, `forgeyard once`\n" +
 			"works again, and may repeat what has run there since.",
-		Example: "  forgeyard domains open 'acme/*' --seen 'no deployment is under way at the provider'",
+		Example: "  forgeyard domains open 'acme/*' --seen 'no deployment is running at the provider'",
 		Args:    checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r.Pattern = args[0]
@@ -180,7 +180,7 @@ func newOpenDomainsCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&r.Seen, "seen", "", "what you have checked, and where (required)")
-	cmd.Flags().BoolVar(&r.Keys, "keys", false, "open the idempotency keys too")
+	cmd.Flags().BoolVar(&r.Keys, "keys", false, "also allow requests with an idempotency key again")
 	_ = cmd.MarkFlagRequired("seen")
 	return cmd
 }
@@ -189,8 +189,8 @@ func newOverlapCommand(a *cli.App) *cobra.Command {
 	var since string
 	cmd := &cobra.Command{
 		Use: "overlap <pattern>", Short: "List what this site did after another one had taken its domain over",
-		Long: "Use it at the site that was said to be down, when it is back. It lists each lease of this site that\n" +
-			"had not ended by then, with the calls that its node has reported. Nothing is merged: look at each.",
+		Long: "Use it at the site that was declared down, when it is back. It lists each lease of this site that\n" +
+			"had not ended by then, with the requests that its node has reported. Nothing is merged: check each.",
 		Example: "  forgeyard domains overlap 'acme/*'",
 		Args:    checkOnePatternArgument,
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -204,7 +204,7 @@ func newOverlapCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				if got.GetMore() {
-					defer a.Say("leases or calls were left out; use a more exact pattern, or --since")
+					defer a.Say("leases or calls were left out; use a more specific pattern, or --since")
 				}
 				return a.Print(got, func(g *show.Grid) { writeOverlapRows(g, args[0], got) })
 			})

@@ -44,10 +44,10 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "handover <pattern>", Short: "Move scopes to another site, when their holders have finished",
 		Long: "The owner grants nothing new in the pattern, lets holders finish, and then gives the domain to the\n" +
-			"other site. It becomes the standby itself. Freezes, ordinals and keys go along. Waiting requests are told\n" +
+			"other site. It becomes the standby itself. Freezes, ordinals and keys move too. Waiters are redirected to\n" +
 			"the new site.\n\n" +
-			"The command shows what is left, and ends when the other site grants. The authority does the work, so\n" +
-			"Ctrl-C does not stop it, and the same command shows it again. The exit code is 117 if it is refused,\n" +
+			"The command shows the progress, and exits when the other site grants. The authority does the work, so\n" +
+			"Ctrl-C does not stop it, and the same command shows it again. The exit code is 117 if it is rejected,\n" +
 			"times out, or somebody cancels it.",
 		Example: "  forgeyard handover 'acme/environment:eu-*' --to west --reason 'closer to the clusters'\n" +
 			"  forgeyard handover 'acme/environment:eu-*' --cancel",
@@ -69,15 +69,15 @@ func newHandoverCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f, r := cmd.Flags(), &h.request
-	f.StringVar(&r.Site, "to", "", "the `site` that gets it (required)")
+	f.StringVar(&r.Site, "to", "", "the `site` that becomes the owner (required)")
 	f.StringVar(&r.Reason, "reason", "", reasonHelp+" (required)")
-	f.BoolVar(&h.noWait, "no-wait", false, "end as soon as the handover has begun")
+	f.BoolVar(&h.noWait, "no-wait", false, "exit as soon as the handover has begun")
 	f.BoolVar(&r.Offline, "offline", false, offlineHelp)
 	f.BoolVar(&r.IgnorePolicies, "ignore-policies", false, "hand over although the other site has other policies for these scopes")
 	f.BoolVar(&r.DropReservations, "drop-reservations", false, "end the reservations of these scopes, which do not move")
 	f.DurationVar(&h.timeout, "timeout", 0, "the authority cancels the handover if it has not ended this long after its start (default: never)")
 	f.Lookup("timeout").DefValue = "0" // the help names the default itself
-	f.BoolVar(&h.cancel, "cancel", false, "stop a handover that is under way, and grant again")
+	f.BoolVar(&h.cancel, "cancel", false, "cancel a handover in progress, and grant leases here again")
 	return cmd
 }
 
@@ -149,7 +149,7 @@ func (h *handover) finalOutputIfDone(ctx context.Context, c client, d *pb.Domain
 	case !moved && d.GetHandoverTo() != to:
 		return nil, newRefusedError("the handover was cancelled: %s belongs to %s (%s)", d.GetPattern(), d.GetSite(), d.GetState())
 	case h.noWait:
-		return newLinesWriter(append(describeHandoverProgress(d), "The handover goes on. See how far it is with: forgeyard domains "+show.QuoteForShell(d.GetPattern()))...), nil
+		return newLinesWriter(append(describeHandoverProgress(d), "The handover continues. See its progress with: forgeyard domains "+show.QuoteForShell(d.GetPattern()))...), nil
 	case !moved:
 		return nil, nil
 	}
@@ -182,7 +182,7 @@ func (h *handover) pollDomain(ctx context.Context, c client, pause time.Duration
 		if status.Code(err) != codes.Unavailable || waited >= maxOutage {
 			return got, err
 		}
-		h.printIfChanged([]string{"the authority does not answer; the handover goes on when it is back"})
+		h.printIfChanged([]string{"the authority does not respond; the handover continues when it is back"})
 	}
 }
 
@@ -211,7 +211,7 @@ func describeHandoverProgress(d *pb.Domain) []string {
 		out = append(out, "  "+formatLease(l))
 	}
 	if more := int(left.GetLeaseCount()) - maxNamedObstacles; more > 0 {
-		out = append(out, fmt.Sprintf("  and %d more: forgeyard concurrency leases --scope %s", more, show.QuoteForShell(d.GetPattern())))
+		out = append(out, fmt.Sprintf("  and %d more: forgeyard leases --scope %s", more, show.QuoteForShell(d.GetPattern())))
 	}
 	for _, o := range obstacles[:min(len(obstacles), maxNamedObstacles)] {
 		out = append(out, fmt.Sprintf("in the way: %s (%s)", o.GetName(), o.GetDetail()))
@@ -228,7 +228,7 @@ func formatLatestLeaseEnd(left *pb.HandoverLeft) string {
 	if until := left.GetLeases()[0].GetMaxUntil(); until != nil {
 		return show.Yes(one, "it", "the last one") + " ends by " + show.When(until) + " at the latest"
 	}
-	return show.Yes(one, "it", "at least one") + " has no time limit"
+	return show.Yes(one, "it", "at least one") + " has no deadline"
 }
 
 func formatLease(l *pb.Lease) string {

@@ -18,8 +18,8 @@ import (
 )
 
 const (
-	messageFilesHelp = "Sites without a link exchange a question and its answer as files. Both are signed, and hold no secret.\n" +
-		"An answer counts only for the question that is open: a site that came back in between has to ask anew.\n" +
+	messageFilesHelp = "Sites without a link exchange a request (ask) and its response (answer) as files. Both are signed, and hold no secret.\n" +
+		"A response is valid only for the pending request: a site that restarted meanwhile must ask again.\n" +
 		"A domain that is new to the site that asks takes two rounds; `learn` says so. The file - is standard input."
 	messageFilesExample = "  east$ forgeyard domains ask west > question\n" +
 		"  west$ forgeyard domains answer question > answer\n" +
@@ -28,7 +28,7 @@ const (
 
 func newQuestionCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "ask <site>", Short: "Print the question for another site", Long: messageFilesHelp, Example: messageFilesExample,
+		Use: "ask <site>", Short: "Print a sync request for another site", Long: messageFilesHelp, Example: messageFilesExample,
 		Args: requireArguments("the name of the other site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return withSiteClient(a, func(c client) error {
@@ -43,7 +43,7 @@ func newQuestionCommand(a *cli.App) *cobra.Command {
 }
 
 func newAnswerCommand(a *cli.App) *cobra.Command {
-	return newMessageFileCommand(a, "answer <file>", "Print the answer to the question of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
+	return newMessageFileCommand(a, "answer <file>", "Print the response to another site's sync request", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
 		message, err := c.AnswerQuestion(cmd.Context(), r)
 		if err != nil {
 			return err
@@ -53,7 +53,7 @@ func newAnswerCommand(a *cli.App) *cobra.Command {
 }
 
 func newLearnCommand(a *cli.App) *cobra.Command {
-	return newMessageFileCommand(a, "learn <file>", "Take over the answer of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
+	return newMessageFileCommand(a, "learn <file>", "Apply the response of another site", func(cmd *cobra.Command, c client, r *pb.ReadLetterRequest) error {
 		got, err := c.LearnAnswer(cmd.Context(), r)
 		if err != nil {
 			return err

@@ -20,9 +20,9 @@ import (
 const noSiteText = "This authority is no site, and owns every scope. Set site.name and site.key_file in its configuration to make it one."
 
 func newSitesCommand(a *cli.App) *cobra.Command {
-	cmd := cli.NewParentCommand("sites", "Show this site and the others, or connect them")
+	cmd := cli.NewParentCommand("sites", "List the sites, or connect them")
 	cmd.Long = "A site is one authority with a name and a key. Every scope belongs to exactly one site.\n" +
-		"Without a command, this shows the name and the code of this site, and when it has heard the others."
+		"Without a command, this shows the name and the code of this site, and its last contact with the others."
 	cmd.Example = "  forgeyard sites\n  forgeyard sites add west https://west.example:7401"
 	unknown := cmd.RunE
 	cmd.Annotations, cmd.RunE = nil, func(cmd *cobra.Command, args []string) error {
@@ -75,8 +75,8 @@ func newAddSiteCommand(a *cli.App) *cobra.Command {
 	var code string
 	cmd := &cobra.Command{
 		Use: "add <name> <url>", Short: "Add another site, or store its new address or key",
-		Long: "The URL is that of the other site's listener for people. Its code is the fingerprint of its key:\n" +
-			"`forgeyard sites` shows it there. Without --code, this shows the code of whoever answers at the\n" +
+		Long: "The URL is that of the other site's operator API. Its code is the fingerprint of its key:\n" +
+			"`forgeyard sites` shows it there. Without --code, this shows the code of the server at the\n" +
 			"URL, and stores nothing. On a terminal it asks you instead.\n\n" +
 			"With the first other site, this one becomes the owner of all scopes. The other site then joins\n" +
 			"with the command that this one prints.",
@@ -159,7 +159,7 @@ func newJoinSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
 		Use: "join <name> <url> <code>", Short: "Join the site that has added this one",
 		Long: "`forgeyard sites add` at the other site prints this command. From then on this site owns only the\n" +
-			"domains that it was given. It is refused while this site has leases, freezes, reservations,\n" +
+			"domains that it was given. It is rejected while this site has leases, freezes, reservations,\n" +
 			"ordinals or idempotency keys elsewhere: hand those scopes over to this site first.",
 		Args: requireArguments("the name of the other site", "its URL", "its code, which `forgeyard sites` shows there,"),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -182,8 +182,8 @@ func newJoinSiteCommand(a *cli.App) *cobra.Command {
 
 func newRemoveSiteCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "remove <name>", Short: "Forget a site that has no part in any domain",
-		Long: "It is refused while that site owns a domain or is the standby of one. The other site is not told.",
+		Use: "remove <name>", Short: "Remove a site that is neither owner nor standby of a domain",
+		Long: "It is rejected while that site owns a domain or is the standby of one. The other site is not told.",
 		Args: requireArguments("the name of the other site"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			name := typed.Word(args[0])

@@ -17,13 +17,13 @@ func newTakeOverCommand(a *cli.App) *cobra.Command {
 	var since string
 	r := &pb.TakeOverRequest{}
 	cmd := &cobra.Command{
-		Use: "take-over <pattern>", Short: "Take the domains of a site that is down",
-		Long: "Use it at the standby. You give your word that no authority of the other site has reached its\n" +
-			"database since a time. A site that is only cut off is not down: it goes on granting. Stop it first.\n\n" +
-			"This site takes all domains inside the pattern whose standby it is, and grants when the holders of\n" +
-			"the other site are silent. Scopes stay closed until somebody has looked, where their policy asks for\n" +
-			"that. An owner that came back while its standby is down goes on with the same command.\n\n" +
-			"The exit code is 117 if it is refused, as it is while the other site answers.",
+		Use: "take-over <pattern>", Short: "Take over the domains of a site that is down",
+		Long: "Run it at the standby. It is safe only if no authority of the other site has reached its\n" +
+			"database since --down-since. A partitioned site is not down: it keeps granting. Stop it first.\n\n" +
+			"This site takes all domains inside the pattern whose standby it is, and grants when the leases of\n" +
+			"the other site have expired. Scopes stay closed until an operator checks them, if their policy requires\n" +
+			"that. An owner that restarts while its standby is down resumes with the same command.\n\n" +
+			"The exit code is 117 if it is rejected, for example because the other site responds.",
 		Example: "  forgeyard take-over 'acme/*' --down-since 14:02 --reason 'power cut, confirmed at the site'\n" +
 			"  forgeyard take-over '*' --down-since '5m ago' --reason 'fire' --dry-run",
 		Args: checkOnePatternArgument,
@@ -45,8 +45,8 @@ func newTakeOverCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	f := cmd.Flags()
-	f.StringVar(&since, "down-since", "", "since when the other site is down (required): "+moment.LastHelp)
-	f.StringVar(&r.Reason, "reason", "", "why, and how you know, for the audit log (required)")
+	f.StringVar(&since, "down-since", "", "when the other site went down (required): "+moment.LastHelp)
+	f.StringVar(&r.Reason, "reason", "", "reason and evidence, for the audit log (required)")
 	f.StringVar(&r.From, "from", "", "the `site` that is down, if the pattern has domains of several")
 	f.BoolVar(&r.Destroyed, "destroyed", false, "the other site will never grant in these domains again; they get no standby")
 	f.BoolVar(&r.DryRun, "dry-run", false, "check and show everything, and change nothing")
@@ -68,21 +68,21 @@ func writeTakeOverResult(g *show.Grid, r *pb.TakeOverRequest, got *pb.TakeOverRe
 		g.Line("You say that %s will never grant in these domains again.", from)
 	}
 	if r.GetDryRun() {
-		g.Line("This is a dry run, and nothing has changed. Without --dry-run it would be so:")
+		g.Line("This is a dry run, and nothing has changed. Without --dry-run, this would be the result:")
 	}
 	writeDomainRows(g, domains...)
 	if pause := got.GetPause().AsDuration(); pause > 0 {
-		g.Line("The holders of %s are silent in %s; then %s grants.", from, show.ShortDuration(pause), site)
+		g.Line("The leases of %s expire in %s; then %s grants.", from, show.ShortDuration(pause), site)
 	}
 	if !slices.ContainsFunc(domains, (*pb.Domain).GetScopesClosed) {
 		return
 	}
-	g.Line("Environments, channels, migrations and the like stay closed until somebody has looked.")
+	g.Line("Environments, channels, migrations and the like stay closed until an operator has checked them.")
 	writeCopyTimes(g, from, domains)
 	if slices.ContainsFunc(domains, (*pb.Domain).GetKeysClosed) {
 		g.Line("`forgeyard once` is refused for keys that are not known here, until you add --keys to the next command.")
 	}
-	g.Line("When %s grants, look at what was under way, and type:", site)
+	g.Line("When %s grants, check what was in flight, and run:", site)
 	g.Line("  forgeyard domains open %s --seen \"...\"", show.QuoteForShell(r.GetPattern()))
 }
 

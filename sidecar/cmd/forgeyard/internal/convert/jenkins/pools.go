@@ -59,7 +59,7 @@ func (s *pools) readDeclaredResources(p *plan.Plan, f plan.File) error {
 	}
 	for _, n := range declared {
 		if reserved := n.Get("reservedBy"); reserved.Text() != "" {
-			p.Notef(reserved.At, "the resource is reserved, so no label counts it; to keep jobs from locking it by name, use `forgeyard concurrency freeze`")
+			p.Notef(reserved.At, "the resource is reserved, so no label counts it; to keep jobs from locking it by name, use `forgeyard freeze`")
 			continue
 		}
 		if properties := n.Get("properties"); properties.Exists() {
