@@ -193,7 +193,7 @@ func TestAHandoverShowsWhatIsLeftAndOutlivesItsCommand(t *testing.T) {
 	second.ends(-1)
 	third := east.begins(handover + " --ignore-policies").says("1 lease left")
 	require.NoError(t, east.authority.Kill())
-	third.says("does not respond; the handover continues")
+	third.says("does not respond; the handover goes on")
 	require.NoError(t, east.authority.Restart(t.Context()))
 	third.says("1 lease left")
 	require.NoError(t, limited.in.Close())

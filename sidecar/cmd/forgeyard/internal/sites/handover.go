@@ -182,7 +182,7 @@ func (h *handover) pollDomain(ctx context.Context, c client, pause time.Duration
 		if status.Code(err) != codes.Unavailable || waited >= maxOutage {
 			return got, err
 		}
-		h.printIfChanged([]string{"the authority does not respond; the handover continues when it is back"})
+		h.printIfChanged([]string{"the authority does not respond; the handover goes on when it is back"})
 	}
 }
 
