@@ -16,7 +16,7 @@ import (
 // in the middle of a call.
 
 func (s *story) takeBilling(context.Context) error {
-	s.say("\nThe same accident once more, on %s. Its policy is reconcile:", billing)
+	s.say("\nThe same accident once more, on %s. It has the default policy, reconcile:", billing)
 	s.say("the end of a lease is no proof that its effects stopped, so somebody must look.\n")
 	var err error
 	if s.late, err = s.deployer("deployer-C", billing, s.a); err != nil {

@@ -51,7 +51,8 @@ func (s *story) tell(format string, args ...any) {
 
 func (s *story) set(ctx context.Context) error {
 	s.say("Two deployers, one environment: %s.", prod)
-	s.say("Each has a sidecar on its machine; the authority decides who may deploy.\n")
+	s.say("Each has a sidecar on its machine; the authority decides who may deploy.")
+	s.say("The demo gives prod the policy on_unclean_end: free. By default, a crash blocks an environment.\n")
 	addr, err := s.serve()
 	if err != nil {
 		return err
