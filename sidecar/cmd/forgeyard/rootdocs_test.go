@@ -40,6 +40,8 @@ func TestDeploymentCommandsOfTheManualAreComplete(t *testing.T) {
 
 func requireComplete(t *testing.T, line string) {
 	t.Helper()
+	line, _, _ = strings.Cut(line, " | ")  // the shell must not start the rest of a pipeline
+	line, _, _ = strings.Cut(line, " -- ") // a wrapped command may continue on the next line
 	words, err := exec.Command("sh", "-c", `forgeyard() { printf '%s\n' "$@"; }; `+line).Output()
 	require.NoError(t, err, line)
 	c, rest, err := newRootCommand(&cli.App{}).Find(strings.Split(strings.TrimSpace(string(words)), "\n"))
