@@ -171,7 +171,7 @@ dashboard:
   #   client_id: forgeyard
   #   client_secret_file: /etc/forgeyard/oidc.secret
 
-# The thresholds of `forgeyard concurrency doctor`. docs/reference/doctor.md has the checks.
+# The thresholds of `forgeyard doctor`. docs/reference/doctor.md has the checks.
 doctor:
   long_wait: 15m
   queue_window: 5m

@@ -71,7 +71,7 @@ type SiteServiceClient interface {
 	CancelHandover(ctx context.Context, in *CancelHandoverRequest, opts ...grpc.CallOption) (*DomainResponse, error)
 	// NameStandby names the one other site that may take a domain over.
 	NameStandby(ctx context.Context, in *NameStandbyRequest, opts ...grpc.CallOption) (*DomainResponse, error)
-	// DismissStandby lets the standby of a domain go. It stays the standby until it has answered.
+	// DismissStandby lets the standby of a domain go. It stays the standby until it has responded.
 	DismissStandby(ctx context.Context, in *DismissStandbyRequest, opts ...grpc.CallOption) (*DomainResponse, error)
 	// TakeOver makes this site the owner of domains whose other site is down. It is refused while that
 	// site answers. This site grants when the former holders are silent.
@@ -299,7 +299,7 @@ type SiteServiceServer interface {
 	CancelHandover(context.Context, *CancelHandoverRequest) (*DomainResponse, error)
 	// NameStandby names the one other site that may take a domain over.
 	NameStandby(context.Context, *NameStandbyRequest) (*DomainResponse, error)
-	// DismissStandby lets the standby of a domain go. It stays the standby until it has answered.
+	// DismissStandby lets the standby of a domain go. It stays the standby until it has responded.
 	DismissStandby(context.Context, *DismissStandbyRequest) (*DomainResponse, error)
 	// TakeOver makes this site the owner of domains whose other site is down. It is refused while that
 	// site answers. This site grants when the former holders are silent.
