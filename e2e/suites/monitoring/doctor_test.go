@@ -198,7 +198,7 @@ func (s *stack) plantBySQL(db *sql.DB, a *cluster.Sidecar) {
 		`UPDATE waiter SET body = replace(body, session, 'gone') WHERE body LIKE '%forgotten%'`,
 		`INSERT INTO goose_db_version (version_id, is_applied) VALUES (9999, true)`)
 	s.finds("two leases have one slot", "critical two-owners: acme/runner-fleet:big is held by")
-	s.finds("a node owns what the store gave to another", "critical two-owners: Node node-c believes")
+	s.finds("a node owns what the store gave to another", "critical two-owners: Node node-c reports")
 	s.finds("an epoch fell", "critical epochs: acme/environment:idle")
 	s.finds("the session of a waiting request is gone", "warning orphaned-waiters: .*run:forgotten")
 	s.finds("a line of the audit log was changed", "critical audit-chain: The audit log differs", func() { s.forgeyard("concurrency", "audit", "verify") })
