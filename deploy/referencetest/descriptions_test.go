@@ -65,7 +65,9 @@ func TestACommandWithTwoPathsIsDescribedOnce(t *testing.T) {
 	program := newCommand("program", "Do it", newCommand("leases", "List"), newCommand("admin", "Manage", newCommand("leases", "List")))
 	commands, err := listCommands(program)
 	require.NoError(t, err)
-	require.Contains(t, renderTemplate(t, "program", commands), "### program admin leases\n\nThe same as `program leases`.\n")
+	page := renderTemplate(t, "program", commands)
+	require.Contains(t, page, "### program leases\n")
+	require.NotContains(t, page, "program admin leases")
 }
 
 func TestHelpTextsStayLiteral(t *testing.T) {
