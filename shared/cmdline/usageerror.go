@@ -77,7 +77,7 @@ func checkArguments(c *cobra.Command, args []string, check cobra.PositionalArgs)
 	case err == nil:
 		return nil
 	case len(args) == 0:
-		return Usagef("an argument is missing. Usage: %s", c.UseLine())
+		return Usagef("%w. Usage: %s", err, c.UseLine())
 	default:
 		return Usagef("%w", err)
 	}

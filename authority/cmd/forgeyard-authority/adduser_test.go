@@ -71,7 +71,7 @@ func TestAddUserChangesNothingAfterAMistake(t *testing.T) {
 		`--role "root": must be one of read, `: {[]string{"kim", "--role", "root"}, 2},
 		`--tenant "Acme Corp": must be`:        {[]string{"kim", "--tenant", "Acme Corp"}, 2},
 		"must not be empty":                    {[]string{" "}, 2},
-		"an argument is missing":               {nil, 2},
+		"received 0. Usage":                    {nil, 2},
 		"unknown flag":                         {[]string{"kim", "--roles", "read"}, 2},
 		`user "admin" has a token already`:     {[]string{"admin"}, 1},
 		"exists, and is not overwritten":       {[]string{"kim", "--token-file", dir + "/admin.token"}, 1},

@@ -85,7 +85,7 @@ func TestReopenSendsNothingAfterAMistake(t *testing.T) {
 	for args, says := range map[string]string{
 		"|--seen|fine":                   `scope "": must be a scope or a pattern`, // a variable that is not set
 		"acme/custom:early||--seen|fine": `scope ""`,
-		"--seen|fine":                    "an argument is missing",
+		"--seen|fine":                    "at least 1 arg",
 		"acme/*":                         "seen",
 		"globex/*|--seen| ":              `--seen " ": must say`,
 		"acme/*|--seen|fine|--epoch|8":   "belong to one scope",

@@ -34,7 +34,7 @@ func TestAUsageErrorExitsWith2UnlessTheSpellingIsReleased(t *testing.T) {
 	for line, want := range map[string]string{
 		"force-release acme/environment:prod":       "--epoch is required: epoch of the lease to end, as forgeyard explain shows it",
 		"nodes revoke node-a":                       "--reason is required",
-		"explain":                                   "an argument is missing. Usage: forgeyard",
+		"explain":                                   "received 0. Usage: forgeyard",
 		"explain a b":                               "received 2",
 		"leases -o xml":                             "must be table, json or yaml",
 		"freeze acme/* --until soon --reason x":     `--until "soon"`,
