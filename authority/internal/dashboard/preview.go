@@ -52,7 +52,7 @@ func buildForecastRows(f operator.Forecast) []forecastRow {
 		{Label: "Scopes reopened", Names: scopeNames(f.Reopened)},
 		{Label: "Jobs that start", Names: waiterNames(f.Granted)},
 		{Label: "Jobs that keep waiting", Names: waiterNames(f.Waiting)},
-		{Label: "Jobs that fail unless patient", Names: waiterNames(f.Parked), Note: "with exit code 118; one that was started with --patient keeps waiting"},
+		{Label: "Jobs that fail unless patient", Names: waiterNames(f.Parked), Note: "a job that was started with --patient keeps waiting"},
 		{Label: "Jobs that fail", Names: waiterNames(f.Failed)},
 	}, func(row forecastRow) bool { return len(row.Names) > 0 })
 }

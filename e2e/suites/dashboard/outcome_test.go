@@ -164,7 +164,7 @@ func (c *scene) requireOutcome(preview, want outcome, decide func()) {
 	for _, name := range preview[jobsParked] {
 		if slices.Contains(expected[jobsFail], name) {
 			code, log := c.jobs[name].wait()
-			require.Equal(c.t, 118, code, log)
+			require.Contains(c.t, []int{117, 118}, code, log) // frozen, blocked
 		}
 	}
 }

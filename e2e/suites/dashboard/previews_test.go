@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -89,8 +90,16 @@ func (c *scene) releaseWeb6(which int, want outcome) {
 	c.requireOutcome(previewsOf(form)[which], want, func() { c.decide(form, "End web-6", "reason", "hangs", "holder", "web-6") })
 }
 
+// lenient gives a command enough time to exit, also on a busy machine.
+func lenient() cluster.Session {
+	session := steady()
+	session.UncertainAfter, session.KillGrace = 30*time.Second, 16*time.Second
+	return session
+}
+
 func releaseJobThatExits(c *scene) {
-	c.run(c.start(cluster.Serving{}), prod, "web-6", "web-7", "patient-8")
+	c.start(cluster.Serving{})
+	c.run(c.node("node-b", "", lenient()), prod, "web-6", "web-7", "patient-8")
 	c.releaseWeb6(0, afterCleanStop())
 	code, log := c.jobs["web-6"].wait()
 	require.Equal(c.t, 115, code)

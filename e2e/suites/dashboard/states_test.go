@@ -78,8 +78,9 @@ func inEveryState(t *testing.T) *stack {
 
 // linksOf returns the addresses on this site that a page links to.
 func linksOf(p *web.Page) (out []string) {
-	for _, found := range regexp.MustCompile(`<a [^>]*href="(/[^"#]*)`).FindAllStringSubmatch(p.HTML, -1) {
-		out = append(out, html.UnescapeString(found[1]))
+	for _, found := range regexp.MustCompile(`<a [^>]*href="(/[^"]*)`).FindAllStringSubmatch(p.HTML, -1) {
+		link, _, _ := strings.Cut(html.UnescapeString(found[1]), "#")
+		out = append(out, link)
 	}
 	return out
 }
