@@ -105,9 +105,6 @@ func writeFlagList(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
 		}
 		shown := *f
 		shown.Value = plainFlag{f.Value}
-		if shown.DefValue == "[]" {
-			shown.DefValue = ""
-		}
 		sets[title].AddFlag(&shown)
 	})
 	for _, title := range titles {
@@ -124,10 +121,8 @@ func (p plainFlag) Type() string {
 	switch t := p.Value.Type(); t {
 	case "bool":
 		return "boolfunc"
-	case "int", "int32", "uint64":
+	case "int32", "uint64":
 		return "number"
-	case "stringArray":
-		return "string"
 	case "func":
 		return "value"
 	default:

@@ -36,7 +36,6 @@ func run(ctx context.Context, args, environ []string, out io.Writer) error {
 
 func newRootCommand(environ []string) *cobra.Command {
 	root := cmdline.NewParentCommand("forgeyard-authority", "The server that grants leases and fencing tokens to sidecars")
-	root.SetUsageFunc(cmdline.Usage)
 	root.SilenceUsage, root.SilenceErrors, root.Version = true, true, buildinfo.Software(authority.Software)
 	l := &configLoader{environ: environ}
 	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newAddUserCommand(), newCheckConfigCommand(l), newMigrateCommand(l))
