@@ -60,7 +60,7 @@ func TestAskSaysWhatIsWrongWithAResponse(t *testing.T) {
 			http.Error(w, `{"refusal":"not\nnow"}`, http.StatusConflict)
 		},
 		"not a message of a site": func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "<html>") },
-		"no key that is stored": func(w http.ResponseWriter, _ *http.Request) { w.Write(forged) },
+		"no key that is stored":   func(w http.ResponseWriter, _ *http.Request) { w.Write(forged) },
 		"longer than the limit": func(w http.ResponseWriter, _ *http.Request) {
 			fmt.Fprint(w, strings.Repeat("x", transport.MaxMessage+1))
 		},
@@ -85,8 +85,8 @@ func TestHelloTakesOnlyAFreshCardOfItsFirstKey(t *testing.T) {
 	t.Parallel()
 	west, keys := link(t, 2), link(t, 1, 3).Credentials()
 	for want, sealed := range map[string]func(nonce string) string{
-		"<nil>":               func(nonce string) string { return card(1, keys, nonce) },
-		"an earlier request":  func(string) string { return card(1, keys, "earlier") },
+		"<nil>":                   func(nonce string) string { return card(1, keys, nonce) },
+		"an earlier request":      func(string) string { return card(1, keys, "earlier") },
 		"not the signed identity": func(nonce string) string { return card(3, keys, nonce) },
 	} {
 		east := serve(t, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, sealed(r.FormValue("nonce"))) })
