@@ -46,7 +46,7 @@ func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
 		require.Contains(q.t, q.b.runAsJob(own, 0, `forgeyard run --scope acme/custom:x sh -c '`+explain+`$FORGEYARD_LEASE'`), "was granted acme/custom:x")
 
 		for _, id := range []string{refused, waiting, ulid.Make().String()} {
-			require.Equal(q.t, `forgeyard: id "`+id+`": the authority has no request or lease of node node-b with this id. `+
+			require.Equal(q.t, `forgeyard: authority: id "`+id+`": node node-b has no request or lease with this id. `+
 				"Run the command on the machine of the job, or as an operator (--config)\n", q.b.runAsJob(other, 1, explain+id))
 		}
 		require.Contains(q.t, q.b.runAsJob(own, 1, explain+prod), "A job needs no such file for `forgeyard explain ID`")

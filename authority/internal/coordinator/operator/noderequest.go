@@ -16,8 +16,8 @@ import (
 func (c *Coordinator) ExplainNodeRequest(ctx context.Context, node string, tenants []string, id string) (Request, error) {
 	r, err := c.ExplainRequest(ctx, access.Person{Name: node, Roles: []access.Role{access.Read}, Tenants: tenants}, id)
 	if errors.Is(err, coordinator.ErrNotFound) || err == nil && r.Job.Node != node {
-		return Request{}, &input.Error{Field: "id", Value: id, Problem: "the authority has no request or lease of node " + node +
-			" with this id. Run the command on the machine of the job, or as an operator (--config)"}
+		return Request{}, &input.Error{Field: "id", Value: id, Problem: "node " + node +
+			" has no request or lease with this id. Run the command on the machine of the job, or as an operator (--config)"}
 	}
 	if err != nil {
 		return Request{}, err
