@@ -89,7 +89,7 @@ func TestAnAnswerOfANewerAuthorityNamesTheSidecarAsTheOlderSide(t *testing.T) {
 		out.ProtoReflect().SetUnknown(protowire.AppendBytes(protowire.AppendTag(nil, 99, protowire.BytesType), []byte("x")))
 		return out
 	}
-	const want = "this sidecar is too old: it does not know the answer of the authority; upgrade the sidecar"
+	const want = "this sidecar is too old: it does not know the response of the authority; upgrade the sidecar"
 	done := f.acquire(t.Context(), 0)
 	s.answer(unknown(s.frame().GetSeq()))
 	requireUpgrade(t, receive(t, done).err, want)
