@@ -1925,17 +1925,17 @@ type Acquire struct {
 	IfKept         bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"`                        // refused unless each scope is kept for the lineage
 	// For any device: the labels that it must have, for scope and for each of more. These all name the
 	// queue of the tenant's devices, and the leases name the devices.
-	Any      []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
-	Enclosed bool     `protobuf:"varint,43,opt,name=enclosed,proto3" json:"enclosed,omitempty"` // with any: its job runs inside another hold, which may have the same lineage
-	Link     string   `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`        // as in Origin
-	By       string   `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
-	Live     bool     `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
+	Any  []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
+	Link string   `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"` // as in Origin
+	By   string   `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
+	Live bool     `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
 	// The time since its job first asked. It counts for the queue position. In mode latest, a request
 	// that is sent again replaces none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
 	FormerRequest string               `protobuf:"bytes,1011,opt,name=former_request,json=formerRequest,proto3" json:"former_request,omitempty"` // under which the job was queued before; it proves waited
 	MissedTurn    bool                 `protobuf:"varint,1012,opt,name=missed_turn,json=missedTurn,proto3" json:"missed_turn,omitempty"`         // the job has left a grant unclaimed, so waited gives it no queue position
 	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest; an older authority has no policy that asks for it
+	Enclosed      bool                 `protobuf:"varint,1045,opt,name=enclosed,proto3" json:"enclosed,omitempty"`                               // with any: its job runs inside another hold, which may have the same lineage
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2125,13 +2125,6 @@ func (x *Acquire) GetAny() []string {
 	return nil
 }
 
-func (x *Acquire) GetEnclosed() bool {
-	if x != nil {
-		return x.Enclosed
-	}
-	return false
-}
-
 func (x *Acquire) GetLink() string {
 	if x != nil {
 		return x.Link
@@ -2177,6 +2170,13 @@ func (x *Acquire) GetMissedTurn() bool {
 func (x *Acquire) GetConfined() bool {
 	if x != nil {
 		return x.Confined
+	}
+	return false
+}
+
+func (x *Acquire) GetEnclosed() bool {
+	if x != nil {
+		return x.Enclosed
 	}
 	return false
 }
@@ -3721,7 +3721,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06result\x18\x19 \x01(\v2%.forgeyard.concurrency.v1.LeaseResultH\x00R\x06result\x12>\n" +
 	"\areclaim\x18\x1a \x01(\v2\".forgeyard.concurrency.v1.LeaseRefH\x00R\areclaim\x12J\n" +
 	"\fdrain_device\x18\x1b \x01(\v2%.forgeyard.concurrency.v1.DrainDeviceH\x00R\vdrainDeviceB\b\n" +
-	"\x06action\"\xf5\a\n" +
+	"\x06action\"\xf6\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -3745,8 +3745,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x0foverride_freeze\x18\x1f \x01(\tR\x0eoverrideFreeze\x124\n" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
 	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
-	"\x03any\x18* \x03(\tR\x03any\x12\x1a\n" +
-	"\benclosed\x18+ \x01(\bR\benclosed\x12\x13\n" +
+	"\x03any\x18* \x03(\tR\x03any\x12\x13\n" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
@@ -3754,7 +3753,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x0eformer_request\x18\xf3\a \x01(\tR\rformerRequest\x12 \n" +
 	"\vmissed_turn\x18\xf4\a \x01(\bR\n" +
 	"missedTurn\x12\x1b\n" +
-	"\bconfined\x18\x90\b \x01(\bR\bconfinedB\x13\n" +
+	"\bconfined\x18\x90\b \x01(\bR\bconfined\x12\x1b\n" +
+	"\benclosed\x18\x95\b \x01(\bR\benclosedB\x13\n" +
 	"\x11_expected_version\"\x9a\x01\n" +
 	"\x04News\x12>\n" +
 	"\aversion\x18\x01 \x01(\v2$.forgeyard.concurrency.v1.SetVersionR\aversion\x128\n" +
