@@ -194,7 +194,7 @@ func (a AuthorityConfig) validate(p *conffile.Problems) {
 func (c Config) validateListeners(p *conffile.Problems) {
 	host, _, err := net.SplitHostPort(c.Proxy.Listen)
 	if ip := net.ParseIP(host); err != nil || (host != "localhost" && (ip == nil || !ip.IsLoopback())) {
-		p.Addf("proxy.listen", "%q: must be a loopback address with a port: whoever reaches it and knows a key acts as its holder", c.Proxy.Listen)
+		p.Addf("proxy.listen", "%q: must be a loopback address with a port: any client that reaches it with a hold key acts as its holder", c.Proxy.Listen)
 	}
 	if c.Ops.Listen != "" {
 		if _, _, err := net.SplitHostPort(c.Ops.Listen); err != nil {

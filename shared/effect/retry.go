@@ -39,7 +39,7 @@ const (
 	Repeat  Next = "repeat"  // the same request may be sent again, with the same token
 	Inspect Next = "inspect" // probe the provider first
 	Ask     Next = "ask"     // an operator decides
-	Wait    Next = "wait"    // an attempt is under way
+	Wait    Next = "wait"    // an attempt is in progress
 	Stands  Next = "stands"  // its outcome is final, and is returned
 )
 
@@ -58,7 +58,7 @@ type Ruling struct {
 func Again(e Effect, t Terms, p Probe, now time.Time) Ruling {
 	switch e.State {
 	case Planned, Started:
-		return Ruling{Next: Wait, Why: "an attempt is under way"}
+		return Ruling{Next: Wait, Why: "an attempt is in progress"}
 	case Succeeded:
 		return Ruling{Next: Stands, Why: "it was done"}
 	case Failed:

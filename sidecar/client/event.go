@@ -80,7 +80,7 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 // time has reached a limit of its own.
 func (e Event) describeExpiry(now boottime.Instant) string {
 	if now.Before(e.UncertainAt) {
-		return "its time is over: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
+		return "it has reached its end time: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
 	}
 	if e.GraceUntil != 0 {
 		return "the grace of the paused command passed without a confirmation"

@@ -43,7 +43,7 @@ func (n *losses) expireHold(h *hold) {
 	detail, problem := "not confirmed by the authority before the hard deadline", n.records.writeError
 	switch t := n.holds.currentTerm(h); {
 	case t.EndsAt != 0 && n.hasPassed(n.limits.hardDeadline(t.EndsAt)):
-		detail = "its time is over" + reasonSuffix(t.EndsWhy)
+		detail = "it has reached its end time" + reasonSuffix(t.EndsWhy)
 	case t.Reason == ownership.ClockEvent || t.Reason == ownership.Restarted:
 		detail = t.Detail
 	case problem == "":

@@ -91,7 +91,7 @@ func TestAnEndOfItsOwnIsNoDoubt(t *testing.T) {
 	m, _ = run(m, tick(4*time.Second))
 	require.Equal(t, ownership.Lost, m.Term.State)
 	require.Equal(t, ownership.Expired, m.Term.Reason)
-	require.Equal(t, "its time is over: reserved for ann", m.Term.Detail)
+	require.Equal(t, "it has reached its end time: reserved for ann", m.Term.Detail)
 }
 
 func TestFC26_UncertainRecoversWithTheSameEpochBeforeTheDeadline(t *testing.T) {

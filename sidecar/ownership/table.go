@@ -152,7 +152,7 @@ func onTick(m Machine, e Event) (Machine, []Action) {
 	case !e.Now.Before(m.Term.Deadline):
 		switch ends := m.Term.EndsAt; {
 		case ends != 0 && !e.Now.Before(ends.Add(-m.Timing.Margin)):
-			m.Term.Detail = "its time is over" + reasonSuffix(m.Term.EndsWhy)
+			m.Term.Detail = "it has reached its end time" + reasonSuffix(m.Term.EndsWhy)
 		case m.Term.Reason == NoReason || m.Term.Reason == AuthorityUnreachable:
 			m.Term.Detail = "not confirmed by the authority before the hard deadline"
 		}

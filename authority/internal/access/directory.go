@@ -88,7 +88,7 @@ func (d Directory) Problems() []Problem {
 		field, problem := t.Check()
 		sum, _ := t.decodeHash()
 		if other, twice := owners[sum]; twice && problem == "" {
-			field, problem = "sha256", fmt.Sprintf("people %q and %q have the same token; give each one their own", other, t.Name)
+			field, problem = "sha256", fmt.Sprintf("users %q and %q have the same token; give each one their own", other, t.Name)
 		}
 		owners[sum] = t.Name
 		add("tokens", i, field, problem)

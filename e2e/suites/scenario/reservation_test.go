@@ -35,7 +35,7 @@ func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	code, out := run("--", "sleep", "600")
 	require.Equal(t, 115, code, out)
 	require.Contains(t, out, "the lease ends no later than")
-	require.Regexp(t, `(came to its end \(|was lost: expired \(its time is over: )the lease ends no later than`, out, "and why it was stopped, whoever noticed it first")
+	require.Regexp(t, `(came to its end \(|was lost: expired \(it has reached its end time: )the lease ends no later than`, out, "and why it was stopped, whoever noticed it first")
 	require.Eventually(t, func() bool { // what is left of the time before is still for whoever asks
 		code, out = run("--", "true")
 		return code == 117

@@ -67,7 +67,7 @@ func TestACommandThatIgnoresTermLearnsWhatItsTimeWasOverFor(t *testing.T) {
 			close(sidecar.started)
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code)
-			require.Contains(t, line, "was lost: expired (its time is over: "+reserved+")")
+			require.Contains(t, line, "was lost: expired (it has reached its end time: "+reserved+")")
 			require.Equal(t, "expired", p.status().Reason)
 		})
 	}

@@ -191,7 +191,7 @@ func (e *notAttemptOwnerError) Error() string {
 func checkMayComplete(p Peer, b once.Bound, holdKey string) error {
 	switch {
 	case b.HoldKey != "" && b.HoldKey != holdKey:
-		return &notAttemptOwnerError{b.Attempt, "whoever shows the key of its hold (hold_key)"}
+		return &notAttemptOwnerError{b.Attempt, "a caller with the key of its hold (hold_key)"}
 	case b.HoldKey == "" && !p.isSelfOrDescendantOf(b.Binding):
 		return &notAttemptOwnerError{b.Attempt, fmt.Sprintf("process %d, or one that it started", b.Binding.PID)}
 	}

@@ -168,7 +168,7 @@ func readResponseBody(response *http.Response, limit int64) ([]byte, error) {
 	}
 	text, err := io.ReadAll(io.LimitReader(response.Body, limit+1))
 	if err != nil {
-		return nil, fmt.Errorf("read the answer: %w", err)
+		return nil, fmt.Errorf("read the response: %w", err)
 	}
 	if int64(len(text)) > limit {
 		return nil, fmt.Errorf("the response is longer than the limit of %d bytes", limit)

@@ -65,7 +65,7 @@ func (w *Watcher) holdLossError() error {
 	}
 	if lost.Reason == string(ownership.Expired) && w.Termed && w.overdue { // the library does not know why there was a deadline
 		known := *lost
-		known.Detail = "its time is over: " + w.nonRenewalReason()
+		known.Detail = "it has reached its end time: " + w.nonRenewalReason()
 		return &known
 	}
 	return lost
