@@ -62,5 +62,12 @@ type Effect struct {
 	Repeats   int         `json:"repeats,omitempty"` // attempts after the first, which nobody saw the outcome of
 }
 
+// CommandProvider is the provider of the effect that stands for the killed command of a job.
+const CommandProvider = "command"
+
+// IsKilledCommand reports whether e is no call, but the record that the command of a job was killed. Its
+// StartedAt is the time of the kill. A user's provider can have the same name, and its calls can have a key.
+func (e Effect) IsKilledCommand() bool { return e.Provider == CommandProvider && e.Key == "" }
+
 // Open reports whether the effect may still be running or was never settled.
 func (e Effect) Open() bool { return e.State == Planned || e.State == Started }

@@ -141,7 +141,7 @@ func (n *quiescence) releaseIfWorkStopped(h *hold) {
 func (n *quiescence) recordKilledWork(h *hold) {
 	if t := &h.term; h.request.Binding.Work != "" && h.activity != finished {
 		n.work.Leave = append(n.work.Leave, effect.Effect{
-			ID: t.Lease, Lease: t.Lease, Scope: t.Scope, Epoch: t.Epoch, Provider: "command", Operation: h.request.Binding.Work,
+			ID: t.Lease, Lease: t.Lease, Scope: t.Scope, Epoch: t.Epoch, Provider: effect.CommandProvider, Operation: h.request.Binding.Work,
 			Safety: effect.ManualOnly, Declared: true, StartedAt: n.now.Wall, Reason: "it was killed before it had ended",
 		})
 	}

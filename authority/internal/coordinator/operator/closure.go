@@ -4,7 +4,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -56,18 +55,14 @@ func (c Closure) Unreported() []string {
 // IsHolderUnreported reports whether the node of the last holder may have sent calls that Calls lacks.
 func (c Closure) IsHolderUnreported() bool { return slices.Contains(c.Unreported(), c.Last.Node) }
 
-// IsKilledCommand reports whether an effect is no call, but a sidecar's record that the command of a job
-// was killed. Its StartedAt is the time of the kill.
-func IsKilledCommand(e effect.Effect) bool { return e.Provider == "command" }
-
 // KilledCommands returns those of Calls that stand for a killed command.
 func (c Closure) KilledCommands() []lease.Evidence {
-	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return !IsKilledCommand(e.Effect) })
+	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return !e.Effect.IsKilledCommand() })
 }
 
 // ProviderCalls returns the others.
 func (c Closure) ProviderCalls() []lease.Evidence {
-	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return IsKilledCommand(e.Effect) })
+	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return e.Effect.IsKilledCommand() })
 }
 
 // LeaseOf returns the lease under which one of Calls ran.

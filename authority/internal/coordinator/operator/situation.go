@@ -118,7 +118,7 @@ func groupCallsByState(l lease.Lease, effects []effect.Effect) (calls Calls) {
 	slices.SortStableFunc(effects, func(a, b effect.Effect) int { return b.StartedAt.Compare(a.StartedAt) })
 	for _, e := range effects {
 		switch {
-		case e.Lease != l.ID || IsKilledCommand(e):
+		case e.Lease != l.ID || e.IsKilledCommand():
 		case e.Open():
 			calls.InFlight = append(calls.InFlight, e)
 		case e.State == effect.Unknown:

@@ -248,7 +248,7 @@ func ReservationState(r reservation.Reservation) State {
 func (b *Board) addUnknownOutcomes(r *records, p access.Person) {
 	for _, e := range r.calls {
 		runs := slices.ContainsFunc(b.Scope(e.Effect.Scope).Held, func(h *Held) bool { return h.Lease.ID == e.Effect.Lease })
-		if p.Reads(e.Effect.Scope) && !operator.IsKilledCommand(e.Effect) && (e.Effect.State == effect.Unknown || !runs) {
+		if p.Reads(e.Effect.Scope) && !e.Effect.IsKilledCommand() && (e.Effect.State == effect.Unknown || !runs) {
 			b.Calls = append(b.Calls, e)
 		}
 	}

@@ -4,14 +4,12 @@ import (
 	"fmt"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// commandProvider is the provider of the effect that stands for a killed command.
-const commandProvider = "command"
-
 func describeUnknownEffect(e *pb.Effect) string {
-	if e.GetProvider() == commandProvider {
+	if e.GetProvider() == effect.CommandProvider {
 		return fmt.Sprintf("the command `%s` was killed; its outcome is unknown", e.GetOperation())
 	}
 	return fmt.Sprintf("the outcome of %s at provider %s, sent at %s, is unknown", e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))

@@ -29,7 +29,7 @@ func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, p
 	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)
 	defer cancelWait()
 	for _, p := range parts {
-		e, err := c.BeginUnder(ctx, p.Key(), client.Undertaking{Provider: "command", Operation: commandName(r.args[0])})
+		e, err := c.BeginUnder(ctx, p.Key(), client.Undertaking{Provider: effect.CommandProvider, Operation: commandName(r.args[0])})
 		if err == nil {
 			err = e.Finish(ctx, effect.Unknown, wrap.DescribeExitCode(code))
 		}
