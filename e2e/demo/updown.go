@@ -76,7 +76,7 @@ node-b      socket %s
 provider    http://%s, called "plans" by both sidecars
 board       %s, called "console" for %s
 
-For the command of people:
+For operator commands:
   export PATH=%s:$PATH
   export FORGEYARD_CONFIG=%s
   export FORGEYARD_SOCKET=%s

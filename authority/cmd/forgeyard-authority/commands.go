@@ -80,9 +80,9 @@ func (l *configLoader) loadOverDefaults(cfg authority.Config, cmd *cobra.Command
 func newServeCommand(l *configLoader) *cobra.Command {
 	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cobra.NoArgs,
 		Long: "Serve sidecars, the operator API and the dashboard until SIGTERM.\n\n" +
-			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles\n" +
-			"and quotas if they are valid, and keeps the present ones otherwise. Other changes need\n" +
-			"a restart.",
+			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles,\n" +
+			"join rules, quotas, devices and webhooks if they are valid, and keeps the present ones\n" +
+			"otherwise. Other changes need a restart.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // from here to the exit: a reload during the start or the stop must not end the process
