@@ -12,19 +12,19 @@ import (
 // maxScopesInHint is how many entries of the list a rejection names.
 const maxScopesInHint = 5
 
-// CheckListed fails with *InvalidError if Scopes has entries for the tenant of s, and none matches s.
-// The error suggests only entries for which mayShow is true.
-func (c Config) CheckListed(s scope.Scope, mayShow func(entry string) bool) error {
+// CheckListed fails with *InvalidError if Scopes has entries for the tenant of a scope or pattern, and
+// none overlaps it. The error suggests only entries for which mayShow is true.
+func (c Config) CheckListed(text string, mayShow func(entry string) bool) error {
 	if len(c.Scopes) == 0 {
 		return nil
 	}
-	text, tenant := s.String(), s.Tenant()+"/"
+	tenant := text[:strings.Index(text, "/")+1]
 	var own []string
 	for _, entry := range c.Scopes {
 		if !strings.HasPrefix(entry, tenant) {
 			continue
 		}
-		if scope.Match(entry, text) {
+		if scope.Overlap(entry, text) {
 			return nil
 		}
 		own = append(own, entry)
@@ -33,13 +33,13 @@ func (c Config) CheckListed(s scope.Scope, mayShow func(entry string) bool) erro
 		return nil
 	}
 	own = slices.DeleteFunc(own, func(entry string) bool { return !mayShow(entry) })
-	return &InvalidError{Field: "scope", Value: text, Allowed: "is not listed in policy.scopes; " + formatScopeHint(s, own)}
+	return &InvalidError{Field: "scope", Value: text, Allowed: "is not listed in policy.scopes; " + formatScopeHint(text, own)}
 }
 
 // formatScopeHint names the entry that was probably meant, or else some valid ones.
-func formatScopeHint(s scope.Scope, entries []string) string {
+func formatScopeHint(given string, entries []string) string {
 	const add = "an operator can add it"
-	if similar := findSimilarEntry(s, entries); similar != "" {
+	if similar := findSimilarEntry(given, entries); similar != "" {
 		return "did you mean " + similar + "? If not, " + add
 	}
 	if len(entries) == 0 {
@@ -52,12 +52,13 @@ func formatScopeHint(s scope.Scope, entries []string) string {
 	return "the list has " + names + ". If the name is right, " + add
 }
 
-// findSimilarEntry returns the entry that differs least from s, if about a quarter of the name or less
+// findSimilarEntry returns the entry that differs least from given, if about a quarter of the name or less
 // is wrong. A pattern is compared up to its first *.
-func findSimilarEntry(s scope.Scope, entries []string) (best string) {
-	least := 2 + len(s.Name())/4
+func findSimilarEntry(given string, entries []string) (best string) {
+	_, name, _ := strings.Cut(given, ":")
+	least := 2 + len(name)/4
 	for _, entry := range entries {
-		text := s.String()
+		text := given
 		prefix, _, isPattern := strings.Cut(entry, "*")
 		if isPattern {
 			text = text[:min(len(text), len(prefix))]

@@ -35,7 +35,7 @@ func TestAnUnlistedScopeIsRejectedWithAHint(t *testing.T) {
 	} {
 		s, err := scope.Parse(text)
 		require.NoError(t, err)
-		err = c.CheckListed(s, func(entry string) bool { return !strings.HasSuffix(entry, ":secret") })
+		err = c.CheckListed(s.String(), func(entry string) bool { return !strings.HasSuffix(entry, ":secret") })
 		if hint == "" {
 			require.NoError(t, err, text)
 			continue

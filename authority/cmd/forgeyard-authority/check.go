@@ -111,7 +111,7 @@ func checkScopeListed(cfg authority.Config, s scope.Scope) error {
 			return nil
 		}
 	}
-	return cfg.Policy.CheckListed(s, func(string) bool { return true })
+	return cfg.Policy.CheckListed(s.String(), func(string) bool { return true })
 }
 
 // printScopeDecision prints the decision about one scope, the rest of its policy, and why

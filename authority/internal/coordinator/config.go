@@ -30,7 +30,7 @@ type Policies interface {
 	Find(s scope.Scope) policy.Found
 	Operation(tenant, operation string) idempotency.Policy
 	Rules() []policy.Rule
-	CheckListed(s scope.Scope, mayShow func(entry string) bool) error
+	CheckListed(pattern string, mayShow func(entry string) bool) error
 	LongestDelay() time.Duration // the longest lock delay of any scope
 }
 

@@ -51,7 +51,7 @@ func (policies) Find(scope.Scope) policy.Found {
 	}}
 }
 
-func (policies) CheckListed(scope.Scope, func(string) bool) error { return nil }
+func (policies) CheckListed(string, func(string) bool) error { return nil }
 
 func (policies) LongestDelay() time.Duration { return 0 }
 

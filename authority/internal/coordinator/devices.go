@@ -36,7 +36,16 @@ func (c *Core) CheckScopeListed(s scope.Scope, mayShow func(entry string) bool) 
 	if c.Inventory().Find(s) != nil {
 		return nil
 	}
-	return c.cfg.Policies.CheckListed(s, mayShow)
+	return c.cfg.Policies.CheckListed(s.String(), mayShow)
+}
+
+// CheckPatternListed is CheckScopeListed for a pattern. One valid scope that matches is enough.
+func (c *Core) CheckPatternListed(pattern string, mayShow func(entry string) bool) error {
+	err := c.cfg.Policies.CheckListed(pattern, mayShow)
+	if err != nil && slices.ContainsFunc(c.Inventory().All(), func(d *inventory.Device) bool { return scope.Match(pattern, d.Scope.String()) }) {
+		return nil
+	}
+	return err
 }
 
 // ReplaceDevices puts valid devices in force. It blocks while it reads when each was last used. If that

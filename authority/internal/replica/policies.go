@@ -46,8 +46,8 @@ func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
 func (p *Policies) Rules() []policy.Rule { return p.current.Load().Rules }
 
 // CheckListed implements coordinator.Policies.
-func (p *Policies) CheckListed(s scope.Scope, mayShow func(entry string) bool) error {
-	return p.current.Load().CheckListed(s, mayShow)
+func (p *Policies) CheckListed(pattern string, mayShow func(entry string) bool) error {
+	return p.current.Load().CheckListed(pattern, mayShow)
 }
 
 // LongestDelay implements coordinator.Policies.

@@ -5,6 +5,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/oklog/ulid/v2"
@@ -120,9 +121,12 @@ func TestATenantListsItsScopes(t *testing.T) {
 	for _, scopes := range []string{"acme/environment:prdo", "acme/environment:preview-7 --scope acme/environment:prdo"} {
 		require.Contains(t, run(117, "--wait 1h --scope "+scopes+" true"), `"acme/environment:prdo": is not listed in policy.scopes; did you mean `+prod+"?")
 	}
-	code, said := b.forgeyard(s, "concurrency", "preview", "acme/environment:prdo")
-	require.Equal(t, 1, code, said)
-	require.Contains(t, said, "did you mean "+prod)
+	for _, command := range []string{"preview acme/environment:prdo", "freeze acme/environment:prd* --until 1h --reason typo", "drain acme/environment:prdo --reason typo"} {
+		code, said := b.forgeyard(s, strings.Fields("concurrency "+command)...)
+		require.Equal(t, 1, code, said)
+		require.Contains(t, said, "did you mean "+prod)
+	}
+	b.operate("freeze", "acme/environment:*-7", "--until", "1h", "--reason", "it overlaps an entry")
 
 	holder.ends(0)
 	waiter.started()

@@ -44,7 +44,7 @@ type Acquisition struct {
 	KeepFor   time.Duration // that its release will ask for; checked here, and not stored
 	IfKept    bool          // refused unless each scope is kept for Lineage
 	Confined  bool          // its job has no network but the sidecar; not part of the digest
-	Enclosed  bool          // its job runs inside another hold; not part of the digest
+	Enclosed  bool          // its job runs inside the hold of a device; not part of the digest
 	Live      bool          // a grant may be live without a claim; not part of the digest
 	Override  string        // the reason for overriding freezes; empty: they apply
 	GivesUp   []GiveUp      // ended when, and only when, the request is granted

@@ -77,7 +77,7 @@ func (c *Coordinator) ForecastPrioritize(ctx context.Context, p access.Person, r
 // the reservation starts later.
 func (c *Coordinator) ForecastReservation(ctx context.Context, p access.Person, r Promise) (Forecast, error) {
 	r.Why = cmp.Or(r.Why, previewText)
-	want, on, err := r.check(p)
+	want, on, err := c.checkReservation(p, r)
 	if err != nil {
 		return Forecast{}, err
 	}

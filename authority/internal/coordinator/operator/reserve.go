@@ -36,7 +36,7 @@ type Promise struct {
 
 // CreateReservation makes the reservation, freeze or drain, or says what is in the way.
 func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r Promise) (lease.Answer, bool, error) {
-	want, on, err := r.check(p)
+	want, on, err := c.checkReservation(p, r)
 	if err != nil {
 		return lease.Answer{}, false, err
 	}
@@ -48,8 +48,8 @@ func (c *Coordinator) buildReserveAction(p access.Person, on scope.Scope, want r
 	return decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: lasts, Actor: p.Principal()})
 }
 
-// check checks rights and values, and returns the reservation with its scope.
-func (r Promise) check(p access.Person) (want reservation.Reservation, on scope.Scope, err error) {
+// checkReservation checks rights and values, and returns the reservation with its scope.
+func (c *Coordinator) checkReservation(p access.Person, r Promise) (want reservation.Reservation, on scope.Scope, err error) {
 	if err := checkAnyReserveRole(p); err != nil {
 		return want, on, err
 	}
@@ -60,7 +60,10 @@ func (r Promise) check(p access.Person) (want reservation.Reservation, on scope.
 		return want, on, err
 	}
 	hidden := fmt.Errorf("%s of tenant %s: %w: you cannot see it", want.On, want.Tenant(), coordinator.ErrNotFound)
-	return want, on, checkMayReserve(p, want, hidden)
+	if err := checkMayReserve(p, want, hidden); err != nil {
+		return want, on, err
+	}
+	return want, on, c.core.CheckPatternListed(want.On, func(entry string) bool { return p.MayOn(access.Read, entry) == nil })
 }
 
 func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {
