@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"net/url"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -76,9 +77,9 @@ func (c Config) CheckIneffective() error {
 		at := fmt.Sprintf("providers[%d].url", i)
 		switch unknown := (forward.Provider{URL: conf.URL}).UnknownPlaceholder(); {
 		case !conf.isRaw() && strings.Contains(conf.URL, "{"):
-			p.Addf(at, "%q: only tcp:// and unix:// providers have placeholders; use one of those, or write a brace as %%7B", conf.URL)
+			p.Addf(at, "%q: only tcp:// and unix:// providers have placeholders; use one of those, or write a brace as %%7B", hidePassword(conf.URL))
 		case unknown != "":
-			p.Addf(at, "%q: %s is not replaced; the placeholders are {name} and {labels.NAME}", conf.URL, unknown)
+			p.Addf(at, "%q: %s is not replaced; the placeholders are {name} and {labels.NAME}", hidePassword(conf.URL), unknown)
 		}
 	}
 	return p.Err()
@@ -157,13 +158,13 @@ func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, sco
 	}
 	var err error
 	if provider.URL, err = url.Parse(conf.URL); err != nil {
-		p.Addf(at+".url", "%q: %v", conf.URL, err)
+		p.Addf(at+".url", "%q: is not a valid URL", hidePassword(conf.URL))
 		return provider
 	}
 	for i, alias := range conf.Aliases {
 		u, err := url.Parse(alias)
 		if err != nil {
-			p.Addf(fmt.Sprintf("%s.aliases[%d]", at, i), "%q: %v", alias, err)
+			p.Addf(fmt.Sprintf("%s.aliases[%d]", at, i), "%q: is not a valid URL", hidePassword(alias))
 			continue
 		}
 		provider.Aliases = append(provider.Aliases, u)
@@ -203,8 +204,11 @@ const maxSocketPath = 107
 
 func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) forward.Provider {
 	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes}
+	if !strings.HasPrefix(conf.URL, "unix://") {
+		provider.URL = hidePassword(conf.URL) // no valid address has one, and the errors quote it
+	}
 	if len(conf.Routes) > 0 || conf.CAFile != "" || conf.Profile != "" || len(conf.Aliases) > 0 || conf.OwnAddress || conf.OwnSocket || conf.Intercept || conf.FencingSignature {
-		p.Addf(at+".url", "%q: profile, routes, aliases, own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://", conf.URL)
+		p.Addf(at+".url", "%q: profile, routes, aliases, own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://", hidePassword(conf.URL))
 	}
 	for i, text := range conf.Networks {
 		network, err := netip.ParsePrefix(text)
@@ -214,7 +218,7 @@ func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderC
 		provider.Networks = append(provider.Networks, network)
 	}
 	if dir := c.socketDir(); strings.HasPrefix(conf.URL, "unix://") && len(dir)+forward.SocketName > maxSocketPath {
-		p.Addf(at+".url", "%q: data_dir %q is too long for the sockets that holders would get", conf.URL, c.DataDir)
+		p.Addf(at+".url", "%q: data_dir %q is too long for the sockets that holders would get", hidePassword(conf.URL), c.DataDir)
 	}
 	p.Add(at, provider.Validate())
 	return provider
@@ -233,4 +237,11 @@ func parseScopePatterns(texts []string) (scope.Patterns, error) {
 		out = append(out, p)
 	}
 	return out, nil
+}
+
+var passwordInURL = regexp.MustCompile(`(//[^:/]*:).*@`)
+
+// hidePassword is url.URL.Redacted for a text that may be no valid URL.
+func hidePassword(address string) string {
+	return passwordInURL.ReplaceAllString(address, "${1}xxxxx@")
 }

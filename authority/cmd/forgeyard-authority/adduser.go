@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -85,6 +87,12 @@ func (o addUserOptions) addUser(out io.Writer, name string) error {
 func (o addUserOptions) checkArguments(name string) error {
 	if strings.TrimSpace(name) == "" || len(o.roles) == 0 || len(o.tenants) == 0 || o.tokenFile == "" {
 		return cmdline.Usagef("NAME, --role, --tenant and --token-file must not be empty")
+	}
+	if name != strings.TrimSpace(name) || !utf8.ValidString(name) || strings.ContainsFunc(name, func(r rune) bool { return !unicode.IsPrint(r) }) {
+		return cmdline.Usagef("NAME %q: must be visible text without a space at its start or end", name)
+	}
+	if o.tokenFile == "-" {
+		return cmdline.Usagef(`--token-file "-": must name a file, because the token is never printed`)
 	}
 	for _, tenant := range o.tenants {
 		if invalid, ok := errors.AsType[*scope.InvalidError](scope.CheckTenant(tenant)); ok && tenant != access.AllTenants {

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -17,7 +19,6 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar"
@@ -94,6 +95,9 @@ func (o initOptions) writeFiles(in io.Reader, out io.Writer) error {
 
 // toSetupOptions checks the flags and completes them.
 func (o initOptions) toSetupOptions() (setup.Options, error) {
+	if o.dir == "" {
+		return setup.Options{}, cmdline.Usagef(`--dir "": must name a folder`)
+	}
 	dir, err := filepath.Abs(o.dir)
 	if err != nil {
 		return setup.Options{}, err
@@ -159,11 +163,19 @@ func readJoinToken(in io.Reader) (string, error) {
 	return words[0], nil
 }
 
+// readCA reads the file once, because it may be a pipe.
 func readCA(path string) ([]byte, error) {
-	if _, err := identity.LoadPool(path); err != nil {
-		return nil, fmt.Errorf("%w: copy ca.pem from the authority, and name it with --ca-file", err)
+	text, err := textfile.ReadPEM(path)
+	switch {
+	case err != nil:
+	case bytes.Contains(text, []byte("PRIVATE KEY-----")):
+		err = fmt.Errorf("%s has a private key, and every user could read its copy", path)
+	case !x509.NewCertPool().AppendCertsFromPEM(text):
+		err = fmt.Errorf("%s has no certificate", path)
+	default:
+		return text, nil
 	}
-	return os.ReadFile(path)
+	return nil, fmt.Errorf("%w: copy ca.pem from the authority, and name it with --ca-file", err)
 }
 
 func lookupServiceGroup() (*int, error) {

@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"encoding/pem"
+	"fmt"
 	"io"
 	"os"
 	"path/filepath"
@@ -65,6 +67,24 @@ func TestInitWritesAConfigurationThatPassesTheCheck(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 }
 
+func TestInitReadsTheCAFromAPipe(t *testing.T) {
+	t.Parallel()
+	ca, err := os.ReadFile(dirWithCA(t) + "/ca.pem")
+	require.NoError(t, err)
+	r, w, err := os.Pipe()
+	require.NoError(t, err)
+	defer r.Close()
+	_, err = w.Write(ca)
+	require.NoError(t, err)
+	require.NoError(t, w.Close())
+	dir := t.TempDir()
+	_, err = runInit(t, "token", "--dir", dir, "--ca-file", fmt.Sprint("/dev/fd/", r.Fd()))
+	require.NoError(t, err)
+	copied, err := os.ReadFile(dir + "/ca.pem")
+	require.NoError(t, err)
+	require.Equal(t, ca, copied)
+}
+
 func TestInitOverwritesNothingOfTheOperator(t *testing.T) {
 	t.Parallel()
 	dir := dirWithCA(t)
@@ -88,6 +108,9 @@ func TestInitOverwritesNothingOfTheOperator(t *testing.T) {
 func TestInitWritesNothingAfterAMistake(t *testing.T) {
 	t.Parallel()
 	dir := dirWithCA(t)
+	ca, err := os.ReadFile(dir + "/ca.pem")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(dir+"/both.pem", append(ca, pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: []byte("key")})...), 0o600))
 	for _, c := range []struct {
 		stdin, flag, want string
 		code              int
@@ -99,6 +122,10 @@ func TestInitWritesNothingAfterAMistake(t *testing.T) {
 		{"t", "--authority=", "must name a host", 2},
 		{"t", "--provider=https://kim:hunter2@plans/?a=b", "--provider number 1: must be NAME=URL", 2},
 		{"t", "--provider=plans=plans.example", `url "plans.example"`, 2},
+		{"t", "--provider=plans=https://kim:hunter2@plans /x", "is not a valid URL", 2},
+		{"t", "--provider=plans=tcp://kim:hunter2@plans", "must read tcp://host:port", 2},
+		{"t", "--dir=", "must name a folder", 2},
+		{"t", "--ca-file=" + dir + "/both.pem", "has a private key", 1},
 		{"t", "--ca-file=" + dir + "/none", "copy ca.pem from the authority", 1},
 	} {
 		_, err := runInit(t, c.stdin, "--dir", dir, c.flag)
