@@ -52,7 +52,15 @@ func (m *message) toSlack() slackMessage {
 // summarizeForSlack returns one message for many events of one kind. first is the message of the first one.
 func summarizeForSlack(first *message, events []*event, page string) slackMessage {
 	var b strings.Builder
-	fmt.Fprintf(&b, "%d scopes were %s\n```\n", len(events), first.Type)
+	scopes := map[string]bool{}
+	for _, ev := range events {
+		scopes[ev.line.Scope] = true
+	}
+	if len(scopes) == len(events) {
+		fmt.Fprintf(&b, "%d scopes were %s\n```\n", len(events), first.Type)
+	} else {
+		fmt.Fprintf(&b, "Scopes were %s %d times\n```\n", first.Type, len(events))
+	}
 	for _, ev := range events[:maxSeparateMessages] {
 		b.WriteString(sanitizeForChat(ev.line.Scope) + "\n")
 	}
