@@ -43,7 +43,7 @@ type Waiter struct {
 	Live bool `json:"live,omitempty"`
 	// Devices are chosen by the authority; see AsksForDevices. Only such a request has the next four fields.
 	Devices    []DeviceAsk   `json:"devices,omitempty"`
-	Enclosed   bool          `json:"enclosed,omitempty"` // its sidecar knows a hold around it
+	Enclosed   bool          `json:"enclosed,omitempty"` // its sidecar knows the hold of a device around it
 	Nested     bool          `json:"nested,omitempty"`   // when it came, a holder may have been waiting for it
 	Confined   bool          `json:"confined,omitempty"`
 	SessionTTL time.Duration `json:"session_ttl,omitempty"`

@@ -42,7 +42,7 @@ type AcquireCommand struct {
 	Manner
 
 	MissedTurn bool // its caller has left a grant unclaimed, so it queues at the end
-	Enclosed   bool // it asks for any device, and has presented the key of another hold
+	Enclosed   bool // it asks for any device, from inside the hold of another one
 }
 
 // LeaseAsk is a scope request with the id that its lease will have.

@@ -4,6 +4,8 @@ import (
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // This file decides whether a request is nested in a hold (DESIGN 3, Request 6). An equal lineage
@@ -27,6 +29,14 @@ func (r *request) isInside(outer *hold) bool {
 	default:
 		return r.descendsFrom(o) || o.Binding.Detach > 0
 	}
+}
+
+// isInsideDeviceHold reports whether r has presented the key of a hold on a device, or of one inside such a hold.
+func (n *sharing) isInsideDeviceHold(r *request) bool {
+	return slices.ContainsFunc(r.enclosing, func(key ownership.Key) bool {
+		outer := n.holds.byKey[key]
+		return outer != nil && outer.term.Scope.Kind() == scope.Device
+	})
 }
 
 // descendsFrom reports whether the caller of r is the process of o, or a descendant of it.

@@ -102,7 +102,7 @@ func (n *requests) sendAcquire(r *request) {
 	c := &AcquireCommand{Request: r.id, Holder: r.Holder, Purpose: r.Purpose, Manner: r.Manner, Live: true, Wait: max(r.startedAt.Add(r.Wait).Sub(n.now.Boot), 0)}
 	c.Waited += n.now.Boot.Sub(r.startedAt)
 	c.Heir, c.MissedTurn = r.Heir || r.asHeir, r.missedTurn
-	c.Enclosed = r.Labels != "" && len(r.enclosing) > 0
+	c.Enclosed = r.Labels != "" && n.sharing.isInsideDeviceHold(r)
 	for _, h := range r.sent {
 		n.holds.assignLease(h, grant{lease: n.newID(), options: h.requestedOptions()})
 		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})

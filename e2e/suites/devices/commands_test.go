@@ -55,6 +55,18 @@ func TestAJobTakesItsDeviceOffline(t *testing.T) {
 	l.run(node, 0, "run", "--any", "serial=P8-2", "--", "true")
 }
 
+func TestRunsOfOneLineageDeadlockOnlyInsideTheHoldOfADevice(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	const job = "forgeyard run --any model=pixel8 --lineage p --wait 2m -- "
+	// The first job ends when the second one waits.
+	l.run(node, 0, "run", "--scope", "acme/environment:outer", "--lineage", "p", "--", "sh", "-ec", `cd "$0"; mkfifo held; : >log
+		`+job+`sh -c 'echo >held; until grep -q "waiting\|rejected\|refused" log; do sleep 0.1; done' &
+		read -r _ <held; `+job+`true 2>log; wait $!`, t.TempDir())
+	require.Contains(t, l.run(node, 117, "run", "--any", "model=pixel8", "--lineage", "p", "--wait", "2m", "--", "sh", "-c", job+"true"), "deadlock")
+}
+
 func TestADeviceIsKeptUnresetAfterAFailure(t *testing.T) {
 	t.Parallel()
 	l := startLab(t, cluster.Serving{}, phone(1))

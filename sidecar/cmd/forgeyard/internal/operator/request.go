@@ -100,8 +100,10 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 		g.Line("\n%s %s", show.Holder(job.GetHolder()), show.Yes(x.GetState() == "waiting", "waits for", "had to wait for"))
 		writeWaitTree(g, p, "")
 	}
-	switch {
-	case x.GetScope() == "":
+	switch s, err := scope.Parse(x.GetScope()); {
+	case err != nil: // it has none
+	case device.IsQueue(s):
+		g.Line("\nAn operator sees the current state of the devices with:\n  forgeyard devices")
 	case x.GetReason() == string(lease.ScopeBlocked), x.GetReason() == string(lease.ScopeQuarantined):
 		g.Line("\nAn operator sees what to check, and how to reopen the scope, with:\n  forgeyard blocked --scope %s", x.GetScope())
 	default:
