@@ -29,8 +29,9 @@ type recordCache struct {
 	identity   store.Identity
 	switchover bool
 	clockSteps int64
-	now        time.Time // of the last commit
-	scopes     recentMap[scope.ID, *scopeState]
+	now        time.Time                        // of the last commit
+	scopes     recentMap[scope.ID, *scopeState] // nil: it has a row, and must be read
+	holding    recentMap[string, struct{}]      // lineages that were last seen with a lease
 	sessions   recentMap[string, lease.Session]
 	freezes    recentMap[string, []reservation.Reservation] // that are alive, by tenant
 }
@@ -52,15 +53,20 @@ type snapshot struct {
 	states  map[scope.ID]*scopeState
 	tenants []string
 	freezes []reservation.Reservation // of the tenants
+	created []scope.Scope             // unknown to the cache, and assumed to have no row
 }
+
+// assumesAbsence reports whether a snapshot from the cache needs prove_absent.
+func (s *snapshot) assumesAbsence(b store.Batch) bool { return len(s.created)+len(b.Lineages) > 0 }
 
 // canUseCache reports whether a batch needs only the kinds of records that the cache has.
 func canUseCache(b store.Batch) bool {
 	return !b.Earliest.IsZero() && !b.Evidence && !b.Calendar && !b.Rings && !b.Overdue &&
-		len(b.Nodes)+len(b.Freezes)+len(b.Keys)+len(b.Lineages)+len(b.Whole) == 0
+		len(b.Nodes)+len(b.Freezes)+len(b.Keys)+len(b.Whole) == 0
 }
 
-// lookupSnapshot returns what a load would find, if nothing has changed since.
+// lookupSnapshot returns what a load would find, if nothing has changed since. It assumes that an
+// unknown scope is new, and that an unknown lineage holds nothing.
 func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -74,10 +80,20 @@ func (m *recordCache) lookupSnapshot(b store.Batch) (s snapshot, ok bool) {
 	for _, sc := range b.Scopes {
 		id := sc.ID()
 		state, known := m.scopes.get(id)
-		if !known || state.lacksQueueHeads() {
+		if !known && s.states[id] == nil {
+			s.created = append(s.created, sc)
+		}
+		if !known {
+			state = &scopeState{record: lease.Record{Scope: sc, State: lease.Open}, complete: true}
+		} else if state == nil || state.lacksQueueHeads() {
 			return s, false
 		}
 		s.addScopeState(id, state, b.Waiters)
+	}
+	for _, lineage := range b.Lineages {
+		if _, holds := m.holding.get(lineage); holds {
+			return s, false
+		}
 	}
 	for _, tenant := range s.tenants {
 		freezes, known := m.freezes.get(tenant)
@@ -132,7 +148,7 @@ func (m *recordCache) waitersToLoad(b store.Batch) int {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, sc := range b.Scopes {
-		if state, known := m.scopes.get(sc.ID()); known && state.lacksQueueHeads() && canUseCache(b) {
+		if state, _ := m.scopes.get(sc.ID()); state != nil && state.lacksQueueHeads() && canUseCache(b) {
 			return deepHeads
 		}
 	}
@@ -151,12 +167,10 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 	m.generation, m.domains, m.identity, m.switchover, m.now = s.Generation, s.Domains, s.Identity, s.Switchover, s.Now
 	m.clockSteps = s.ClockSteps
 	for id := range s.Scopes {
-		if state := after[id]; state != nil {
-			m.scopes.put(id, state)
-		} else {
-			m.scopes.delete(id)
-		}
+		m.scopes.put(id, after[id])
 	}
+	m.recordLineages(s.Kin)
+	m.recordLineages(c.Leases)
 	for _, v := range s.Sessions {
 		m.sessions.put(v.ID, v)
 	}
@@ -168,6 +182,20 @@ func (m *recordCache) applyCommit(s snapshot, c store.Changes) {
 	} else if !s.Remembered {
 		for _, tenant := range s.tenants {
 			m.freezes.put(tenant, slices.DeleteFunc(slices.Clone(s.freezes), func(r reservation.Reservation) bool { return r.Tenant() != tenant }))
+		}
+	}
+}
+
+// recordLineages spares the proofs that would fail because a lineage holds a lease. A wrong entry costs
+// a load, and a missing one a failed proof.
+func (m *recordCache) recordLineages(leases []lease.Lease) {
+	for i := range leases {
+		switch l := &leases[i]; {
+		case l.Lineage == "":
+		case l.State == lease.Ended:
+			m.holding.delete(l.Lineage)
+		default:
+			m.holding.put(l.Lineage, struct{}{})
 		}
 	}
 }

@@ -101,12 +101,15 @@ func (r *cacheFixture) try(s *postgres.Store, b store.Batch, decide func(store.L
 
 func noChanges(store.Loaded) store.Changes { return store.Changes{} }
 
-const insertReservation = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, state, lease, ended_by, end_detail) `
+const (
+	insertReservation = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, state, lease, ended_by, end_detail) `
+	insertFreeze      = insertReservation + `VALUES ('F', 'freeze', 'acme', NULL, 'acme/*', '', '', '', 0, false, now(), 'active', '', '', '')`
+	insertUnits       = insertReservation + `SELECT 'R', 'units', 'acme', id, name, '', '', '', 1, true, now() + '30 days', 'pending', '', '', '' FROM scope`
+)
 
 // The statements stand for a replica of the version before, which knows no revision.
 func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 	t.Parallel()
-	freeze := insertReservation + `VALUES ('F', 'freeze', 'acme', NULL, 'acme/*', '', '', '', 0, false, now(), 'active', '', '', '')`
 	for name, c := range map[string]struct {
 		known, sql string
 		batch      store.Batch
@@ -126,10 +129,10 @@ func TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange(t *testing.T) {
 		"resumed":          {sql: `UPDATE session SET nonce = 'other'`},
 		"lock delay":       {sql: `UPDATE session SET lock_delay = '9s'`},
 		"ended session":    {sql: `UPDATE session SET ended = 'revoked'`},
-		"reservation":      {sql: insertReservation + `SELECT 'R', 'units', 'acme', id, name, '', '', '', 1, true, now() + '30 days', 'pending', '', '', '' FROM scope`},
-		"new freeze":       {sql: freeze},
-		"longer freeze":    {known: freeze, sql: `UPDATE reservation SET expires_at = now()`},
-		"lifted freeze":    {known: freeze, sql: `UPDATE reservation SET state = 'released'`},
+		"reservation":      {sql: insertUnits},
+		"new freeze":       {sql: insertFreeze},
+		"longer freeze":    {known: insertFreeze, sql: `UPDATE reservation SET expires_at = now()`},
+		"lifted freeze":    {known: insertFreeze, sql: `UPDATE reservation SET state = 'released'`},
 		"generation":       {sql: `UPDATE authority SET generation = generation + 1`},
 		"domains":          {sql: `UPDATE authority SET domains = 'other'`},
 		"switchover":       {sql: `UPDATE authority SET switchover = 'nonce', switchover_at = now()`},

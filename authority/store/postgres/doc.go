@@ -13,6 +13,7 @@
 //   - It keeps the guarantees of package store.
 //   - A decision on cached records is committed only if a load would have found the same
 //     (TestI1_ADecisionOnMemoryIsNotCommittedAfterAnyChange, TestWhatIsRememberedIsWhatALoadFinds).
+//     That includes a scope that was assumed to be new (TestI1_OnlyOneOfTwoReplicasCreatesAScope).
 //   - Behind a pooler it keeps no state in a database session, so it works with PgBouncer in
 //     transaction mode (FC-53).
 //   - No column that a heartbeat renews is indexed, so that renewals are HOT updates (FC-54).

@@ -59,6 +59,8 @@ type Store struct {
 	cache      recordCache
 	sql        statements
 	backoff    proofBackoff
+	// absenceBackoff is separate, so that wrong assumptions do not keep known scopes from the cache.
+	absenceBackoff proofBackoff
 }
 
 var (

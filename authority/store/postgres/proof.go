@@ -25,22 +25,29 @@ var errCacheMiss = errors.New("not remembered")
 // transactFromCache decides on cached records, and commits in one round trip.
 func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (commit int64, _ error) {
 	mine := s.self.currentRow()
-	if !canUseCache(b) || mine.replica == "" || s.backoff.takeSkip() {
+	if !canUseCache(b) || mine.replica == "" {
 		return 0, errCacheMiss
 	}
 	known, ok := s.cache.lookupSnapshot(b)
-	if !ok {
+	backoff := &s.backoff
+	if known.assumesAbsence(b) {
+		backoff = &s.absenceBackoff
+	}
+	if !ok || backoff.takeSkip() {
 		return 0, errCacheMiss
 	}
 	c, err := decide(known.Loaded)
 	if err != nil || len(c.Evidence)+len(c.Promises)+len(c.Keys) > 0 || len(c.Results) < len(b.Commands) {
 		return 0, errCacheMiss // only records that were read from the database may fail a transaction
 	}
-	args := slices.Concat(writeArgs(known.Loaded, c), commandArrays(b.Commands, c.Results), known.proofArgs(b, mine))
-	if mine.commits, err = s.commitWithProof(ctx, args); err != nil {
+	sql, args := s.sql.proved, slices.Concat(writeArgs(known.Loaded, c), commandArrays(b.Commands, c.Results), known.proofArgs(b, mine))
+	if known.assumesAbsence(b) {
+		sql, args = s.sql.provedAbsent, append(args, known.absenceArgs(b)...)
+	}
+	if mine.commits, err = s.commitWithProof(ctx, sql, append(args, known.Domains)); err != nil {
 		return 0, err
 	}
-	if s.backoff.recordResult(mine.commits == 0); mine.commits == 0 {
+	if backoff.recordResult(mine.commits == 0); mine.commits == 0 {
 		return 0, errCacheMiss
 	}
 	s.self.recordCommit(mine)
@@ -50,17 +57,17 @@ func (s *Store) transactFromCache(ctx context.Context, b store.Batch, decide fun
 
 // commitWithProof returns the commits of this replica, or 0 if the proof has failed. A statement outside
 // of a transaction block is committed at the Sync that follows it (PostgreSQL manual, 55.2.3).
-func (s *Store) commitWithProof(ctx context.Context, args []any) (commits int64, err error) {
+func (s *Store) commitWithProof(ctx context.Context, sql string, args []any) (commits int64, err error) {
 	conn, err := s.pool.Acquire(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("%w: %w", store.ErrUnavailable, err)
 	}
 	defer conn.Release()
-	if err := prepareIfDirect(ctx, conn.Conn(), s.sql.proved); err != nil {
+	if err := prepareIfDirect(ctx, conn.Conn(), sql); err != nil {
 		return 0, translateError(err)
 	}
 	delete(conn.Conn().PgConn().CustomData(), warningKey)
-	err = queryRowReadCommitted(ctx, conn.Conn(), s.sql.proved, args...).Scan(&commits, nil, nil, nil, nil, nil)
+	err = queryRowReadCommitted(ctx, conn.Conn(), sql, args...).Scan(&commits, nil, nil, nil, nil, nil)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return 0, nil
 	}
@@ -88,7 +95,7 @@ func compareCommands(a, b store.Command) int {
 	return strings.Compare(a.ID, b.ID)
 }
 
-// proofArgs returns the arguments of prove that follow the commands, and that of prove_domains.
+// proofArgs returns the arguments of prove that follow the commands.
 func (s *snapshot) proofArgs(b store.Batch, mine replicaRow) []any {
 	ids := slices.SortedFunc(maps.Keys(s.states), func(a, b scope.ID) int { return bytes.Compare(a[:], b[:]) })
 	ss := slices.Collect(maps.Values(s.Sessions))
@@ -109,12 +116,19 @@ func (s *snapshot) proofArgs(b store.Batch, mine replicaRow) []any {
 		columnArray(s.freezes, func(r reservation.Reservation) *time.Time { return timeOrNull(r.ExpiresAt) }),
 		idsNotLoaded(b.Waiters, s.Waiters),
 		mine.replica, mine.commits, int32(s.Generation), s.Identity.System, s.Identity.Timeline, s.Switchover,
-		s.Now, s.Now.Add(b.Slack), s.Domains,
+		s.Now, s.Now.Add(b.Slack),
 	}
 }
 
+// absenceArgs returns the arguments that prove_absent has beyond those of prove.
+func (s *snapshot) absenceArgs(b store.Batch) []any {
+	slices.SortFunc(s.created, func(a, b scope.Scope) int { return a.ID().Compare(b.ID()) })
+	ids, names := scopeArrays(s.created)
+	return []any{ids, names, b.Lineages}
+}
+
 // proofBackoff skips the cache after proofs have failed in a row, as they do when several replicas
-// work on one scope.
+// work on one scope, or when the scopes that a new replica does not know have rows.
 type proofBackoff struct{ inARow, toSkip atomic.Int32 }
 
 func (m *proofBackoff) recordResult(missed bool) {

@@ -21,14 +21,18 @@ type statements struct {
 	// proved is a whole transaction. It writes only if prove has found everything as it was cached, and
 	// otherwise returns no row.
 	proved string
+	// provedAbsent is proved with prove_absent, for new scopes and lineages.
+	provedAbsent string
 }
 
 func newStatements() statements {
 	put, arguments := formatCalls(1, sqlFunction{"put_scopes", 10}, // first, because it tells the triggers that it has raised the revisions
 		sqlFunction{"put_sessions", 18}, sqlFunction{"put_leases", 33}, sqlFunction{"put_waiters", 17}, sqlFunction{"add_audit", 8})
-	prove, proving := formatCalls(arguments+1, sqlFunction{"prove", 27})
-	prove = fmt.Sprintf("prove_domains(%s, $%d)", prove, arguments+proving+1)
-	return statements{write: `SELECT ` + put, proved: `SELECT commits, ` + put + ` FROM ` + prove + ` AS commits WHERE commits > 0`}
+	writeIf := func(proof sqlFunction) string {
+		prove, proving := formatCalls(arguments+1, proof)
+		return fmt.Sprintf(`SELECT commits, %s FROM prove_domains(%s, $%d) AS commits WHERE commits > 0`, put, prove, arguments+proving+1)
+	}
+	return statements{write: `SELECT ` + put, proved: writeIf(sqlFunction{"prove", 27}), provedAbsent: writeIf(sqlFunction{"prove_absent", 30})}
 }
 
 type sqlFunction struct {

@@ -1,0 +1,55 @@
+package engine_test
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/oklog/ulid/v2"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// readCountingStore counts the decisions on records that were read. It allows any slack, so that a
+// slow machine fails no proof.
+type readCountingStore struct {
+	store.Store
+	reads *atomic.Int32
+}
+
+// Transact implements store.Store.
+func (s readCountingStore) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
+	b.Slack = time.Hour
+	return s.Store.Transact(ctx, b, func(l store.Loaded) (store.Changes, error) {
+		if !l.Remembered {
+			s.reads.Add(1)
+		}
+		return decide(l)
+	})
+}
+
+func TestAJobOnANewScopeIsGrantedWithoutARead(t *testing.T) {
+	t.Parallel()
+	var reads atomic.Int32
+	e := start(t, readCountingStore{openPostgres(t, newDatabase(t)), &reads}, options(clock.System()))
+	n := register(t, e, "node-a")
+	acquire(t, e, n, environment(t, "first")) // it reads the freezes of the tenant
+	reads.Store(0)
+	for i := range 5 {
+		beat(t, e, n)
+		r, err := e.Do(t.Context(), decide.Command{Command: id(n.name), Action: decide.Submit(decide.Submission{Nonce: n.nonce, Wait: time.Minute, Waiter: waitqueue.Waiter{
+			ID: ulid.Make().String(), Session: n.session, Node: n.name, Holder: lease.Holder{Kind: lease.HolderRun, ID: "job"}, Lineage: fmt.Sprint("job-", i),
+			Purpose: lease.Work, Asks: []waitqueue.Ask{{Scope: environment(t, fmt.Sprint("new-", i)), Units: 1, Lease: ulid.Make().String()}},
+		}})})
+		require.NoError(t, err)
+		require.Equal(t, lease.Acquired, r.Answer.Code, r.Answer.Detail)
+	}
+	require.Zero(t, reads.Load())
+}
