@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"fmt"
+	"io"
 	"net/http"
 	"os"
 	"strconv"
@@ -20,6 +21,9 @@ import (
 
 // NewLogger logs to standard error. level is one of debug, info, warn, error;
 // format is json or console. If nobody reads the log, lines are lost, and no caller waits.
+//
+// A line below the level warn is written a moment after its call has returned. Call Sync on the
+// logger before the process exits.
 func NewLogger(level, format string) (*zap.Logger, error) {
 	parsed, err := zapcore.ParseLevel(level)
 	if err != nil {
@@ -42,10 +46,14 @@ func NewLogger(level, format string) (*zap.Logger, error) {
 		cfg.EncoderConfig.EncodeTime = zapcore.TimeEncoderOfLayout(time.TimeOnly)
 		cfg.DisableCaller = true
 	}
-	out := newLogWriter(os.Stderr, newEncoder(cfg), clock.System())
+	return buildLogger(cfg, os.Stderr, clock.System())
+}
+
+func buildLogger(cfg zap.Config, to io.Writer, c clock.Clock) (*zap.Logger, error) {
+	out := newLogWriter(to, newEncoder(cfg), c)
 	return cfg.Build(zap.WrapCore(func(zapcore.Core) zapcore.Core {
-		return zapcore.NewCore(newEncoder(cfg), zapcore.AddSync(out), cfg.Level)
-	}))
+		return zapcore.NewCore(newEncoder(cfg), out, cfg.Level)
+	}), zap.Hooks(out.syncAfterWarning))
 }
 
 func newEncoder(cfg zap.Config) zapcore.Encoder {

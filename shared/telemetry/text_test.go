@@ -17,8 +17,9 @@ func TestUsersTextStaysInItsLineOfTheConsoleLog(t *testing.T) {
 	const text = "a\r\n::error::\x1b[2J\u202e##[group]"
 	var out bytes.Buffer
 	console := zapcore.NewConsoleEncoder(zapcore.EncoderConfig{MessageKey: "msg"})
-	w := newLogWriter(&out, console, clocktest.New(time.Unix(0, 0))) // its timer never fires, so a write waits for its line
+	w := newLogWriter(&out, console, clocktest.New(time.Unix(0, 0))) // its timer never fires, so Sync waits for the line
 	zap.New(zapcore.NewCore(console, zapcore.AddSync(w), zap.InfoLevel)).Info(text, zap.String("reason", text))
+	require.NoError(t, w.Sync())
 	const shown = `a\r\n::error::\u001b[2J\u202e##\u005bgroup]`
 	require.Equal(t, shown+"\t"+`{"reason": "`+shown+`"}`+"\n", out.String())
 }

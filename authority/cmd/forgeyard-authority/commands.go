@@ -115,6 +115,7 @@ func serve(ctx context.Context, cfg authority.Config, h serveHooks) error {
 	if err != nil {
 		return err
 	}
+	defer log.Sync()
 	a, err := authority.New(cfg, log)
 	if err != nil {
 		return err
@@ -126,6 +127,7 @@ func serve(ctx context.Context, cfg authority.Config, h serveHooks) error {
 		go func() {
 			select {
 			case at := <-a.Serving():
+				_ = log.Sync() // what the command prints follows the log of the start
 				if err := h.announced(at); err != nil {
 					cancel(err)
 				}

@@ -35,6 +35,7 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 				return err
 			}
 			r, err := authority.Recover(cmd.Context(), cfg, reason, log)
+			_ = log.Sync() // it never fails
 			if errors.Is(err, store.ErrLocked) {
 				return fmt.Errorf("%w: stop the authority first", err)
 			}

@@ -102,6 +102,7 @@ func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, hangu
 	if err != nil {
 		return err
 	}
+	defer log.Sync()
 	s, err := sidecar.New(cfg, log)
 	if err != nil {
 		return err
@@ -118,6 +119,7 @@ func runSidecar(ctx context.Context, cfg sidecar.Config, environ []string, hangu
 			if err := sdnotify.Send(environ, sdnotify.Ready); err != nil {
 				log.Error("systemd was not told that the sidecar is ready", zap.Error(err))
 			}
+			_ = log.Sync() // what the command prints follows the log of the start
 			announced(ready)
 		case <-ctx.Done():
 		}
