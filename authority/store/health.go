@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -82,11 +83,11 @@ func (s Survey) NodeKeys() []string {
 
 // MissingScopes lists the scopes that Leases, Waiters and Promises name and Scopes lacks.
 func (s Survey) MissingScopes() []scope.Scope {
-	seen := map[scope.Scope]bool{}
+	seen := make(map[scope.Scope]bool, len(s.Scopes)+len(s.Leases))
 	for _, r := range s.Scopes {
 		seen[r.Scope] = true
 	}
-	var out []scope.Scope
+	out := slices.Grow([]scope.Scope(nil), len(s.Leases))
 	for _, l := range s.Leases {
 		out = appendIfUnseen(out, seen, l.Scope)
 	}

@@ -74,7 +74,7 @@ func checkEpochs(f *facts) verdict {
 		}
 	}
 	for _, l := range f.Leases {
-		if stored := f.scopes[l.Scope].Epoch; l.Epoch > stored {
+		if stored := f.recordOf(l.Scope).Epoch; l.Epoch > stored {
 			fell(l.Scope, stored, l.Epoch)
 		}
 	}

@@ -70,7 +70,7 @@ func orphanedWaiterReason(f *facts, w waitqueue.Waiter) string {
 // isQueueStuck reports whether a free scope is neither granted nor due (I9). It ignores queues that
 // may wait for something else: for other scopes, for their domain, or for an operator.
 func isQueueStuck(f *facts, s scope.Scope, queue []*waitqueue.Waiter) bool {
-	r := f.scopes[s]
+	r := f.recordOf(s)
 	if r.State != lease.Open || len(f.held[s]) > 0 || isDomainBarred(f, s) || !f.isSweepOverdue(r.DueAt) || !f.isSweepOverdue(queue[0].EnqueuedAt) {
 		return false
 	}

@@ -118,7 +118,7 @@ type hold struct {
 // records are a survey with its indexes.
 type records struct {
 	store.Survey
-	scopes   map[scope.Scope]lease.Record
+	scopes   map[scope.Scope]*lease.Record
 	sessions map[string]lease.Session
 	nodes    map[string]store.Node // by store.NodeKey
 	held     map[scope.Scope][]lease.Lease
@@ -127,11 +127,11 @@ type records struct {
 
 func indexSurvey(s store.Survey) records {
 	r := records{
-		Survey: s, scopes: make(map[scope.Scope]lease.Record, len(s.Scopes)), sessions: make(map[string]lease.Session, len(s.Sessions)),
+		Survey: s, scopes: make(map[scope.Scope]*lease.Record, len(s.Scopes)), sessions: make(map[string]lease.Session, len(s.Sessions)),
 		nodes: make(map[string]store.Node, len(s.Nodes)), held: make(map[scope.Scope][]lease.Lease, len(s.Leases)), queues: map[scope.Scope][]*waitqueue.Waiter{},
 	}
-	for _, rec := range s.Scopes {
-		r.scopes[rec.Scope] = rec
+	for i := range s.Scopes {
+		r.scopes[s.Scopes[i].Scope] = &s.Scopes[i]
 	}
 	for _, v := range s.Sessions {
 		r.sessions[v.ID] = v
@@ -139,8 +139,12 @@ func indexSurvey(s store.Survey) records {
 	for _, n := range s.Nodes {
 		r.nodes[store.NodeKey(n.Name, n.Tenants)] = n
 	}
-	for _, l := range s.Leases {
-		r.held[l.Scope] = append(r.held[l.Scope], l)
+	for i := range s.Leases {
+		if of := s.Leases[i].Scope; r.held[of] == nil {
+			r.held[of] = s.Leases[i : i+1 : i+1] // most scopes have one lease, and need no copy
+		} else {
+			r.held[of] = append(r.held[of], s.Leases[i])
+		}
 	}
 	for i, w := range s.Waiters {
 		for _, a := range w.Asks {
@@ -148,6 +152,14 @@ func indexSurvey(s store.Survey) records {
 		}
 	}
 	return r
+}
+
+// recordOf returns the record of a scope. It is zero if the survey has none.
+func (r *records) recordOf(s scope.Scope) lease.Record {
+	if rec := r.scopes[s]; rec != nil {
+		return *rec
+	}
+	return lease.Record{}
 }
 
 // nodeOf returns what is known of the node of a session. It is zero if nothing is.

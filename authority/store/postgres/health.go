@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -16,23 +17,44 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
 		err := decoder{tx.QueryRow(ctx, `SELECT generation, nullif(cut_at, 'epoch'), clock_timestamp() FROM authority`)}.Decode(&v.Generation, &v.CutAt, &v.Now)
+		if err == nil {
+			err = allocateSurvey(ctx, tx, &v, limit)
+		}
 		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
-		appendQueryRows(r, &v.Leases, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
+		appendQueryRows(r, &v.Leases, sqlread.NewLeaseScanner(), `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.state <> 'ended' LIMIT $1`, limit)
 		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled LIMIT $1`, limit)
 		// The inner LIMIT keeps the planner from joining the whole table of effects.
 		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM lease l,
 			LATERAL (SELECT * FROM effect WHERE lease = l.id AND certainty < 2 LIMIT $1) e WHERE l.unsettled LIMIT $1`, limit)
 		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
 		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
+		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, v.MissingSessions())
+		v.Nodes = slices.Grow(v.Nodes, len(v.Sessions))
 		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
 		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)
-		ids := columnArray(v.MissingScopes(), func(sc scope.Scope) []byte { id := sc.ID(); return id[:] })
-		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, ids)
+		missing := v.MissingScopes()
+		v.Scopes = slices.Grow(v.Scopes, len(missing))
+		for page := range slices.Chunk(missing, scopesPerQuery) {
+			appendQueryRows(r, &v.Scopes, sqlread.NewRecordScanner(), `SELECT `+sqlread.RecordColumns+` FROM scope WHERE id = ANY($1::bytea[])`, columnArray(page, scopeKey))
+		}
 		return r.err
 	})
 	return v, err
+}
+
+// scopesPerQuery keeps the driver's buffer for the arguments small.
+const scopesPerQuery = 1000
+
+// allocateSurvey makes the long lists in their final size. A list that grows row by row allocates five
+// times as much, and the garbage collections that follow delay the heartbeats of a large fleet.
+func allocateSurvey(ctx context.Context, tx pgx.Tx, v *store.Survey, limit int) error {
+	var leases, waiters, sessions int
+	err := tx.QueryRow(ctx, `SELECT (SELECT count(*) FROM (SELECT FROM lease WHERE state <> 'ended' LIMIT $1) l),
+		(SELECT count(*) FROM (SELECT FROM waiter WHERE state = 'waiting' LIMIT $1) w),
+		(SELECT count(*) FROM (SELECT FROM session WHERE ended = '' LIMIT $1) s)`, limit).Scan(&leases, &waiters, &sessions)
+	v.Leases, v.Waiters, v.Sessions = slices.Grow(v.Leases, leases), slices.Grow(v.Waiters, waiters), slices.Grow(v.Sessions, sessions)
+	return err
 }
 
 // snapshotReader runs the queries of one snapshot until the first one fails.
@@ -47,8 +69,8 @@ func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[
 	if r.err != nil {
 		return
 	}
-	found, err := queryRows(r.ctx, r.tx, scan, query, args...)
-	*list, r.err = append(*list, found...), err
+	rows, err := r.tx.Query(r.ctx, query, args...)
+	*list, r.err = appendRows(*list, rows, err, scan)
 }
 
 // Epochs implements store.Health.

@@ -46,11 +46,16 @@ func (d decoder) Decode(dest ...any) error {
 
 // collectRows reads every row of a result and translates its error.
 func collectRows[T any](rows pgx.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
+	return appendRows([]T{}, rows, err, scan)
+}
+
+// appendRows is collectRows into the free capacity of a list.
+func appendRows[T any](list []T, rows pgx.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {
 	if err != nil {
 		return nil, translateError(err)
 	}
 	var row sqlread.Row = decoder{rows}
-	out, err := pgx.CollectRows(rows, func(pgx.CollectableRow) (T, error) { return scan(row) })
+	out, err := pgx.AppendRows(list, rows, func(pgx.CollectableRow) (T, error) { return scan(row) })
 	return out, translateError(err)
 }
 

@@ -41,12 +41,12 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 		err := decoder{tx.QueryRowContext(ctx, `SELECT generation, cut_at FROM authority`)}.Decode(&v.Generation, &v.CutAt)
 		v.Now = s.now()
 		r := &snapshotReader{ctx: ctx, tx: tx, err: translateError(err)}
-		appendQueryRows(r, &v.Leases, sqlread.ScanLease, surveyLeases, limit)
+		appendQueryRows(r, &v.Leases, sqlread.NewLeaseScanner(), surveyLeases, limit)
 		appendQueryRows(r, &v.Unsettled, sqlread.ScanLease, surveyUnsettled, limit)
 		appendQueryRows(r, &v.Calls, sqlread.ScanEvidence, surveyCalls, limit)
 		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, surveyWaiters, limit)
 		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, surveyReservations, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, surveySessions, limit)
+		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), surveySessions, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
 		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
 		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
@@ -55,7 +55,7 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 			id := sc.ID()
 			ids = append(ids, hex.EncodeToString(id[:]))
 		}
-		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, namedScopes, toJSON(ids))
+		appendQueryRows(r, &v.Scopes, sqlread.NewRecordScanner(), namedScopes, toJSON(ids))
 		return r.err
 	})
 	return v, err

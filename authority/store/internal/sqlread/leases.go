@@ -14,12 +14,18 @@ const SessionColumns = `s.id, s.node, s.tenants, s.nonce, s.boot_id, s.lock_devi
 	s.expires_at, s.set_version, s.applied_generation, s.applied_version, s.ended_at, s.ended, s.lock_delay, s.grace`
 
 // ScanSession reads SessionColumns.
-func ScanSession(r Row) (s lease.Session, err error) {
+func ScanSession(r Row) (lease.Session, error) { return scanSession(new(rowBuffer[lease.Session]), r) }
+
+// NewSessionScanner returns ScanSession for the many rows of one query.
+func NewSessionScanner() ScanFunc[lease.Session] { return withOneBuffer(scanSession) }
+
+func scanSession(b *rowBuffer[lease.Session], r Row) (lease.Session, error) {
+	s := &b.record
 	var device, inode int64
-	err = r.Decode(&s.ID, &s.Node, &s.Tenants, &s.Nonce, &s.BootID, &device, &inode, &s.TTL, &s.Registered,
+	err := b.decode(r, &s.ID, &s.Node, &s.Tenants, &s.Nonce, &s.BootID, &device, &inode, &s.TTL, &s.Registered,
 		&s.ExpiresAt, &s.SetVersion, &s.Applied.Generation, &s.Applied.Version, &s.EndedAt, &s.End, &s.LockDelay, &s.Grace)
 	s.LockFile = lease.LockFile{Device: uint64(device), Inode: uint64(inode)}
-	return s, wrapWithRowKey("session", s.ID, err)
+	return *s, wrapWithRowKey("session", s.ID, err)
 }
 
 // LeaseColumns are the columns that ScanLease reads, of the table lease named l.
@@ -29,10 +35,16 @@ const LeaseColumns = `l.id, l.scope, l.slots, l.exclusive, l.holder_kind, l.hold
 	l.lineage, l.ordinal, l.supersedable, l.superseded_by, l.supersede_until, l.link, l.started_by`
 
 // ScanLease reads LeaseColumns.
-func ScanLease(r Row) (l lease.Lease, err error) {
+func ScanLease(r Row) (lease.Lease, error) { return scanLease(new(rowBuffer[lease.Lease]), r) }
+
+// NewLeaseScanner returns ScanLease for the many rows of one query.
+func NewLeaseScanner() ScanFunc[lease.Lease] { return withOneBuffer(scanLease) }
+
+func scanLease(b *rowBuffer[lease.Lease], r Row) (lease.Lease, error) {
+	l := &b.record
 	var name string
 	var e, ordinal int64
-	err = r.Decode(&l.ID, &name, &l.Slots, &l.Exclusive, &l.Holder.Kind, &l.Holder.ID, &l.Session, &l.Node, &e, &l.Purpose,
+	err := b.decode(r, &l.ID, &name, &l.Slots, &l.Exclusive, &l.Holder.Kind, &l.Holder.ID, &l.Session, &l.Node, &e, &l.Purpose,
 		&l.State, &l.AcquiredAt, &l.ClaimBy, &l.MaxUntil, &l.DrainUntil, &l.DrainVersion.Generation, &l.DrainVersion.Version, &l.EndedAt,
 		&l.EndReason, &l.EndedBy, &l.EndDetail, &l.Unknown, &l.Unsettled, &l.Accounted, &l.Confirm,
 		&l.Lineage, &ordinal, &l.Supersedable, &l.SupersededBy, &l.SupersedeUntil, &l.Origin.Link, &l.Origin.By)
@@ -40,7 +52,7 @@ func ScanLease(r Row) (l lease.Lease, err error) {
 		l.Holder, l.Epoch, l.Ordinal = store.DecodeHolder(l.Holder, l.Purpose), epoch.Epoch(e), uint64(ordinal)
 		l.Scope, err = scope.Parse(name)
 	}
-	return l, wrapWithRowKey("lease", l.ID, err)
+	return *l, wrapWithRowKey("lease", l.ID, err)
 }
 
 // ScanHeldCount reads a row of listsql.Dialect.HeldBySession.
@@ -56,18 +68,28 @@ const RecordColumns = `name, epoch, state, reason, forgotten, forgotten_at, ordi
 func ScanRecord(r Row) (lease.Record, error) { return ScanRecordAnd(r) }
 
 // ScanRecordAnd reads RecordColumns, and the columns after them into more.
-func ScanRecordAnd(r Row, more ...any) (rec lease.Record, err error) {
+func ScanRecordAnd(r Row, more ...any) (lease.Record, error) {
+	return scanRecord(new(rowBuffer[lease.Record]), r, more...)
+}
+
+// NewRecordScanner returns ScanRecord for the many rows of one query.
+func NewRecordScanner() ScanFunc[lease.Record] {
+	return withOneBuffer(func(b *rowBuffer[lease.Record], r Row) (lease.Record, error) { return scanRecord(b, r) })
+}
+
+func scanRecord(b *rowBuffer[lease.Record], r Row, more ...any) (_ lease.Record, err error) {
+	rec := &b.record
 	var name string
 	var e, ordinal int64
 	dest := []any{&name, &e, &rec.State, &rec.Reason, &rec.Forgotten, &rec.ForgottenAt, &ordinal, &rec.Queued, &rec.DueAt}
-	if err := r.Decode(append(dest, more...)...); err != nil {
+	if err := b.decode(r, append(dest, more...)...); err != nil {
 		return lease.Record{}, err
 	}
 	if rec.Scope, err = scope.Parse(name); err != nil {
 		return lease.Record{}, fmt.Errorf("scope row: %w", err)
 	}
 	rec.Epoch, rec.Ordinal = epoch.Epoch(e), uint64(ordinal)
-	return rec, nil
+	return *rec, nil
 }
 
 // ScanScope reads the name of a scope.
