@@ -143,8 +143,8 @@ func (s *Store) readHeartbeatResults(r pgx.BatchResults, beats []lease.Beat) (st
 		return out, translateError(err)
 	}
 	rows, err := r.Query()
-	done, err := collectRows(rows, err, func(row sqlread.Row) (renewedSession, error) {
-		var v renewedSession
+	var v renewedSession // one for all rows, because it escapes to the driver
+	done, err := appendRows(make([]renewedSession, 0, len(beats)), rows, err, func(row sqlread.Row) (renewedSession, error) {
 		err := row.Decode(&v.id, &v.version, &v.ttl)
 		return v, err
 	})
@@ -152,7 +152,7 @@ func (s *Store) readHeartbeatResults(r pgx.BatchResults, beats []lease.Beat) (st
 		return out, err
 	}
 	rows, err = r.Query()
-	sessions, err := collectRows(rows, err, sqlread.ScanSession)
+	sessions, err := appendRows(make([]lease.Session, 0, len(beats)), rows, err, sqlread.NewSessionScanner())
 	if err != nil {
 		return out, err
 	}
@@ -173,21 +173,21 @@ func fillHeartbeatResponses(out *store.Beats, beats []lease.Beat, done []renewed
 	for _, v := range done {
 		renewedBy[v.id] = v
 	}
-	byID := make(map[string]lease.Session, len(sessions))
-	for _, s := range sessions {
-		byID[s.ID] = s
+	byID := make(map[string]*lease.Session, len(sessions))
+	for i := range sessions {
+		byID[sessions[i].ID] = &sessions[i]
 	}
 	for i, b := range beats {
 		s, exists := byID[b.Session]
 		v, ok := renewedBy[b.Session]
 		switch {
-		case ok && s.Nonce == b.Nonce:
+		case ok && exists && s.Nonce == b.Nonce:
 			version := lease.SetVersion{Generation: f.Generation, Version: v.version}
 			out.Pulses[i].Answer = lease.Answer{Code: lease.Renewed, Version: version, Remaining: v.ttl}
 		case !exists:
 			out.Pulses[i].Answer = lease.Answer{Code: lease.Rejected, Reason: lease.SessionUnknown, Detail: "session " + b.Session}
 		default:
-			_, answer := lease.Heartbeat(f, s, b)
+			_, answer := lease.Heartbeat(f, *s, b)
 			if answer.Code == lease.Renewed {
 				out.Pulses[i].Skipped = true
 				continue
