@@ -76,7 +76,7 @@ type Ending struct {
 	Succeeded  bool          // requests with a lower ordinal are outdated from now on
 	HandOnTo   string        // the request that gets the scope next; empty: the first that waits
 	KeepFor    time.Duration // the scope stays with the lineage of the lease; 0: it does not
-	Unfenced   bool          // the sidecar admitted no request. Not in the digest: a retry after a restart lacks it
+	Unfenced   bool          `json:"-"` // the sidecar admitted no request. Not in the digest: a retry after a restart lacks it
 }
 
 // Release ends a lease on its holder's quiescence receipt.
