@@ -74,6 +74,9 @@ func etcdLocks(ctx context.Context, l *lab, r row) (*work, error) {
 	}
 	w := lockWork(r, func(ctx context.Context, caller int) (uint64, func(context.Context) error, error) {
 		m := mutexes[caller]
+		if r.kind == cold {
+			m = concurrency.NewMutex(sessions[caller], "/"+l.newLockName())
+		}
 		if err := m.Lock(ctx); err != nil {
 			return 0, nil, err
 		}

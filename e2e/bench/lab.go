@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -28,6 +29,7 @@ type lab struct {
 	versions []string // of the systems that were started
 	stops    []func()
 	turns    int // so far
+	newNames atomic.Int64
 
 	product  func() (*product, error)
 	etcd     func() (*etcd, error)
@@ -70,6 +72,9 @@ func (l *lab) lockName(r row, caller int) string {
 	}
 	return fmt.Sprintf("%d-%d", l.turns, caller)
 }
+
+// newLockName returns a name that has never been locked.
+func (l *lab) newLockName() string { return fmt.Sprintf("new-%d", l.newNames.Add(1)) }
 
 // results has the result of each round, by the name of the turn.
 type results map[string][]result

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -25,8 +26,12 @@ func releaseWithoutWaiting(ctx context.Context, h *client.Hold) error {
 	return err
 }
 
+// newLineage names a new operation, as each `forgeyard run` does.
+func newLineage() client.Option { return client.Lineage("run-" + rand.Text()[:10]) }
+
 // leases acquires and releases scopes with the Go client. The callers are spread over the sidecars.
-func leases(prefix string, release release) func(context.Context, *lab, row) (*work, error) {
+// Each function of more adds an option to each request.
+func leases(prefix string, release release, more ...func() client.Option) func(context.Context, *lab, row) (*work, error) {
 	return func(_ context.Context, l *lab, r row) (*work, error) {
 		p, err := l.product()
 		if err != nil {
@@ -38,8 +43,17 @@ func leases(prefix string, release release) func(context.Context, *lab, row) (*w
 				return nil, err
 			}
 		}
-		w := lockWork(r, func(ctx context.Context, caller int) (uint64, func(context.Context) error, error) {
-			h, err := p.clients[caller%nodes].Acquire(ctx, scopes[caller], client.Wait(waitTimeout))
+		w := lockWork(r, func(ctx context.Context, caller int) (_ uint64, _ func(context.Context) error, err error) {
+			if r.kind == cold {
+				if scopes[caller], err = scope.Parse(prefix + l.newLockName()); err != nil {
+					return 0, nil, err
+				}
+			}
+			options := []client.Option{client.Wait(waitTimeout)}
+			for _, option := range more {
+				options = append(options, option())
+			}
+			h, err := p.clients[caller%nodes].Acquire(ctx, scopes[caller], options...)
 			if err != nil {
 				return 0, nil, err
 			}

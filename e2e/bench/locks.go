@@ -22,8 +22,11 @@ func lockWork(r row, lock acquire, meters ...meter) *work {
 	witnesses := make([]witness, r.callers)
 	pair := func(ctx context.Context, caller int, hold time.Duration) (time.Duration, error) {
 		w, began := &witnesses[caller], time.Now()
-		if r.kind == queue {
+		switch r.kind {
+		case queue:
 			w = &witnesses[0]
+		case cold: // tokens of different locks have no order
+			w = &witness{}
 		}
 		token, release, err := lock(ctx, caller)
 		if err != nil {

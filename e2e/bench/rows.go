@@ -14,6 +14,7 @@ type kind string
 
 const (
 	pairs    kind = "pairs"    // each caller acquires and releases a scope of its own
+	cold     kind = "cold"     // each caller acquires and releases a new scope each time
 	queue    kind = "queue"    // all callers acquire and release one scope
 	reads    kind = "reads"    // GET through a proxy
 	changes  kind = "changes"  // PUT through a proxy
@@ -58,6 +59,7 @@ func allRows() []row {
 		leaseRow(pairs, 1, targets{rate: least(0.4)}, targets{rate: least(0.7), time: most(1.5)}),
 		leaseRow(pairs, 16, targets{rate: least(0.5)}, targets{rate: least(0.8), time: most(1.3)}),
 		leaseRow(pairs, 128, targets{rate: least(0.8)}, targets{rate: least(1), time: most(1), server: most(0.6)}),
+		coldRow(1, 0.2), coldRow(128, 0.45),
 		leaseRow(queue, 16, targets{}, targets{rate: least(2.5), tail: most(2)}),
 		leaseRow(queue, 128, targets{}, targets{rate: least(1), tail: most(2)}),
 		{kind: renewals, callers: 128, peer: "etcd", contenders: []contender{
@@ -87,6 +89,16 @@ func leaseRow(k kind, callers int, waiting, noWait targets) row {
 		r.contenders = append(r.contenders, contender{name: "redis", prepare: redisLocks})
 	}
 	return r
+}
+
+// coldRow has a job as `forgeyard run` asks for it: under the default policy, and with a lineage.
+func coldRow(callers int, rate float64) row {
+	target := targets{rate: measure.AtLeast(rate)}
+	return row{kind: cold, callers: callers, peer: "etcd", contenders: []contender{
+		{name: "etcd", prepare: etcdLocks},
+		{name: "free", prepare: leases(freeScopes, releaseAndWait), targets: target},
+		{name: "job", prepare: leases(defaultScopes, releaseAndWait, newLineage), targets: target},
+	}}
 }
 
 func proxyRow(k kind, callers int, rate float64) row {
