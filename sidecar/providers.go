@@ -152,7 +152,7 @@ func (c ProviderConfig) isRaw() bool {
 }
 
 func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) proxy.Provider {
-	provider := proxy.Provider{Name: conf.Name, Scopes: scopes, FencingSignature: conf.FencingSignature}
+	provider := proxy.Provider{Name: conf.Name, Scopes: scopes, FencingSignature: conf.FencingSignature, ReuseWithin: conf.ReuseWithin}
 	if len(conf.Networks) > 0 {
 		p.Addf(at+".networks", "%q: are for connect:// providers", conf.Networks)
 	}
@@ -209,6 +209,9 @@ func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderC
 	}
 	if len(conf.Routes) > 0 || conf.CAFile != "" || conf.Profile != "" || len(conf.Aliases) > 0 || conf.OwnAddress || conf.OwnSocket || conf.Intercept || conf.FencingSignature {
 		p.Addf(at+".url", "%q: profile, routes, aliases, own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://", hidePassword(conf.URL))
+	}
+	if conf.ReuseWithin != 0 {
+		p.Addf(at+".reuse_within", "%s: is for http:// and https:// providers", conf.ReuseWithin)
 	}
 	for i, text := range conf.Networks {
 		network, err := netip.ParsePrefix(text)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
@@ -47,6 +48,9 @@ func TestWhatAProviderCannotBeIsRefused(t *testing.T) {
 		`[0].networks[0]: "10.0.0.0": must read address/bits`:                                            {URL: "connect://a:443", Networks: []string{"10.0.0.0"}},
 		`[0].networks: ["10.0.0.0/8"]: are for connect:// providers`:                                     {URL: "https://a", Networks: []string{"10.0.0.0/8"}},
 		`own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://`: {URL: "tcp://a:1", OwnAddress: true},
+		`reuse_within 6s: must be from 0s (off) to 5s`:                                                   {URL: "https://a", ReuseWithin: 6 * time.Second},
+		`reuse_within -1s: must be from 0s (off) to 5s`:                                                  {URL: "https://a", ReuseWithin: -time.Second},
+		`[0].reuse_within: 1s: is for http:// and https:// providers`:                                    {URL: "tcp://a:1", ReuseWithin: time.Second},
 		`[0].own_socket: and own_address: a hold has one of them`:                                        {URL: "https://a", OwnAddress: true, OwnSocket: true},
 		`url "connect://A:443": must read connect://host:port or connect://*.domain:port`:                {URL: "connect://A:443"},
 	} {

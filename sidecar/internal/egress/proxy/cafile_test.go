@@ -39,7 +39,7 @@ func TestEachConnectionTrustsThePresentCAFile(t *testing.T) {
 	var served atomic.Pointer[tls.Certificate]
 	srv := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.Header().Set("Connection", "close") }))
 	srv.TLS = &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) {
-		return &tls.Config{Certificates: []tls.Certificate{*served.Load()}}, nil
+		return &tls.Config{Certificates: []tls.Certificate{*served.Load()}, SessionTicketsDisabled: true}, nil
 	}}
 	srv.StartTLS()
 	t.Cleanup(srv.Close)
@@ -53,7 +53,7 @@ func TestEachConnectionTrustsThePresentCAFile(t *testing.T) {
 	requireAccepted := func(c *tls.Certificate, accepted bool, why string) {
 		t.Helper()
 		served.Store(c)
-		for _, request := range [][2]string{{http.MethodGet, ""}, {http.MethodGet, "a body"}, {http.MethodPost, "plan"}} {
+		for _, request := range requestsOfEachTransport {
 			resp, text := b.send(request[0], "/", request[1])
 			require.Equal(t, accepted, resp.StatusCode == http.StatusOK, "%s: %v: %s", why, request, text)
 			if !accepted {

@@ -41,18 +41,25 @@ type Provider struct {
 	Refusals errorform.Form
 
 	FencingSignature bool // it requires signed tokens
+
+	// ReuseWithin is how long after its last response a connection may carry a mutation of the same
+	// hold that is not safe to retry. 0: never.
+	ReuseWithin time.Duration
 }
 
 // describe names the provider in a message to the caller.
 func (p Provider) describe() string { return "provider " + p.Name + " at " + p.URL.Host }
 
-// Validate checks name and URL.
+// Validate checks the name, the URLs and ReuseWithin.
 func (p Provider) Validate() error {
 	if p.Name == "" || p.Name != url.PathEscape(p.Name) {
 		return fmt.Errorf("name %q: must be a plain path segment", p.Name)
 	}
 	if err := checkBaseURL(p.URL); err != nil {
 		return fmt.Errorf("url %q: %w", p.URL.Redacted(), err)
+	}
+	if p.ReuseWithin < 0 || p.ReuseWithin > maxIdleAge {
+		return fmt.Errorf("reuse_within %s: must be from 0s (off) to %s, such as 100ms", p.ReuseWithin, maxIdleAge)
 	}
 	for i, alias := range p.Aliases {
 		if err := checkBaseURL(alias); err != nil {

@@ -133,27 +133,26 @@ func (f DialFunc) orDefault(d *net.Dialer) DialFunc {
 // dialer makes connections to one provider.
 type dialer struct {
 	connect DialFunc
-	tls     *tls.Config // nil: plain
+	tls     *tlsClient // nil: plain
 }
 
 const dialTimeout = 10 * time.Second
 
-func newDialer(cfg Config) dialer {
-	return dialer{connect: cfg.Dial.orDefault(&net.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)})}
+func newDialer(cfg Config, secure *tlsClient) dialer {
+	return dialer{connect: cfg.Dial.orDefault(&net.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)}), tls: secure}
 }
 
 // dial also completes the TLS handshake, so that its bytes do not count as bytes of the call.
 func (d dialer) dial(ctx context.Context, addr string) (conn net.Conn, raw http1.Socket, err error) {
-	if conn, err = d.connect(ctx, "tcp", addr); err != nil {
+	connect := d.connect
+	if d.tls != nil {
+		connect = d.tls.wrapDial(connect, alpnHTTP1)
+	}
+	if conn, err = connect(ctx, "tcp", addr); err != nil {
 		return nil, nil, err
 	}
-	if raw = conn.(http1.Socket); d.tls == nil {
-		return raw, raw, nil
+	if secure, ok := conn.(*tls.Conn); ok {
+		return conn, secure.NetConn().(http1.Socket), nil
 	}
-	secure := tls.Client(raw, d.tls)
-	if err := secure.HandshakeContext(ctx); err != nil {
-		raw.Close()
-		return nil, nil, err
-	}
-	return secure, raw, nil
+	return conn, conn.(http1.Socket), nil
 }

@@ -14,7 +14,11 @@
 //   - A mutation is sent once. The proxy first reads the whole body and makes the intent
 //     durable, then uses a connection that never retries
 //     (TestFC63_OneReceiptPerEffect). Only a mutation that is safe to retry gets an idle
-//     connection (TestTrap03_WhatIsNotSafeToRepeatMeetsNoIdleConnection).
+//     connection (TestTrap03_WhatIsNotSafeToRepeatMeetsNoIdleConnection), unless its provider
+//     has ReuseWithin. It is then still sent once
+//     (TestTrap03_AMutationOnAReusedConnectionIsSentOnce).
+//   - TLS sessions are resumed, and checked against the present CAs of their provider
+//     (TestTLSSessionsAreResumed, TestAResumedSessionNeedsATrustedCertificate).
 //   - All attempts with one key are one effect, whether the caller or its client library sets
 //     the key (TestTrap23_TheAttemptsOfAClientLibraryAreOneEffect). An effect with an unknown
 //     outcome is sent again only if effect.Again allows it, at the request of the caller, under

@@ -90,8 +90,7 @@ func (s *mutation) writeInterruptedTrailers(h http.Header, err error) {
 
 // dialGRPC opens a separate connection for one call, so that a reset affects no other call.
 func (u *upstream) dialGRPC(ctx context.Context, permit gate.Permit) (client *http.ClientConn, conn *fencedConn, err error) {
-	t := u.newHTTP2Transport()
-	t.DialContext = func(ctx context.Context, _, addr string) (net.Conn, error) {
+	t := u.newHTTP2Transport(func(ctx context.Context, _, addr string) (net.Conn, error) {
 		_, raw, err := dialer{connect: u.dialer.connect}.dial(ctx, addr) // t does TLS
 		if err != nil {
 			return nil, err
@@ -100,7 +99,7 @@ func (u *upstream) dialGRPC(ctx context.Context, permit gate.Permit) (client *ht
 		conn.bindPermit(permit)
 		conn.setStage(stageHandshake)
 		return conn, nil
-	}
+	})
 	if client, err = t.NewClientConn(ctx, u.provider.URL.Scheme, u.address); err != nil {
 		return nil, nil, fmt.Errorf("connect to %s: %w", u.provider.Name, err)
 	}
@@ -108,13 +107,13 @@ func (u *upstream) dialGRPC(ctx context.Context, permit gate.Permit) (client *ht
 }
 
 // newHTTP2Transport returns a transport without a fallback to HTTP/1.
-func (u *upstream) newHTTP2Transport() *http.Transport {
+func (u *upstream) newHTTP2Transport(connect DialFunc) *http.Transport {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP2(u.provider.URL.Scheme == "https")
 	protocols.SetUnencryptedHTTP2(u.provider.URL.Scheme == "http")
-	secure := u.tlsConfig()
-	secure.NextProtos = nil // by protocols
-	return &http.Transport{DisableCompression: true, TLSClientConfig: secure, Protocols: protocols}
+	t := &http.Transport{DisableCompression: true, Protocols: protocols}
+	u.setDial(t, connect, alpnHTTP2)
+	return t
 }
 
 func (u *upstream) readTransportFor(r *http.Request) http.RoundTripper {
@@ -124,8 +123,7 @@ func (u *upstream) readTransportFor(r *http.Request) http.RoundTripper {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.calls == nil {
-		u.calls = u.newHTTP2Transport()
-		u.calls.DialContext = u.readDialer.connect
+		u.calls = u.newHTTP2Transport(u.readDialer.connect)
 		u.calls.IdleConnTimeout = maxIdleAge
 	}
 	return untracedTransport{u.calls}

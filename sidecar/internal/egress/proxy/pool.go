@@ -23,7 +23,8 @@ const (
 // pooledConn is one HTTP/1.1 connection to a provider.
 type pooledConn struct {
 	client      *http1.Conn
-	conn        *fencedConn // nil for reads
+	conn        *fencedConn  // nil for reads
+	lastPermit  *gate.Permit // of its last mutation; nil for reads
 	idleSince   boottime.Instant
 	cancelOnCut func() // removes the callback that closes it at the cut of its last hold; or nil
 }
@@ -48,29 +49,46 @@ type pool struct {
 	sweeping bool
 }
 
-// takeIdle returns the newest connection on which the provider has been silent, or nil.
-func (p *pool) takeIdle() *pooledConn {
+func anyConn(*pooledConn) bool { return true }
+
+// takeIdle returns the newest usable connection, or nil.
+func (p *pool) takeIdle() *pooledConn { return p.takeMatching(anyConn) }
+
+// takeRecent is takeIdle among the connections that one hold has used less than maxAge ago.
+func (p *pool) takeRecent(key ownership.Key, maxAge time.Duration) *pooledConn {
+	now := p.clock.Boot()
+	return p.takeMatching(func(l *pooledConn) bool { return l.lastPermit.Key() == key && now.Sub(l.idleSince) < maxAge })
+}
+
+// takeMatching closes the matching connections that it finds unusable: too old, not silent, or left
+// by a hold that is lost and whose cut is still to come.
+func (p *pool) takeMatching(match func(*pooledConn) bool) *pooledConn {
 	for {
-		l := p.pop()
+		l := p.pop(match)
 		if l == nil {
 			return nil
 		}
-		if p.clock.Boot().Sub(l.idleSince) < maxIdleAge && l.client.Idle() {
+		lost := l.lastPermit != nil && l.lastPermit.CheckRunning() != nil
+		if !lost && p.clock.Boot().Sub(l.idleSince) < maxIdleAge && l.client.Idle() {
 			return l
 		}
 		l.close()
 	}
 }
 
-func (p *pool) pop() *pooledConn {
+// pop removes the newest connection that matches.
+func (p *pool) pop(match func(*pooledConn) bool) *pooledConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.idle) == 0 {
+	i := len(p.idle) - 1
+	for i >= 0 && !match(p.idle[i]) {
+		i--
+	}
+	if i < 0 {
 		return nil
 	}
-	last := len(p.idle) - 1
-	l := p.idle[last]
-	p.idle = slices.Delete(p.idle, last, last+1)
+	l := p.idle[i]
+	p.idle = slices.Delete(p.idle, i, i+1)
 	if l.cancelOnCut != nil {
 		l.cancelOnCut()
 		l.cancelOnCut = nil
@@ -102,14 +120,15 @@ func (p *pool) push(l *pooledConn) bool {
 
 // putFenced is put for the connection of a mutation. The end of the hold that used it last closes
 // it, unless another one has it by then (FC-65).
-func (p *pool) putFenced(l *pooledConn, g *gate.Gate, key ownership.Key) {
+func (p *pool) putFenced(l *pooledConn, g *gate.Gate, permit gate.Permit) {
 	if !l.conn.unbindPermit() {
 		l.close()
 		return
 	}
+	l.lastPermit = &permit
 	var cut atomic.Bool
 	drop := func() { p.closeMatching(func(idle *pooledConn) bool { return idle == l }) }
-	l.cancelOnCut = g.OnCut(key, func() {
+	l.cancelOnCut = g.OnCut(permit.Key(), func() {
 		cut.Store(true)
 		drop()
 	})

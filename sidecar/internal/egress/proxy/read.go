@@ -91,9 +91,9 @@ func (u *upstream) readTransport() http.RoundTripper {
 	defer u.mu.Unlock()
 	if u.pooled == nil {
 		u.pooled = &http.Transport{
-			DialContext: u.dialHangUpTolerant, DisableCompression: true, TLSClientConfig: u.tlsConfig(), MaxIdleConnsPerHost: maxIdle,
-			IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.readTimeout,
+			DisableCompression: true, MaxIdleConnsPerHost: maxIdle, IdleConnTimeout: maxIdleAge, ResponseHeaderTimeout: u.readTimeout,
 		}
+		u.setDial(u.pooled, u.dialHangUpTolerant, alpnHTTP1)
 	}
 	return untracedTransport{u.pooled}
 }

@@ -160,7 +160,7 @@ func (s *mutation) guardConn(conn *fencedConn) {
 
 // sendOnce dials, binds the connection to the permit and sends once.
 func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
-	l, err := s.call.upstream.getConn(s.ctx, s.call.op.Safety)
+	l, err := s.call.upstream.getConn(s.ctx, s.life.Permit.Key(), s.call.op.Safety)
 	if err != nil {
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}
 	}
@@ -238,7 +238,7 @@ func (s *mutation) settleAndRelease(whole bool) {
 		s.guard.Release()
 	}
 	if whole {
-		s.call.upstream.idle.putFenced(s.pooled, s.p.cfg.Gate, s.life.Permit.Key())
+		s.call.upstream.idle.putFenced(s.pooled, s.p.cfg.Gate, s.life.Permit)
 	} else if s.conn != nil {
 		s.conn.reset()
 	}

@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"context"
-	"crypto/tls"
 	"fmt"
 	"net"
 	"net/http"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // upstream sends to one provider. Each mutation is a single attempt on a
@@ -19,7 +19,7 @@ import (
 type upstream struct {
 	provider    Provider
 	address     string
-	caFile      *caFile // nil: the roots never change
+	tls         *tlsClient // nil: plain
 	client      *http1.Client
 	readTimeout time.Duration // until the response to a read begins
 
@@ -32,23 +32,19 @@ type upstream struct {
 }
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
-	u := &upstream{
-		provider: p, address: p.dialAddress(), caFile: newCAFile(p, cfg.Log), client: client, readTimeout: cfg.CallLimit,
-		dialer: newDialer(cfg), readDialer: dialer{connect: cfg.Dial.orDefault(&net.Dialer{})},
+	secure := newTLSClient(p, cfg.Log)
+	return &upstream{
+		provider: p, address: p.dialAddress(), tls: secure, client: client, readTimeout: cfg.CallLimit,
+		dialer: newDialer(cfg, secure), readDialer: dialer{connect: cfg.Dial.orDefault(&net.Dialer{}), tls: secure},
 		idle: pool{clock: cfg.Clock}, idleReads: pool{clock: cfg.Clock},
 	}
-	if p.URL.Scheme == "https" {
-		u.dialer.tls, u.readDialer.tls = u.tlsConfig(), u.tlsConfig()
-	}
-	return u
 }
 
-func (u *upstream) tlsConfig() *tls.Config {
-	c := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: u.provider.Roots, ServerName: u.provider.URL.Hostname(), NextProtos: []string{"http/1.1"}}
-	if u.caFile != nil { // RootCAs cannot change, so the file takes over the verification
-		c.InsecureSkipVerify, c.VerifyConnection = true, u.caFile.verifyConnection
+// setDial makes a transport open its connections with connect, and with the provider's TLS.
+func (u *upstream) setDial(t *http.Transport, connect DialFunc, protocol string) {
+	if t.DialContext = connect; u.tls != nil {
+		t.DialTLSContext = u.tls.wrapDial(connect, protocol)
 	}
-	return c
 }
 
 func (p Provider) dialAddress() string {
@@ -59,13 +55,23 @@ func (p Provider) dialAddress() string {
 	return net.JoinHostPort(p.URL.Hostname(), port)
 }
 
-// getConn reuses an idle connection only for mutations that are safe to retry: on a stale one, an
-// attempt can end Unknown.
-func (u *upstream) getConn(ctx context.Context, safety effect.Safety) (*pooledConn, error) {
-	if safety == effect.Idempotent || safety == effect.ProviderIdempotent {
-		if l := u.idle.takeIdle(); l != nil {
-			return l, nil
-		}
+// takeIdleConn returns an idle connection that a mutation may use, or nil. On a stale one an attempt
+// can end Unknown. So a mutation that is not safe to retry gets one only within Provider.ReuseWithin,
+// and only from its own hold.
+func (u *upstream) takeIdleConn(key ownership.Key, safety effect.Safety) *pooledConn {
+	switch {
+	case safety == effect.Idempotent || safety == effect.ProviderIdempotent:
+		return u.idle.takeIdle()
+	case u.provider.ReuseWithin > 0:
+		return u.idle.takeRecent(key, u.provider.ReuseWithin)
+	}
+	return nil
+}
+
+// getConn returns an idle or a new connection for a mutation of a hold.
+func (u *upstream) getConn(ctx context.Context, key ownership.Key, safety effect.Safety) (*pooledConn, error) {
+	if l := u.takeIdleConn(key, safety); l != nil {
+		return l, nil
 	}
 	conn, raw, err := u.dialer.dial(ctx, u.address)
 	if err != nil {
@@ -77,7 +83,6 @@ func (u *upstream) getConn(ctx context.Context, safety effect.Safety) (*pooledCo
 
 // closeIdle closes the connections that no call uses.
 func (u *upstream) closeIdle() {
-	all := func(*pooledConn) bool { return true }
-	u.idle.closeMatching(all)
-	u.idleReads.closeMatching(all)
+	u.idle.closeMatching(anyConn)
+	u.idleReads.closeMatching(anyConn)
 }
