@@ -32,6 +32,7 @@ type lab struct {
 	newNames atomic.Int64
 
 	product  func() (*product, error)
+	reusing  func() (*product, error)
 	etcd     func() (*etcd, error)
 	redis    func() (*server, error)
 	nginx    func() (*server, error)
@@ -47,7 +48,7 @@ func newLab(ctx context.Context, o options) (l *lab, err error) {
 		return nil, err
 	}
 	l.product, l.etcd, l.provider = once(ctx, l, startProduct), once(ctx, l, startEtcd), once(ctx, l, startProvider)
-	l.redis, l.nginx = once(ctx, l, startRedis), once(ctx, l, startNginx)
+	l.redis, l.nginx, l.reusing = once(ctx, l, startRedis), once(ctx, l, startNginx), once(ctx, l, startReusingSidecar)
 	return l, nil
 }
 

@@ -76,18 +76,32 @@ func startPostgres(ctx context.Context, l *lab) (url string, pid int, err error)
 	return pg.URL("postgres"), pg.PID(), nil
 }
 
-func (p *product) addSidecar(ctx context.Context, l *lab, opts cluster.Options, node string) error {
+// startReusingSidecar returns the same authority with one sidecar that has reuseProvider. The other
+// sidecars lack it, so that -bin can name programs that do not know reuse_within.
+func startReusingSidecar(ctx context.Context, l *lab) (*product, error) {
+	shared, err := l.product()
+	if err != nil {
+		return nil, err
+	}
+	target, _ := l.provider() // the product has started it
+	p := &product{authority: shared.authority, postgres: shared.postgres}
+	return p, p.addSidecar(ctx, l, cluster.Options{Bin: l.bin, Dir: l.dir}, "node-reuse",
+		cluster.Provider{Name: reuseProvider, URL: "https://" + target.tlsAddress, CAFile: target.caFile, ReuseWithin: 100 * time.Millisecond})
+}
+
+func (p *product) addSidecar(ctx context.Context, l *lab, opts cluster.Options, node string, more ...cluster.Provider) error {
 	target, err := l.provider()
 	if err != nil {
 		return err
 	}
 	s, err := cluster.StartSidecar(ctx, opts, p.authority, cluster.SidecarConfig{
-		Node: node, More: l.commonConfig(), Providers: []cluster.Provider{
+		Node: node, More: l.commonConfig(), Providers: append([]cluster.Provider{
 			{Name: providerName, URL: "http://" + target.address},
 			{Name: idempotentProvider, URL: "http://" + target.address, Routes: []map[string]any{
 				{"name": "put", "methods": []string{"PUT"}, "path": "/**", "kind": "mutation", "retry_safety": "idempotent"},
 			}},
-		},
+			{Name: httpsProvider, URL: "https://" + target.tlsAddress, CAFile: target.caFile},
+		}, more...),
 		Session: cluster.Session{TTL: 15 * time.Second, Interval: 3 * time.Second, UncertainAfter: 9 * time.Second, KillGrace: 3 * time.Second, Margin: time.Second},
 	})
 	if err != nil {

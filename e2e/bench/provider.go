@@ -4,37 +4,41 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"net"
 	"net/http"
+	"net/http/httptest"
+	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/identity"
 )
 
 const (
 	providerName = "plans"
 	// idempotentProvider is the same service with a route that may use a connection again.
 	idempotentProvider = "idempotent-plans"
+	httpsProvider      = "https-plans"
+	reuseProvider      = "reuse-plans" // with HTTPS and reuse_within
 	serviceTime        = 2 * time.Millisecond
 	plan               = "plan 1" // the body of a change, and of every answer
 )
 
 // provider is the service behind the proxies. It runs in this process, so its processor time counts as the client's.
 type provider struct {
-	address string
-	served  atomic.Int64
+	address    string
+	tlsAddress string // serves the same with TLS
+	caFile     string // verifies it
+	served     atomic.Int64
 }
 
 func startProvider(_ context.Context, l *lab) (*provider, error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	p := &provider{address: ln.Addr().String()}
-	srv := &http.Server{Handler: p}
-	go srv.Serve(ln)
-	l.atClose(func() { srv.Close() })
-	return p, nil
+	p := &provider{caFile: filepath.Join(l.dir, "provider-ca.pem")}
+	plain, secure := httptest.NewServer(p), httptest.NewTLSServer(p)
+	l.atClose(plain.Close)
+	l.atClose(secure.Close)
+	p.address, p.tlsAddress = plain.Listener.Addr().String(), secure.Listener.Addr().String()
+	return p, identity.WriteRoots(p.caFile, [][]byte{secure.Certificate().Raw})
 }
 
 // ServeHTTP answers after the service time. It refuses a change whose body has not arrived whole.

@@ -12,7 +12,7 @@ import (
 )
 
 // nginxConfig keeps all connections open and logs no request. Its arguments are a folder, the
-// address of the provider, and the address to listen on.
+// address of the provider, the address to listen on, and the provider's address with TLS.
 const nginxConfig = `daemon off;
 worker_processes auto;
 pid %[1]s/nginx.pid;
@@ -26,9 +26,11 @@ http {
 	scgi_temp_path %[1]s/scgi;
 	keepalive_requests 1000000;
 	upstream provider { server %[2]s; keepalive 128; keepalive_requests 1000000; }
+	upstream secure { server %[4]s; keepalive 128; keepalive_requests 1000000; }
 	server {
 		listen %[3]s;
 		location / { proxy_pass http://provider; proxy_http_version 1.1; proxy_set_header Connection ""; }
+		location /https/ { proxy_pass https://secure; proxy_http_version 1.1; proxy_set_header Connection ""; }
 	}
 }
 `
@@ -43,7 +45,7 @@ func startNginx(ctx context.Context, l *lab) (*server, error) {
 		return nil, err
 	}
 	config := filepath.Join(l.dir, "nginx.conf")
-	if err := os.WriteFile(config, fmt.Appendf(nil, nginxConfig, l.dir, target.address, address), 0o600); err != nil {
+	if err := os.WriteFile(config, fmt.Appendf(nil, nginxConfig, l.dir, target.address, address, target.tlsAddress), 0o600); err != nil {
 		return nil, err
 	}
 	program, err := exec.LookPath("nginx")
@@ -54,13 +56,16 @@ func startNginx(ctx context.Context, l *lab) (*server, error) {
 	return l.serve(ctx, address, program, "-c", config, "-e", "stderr")
 }
 
-func throughNginx(_ context.Context, l *lab, r row) (*work, error) {
-	nginx, err := l.nginx()
-	if err != nil {
-		return nil, err
+// throughNginx sends all requests to a location of nginxConfig.
+func throughNginx(location string) func(context.Context, *lab, row) (*work, error) {
+	return func(_ context.Context, l *lab, r row) (*work, error) {
+		nginx, err := l.nginx()
+		if err != nil {
+			return nil, err
+		}
+		target, _ := l.provider() // nginx has started it
+		return target.calls(r, "http://"+nginx.address+location, processes("nginx", nginx.PID())), nil
 	}
-	target, _ := l.provider() // nginx has started it
-	return target.calls(r, "http://"+nginx.address, processes("nginx", nginx.PID())), nil
 }
 
 // throughSidecar sends all requests to a provider under one lease with the default policy.
@@ -69,7 +74,11 @@ func throughSidecar(provider string) func(context.Context, *lab, row) (*work, er
 }
 
 func fencedCalls(ctx context.Context, l *lab, r row, provider string) (*work, error) {
-	p, err := l.product()
+	start := l.product
+	if provider == reuseProvider {
+		start = l.reusing
+	}
+	p, err := start()
 	if err != nil {
 		return nil, err
 	}

@@ -68,6 +68,7 @@ func allRows() []row {
 		}},
 		proxyRow(reads, 1, 0.93), proxyRow(reads, 16, 0.90), proxyRow(reads, 64, 0.75),
 		proxyRow(changes, 1, 0.80), proxyRow(changes, 16, 0.65), proxyRow(changes, 64, 0.50),
+		httpsRow(1, 0.75), httpsRow(64, 0.45),
 		{kind: command, callers: 1, peer: "etcdctl", contenders: []contender{
 			{name: "etcdctl", prepare: etcdctlLock},
 			{name: "forgeyard", prepare: forgeyardRun, targets: targets{duration: most(1)}},
@@ -104,13 +105,22 @@ func coldRow(callers int, rate float64) row {
 func proxyRow(k kind, callers int, rate float64) row {
 	target := targets{rate: measure.AtLeast(rate)}
 	r := row{kind: k, callers: callers, peer: "nginx", contenders: []contender{
-		{name: "nginx", prepare: throughNginx},
+		{name: "nginx", prepare: throughNginx("/")},
 		{name: "forgeyard", prepare: throughSidecar(providerName), targets: target},
 	}}
 	if k == changes {
 		r.contenders = append(r.contenders, contender{name: "idempotent", prepare: throughSidecar(idempotentProvider), targets: target})
 	}
 	return r
+}
+
+// httpsRow has changes to a provider with TLS. Only reused connections have a target.
+func httpsRow(callers int, rate float64) row {
+	return row{kind: changes, callers: callers, peer: "nginx-https", contenders: []contender{
+		{name: "nginx-https", prepare: throughNginx("/https/")},
+		{name: "https", prepare: throughSidecar(httpsProvider)},
+		{name: "https-reuse", prepare: throughSidecar(reuseProvider), targets: targets{rate: measure.AtLeast(rate)}},
+	}}
 }
 
 // selectRows keeps the turns whose names match. With peers, a row that has such a turn keeps its peer too.

@@ -43,6 +43,8 @@ type Provider struct {
 	Profile string   `yaml:"profile,omitempty"` // what is known of its operations
 	Scopes  []string `yaml:"scopes,omitempty"`
 
+	CAFile           string           `yaml:"ca_file,omitempty"`
+	ReuseWithin      time.Duration    `yaml:"reuse_within,omitempty"`
 	FencingSignature bool             `yaml:"fencing_signature,omitempty"`
 	Routes           []map[string]any `yaml:"routes,omitempty"` // as its configuration has them
 }
