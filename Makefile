@@ -54,14 +54,16 @@ tofu: ## Build OpenTofu for the tests with a real Terraform, where there is none
 	@deploy/deps tofu
 
 .PHONY: build
-build: ## Build forgeyard, forgeyard-authority and forgeyard-sidecar into bin/
+build: ## Build forgeyard with its supervisor, forgeyard-authority and forgeyard-sidecar into bin/
 	@mkdir -p $(BIN)
-	$(GO) build $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard
+	$(GO) build $(STAMP) -o $(BIN)/ ./authority/cmd/forgeyard-authority ./sidecar/cmd/forgeyard-sidecar ./sidecar/cmd/forgeyard ./sidecar/cmd/forgeyard-supervisor
+	@# forgeyard uses its supervisor only if others cannot write it. A build without a version also needs equal times.
+	@chmod go-w $(BIN)/forgeyard-supervisor && touch -r $(BIN)/forgeyard $(BIN)/forgeyard-supervisor
 
 .PHONY: install
 install: build ## Install the programs into /usr/bin, with their units and users; starts and restarts nothing (needs root)
 	for service in authority sidecar; do sh deploy/packages/$$service/preinstall.sh; done
-	install -m 0755 $(BIN)/forgeyard $(BIN)/forgeyard-authority $(BIN)/forgeyard-sidecar /usr/bin/
+	install -p -m 0755 $(BIN)/forgeyard $(BIN)/forgeyard-supervisor $(BIN)/forgeyard-authority $(BIN)/forgeyard-sidecar /usr/bin/
 	install -D -m 0644 -t /usr/lib/systemd/system deploy/systemd/forgeyard-authority.service deploy/systemd/forgeyard-sidecar.service
 	sh deploy/packages/authority/postinstall.sh
 

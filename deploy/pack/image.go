@@ -16,7 +16,7 @@ import (
 // user runs the programs in a container. Mounted files must be readable for it.
 const user = 65532
 
-// writeImage writes an image with the three programs and no shell, as a file for
+// writeImage writes an image with the programs and no shell, as a file for
 // `docker load`, `podman load` and skopeo's docker-archive. docs/install.md sets an
 // authority up with it.
 func writeImage(b build, into string) error {

@@ -18,6 +18,10 @@ contents:
     dst: /usr/bin/forgeyard
     expand: true
     file_info: {mode: 0755}
+  - src: ${BIN}/forgeyard-supervisor
+    dst: /usr/bin/forgeyard-supervisor
+    expand: true
+    file_info: {mode: 0755}
   - src: LICENSE
     dst: /usr/share/doc/forgeyard/copyright
     file_info: {mode: 0644}

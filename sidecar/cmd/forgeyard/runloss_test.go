@@ -16,7 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -261,13 +261,16 @@ func TestFC104_KilledInnerSupervisorLeavesNothing(t *testing.T) {
 // `killall -9 forgeyard` leaves nothing either: the process that ends the rest has another name.
 func TestFC104_BothSupervisorsKilledLeaveNothingInACgroup(t *testing.T) {
 	t.Parallel()
-	w := needCgroup(t)
+	killBothSupervisors(t, needCgroup(t))
+}
+
+func killBothSupervisors(t *testing.T, w way) {
 	s := sidecartest.Start(t, slow())
 	p := w.start(t, s.Socket, nil, stubborn()...)
 	pids := p.pids()
 	watcher := slices.DeleteFunc(childrenOf(t, p.cmd.Process.Pid), func(pid int) bool { return pid == parentOf(t, pids["command"]) })
 	require.Len(t, watcher, 1)
-	require.Eventually(t, func() bool { return nameOf(t, watcher[0]) == wrap.WatchName }, patience, time.Millisecond)
+	require.Eventually(t, func() bool { return nameOf(t, watcher[0]) == runsupervisor.WatchCommand }, patience, time.Millisecond)
 	supervisors := []int{p.cmd.Process.Pid, parentOf(t, pids["command"])}
 	for _, signal := range []unix.Signal{unix.SIGSTOP, unix.SIGKILL} { // so that none of the two acts upon the other's end
 		for _, pid := range supervisors {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -27,7 +28,7 @@ func WithExitReporting(a *cli.App, cmd *cobra.Command) *cobra.Command {
 		if exit.Text != "" {
 			joblog.Of(a.Process).Failure(cmd.CommandPath(), exit.Text)
 		}
-		if exit.Code == cli.ExitInterrupted && slices.ContainsFunc(standardFiles(), supervise.InForeground) {
+		if exit.Code == cli.ExitInterrupted && slices.ContainsFunc(runsupervisor.StandardFiles(), supervise.InForeground) {
 			exit.Die = supervise.DieOfInterrupt
 		}
 		return err
