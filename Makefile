@@ -222,7 +222,7 @@ $(BENCH)/etcdctl:
 bench: bench-peers bench-scale ## All figures of docs/internals/benchmarks.md, as Markdown
 
 .PHONY: bench-peers
-bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx: 8 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
+bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx: 10 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
 	@deploy/deps install bench
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) $(ARGS)
 
@@ -238,14 +238,14 @@ bench-parts: build ## Go benchmarks of node, gate, journal and engine, and the p
 	FORGEYARD_BIN=$(BIN) $(ALONE) $(GO) test -run '^$$' -bench . -timeout 30m ./e2e/suites/dashboard
 
 .PHONY: bench-check
-bench-check: build $(BENCH)/bench $(BENCH)/etcd ## Fail if a lease takes 30 % more CPU time than e2e/bench/ratios.json says
-	@deploy/deps install test
+bench-check: build $(BENCH)/bench $(BENCH)/etcd ## Fail if a lease or a change through the proxy takes 30 % more CPU time than e2e/bench/ratios.json says
+	@deploy/deps install bench
 	@$(GO) -C e2e/bench test -vet=off ./...
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) -seconds 1 -check $(RATIOS)
 
 .PHONY: bench-record
 bench-record: build $(BENCH)/bench $(BENCH)/etcd ## Measure the ratios of bench-check again, on a quiet machine
-	@deploy/deps install test
+	@deploy/deps install bench
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) -seconds 1 -record $(RATIOS)
 
 .PHONY: packages
