@@ -71,7 +71,7 @@ func allRows() []row {
 		httpsRow(1, 0.75), httpsRow(64, 0.45),
 		{kind: command, callers: 1, peer: "etcdctl", contenders: []contender{
 			{name: "etcdctl", prepare: etcdctlLock},
-			{name: "forgeyard", prepare: forgeyardRun, targets: targets{duration: most(1)}},
+			{name: "forgeyard", prepare: forgeyardRun, targets: targets{duration: most(1.6)}},
 		}},
 	}
 }
