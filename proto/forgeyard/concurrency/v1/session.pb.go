@@ -1935,7 +1935,7 @@ type Acquire struct {
 	FormerRequest string               `protobuf:"bytes,1011,opt,name=former_request,json=formerRequest,proto3" json:"former_request,omitempty"` // under which the job was queued before; it proves waited
 	MissedTurn    bool                 `protobuf:"varint,1012,opt,name=missed_turn,json=missedTurn,proto3" json:"missed_turn,omitempty"`         // the job has left a grant unclaimed, so waited gives it no queue position
 	Confined      bool                 `protobuf:"varint,1040,opt,name=confined,proto3" json:"confined,omitempty"`                               // as in HoldRequest; an older authority has no policy that asks for it
-	Enclosed      bool                 `protobuf:"varint,1045,opt,name=enclosed,proto3" json:"enclosed,omitempty"`                               // with any: its job runs inside another hold, which may have the same lineage
+	Enclosed      bool                 `protobuf:"varint,1045,opt,name=enclosed,proto3" json:"enclosed,omitempty"`                               // with any: its job runs inside the hold of a device, which may have the same lineage
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
