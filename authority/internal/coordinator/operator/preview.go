@@ -49,9 +49,13 @@ func (c *Coordinator) Preview(_ context.Context, p access.Person, r Preview) (po
 	for _, a := range wanted.Asks {
 		err = cmp.Or(err, c.core.CheckScopeListed(a.Scope, mayRead))
 	}
-	var invalid *policy.InvalidError
-	if errors.As(err, &invalid) {
-		return found, &input.Error{Field: invalid.Field, Value: input.Clip(invalid.Value), Problem: invalid.Allowed}
+	return found, translatePolicyError(err)
+}
+
+// translatePolicyError turns the rejection by a policy into an error of the input.
+func translatePolicyError(err error) error {
+	if invalid, ok := errors.AsType[*policy.InvalidError](err); ok {
+		return &input.Error{Field: invalid.Field, Value: input.Clip(invalid.Value), Problem: invalid.Allowed}
 	}
-	return found, err
+	return err
 }

@@ -63,7 +63,8 @@ func (c *Coordinator) checkReservation(p access.Person, r Promise) (want reserva
 	if err := checkMayReserve(p, want, hidden); err != nil {
 		return want, on, err
 	}
-	return want, on, c.core.CheckPatternListed(want.On, func(entry string) bool { return p.MayOn(access.Read, entry) == nil })
+	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
+	return want, on, translatePolicyError(c.core.CheckPatternListed(want.On, mayRead))
 }
 
 func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {
