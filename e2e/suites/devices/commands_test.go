@@ -113,5 +113,6 @@ forgeyard release`)
 	require.NoError(t, err)
 	require.Equal(t, "it's new\nP8-1\nP8-2 none\n", string(out))
 	l.awaitStates("drained free")
+	l.await("the drained device is reset too", func() bool { return len(l.resets()) > 1 })
 	require.ElementsMatch(t, []string{"P8-1", "P8-2"}, l.resets())
 }

@@ -77,7 +77,7 @@ func (n *newcomer) openShell() *shell {
 	require.NoError(t, err)
 	s := &shell{t: t, checkout: shortdir.New(t)} // sockets are made below it
 	require.NoError(t, os.Mkdir(s.checkout+"/bin", 0o700))
-	for _, name := range []string{"forgeyard", "forgeyard-authority", "forgeyard-sidecar", "demo"} {
+	for _, name := range []string{"forgeyard", "forgeyard-authority", "forgeyard-sidecar", "forgeyard-supervisor", "demo"} {
 		require.NoError(t, os.Symlink(filepath.Join(bin, name), filepath.Join(s.checkout, "bin", name)))
 	}
 	input, keyboard, err := os.Pipe()
