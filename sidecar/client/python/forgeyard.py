@@ -359,7 +359,8 @@ class Hold:
         elif not self._releasing:
             detail = "the hard deadline passed without a confirmation"
             if now < self._uncertain_at:  # renewed in time, so the lease has reached a limit of its own
-                detail = "it has reached its end time: " + self._event.get("ends_why", "held for as long as the policy allows")
+                limit = self._event.get("ends_why", "held for as long as the policy allows")
+                detail = "it has reached its end time: " + limit
             self._end(self._build_loss({"reason": "expired", "detail": detail}))
         self._close()
 
