@@ -83,6 +83,7 @@ const (
 func unsimulated() []struct{ guard, why string } {
 	return []struct{ guard, why string }{
 		{"I3: a reference names the epoch too (FC-10)", "an id names one lease, unless a restore lets it be granted again while a message about it is on its way (TestFC10_ReleaseOfAnOldLeaseLeavesTheNewOne)"},
+		{"FC-107: a decision on memory proves that its lineages hold nothing", "the simulated store has no record cache (TestFC107_ALeaseOfTheLineageFailsTheProof)"},
 		{"a stepped clock ends no reservation", "the clock of a simulated replica is right, so it disagrees too (TestTheStoreClockIsTrustedOnlyIfItAgreesAndWasNotStepped)"},
 		{"I3: force release names the epoch that was seen (FC-84)", "any lease that is released by force drains safely, also the wrong one (TestFC84_ForceReleaseRepeatsAndConflicts)"},
 		{"I5: a session keeps the lock delay that its sidecar was told (DESIGN 4.8)", "all replicas have the same lock delay (TestALowerLockDelayIsForNewSessionsOnly)"},
