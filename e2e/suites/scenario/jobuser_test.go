@@ -121,7 +121,7 @@ func TestATenantListsItsScopes(t *testing.T) {
 	for _, scopes := range []string{"acme/environment:prdo", "acme/environment:preview-7 --scope acme/environment:prdo"} {
 		require.Contains(t, run(117, "--wait 1h --scope "+scopes+" true"), `"acme/environment:prdo": is not listed in policy.scopes; did you mean `+prod+"?")
 	}
-	for _, command := range []string{"preview acme/environment:prdo", "freeze acme/environment:prd* --until 1h --reason typo", "drain acme/environment:prdo --reason typo"} {
+	for _, command := range []string{"preview acme/environment:prdo", "freeze acme/environment:prd* --until 1h --reason typo", "drain acme/environment:prdo --cause other --reason typo"} {
 		code, said := b.forgeyard(s, strings.Fields("concurrency "+command)...)
 		require.Equal(t, 1, code, said)
 		require.Contains(t, said, "did you mean "+prod)
