@@ -32,7 +32,7 @@ func TestUsersTextStaysInItsCodeBlock(t *testing.T) {
 	ev := &event{}
 	ev.line.Scope = m.Scope
 	for _, got := range []string{m.toSlack().Text, summarizeForSlack(m, slices.Repeat([]*event{ev}, 11), "").Text} {
-		require.Regexp(t, "^(`[^`\n]+` was|11 scopes were) force-released\n```\n([A-Za-z][^`\n]+\n)+```$", got)
+		require.Regexp(t, "^(`[^`\n]+` was force-released|Scopes were force-released 11 times)\n```\n([A-Za-z][^`\n]+\n)+```$", got)
 		require.False(t, strings.ContainsAny(got, "@<>&\u202e\r"), got)
 		require.Less(t, len([]rune(got)), 4000)
 	}

@@ -169,11 +169,11 @@ func describeHowScopeReopens(unsettled []lease.Lease) string {
 	for _, l := range unsettled {
 		if l.Accounted && l.Unknown > 0 {
 			return fmt.Sprintf("Node %s has reported effects with an unknown outcome: %d. "+
-				"An operator must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
+				"A person must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
 		}
 	}
 	return "The end of a lease is no proof that its effects stopped. " +
-		"If its node reconnects and reports a response to every call, the scope reopens by itself."
+		"When its node comes back and every call was answered, the scope reopens by itself."
 }
 
 func adviseBlocked(x Explanation) []string {
@@ -181,8 +181,8 @@ func adviseBlocked(x Explanation) []string {
 		"The scope is blocked for reconciliation: " + x.Reason + ".",
 		describeHowScopeReopens(x.Unsettled),
 		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
-		"Claim it, check the provider, and record the outcome: " + reconcileCommandLine(x),
-		"Only if no check is possible: " + forceReleaseCommandLine(x, x.Epoch, true),
+		"Claim it, look at the provider, say what you saw: " + reconcileCommandLine(x),
+		"Only if nobody can look any more: " + forceReleaseCommandLine(x, x.Epoch, true),
 	}
 }
 
