@@ -19,8 +19,8 @@ type Forecast struct {
 // patternRule is a rule for the pattern that an operator has typed.
 type patternRule func(domain.State, domain.Facts, domain.Pattern) (domain.Change, error)
 
-// forecast describes the domain that covers the pattern afterwards, or with inner all inside it.
-func (s *Service) forecast(ctx context.Context, p access.Person, text string, inner bool, decide patternRule) (out Forecast, _ error) {
+// forecastRule describes the domain that covers the pattern afterwards, or with inner all inside it.
+func (s *Service) forecastRule(ctx context.Context, p access.Person, text string, inner bool, decide patternRule) (out Forecast, _ error) {
 	pattern, err := parseAdminPattern(p, text)
 	if err != nil {
 		return out, err
@@ -55,7 +55,7 @@ const handoverSteps = 3
 // ForecastHandover is the dry run of Handover, up to the time when no lease is left. It stops before
 // that if another standby has to be dismissed first, because that needs its response.
 func (s *Service) ForecastHandover(ctx context.Context, p access.Person, w HandoverWish) (Forecast, error) {
-	return s.forecast(ctx, p, w.Pattern, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
+	return s.forecastRule(ctx, p, w.Pattern, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		want := domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal(), IgnorePolicies: true}
 		ch, err := state.BeginHandover(f, want)
 		if r, _ := state.Row(pattern); err == nil && r.Handover.To == "" {
@@ -70,28 +70,28 @@ func (s *Service) ForecastHandover(ctx context.Context, p access.Person, w Hando
 
 // ForecastCancelHandover is the dry run of CancelHandover.
 func (s *Service) ForecastCancelHandover(ctx context.Context, p access.Person, text string) (Forecast, error) {
-	return s.forecast(ctx, p, text, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
+	return s.forecastRule(ctx, p, text, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.CancelHandover(f, pattern, p.Principal())
 	})
 }
 
 // ForecastNameStandby is the dry run of NameStandby.
 func (s *Service) ForecastNameStandby(ctx context.Context, p access.Person, w Wish) (Forecast, error) {
-	return s.forecast(ctx, p, w.Pattern, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
+	return s.forecastRule(ctx, p, w.Pattern, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.NameStandby(f, domain.Wanted{Pattern: pattern, Site: w.Site, By: p.Principal()})
 	})
 }
 
 // ForecastDismissStandby is the dry run of DismissStandby.
 func (s *Service) ForecastDismissStandby(ctx context.Context, p access.Person, text string) (Forecast, error) {
-	return s.forecast(ctx, p, text, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
+	return s.forecastRule(ctx, p, text, false, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.Dismiss(f, pattern, p.Principal(), "")
 	})
 }
 
 // ForecastOpen is the dry run of Open.
 func (s *Service) ForecastOpen(ctx context.Context, p access.Person, o Opening) (Forecast, error) {
-	return s.forecast(ctx, p, o.Pattern, true, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
+	return s.forecastRule(ctx, p, o.Pattern, true, func(state domain.State, f domain.Facts, pattern domain.Pattern) (domain.Change, error) {
 		return state.Open(f, domain.Opening{Pattern: pattern, Scopes: o.Scopes, Keys: o.Keys, By: p.Principal()})
 	})
 }

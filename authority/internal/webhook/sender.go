@@ -113,14 +113,14 @@ func (s *Sender) Run(ctx context.Context) {
 	var loops sync.WaitGroup
 	defer loops.Wait()
 	loops.Go(func() {
-		s.poll(ctx, overdueEvery/3, s.cfg.Log, func() (bool, error) { return false, s.recordOverdueLeases(ctx, s.currentEndpoints()) })
+		s.repeatStep(ctx, overdueEvery/3, s.cfg.Log, func() (bool, error) { return false, s.recordOverdueLeases(ctx, s.currentEndpoints()) })
 	})
 	for ctx.Err() == nil {
 		// The loops of former endpoints may still end an attempt. Their claims exclude the new loops.
 		current, stop := context.WithCancel(ctx)
 		for _, to := range s.currentEndpoints() {
 			loops.Go(func() {
-				s.poll(current, pollEvery, s.cfg.Log.With(zap.String("webhook", to.name)), func() (bool, error) { return s.deliverNext(ctx, to) })
+				s.repeatStep(current, pollEvery, s.cfg.Log.With(zap.String("webhook", to.name)), func() (bool, error) { return s.deliverNext(ctx, to) })
 			})
 		}
 		select {
@@ -131,8 +131,8 @@ func (s *Sender) Run(ctx context.Context) {
 	}
 }
 
-// poll calls step at an interval, and at once while it reports more work.
-func (s *Sender) poll(ctx context.Context, every time.Duration, log *zap.Logger, step func() (more bool, err error)) {
+// repeatStep calls step at an interval, and at once while it reports more work.
+func (s *Sender) repeatStep(ctx context.Context, every time.Duration, log *zap.Logger, step func() (more bool, err error)) {
 	for failing := false; ctx.Err() == nil; {
 		more, err := step()
 		if err != nil && !failing && ctx.Err() == nil {

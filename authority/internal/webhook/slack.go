@@ -29,7 +29,7 @@ type slackMessage struct {
 // off, but it looks for neither in code.
 func (m *message) toSlack() slackMessage {
 	var b strings.Builder
-	fmt.Fprintf(&b, "`%s` %s\n```\n", sanitizeForChat(m.Scope), m.headline())
+	fmt.Fprintf(&b, "`%s` %s\n```\n", sanitizeForChat(m.Scope), m.formatHeadline())
 	addRow := func(label, value string) {
 		if value != "" {
 			fmt.Fprintf(&b, "%-8s %s\n", label+":", sanitizeForChat(value))
@@ -37,7 +37,7 @@ func (m *message) toSlack() slackMessage {
 	}
 	addRow("Cause", m.Cause)
 	if m.Holder != nil {
-		addRow("Holder", m.Holder.describe())
+		addRow("Holder", m.Holder.formatName())
 	}
 	if m.Actor != lease.Authority {
 		addRow("Actor", m.Actor)
@@ -75,7 +75,7 @@ func formatLink(page string) string {
 	return "\n<" + page + "|Open in Forgeyard>"
 }
 
-func (m *message) headline() string {
+func (m *message) formatHeadline() string {
 	switch m.Type {
 	case eventOverdue:
 		return "is held far longer than usual"
@@ -85,7 +85,7 @@ func (m *message) headline() string {
 	return "was " + m.Type
 }
 
-func (j job) describe() string {
+func (j job) formatName() string {
 	text := j.Name
 	if j.Node != "" {
 		text += " on " + j.Node

@@ -56,14 +56,14 @@ func (c *Coordinator) newForecaster(ctx context.Context, p access.Person, scopes
 	return &forecaster{DryRun: before.Clone(), before: before, scopes: scopes, view: ViewOf(p), policy: policy}, nil
 }
 
-// branch returns a forecaster for another course of events from here on.
-func (f forecaster) branch() *forecaster {
+// cloneForecaster returns a forecaster for another course of events from here on.
+func (f forecaster) cloneForecaster() *forecaster {
 	f.DryRun = f.Clone()
 	return &f
 }
 
-// decide runs the actions of the decision, and notes those that the rules reject.
-func (f *forecaster) decide(actions ...decide.Action) error {
+// runDecision runs the actions of the decision, and notes those that the rules reject.
+func (f *forecaster) runDecision(actions ...decide.Action) error {
 	results, err := f.Run(actions...)
 	for _, r := range results {
 		f.noteIfRejected(r.Answer)
@@ -80,7 +80,7 @@ func (f *forecaster) noteIfRejected(a lease.Answer) {
 	}
 }
 
-func (f *forecaster) forecast() Forecast {
+func (f *forecaster) buildForecast() Forecast {
 	out := Forecast{Rejections: f.rejections, Partial: f.Partial}
 	f.compareScopes(&out)
 	f.compareLeases(&out)

@@ -47,12 +47,12 @@ func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person,
 	}
 	a := results[0].Answer
 	if f.noteIfRejected(a); a.Code == lease.IsDraining {
-		unclean := f.branch()
+		unclean := f.cloneForecaster()
 		out.Within = a.Lease.DrainUntil.Add(max(f.policy(s).LockDelay, f.Session(a.Lease.Session).LockDelay)).Sub(c.StoreNow())
 		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
-		out.Unclean = new(unclean.forecast())
+		out.Unclean = new(unclean.buildForecast())
 	}
-	out.Forecast = f.forecast()
+	out.Forecast = f.buildForecast()
 	return out, err
 }
 
@@ -85,7 +85,7 @@ func (c *Coordinator) ForecastRevokeNode(ctx context.Context, p access.Person, n
 	}
 	out.Within = results[0].Answer.RetryAfter
 	err = errors.Join(f.Settle(), f.Advance(out.Within+c.cfg.Policies.LongestDelay(), n.Session.ID))
-	out.Forecast = f.forecast()
+	out.Forecast = f.buildForecast()
 	return out, err
 }
 

@@ -22,8 +22,8 @@ func (c *Coordinator) forecastActions(ctx context.Context, p access.Person, scop
 	if err != nil {
 		return Forecast{}, err
 	}
-	err = f.decide(actions...)
-	return f.forecast(), err
+	err = f.runDecision(actions...)
+	return f.buildForecast(), err
 }
 
 // ForecastReopen is the dry run of Reopen for a user who gives every call an outcome, and waits for no
@@ -52,8 +52,8 @@ func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, close
 			actions = append(actions, cmd.Action)
 		}
 	}
-	err = f.decide(actions...)
-	return f.forecast(), err
+	err = f.runDecision(actions...)
+	return f.buildForecast(), err
 }
 
 // ForecastPrioritize is the dry run of Prioritize.
@@ -69,8 +69,8 @@ func (c *Coordinator) ForecastPrioritize(ctx context.Context, p access.Person, r
 	if err != nil {
 		return Forecast{}, err
 	}
-	err = f.decide(decide.Prioritize(decide.NewPriority{Request: w.ID, Scopes: w.Scopes(), Priority: priority, Actor: p.Principal(), Reason: previewText}))
-	return f.forecast(), err
+	err = f.runDecision(decide.Prioritize(decide.NewPriority{Request: w.ID, Scopes: w.Scopes(), Priority: priority, Actor: p.Principal(), Reason: previewText}))
+	return f.buildForecast(), err
 }
 
 // ForecastReservation is the dry run of CreateReservation. It shows the moment of the decision, also if
