@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
-	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -163,7 +162,7 @@ func findSimilarScope(b *overview.Board, q search) (best *overview.Scope) {
 	least := min(len(wanted)/4, 2) + 1
 	for s := range b.Scopes {
 		name := strings.ToLower(s.Scope.Name())
-		distance := words.Distance(wanted, name[:min(len(name), len(wanted))])
+		distance := typed.EditDistance(wanted, name[:min(len(name), len(wanted))])
 		if distance < least || distance == least && best != nil && s.Compare(best) < 0 {
 			best, least = s, distance
 		}

@@ -104,23 +104,3 @@ func Sentence(text string) string {
 	}
 	return string(first) + strings.TrimSuffix(text[size:], ".") + "."
 }
-
-// Distance counts the letters that must be added, removed or replaced to make one text of the
-// other.
-func Distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		replaced := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			if a[i] != b[j] {
-				replaced++
-			}
-			replaced, row[j+1] = row[j+1], min(replaced, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
-}

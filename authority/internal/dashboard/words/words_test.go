@@ -27,6 +27,4 @@ func TestWords(t *testing.T) {
 	} {
 		require.Equal(t, c[0], c[1])
 	}
-	require.Equal(t, 1, words.Distance("payements", "payments"))
-	require.Equal(t, 3, words.Distance("kitten", "sitting"))
 }
