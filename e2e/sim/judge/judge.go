@@ -50,6 +50,7 @@ type Grant struct {
 	judge      *Judge
 	number     int    // among the grants of its scope
 	successor  *Grant // the next grant of one of its slots
+	handedOnBy *Grant // whose traces it has taken over
 	lost       Places // that know nothing of it any more
 	excused    bool   // nobody has to check what it leaves
 	undone     bool   // a recovery has left it out

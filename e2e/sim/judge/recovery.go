@@ -39,6 +39,11 @@ func (j *Judge) undoGrant(g *Grant) {
 	}
 	of.all = slices.DeleteFunc(of.all, func(other *Grant) bool { return other == g })
 	of.undone = append(of.undone, g)
+	for i, t := range of.traces {
+		if t.under == g && g.handedOnBy != nil {
+			of.traces[i].under = g.handedOnBy
+		}
+	}
 	for _, slot := range g.lease.Slots {
 		delete(of.last, slot)
 	}

@@ -62,7 +62,7 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 		switch {
 		case t.under.excused || t.under.lost == everywhere || slices.Contains(g.of.held, t.under):
 		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
-			g.of.traces[i].under = g
+			g.of.traces[i].under, g.handedOnBy = g, t.under
 		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:
 			j.Break("I6", "%s is granted, and nobody knows the outcome of an effect under %s", g, t.under)
