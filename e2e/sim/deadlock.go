@@ -99,7 +99,7 @@ func (g *waitGraph) findObstacles(j *machine.Job) (stuck []bool) {
 		}
 		return stuck
 	case len(j.Plan().Any) > 0:
-		return []bool{slices.ContainsFunc(j.Plan().Any, func(model string) bool { return g.lacksDevices(j, model) })}
+		return []bool{g.lacksDevices(j)}
 	}
 	for _, name := range j.Plan().Scopes {
 		stuck = append(stuck, g.findScopeObstacles(j, name)...)
@@ -107,13 +107,38 @@ func (g *waitGraph) findObstacles(j *machine.Job) (stuck []bool) {
 	return stuck
 }
 
-// lacksDevices reports whether too few devices of a model are left for a job, beside those that are stuck.
-func (g *waitGraph) lacksDevices(j *machine.Job, model string) bool {
-	left := slices.DeleteFunc(g.site.Devices(model), func(name string) bool {
-		obstacles := g.findScopeObstacles(j, name)
-		return len(obstacles) > 0 && !slices.Contains(obstacles, false)
-	})
-	return len(left) < len(slices.DeleteFunc(slices.Clone(j.Plan().Any), func(other string) bool { return other != model }))
+// lacksDevices reports whether a job needs a device whose holders are stuck, or one that only a stuck
+// handover keeps from it. As with a set of named scopes, the handover counts once no busy device is missing.
+func (g *waitGraph) lacksDevices(j *machine.Job) bool {
+	needed := map[string]int{}
+	for _, model := range j.Plan().Any {
+		needed[model]++
+	}
+	needsBusy, needsHeldBack := false, false
+	for model, n := range needed {
+		free, busy, heldBack := g.countDevices(j, model)
+		if free+busy+heldBack < n {
+			return true
+		}
+		needsBusy, needsHeldBack = needsBusy || free+heldBack < n, needsHeldBack || free+busy < n
+	}
+	return needsHeldBack && !needsBusy
+}
+
+// countDevices counts the devices of a model without an obstacle, with one that can end, and with a
+// stuck handover as their only one.
+func (g *waitGraph) countDevices(j *machine.Job, model string) (free, busy, heldBack int) {
+	for _, name := range g.site.Devices(model) {
+		switch obstacles := g.findScopeObstacles(j, name); {
+		case len(obstacles) == 0:
+			free++
+		case slices.Contains(obstacles, false):
+			busy++
+		case len(obstacles) == len(g.findHandoverObstacle(domain.Pattern(site.Scope(name).String()))):
+			heldBack++
+		}
+	}
+	return free, busy, heldBack
 }
 
 func (g *waitGraph) findScopeObstacles(j *machine.Job, name string) (stuck []bool) {

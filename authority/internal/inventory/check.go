@@ -118,3 +118,15 @@ func (r Rules) FindBlockingDevice(inv *Inventory) waitqueue.BlockingDeviceFunc {
 		return blocking
 	}
 }
+
+// ListAwaitedScopes returns the scopes whose holders w may wait for: those that it names, and each
+// device with the labels that it asks for.
+func (inv *Inventory) ListAwaitedScopes(w waitqueue.Waiter) []scope.Scope {
+	out := w.Scopes()
+	for _, d := range inv.Pool(w.Asks[0].Scope) {
+		if slices.ContainsFunc(w.Devices, func(a waitqueue.DeviceAsk) bool { return d.Labels.Contains(a.Labels) }) {
+			out = append(out, d.Scope)
+		}
+	}
+	return out
+}

@@ -26,7 +26,7 @@ func (t *maintenanceRound) promoteFinishingRequests(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return t.runCommands(ctx, decide.PromoteFinishing(t.domains, waiting, underKeys, held))
+	return t.runCommands(ctx, decide.PromoteFinishing(t.domains, t.core.Inventory(), waiting, underKeys, held))
 }
 
 // listRequestsUnderKeys lists the waiting requests of the nodes that execute an idempotency key for which

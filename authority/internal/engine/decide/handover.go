@@ -3,6 +3,7 @@ package decide
 import (
 	"slices"
 
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -50,10 +51,10 @@ func (s *txState) markFinishing(w waitqueue.Waiter) waitqueue.Waiter {
 // Those are the requests that were queued before it began, and those of operations outside the domain
 // that hold what a holder inside waits for. waiting and held are those of store.Queues.Ring.
 // underKeys are requests that may belong to the execution of an idempotency key that it waits for.
-func PromoteFinishing(m *domain.Map, waiting, underKeys []waitqueue.Waiter, held []lease.Lease) (out []Command) {
+func PromoteFinishing(m *domain.Map, devices *inventory.Inventory, waiting, underKeys []waitqueue.Waiter, held []lease.Lease) (out []Command) {
 	heldBack := map[string]bool{}
 	for _, w := range underKeys {
-		heldBack[w.ID] = slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return isBeingHandedOver(m, a.Scope) })
+		heldBack[w.ID] = slices.ContainsFunc(devices.ListAwaitedScopes(w), func(sc scope.Scope) bool { return isBeingHandedOver(m, sc) })
 	}
 	waiting = slices.Concat(waiting, underKeys)
 	byLineage := map[string][]lease.Lease{}
@@ -65,7 +66,7 @@ func PromoteFinishing(m *domain.Map, waiting, underKeys []waitqueue.Waiter, held
 		blocks := func(l lease.Lease) bool {
 			return operationOf(w).holds(l) && (wanted[l.Scope] || isBeingHandedOver(m, l.Scope))
 		}
-		goesFirst := (w.Continues || w.Finishing) && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return wanted[a.Scope] })
+		goesFirst := (w.Continues || w.Finishing) && slices.ContainsFunc(devices.ListAwaitedScopes(w), func(sc scope.Scope) bool { return wanted[sc] })
 		return heldBack[w.ID] || goesFirst || slices.ContainsFunc(lease.Wholes(w.Lineage), func(whole string) bool { return slices.ContainsFunc(byLineage[whole], blocks) })
 	}
 	for found, more := map[string]bool{}, true; more; {
@@ -75,8 +76,8 @@ func PromoteFinishing(m *domain.Map, waiting, underKeys []waitqueue.Waiter, held
 				continue
 			}
 			found[w.ID], more = true, true
-			for _, a := range w.Asks {
-				wanted[a.Scope] = true
+			for _, sc := range devices.ListAwaitedScopes(w) {
+				wanted[sc] = true
 			}
 			if !w.Finishing {
 				out = append(out, Command{Action: promoteWaiter(w)})
