@@ -53,6 +53,7 @@ type Engine interface {
 	Domains() *domaincache.Cache
 	Cut(ctx context.Context, why string) error
 	History() engine.History
+	CheckReadsComplete(ctx context.Context, since engine.History) error
 	StoreNow() time.Time
 	KeptUntil() time.Time
 }

@@ -54,7 +54,8 @@ type History struct {
 	// generations with an equal LostAt belong to one history without a gap. Never compare it for order.
 	LostAt time.Time
 
-	ShortLoss ShortLoss // the last one that this replica has declared
+	ShortLoss     ShortLoss // the last one that this replica has declared
+	MayLackLeases bool      // a node may still use one that the store has lost
 }
 
 // ShortLoss is a failover that counts as a data loss only because a replica was missing. The logs of the
@@ -71,10 +72,24 @@ func (e *Engine) History() History {
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
 	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure, LostAt: h.lostAt, ShortLoss: h.shortLoss}
+	pause := h.watch.Pause(at)
+	out.MayLackLeases = pause.Whole && pause.Cut < h.longest
 	if out.Pause > 0 {
 		out.PauseCause = h.cause
 	}
 	return out
+}
+
+// CheckReadsComplete fails if the reads since a snapshot may have missed a lease that a node still uses:
+// the database has failed over meanwhile, or the pause after a data loss had not ended. It writes to the store.
+func (e *Engine) CheckReadsComplete(ctx context.Context, since History) error {
+	if err := e.Renew(ctx); err != nil {
+		return err
+	}
+	if since.MayLackLeases || e.History().Generation != since.Generation {
+		return errors.New("the database may have lost leases in a restore or a failover")
+	}
+	return nil
 }
 
 func (e *Engine) highestGeneration() epoch.Generation {

@@ -17,7 +17,11 @@ const maxNamedDelegations = 10
 // recallForReservation recalls the delegations under the reservation, freeze or drain that a has made. It
 // adds a warning to a if nodes may still grant some of these scopes.
 func (c *Coordinator) recallForReservation(ctx context.Context, a lease.Answer) lease.Answer {
+	before := c.cfg.Engine.History()
 	left, err := c.core.RecallAndWait(ctx, a.Reservation.On, "the scope is "+a.Reservation.String())
+	if err == nil && c.cfg.Policies.HasDelegated() {
+		err = c.cfg.Engine.CheckReadsComplete(ctx, before)
+	}
 	var warning string
 	switch {
 	case err != nil:
