@@ -88,6 +88,8 @@ func (a *authority) Apply(m Move) decision {
 		a.dump = new(a.db.Snapshot())
 	case Restore:
 		a.restore(memory.Dump)
+	case FailOver:
+		a.restore(memory.Failover)
 	case RestoreUnmarked:
 		a.restore(memory.FileCopy)
 		a.outside = memory.Outside{}
@@ -118,10 +120,17 @@ func (a *authority) start(maxTTL time.Duration) {
 	a.replica = must(inmemory.New(inmemory.Config{
 		Database: a.db, Clock: &a.clocks, Timing: timing, Outside: &a.outside,
 		Policy: policy.Config{Rules: []policy.Rule{rule}}, Committed: a.checkDefects,
+		Recovers: a.cfg.Recovers, Scheduler: instantScheduler{},
 	}))
 	a.conns = map[connection]*nodetest.Conn{}
 	a.fail(a.replica.Start(context.Background()))
 }
+
+// instantScheduler suspends no call. The only replica has nobody to wait for.
+type instantScheduler struct{}
+
+func (instantScheduler) Sleep(time.Duration) {}
+func (instantScheduler) Wait(func() bool)    {}
 
 func (a *authority) pass(d time.Duration) {
 	a.clocks.uptime += d
@@ -165,6 +174,10 @@ func (a *authority) leases(f store.LeaseFilter) []lease.Lease {
 func (a *authority) fail(err error) { a.decision.broken = errors.Join(a.decision.broken, err) }
 
 func (a *authority) checkEpochs(c memory.Commit) {
+	if slices.ContainsFunc(c.Audit, func(line lease.Audit) bool { return line.Action == "failover-recovered" }) {
+		a.restored = false // the database must have every lease again
+		return
+	}
 	for _, l := range c.Granted {
 		if slices.ContainsFunc(c.Ended, func(d lease.Lease) bool { return d.EndReason == lease.Converted && d.Delegates(l.Epoch) }) {
 			a.granted = l.Epoch // no new holder

@@ -26,6 +26,8 @@ type Config struct {
 	// Live lets the authority grant without a claim where the policy allows that, and push grants.
 	// Otherwise it behaves as one of the first release.
 	Live bool
+	// Recovers lets the replica replay what a failover has lost.
+	Recovers bool
 }
 
 // Node shapes one machine.

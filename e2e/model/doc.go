@@ -5,7 +5,8 @@
 // # Properties, checked after every move
 //
 //   - At most one hold lets effects pass, new ones or ones that were admitted before (I1, I5).
-//   - No gate is open under a lease that has ended, unless the database was restored.
+//   - No gate is open under a lease that has ended, unless the database was restored. A failover that the
+//     replica has recovered from is no exception.
 //   - The scope is not granted while any gate is open, and no gate opens after a later grant (I5).
 //   - The epoch of a grant is above every earlier one, also after a restore (I2).
 //   - Neither lease.Validate nor a constraint of the store refuses what a question changes.

@@ -25,6 +25,7 @@ const (
 	Dump
 	Restore
 	RestoreUnmarked
+	FailOver
 
 	// On a node.
 	Ask
@@ -53,6 +54,7 @@ var verbTexts = [...]string{
 	Dump:            "the database is dumped",
 	Restore:         "the dump is restored",
 	RestoreUnmarked: "a file copy is restored, and the authority starts without its restore marker",
+	FailOver:        "the database fails over to a standby that has the dump",
 	Ask:             "has a caller that asks for the scope",
 	Leave:           "has a caller that releases",
 	EndCall:         "finishes the call of a released hold",

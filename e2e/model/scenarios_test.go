@@ -80,6 +80,10 @@ var scenarios = []scenario{
 		bounds: within(3, kinds{{Beat, Fetch}, {Register, Beat, Fetch, Acquire}}, ticks(4), once(Restore.Move())),
 	},
 	{
+		name: "FC51 failover that loses a grant", states: 43_000, from: dumped, shape: recovering,
+		bounds: within(3, kinds{{Beat, Fetch, Release}, {Beat, Acquire}}, ticks(2), once(FailOver.Move()), once(Leave.On(0), Force.Move())),
+	},
+	{
 		name: "I6 reconciling scope", states: 39_000, from: owned, shape: reconciling, off: Off{Unclean: true},
 		bounds: within(3, kinds{{Beat, Fetch, Release, Account}, {Beat, Acquire}}, ticks(4), force),
 	},

@@ -26,6 +26,7 @@ func small() Config {
 }
 
 func reconciling(c *Config) { c.Rule.OnUncleanEnd = lease.ReconcileAfter }
+func recovering(c *Config)  { c.Recovers = true }
 func twins(c *Config)       { c.Nodes[1].Name = c.Nodes[0].Name }
 func pausing(c *Config)     { c.Nodes[0].Grace = time.Minute }
 func queueing(c *Config)    { c.Nodes[1].Wait = time.Minute }

@@ -27,6 +27,7 @@ func recoveryRules() []mutant {
 		{"a declaration does not outweigh a lost commit", dir + "recovery/checkin.go", "c.Lossless && !short", "c.Lossless && (short || !short)", storyBreaks("failover-declared-but-lossy", "I11")},
 		{"a declaration needs a member", dir + "membership.go", "err := e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)", startAsRecovered, storyBreaks("failover-declared-without-a-member", "I11")},
 		{"lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", storyBreaks("failover-replays-grants", "I11")},
+		{"search: lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", model + "FC51"},
 		{"a replay writes the ends of leases", dir + "recovery/replay.go", "s.leases.put(l.ID, l)", "if l.State != lease.Ended { s.leases.put(l.ID, l) }", storyBreaks("failover-replays-a-release", "I9")},
 		{"a lost commit that was seen fails the recovery", dir + "failover.go", "errors.Is(err, recovery.ErrGap) || err != nil", "errors.Is(err, recovery.ErrGap) { err = nil } else if err != nil", storyBreaks("failover-loses-a-grant-in-a-set", "I11")},
 		{"a replay checks what each commit had read", dir + "recovery/replay.go", "present != read.Digest {", "present != read.Digest && false {", storyBreaks("failover-replays-after-a-clock-step", "acknowledged")},
