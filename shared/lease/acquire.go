@@ -211,7 +211,7 @@ func (f Facts) checkDataLossWait(p Policy, r Record) (Answer, bool) {
 	}
 	return Answer{
 		Code: Busy, Reason: HistoryCut, Epoch: r.Epoch, RetryAfter: left,
-		Detail: "the database may have lost data: a holder that it no longer knows may still act for " + left.String(),
+		Detail: "the database may have lost data: a holder that it no longer knows may still act for " + left.Round(time.Millisecond).String(),
 	}, true
 }
 

@@ -91,5 +91,9 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	if operator := made.In("operator.yaml"); operator != places.SystemConfig {
 		fmt.Fprintf(out, "  export %s\n", places.CommandLine(places.ConfigVariable+"="+operator))
 	}
-	fmt.Fprint(out, "  forgeyard status\n  forgeyard token create --tenant acme | forgeyard-sidecar init --provider NAME=URL   # a sidecar for the tenant acme\n")
+	initSidecar := []string{"forgeyard-sidecar", "init"}
+	if made.Dir != packagedDir {
+		initSidecar = append(initSidecar, "--ca-file", made.In("ca.pem"))
+	}
+	fmt.Fprintf(out, "  forgeyard status\n  forgeyard token create --tenant acme | %s --provider NAME=URL   # a sidecar for the tenant acme\n", places.CommandLine(initSidecar...))
 }

@@ -64,7 +64,7 @@ func hasContradictoryRecords(r lease.Record) bool {
 
 func checkEpochs(f *facts) verdict {
 	const raise = "forgeyard-authority recover" + configFlag + ` --reason "an epoch fell"`
-	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Checked %s and at the history of %s.", formatCount(len(f.Leases), "lease"), formatCount(f.epochsRead, "scope"))}
+	v := verdict{err: f.epochsErr, summary: fmt.Sprintf("Checked %s and the history of %s.", formatCount(len(f.Leases), "lease"), formatCount(f.epochsRead, "scope"))}
 	reported := map[scope.Scope]bool{}
 	fell := func(s scope.Scope, stored, issued epoch.Epoch) {
 		if !reported[s] {
@@ -160,7 +160,7 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 }
 
 func checkUnknownCalls(f *facts) verdict {
-	v := verdict{summary: fmt.Sprintf("Checked %s, and at the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
+	v := verdict{summary: fmt.Sprintf("Checked %s, and the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
 	for _, c := range f.Calls {
 		e := c.Effect
 		v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope).

@@ -119,7 +119,7 @@ func checkPostgresStandby(f *facts) verdict {
 		v.addFinding(Warning, "Postgres has synchronous_commit = local, so commits wait for no standby. A failover loses the last grants.").
 			setAdvice("Switch it on, also where a role or database overrides it.", alterSystemCommand("synchronous_commit", "on"))
 	case d.Standbys == 1:
-		v.addFinding(Warning, "Postgres has one standby, and it is synchronous. Every commit stops when it is down.").setAdvice("Start a second standby.", psqlCommand(list))
+		v.addFinding(Warning, "Postgres has one standby, and it is synchronous. When it is down, commits stop, or go on without a second copy.").setAdvice("Start a second standby.", psqlCommand(list))
 	}
 	return v
 }
