@@ -177,6 +177,7 @@ func nodeCommands() map[string]sendCommand {
 func operatorCommands() map[string]sendCommand {
 	admin := replicatest.Admin()
 	return map[string]sendCommand{
+		"admin-call": sendAdminCall,
 		"force-release": func(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
 			return r.Operator.ForceRelease(ctx, admin, operator.ForceRelease{CommandID: id, Scope: pinnedScope, Epoch: 7, Reason: "stuck", AcceptUnreconciled: true})
 		},
@@ -210,4 +211,14 @@ func operatorCommands() map[string]sendCommand {
 			return r.Operator.ReleaseReservation(ctx, admin, id, pinnedReservation, "done")
 		},
 	}
+}
+
+func sendAdminCall(ctx context.Context, r *replicatest.Replica, id string) (lease.Answer, bool, error) {
+	ran := false
+	_, a, err := r.Operator.RunAdminCall(ctx, replicatest.Admin(), operator.AdminCall{CommandID: id, Method: "RemoveSite", Request: []byte("west"),
+		Run: func(context.Context) ([]byte, error) { ran = true; return nil, nil }})
+	if a.Code == lease.Done && !ran {
+		return a, true, nil // the fixture's response is not encrypted, which err reports
+	}
+	return a, false, err
 }

@@ -96,3 +96,17 @@ func TestABodyThatIsTooLargeIsToldTheLimit(t *testing.T) {
 	require.Equal(t, http.StatusRequestEntityTooLarge, code)
 	require.Equal(t, "the request is too large: at most 1048576 bytes", got["message"])
 }
+
+func TestI7_AnIdempotencyKeyNamesAJoinToken(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	create := func(who, body string) reply {
+		return b.sendRaw(who, "POST", "/v1/concurrency/join-tokens", body, "Idempotency-Key", "runner-7")
+	}
+	first := create("admin", `{"tenants":["acme"]}`)
+	require.Equal(t, http.StatusOK, first.status)
+	require.Equal(t, first.body, create("admin", `{"tenants":["acme"]}`).body)
+	require.Equal(t, http.StatusUnprocessableEntity, create("admin", `{"tenants":["acme"],"uses":2}`).status)
+	require.NotEqual(t, first.body, create("acme-admin", `{"tenants":["acme"]}`).body, "each user has their own keys")
+	require.Equal(t, http.StatusForbidden, create("reader", `{"tenants":["acme"]}`).status)
+}

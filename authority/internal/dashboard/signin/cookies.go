@@ -1,15 +1,14 @@
 package signin
 
 import (
-	"crypto/aes"
 	"crypto/cipher"
-	"crypto/hkdf"
-	"crypto/sha256"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
 	"net/http"
 	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
 )
 
 // maxCookieSize is what every browser stores (RFC 6265, 6.1). It may drop a larger cookie silently.
@@ -19,15 +18,7 @@ const maxCookieSize = 4096
 type cookieSealer struct{ aead cipher.AEAD }
 
 func newCookieSealer(secret []byte) (cookieSealer, error) {
-	key, err := hkdf.Key(sha256.New, secret, nil, "forgeyard dashboard cookies v1", 32)
-	if err != nil {
-		return cookieSealer{}, fmt.Errorf("derive the key of cookies: %w", err)
-	}
-	block, err := aes.NewCipher(key)
-	if err != nil {
-		return cookieSealer{}, fmt.Errorf("derive the key of cookies: %w", err)
-	}
-	aead, err := cipher.NewGCMWithRandomNonce(block)
+	aead, err := access.NewCipher(secret, "forgeyard dashboard cookies v1")
 	return cookieSealer{aead}, err
 }
 

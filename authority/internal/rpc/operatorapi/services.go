@@ -41,14 +41,15 @@ type Config struct {
 // serviceRegistrations lists the gRPC services of the operator API. A new service needs one line here, and
 // its routes below /v1/concurrency/ in proto/http.yaml.
 func (c Config) serviceRegistrations() []registration {
+	concurrency := replayingConcurrencyService{tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}}
 	return []registration{
-		newRegistration[pb.ConcurrencyServiceServer](tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
+		newRegistration[pb.ConcurrencyServiceServer](concurrency, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
 		newRegistration[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),
 		newRegistration[pb.DeviceServiceServer](&DeviceService{Coordinator: c.Operator}, pb.RegisterDeviceServiceServer, pb.RegisterDeviceServiceHandlerServer),
 		newRegistration[pb.DoctorServiceServer](&DoctorService{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
 		newRegistration[pb.AuditServiceServer](&AuditService{Coordinator: c.Operator}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
 		newRegistration[pb.RequestServiceServer](&RequestService{Coordinator: c.Operator}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
-		newRegistration[pb.SiteServiceServer](c.newSiteService(), pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
+		newRegistration[pb.SiteServiceServer](replayingSiteService{c.newSiteService()}, pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
 		newRegistration[pb.EnrollmentServiceServer](&EnrollmentService{Coordinator: c.Nodes, Site: c.SiteName}, pb.RegisterEnrollmentServiceServer, nil),
 	}
 }

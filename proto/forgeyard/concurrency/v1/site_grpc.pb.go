@@ -43,7 +43,7 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // SiteService shows and changes which site owns which scopes. A site is one authority, and a domain
-// is a set of scopes with one owner. A repeat of a decision changes nothing, so none has a command_id.
+// is a set of scopes with one owner.
 type SiteServiceClient interface {
 	// ListSites shows this site and the others that it knows.
 	ListSites(ctx context.Context, in *ListSitesRequest, opts ...grpc.CallOption) (*ListSitesResponse, error)
@@ -271,7 +271,7 @@ func (c *siteServiceClient) LearnAnswer(ctx context.Context, in *ReadLetterReque
 // for forward compatibility.
 //
 // SiteService shows and changes which site owns which scopes. A site is one authority, and a domain
-// is a set of scopes with one owner. A repeat of a decision changes nothing, so none has a command_id.
+// is a set of scopes with one owner.
 type SiteServiceServer interface {
 	// ListSites shows this site and the others that it knows.
 	ListSites(context.Context, *ListSitesRequest) (*ListSitesResponse, error)
