@@ -99,7 +99,7 @@ func (s *story) claimScope(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.tell("a person on call claims it: forgeyard concurrency reconcile %s --reason ..", billing)
+	s.tell("a person on call claims it: forgeyard reconcile %s --reason ..", billing)
 	s.indent(string(out))
 	return nil
 }
@@ -123,7 +123,7 @@ func (s *story) resolve(ctx context.Context) error {
 	if out, err = s.forgeyard(ctx, args...); err != nil {
 		return err
 	}
-	s.tell("and says so: forgeyard concurrency resolve %s --effect .. --outcome succeeded --seen .. --reopen ..", billing)
+	s.tell("and says so: forgeyard resolve %s --effect .. --outcome succeeded --seen .. --reopen ..", billing)
 	s.indent(string(out))
 	return nil
 }

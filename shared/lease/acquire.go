@@ -126,7 +126,7 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 	case r.Expected != nil && !c.isUnchangedSince(*r.Expected, r):
 		return refuse(VersionConflict, "expected_version %d: the scope was held again after you read this epoch; the present one is %d", *r.Expected, c.Scope.Epoch)
 	case r.isOutdated(c.Scope) && !r.Rollback:
-		return refuse(Outdated, "ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none, or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard concurrency lower-ordinal`", r.Ordinal, c.Scope.Ordinal)
+		return refuse(Outdated, "ordinal %d: a run with ordinal %d has already succeeded on this scope; use a higher one or none, or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard lower-ordinal`", r.Ordinal, c.Scope.Ordinal)
 	}
 	return nil
 }

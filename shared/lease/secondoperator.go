@@ -99,7 +99,7 @@ func (r PendingForce) Command() string {
 	if r.AcceptUnreconciled {
 		accept = " --accept-unreconciled"
 	}
-	return fmt.Sprintf("forgeyard concurrency force-release %s --epoch %d%s --reason \"<why>\"", r.Scope, r.Epoch, accept)
+	return fmt.Sprintf("forgeyard force-release %s --epoch %d%s --reason \"<why>\"", r.Scope, r.Epoch, accept)
 }
 
 func pendingForceFromAudit(p Policy, s scope.Scope, line Audit) PendingForce {

@@ -137,7 +137,7 @@ type UnknownError struct {
 
 // Error implements error.
 func (e *UnknownError) Error() string {
-	return plaintext.Visible(fmt.Sprintf("%s: the outcome of attempt %s on node %s is unknown (%s); check the service before you retry, then use `forgeyard concurrency idempotency resolve %s`",
+	return plaintext.Visible(fmt.Sprintf("%s: the outcome of attempt %s on node %s is unknown (%s); check the service before you retry, then use `forgeyard idempotency resolve %s`",
 		e.Key, e.Attempt, e.Node, e.Why, e.Attempt))
 }
 

@@ -46,7 +46,7 @@ var remedies = map[lease.Reason]string{
 	lease.NodeConflict:   "If both are to run, give each sidecar a node name and a data_dir of its own. After a restore of the authority, this passes within its max_ttl",
 	lease.TTLOutOfBounds: "Change session.ttl in the sidecar's configuration",
 	lease.WrongSite:      "Correct authority.addresses in the sidecar's configuration, or the name in DNS. Its data_dir belongs to one site",
-	lease.NodeRevoked:    "An administrator can allow it again with `forgeyard concurrency nodes restore`",
+	lease.NodeRevoked:    "An administrator can allow it again with `forgeyard nodes restore`",
 }
 
 // isActive reports whether there is a session to keep alive.

@@ -101,7 +101,7 @@ func writeAuditReport(w io.Writer, rows []auditRow, lines page.Of[store.AuditLin
 		text.WriteString(plaintext.Visible(line) + "\n")
 	}
 	if lines.Next != "" {
-		fmt.Fprintf(&text, "These are the latest %d entries. `forgeyard concurrency audit` prints all.\n", len(lines.Rows))
+		fmt.Fprintf(&text, "These are the latest %d entries. `forgeyard audit` prints all.\n", len(lines.Rows))
 	}
 	_, err := io.WriteString(w, text.String())
 	return err

@@ -126,7 +126,7 @@ func (f *finding) setAdvice(advice, command string) { f.Advice, f.Command = advi
 
 // The commands that several checks name.
 const (
-	cliPrefix      = "forgeyard concurrency "
+	cliPrefix      = "forgeyard "
 	configFlag     = " -c /etc/forgeyard/authority.yaml"
 	restartCommand = "systemctl restart forgeyard-authority"
 )

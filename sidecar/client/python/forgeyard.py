@@ -397,7 +397,7 @@ class Hold:
         event = self._send_release()
         self.unknown_effects = event.get("unknown_effects", 0)
         if self.unknown_effects:
-            text = "%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`"
+            text = "%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`"
             logging.getLogger("forgeyard").warning(text, self.scope, self.unknown_effects)
         if event.get("state") == "lost" or event.get("reason") != "released":
             self._ended = self._build_loss(event)

@@ -136,7 +136,7 @@ func (c *Coordinator) checkNodeMayEnrol(ctx context.Context, name string, tenant
 		switch {
 		case !lease.SameNode(n.Tenants, tenants):
 		case n.State == store.NodeRevoked:
-			return n, fmt.Errorf("%w: %s. An administrator admits it again with: forgeyard concurrency nodes restore %s --reason TEXT", ErrNodeRevoked, n.Refuses(store.Certificate{}), name)
+			return n, fmt.Errorf("%w: %s. An administrator admits it again with: forgeyard nodes restore %s --reason TEXT", ErrNodeRevoked, n.Refuses(store.Certificate{}), name)
 		case n.Of(tenants):
 			before = n
 		case n.State == store.NodeAdmitted && len(n.Tenants) > 0:

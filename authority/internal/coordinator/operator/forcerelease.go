@@ -32,7 +32,7 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 		return lease.Answer{}, false, err
 	}
 	if r.Epoch == 0 && (!r.AcceptUnreconciled || c.cfg.Engine.Domains().Map() == nil) { // a takeover closes scopes without an epoch
-		return lease.Answer{}, false, &input.Error{Field: "epoch", Value: "0", Problem: "must be the epoch of the holder that you saw; `forgeyard concurrency explain` shows it"}
+		return lease.Answer{}, false, &input.Error{Field: "epoch", Value: "0", Problem: "must be the epoch of the holder that you saw; `forgeyard explain` shows it"}
 	}
 	var requests []lease.Audit
 	if s, err := scope.Parse(r.Scope); err == nil && p.MayOn(access.ForceRelease, r.Scope) == nil { // else runOperatorDecision refuses

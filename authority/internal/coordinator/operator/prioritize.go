@@ -69,7 +69,7 @@ func (c *Coordinator) checkPriorityChange(ctx context.Context, p access.Person, 
 		return w, err
 	}
 	if !slices.ContainsFunc(w.Scopes(), func(s scope.Scope) bool { return p.Reads(s) || MayPrioritize(p, s) }) {
-		return w, fmt.Errorf("request %s: %w: it is in no queue that you can see; `forgeyard concurrency waiters` lists the ids", r.Request, coordinator.ErrNotFound)
+		return w, fmt.Errorf("request %s: %w: it is in no queue that you can see; `forgeyard waiters` lists the ids", r.Request, coordinator.ErrNotFound)
 	}
 	for _, s := range w.Scopes() {
 		if !MayPrioritize(p, s) {

@@ -65,7 +65,7 @@ func adviseReservations(x Explanation) []string {
 		case reservation.Units:
 			out = append(out, fmt.Sprintf("The scope is %s. To use the reservation: forgeyard run --reservation %s --scope %s -- <command>", r, r.ID, x.Scope))
 		case reservation.Freeze:
-			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the freeze: forgeyard concurrency unfreeze %s --reason \"<why>\"", r, r.ID),
+			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the freeze: forgeyard unfreeze %s --reason \"<why>\"", r, r.ID),
 				fmt.Sprintf("To run in spite of the freeze, with an entry in the audit log: forgeyard run --override-freeze \"<why>\" --scope %s -- <command>", x.Scope))
 		case reservation.Drain:
 			out = append(out, fmt.Sprintf("No new lease is granted: the scope is %s. To lift the drain: forgeyard concurrency undrain %s --reason \"<why>\"", r, x.Scope))

@@ -162,7 +162,7 @@ func TestFC38_AnOutdatedRequestIsRefusedHoweverItWaits(t *testing.T) {
 	require.Equal(t, lease.Outdated, w.waiters[old].Reason)
 	_, a := w.waits("b", ordinal(5), prod)
 	require.Equal(t, lease.Outdated, a.Reason)
-	require.Equal(t, "ordinal 5: a run with ordinal 7 has already succeeded on this scope; use a higher one or none, or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard concurrency lower-ordinal`", a.Detail)
+	require.Equal(t, "ordinal 5: a run with ordinal 7 has already succeeded on this scope; use a higher one or none, or `--operation rollback` to go back on purpose. If that ordinal was a mistake, use `forgeyard lower-ordinal`", a.Detail)
 	_, a = w.waits("b", ordinal(7), prod)
 	require.Equal(t, lease.Acquired, a.Code, "the same one may run again")
 }

@@ -131,7 +131,7 @@ func (s *mutation) unknownOutcomeAdvice() string {
 	case safe && s.life.Permit.Check() == nil:
 		return ". Or send the same request again under this lease: that is safe, and its success settles the outcome"
 	case s.canProbe():
-		return ". The sidecar now asks the provider, and `forgeyard concurrency effects` shows what it finds"
+		return ". The sidecar now asks the provider, and `forgeyard effects` shows what it finds"
 	}
 	return s.call.formatRouteNote()
 }

@@ -76,7 +76,7 @@ func (u *effectRun) adviceForRefusal(err *client.RefusedError) string {
 	case gate.CodeKeyConflict:
 		return "Use another --key for another effect"
 	case gate.CodeEffectUnknown, gate.CodeEffectRunning:
-		return fmt.Sprintf("See `forgeyard concurrency effects --scope %s`", scope)
+		return fmt.Sprintf("See `forgeyard effects --scope %s`", scope)
 	case gate.CodeUncertain:
 		return "See `forgeyard sidecar status`"
 	}

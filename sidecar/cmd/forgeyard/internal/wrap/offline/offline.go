@@ -20,7 +20,7 @@ import (
 
 const help = `Take the device of this job out of service. Run it inside ` + "`forgeyard run`, or after `forgeyard acquire`" + `.
 The job keeps the device until it ends. Nobody else gets it until an operator runs
-` + "`forgeyard concurrency undrain`" + `.
+` + "`forgeyard undrain`" + `.
 
 Exit codes: 0 also if it was offline already, 115 if the acquired lease has ended, 116 if the
 sidecar or the authority did not respond, 117 if the request was refused, as after the loss of a run.`
@@ -61,7 +61,7 @@ func takeOffline(ctx context.Context, a *cli.App, name, reason string) error {
 	case err != nil:
 		return &cli.ExitError{Code: cli.ExitUnreachable, Text: fmt.Sprintf("%s may still be in service: %s", name, wrap.DescribeUnreachable(a.Socket, err))}
 	}
-	a.Say("%s is offline. To put it back into service: forgeyard concurrency undrain %[1]s --reason TEXT", name)
+	a.Say("%s is offline. To put it back into service: forgeyard undrain %[1]s --reason TEXT", name)
 	return nil
 }
 
@@ -80,5 +80,5 @@ func findHoldKey(ctx context.Context, a *cli.App, c *client.Client, name string)
 		return wrap.AcquiredKey(ctx, a, c, name, id)
 	}
 	return "", &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf(
-		"--scope %q: must be a device that this job holds; an operator can use `forgeyard concurrency drain`", name)}
+		"--scope %q: must be a device that this job holds; an operator can use `forgeyard drain`", name)}
 }

@@ -191,6 +191,6 @@ func (o *onceRun) recordOutcome(e *client.Execution, said idempotency.Outcome, r
 	if err := e.Complete(ctx, said, rerun); err != nil {
 		o.app.Say("the outcome of attempt %s, %s (%s), was not recorded: %v", e.Attempt, said.State, said.Ref, err)
 	} else if said.State == idempotency.Unknown {
-		o.app.Say("the outcome of attempt %s is unknown (%s); check the service, then use `forgeyard concurrency idempotency resolve %s`", e.Attempt, said.Ref, e.Attempt)
+		o.app.Say("the outcome of attempt %s is unknown (%s); check the service, then use `forgeyard idempotency resolve %s`", e.Attempt, said.Ref, e.Attempt)
 	}
 }

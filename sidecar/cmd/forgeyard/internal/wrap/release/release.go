@@ -198,6 +198,6 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 		r.app.Say("%s is released", scope)
 	}
 	if n := last.GetUnknownEffects(); n > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`", last.GetScope(), n)
+		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`", last.GetScope(), n)
 	}
 }

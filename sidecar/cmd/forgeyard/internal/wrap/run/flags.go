@@ -156,7 +156,7 @@ func (f *runFlags) setReservation(text string) error {
 		return errTwice
 	}
 	if _, err := ulid.ParseStrict(text); err != nil {
-		return errors.New("must be the id of a reservation, as `forgeyard concurrency reservations` shows it")
+		return errors.New("must be the id of a reservation, as `forgeyard reservations` shows it")
 	}
 	f.currentScopeArg().reservation = text
 	return nil
@@ -211,7 +211,7 @@ func (f *runFlags) setHandOnTo(text string) error {
 
 func checkRequestID(id string) error {
 	if _, err := ulid.ParseStrict(id); err != nil {
-		return errors.New("must be the id of a request that waits, as `forgeyard concurrency waiters` shows it, or @file")
+		return errors.New("must be the id of a request that waits, as `forgeyard waiters` shows it, or @file")
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ const runExamples = `  Deploy, and wait up to 30 minutes for a running deploymen
     forgeyard run --scope acme/environment:backup --skip-if-busy --busy-exit-code 0 -- ./backup
 
   Build a preview of the newest push, and replace an older build:
-    forgeyard run --scope "$(forgeyard concurrency group acme project=shop branch=$BRANCH)" \
+    forgeyard run --scope "$(forgeyard group acme project=shop branch=$BRANCH)" \
       --mode cancel-previous --wait 5m -- make preview
 
   Test on a device that was reserved in a pool. The slot is the number of the device:

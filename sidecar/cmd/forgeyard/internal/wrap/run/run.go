@@ -281,7 +281,7 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 		r.app.Say("%v", err)
 	}
 	if r.status.Unknown > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard concurrency effects --state unknown`", r.request, r.status.Unknown)
+		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`", r.request, r.status.Unknown)
 	}
 }
 
