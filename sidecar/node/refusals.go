@@ -94,7 +94,7 @@ func (n *requests) failRequest(r *request, why ownership.Reason, detail string, 
 	n.stopWaiting(r)
 	for _, h := range r.holds {
 		n.claims.releaseUnusedGrant(h, h.releaseReason())
-		h.term.Reason, h.term.Detail, h.term.Successor = why, detail, holder
+		h.term.Reason, h.term.Detail, h.term.Successor = why, detail, n.resetHooks.describeHolder(holder)
 		n.holds.finishHold(h)
 	}
 }

@@ -170,7 +170,7 @@ func (n *requests) markBusy(r *request, holder *lease.Summary, detail string, p 
 func (n *requests) notifyWaiting(r *request, holder *lease.Summary, detail string, p *ownership.Place) {
 	for _, h := range r.holds {
 		if h.stage == asked {
-			h.term.Successor, h.term.Place = holder, p
+			h.term.Successor, h.term.Place = n.resetHooks.describeHolder(holder), p
 			n.holds.setState(h, ownership.Waiting, ownership.NoReason, detail)
 		}
 	}

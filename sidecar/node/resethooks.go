@@ -8,12 +8,28 @@ type resetHooks struct {
 	due holdSet // wait for a confirmation: after a restart or an outage, another holder may have the scope
 }
 
+// ResetHookHolder returns the holder that messages name while a scope is being reset.
+func ResetHookHolder() lease.Holder {
+	return lease.Holder{Kind: lease.HolderController, ID: "reset-hook"}
+}
+
 // isNeeded reports whether a hold ends with the hook: its holder has worked under it, and released it to
 // no heir. After any other end the scope is acquired to clean it (DESIGN 3, ScopePolicy 3).
 func (n *resetHooks) isNeeded(h *hold) bool {
 	worked := h.term.Deadline != 0 || h.isRenewed()
 	return worked && h.endReason == lease.Released && h.ending.HandOnTo == "" && h.term.Purpose != lease.Reconcile &&
 		n.cfg.Resets != nil && n.cfg.Resets(h.term.Scope)
+}
+
+// describeHolder names the hook instead of the finished job, if this node is resetting the scope under
+// that job's lease. The authority hears of such a reset only when it has ended.
+func (n *resetHooks) describeHolder(s *lease.Summary) *lease.Summary {
+	if s == nil || n.holds.findInStage(s.Lease, resetting) == nil {
+		return s
+	}
+	hook := *s
+	hook.Holder, hook.Origin = ResetHookHolder(), lease.Origin{}
+	return &hook
 }
 
 func (n *resetHooks) scheduleHook(h *hold) {

@@ -91,7 +91,7 @@ func (c *Runner) listDirtyScopes(ctx context.Context, authority Authority) []sco
 // faster.
 func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, s scope.Scope) {
 	t, err := k.Acquire(ctx, node.Request{
-		Ask: node.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: lease.Holder{Kind: lease.HolderController, ID: "reset-hook"},
+		Ask: node.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: node.ResetHookHolder(),
 	})
 	if err == nil {
 		_, err = k.Release(ctx, t.Key, node.Ending{})
