@@ -67,11 +67,8 @@ func TestRunsOfOneLineageDeadlockOnlyInsideTheHoldOfADevice(t *testing.T) {
 	require.Contains(t, l.run(node, 117, "run", "--any", "model=pixel8", "--lineage", "p", "--wait", "2m", "--", "sh", "-c", job+"true"), "deadlock")
 }
 
-func TestADeviceIsKeptUnresetAfterAFailure(t *testing.T) {
-	t.Parallel()
-	l := startLab(t, cluster.Serving{}, phone(1))
-	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
-	out := l.run(node, 3, "run", "--any", "model=pixel8", "--keep-on-failure", "1h", "--", "sh", "-c", "exit 3")
+// useAndEndKeptDevice pastes the two commands that --keep-on-failure has printed.
+func (l *lab) useAndEndKeptDevice(t *testing.T, node *cluster.Sidecar, out string) {
 	paste := func(what string) string {
 		found := regexp.MustCompile(`to ` + what + ` it: (.*)`).FindStringSubmatch(out)
 		require.NotNil(t, found, out)
@@ -87,6 +84,14 @@ func TestADeviceIsKeptUnresetAfterAFailure(t *testing.T) {
 	paste("end")
 	l.awaitStates("free")
 	require.Len(t, l.resets(), 1)
+}
+
+func TestADeviceIsKeptUnresetAfterAFailure(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
+	out := l.run(node, 3, "run", "--any", "model=pixel8", "--keep-on-failure", "1h", "--", "sh", "-c", "exit 3")
+	l.useAndEndKeptDevice(t, node, out)
 
 	l.run(node, 3, "run", "--any", "model=pixel8", "--keep-on-failure", "1s", "--", "sh", "-c", "exit 3")
 	l.run(node, 0, "run", "--any", "model=pixel8", "--wait", "2m", "--keep-on-failure", "1h", "--", "true")
@@ -100,8 +105,7 @@ func TestARunThatSharesALeaseKeepsItAfterItsFailure(t *testing.T) {
 	node := l.startNode(cluster.SidecarConfig{Node: "lab-1"})
 	out := l.run(node, 0, "run", "--any", "model=pixel8", "--", "sh", "-c", `! forgeyard run --scope "$FORGEYARD_SCOPE" --keep-on-failure 1h -- false`)
 	require.Contains(t, out, "stays held for 1h")
-	require.Equal(t, "held", l.states())
-	require.Empty(t, l.resets())
+	l.useAndEndKeptDevice(t, node, out)
 }
 
 func TestAnAcquiredDeviceKeepsItsLabelsThroughARestart(t *testing.T) {
