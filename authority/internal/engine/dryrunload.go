@@ -21,7 +21,8 @@ import (
 // Limits of the copy of a DryRun.
 const (
 	MaxDryRunScopes  = 200
-	maxDryRunWaiters = 1000 // of each scope
+	maxDryRunWaiters = 1000   // of each scope
+	maxDryRunEffects = 10_000 // of each lease
 )
 
 // NewDryRun copies the records of scopes, and of all others that their waiting requests need. It uses
@@ -45,7 +46,7 @@ func (e *Engine) NewDryRun(ctx context.Context, scopes ...scope.Scope) (*DryRun,
 		}
 		next = append(next, related...)
 	}
-	if err := d.copySharedRecords(ctx, e.store); err != nil {
+	if err := errors.Join(d.copyReservations(ctx, e.store), d.copySessions(ctx, e.store, d.Queue(), nil)); err != nil {
 		return nil, fmt.Errorf("read for a dry run: %w", err)
 	}
 	d.facts = e.buildDryRunFacts()
@@ -84,6 +85,11 @@ func (d *DryRun) copyScope(ctx context.Context, s store.Store, sc scope.Scope) (
 	d.Scopes[sc] = rec
 	putAll(d.Leases, view.Leases, leaseID)
 	maps.Copy(d.sessions, view.Sessions)
+	if rec.State != lease.Open {
+		if err := d.copyUnsettled(ctx, s, sc); err != nil {
+			return nil, err
+		}
+	}
 	inv := d.decider.Devices.Free.Inventory()
 	if found := inv.Find(sc); found != nil {
 		related = append(related, inv.QueueOf(found))
@@ -104,35 +110,58 @@ func (d *DryRun) copyScope(ctx context.Context, s store.Store, sc scope.Scope) (
 	return related, err
 }
 
-// copySharedRecords reads for all scopes at once what is few in the whole store.
-func (d *DryRun) copySharedRecords(ctx context.Context, s store.Store) error {
-	alive, err := s.Promises(ctx, store.PromiseFilter{})
-	putAll(d.reservations, alive, reservationID)
-	if err == nil && slices.ContainsFunc(slices.Collect(maps.Values(d.Scopes)), func(r lease.Record) bool { return r.State != lease.Open }) {
-		err = d.copyUnsettled(ctx, s)
+func (d *DryRun) copyReservations(ctx context.Context, s store.Store) (err error) {
+	var found []reservation.Reservation
+	if indexed, ok := s.(store.Lookups); ok {
+		found, err = indexed.ReservationsOn(ctx, slices.Collect(maps.Keys(d.Scopes)))
+	} else {
+		found, err = s.Promises(ctx, store.PromiseFilter{})
 	}
-	if err != nil || len(d.Waiters) == 0 {
-		return err
-	}
-	open, err := s.Sessions(ctx)
-	putAll(d.sessions, open, sessionID)
+	putAll(d.reservations, found, reservationID)
 	return err
 }
 
-func (d *DryRun) copyUnsettled(ctx context.Context, s store.Store) error {
-	unsettled, errLeases := s.Unsettled(ctx, scope.Scope{}, math.MaxInt32)
-	for _, l := range unsettled {
-		if _, copied := d.Scopes[l.Scope]; copied {
-			d.Leases[l.ID] = l
-		}
+// AddReservation adds the reservation that an action changes. A freeze may cover no scope of the copy.
+func (d *DryRun) AddReservation(r reservation.Reservation) { d.reservations[r.ID] = r }
+
+func (d *DryRun) copySessions(ctx context.Context, s store.Store, waiters []waitqueue.Waiter, leases []lease.Lease) (err error) {
+	ids := map[string]bool{}
+	for _, w := range waiters {
+		ids[w.Session] = true
 	}
-	open, err := s.OpenEffects(ctx)
-	putAll(d.evidence, open, evidenceID)
-	return errors.Join(errLeases, err)
+	for _, l := range leases {
+		ids[l.Session] = true
+	}
+	var found []lease.Session
+	switch indexed, ok := s.(store.Lookups); {
+	case len(ids) == 0:
+	case ok:
+		found, err = indexed.SessionsByID(ctx, slices.Collect(maps.Keys(ids)))
+	default:
+		found, err = s.Sessions(ctx)
+	}
+	putAll(d.sessions, found, sessionID)
+	return err
+}
+
+func (d *DryRun) copyUnsettled(ctx context.Context, s store.Store, sc scope.Scope) error {
+	unsettled, err := s.Unsettled(ctx, sc, math.MaxInt32)
+	for _, l := range unsettled {
+		effects, err := s.EffectsUnder(ctx, l, maxDryRunEffects)
+		if err != nil {
+			return err
+		}
+		effects = slices.DeleteFunc(effects, func(e lease.Evidence) bool { return !e.Unresolved() })
+		d.Leases[l.ID], d.Partial = l, d.Partial || len(effects) == maxDryRunEffects
+		putAll(d.evidence, effects, evidenceID)
+	}
+	return err
 }
 
 // AddDeadlockCandidates adds to a copy what an action needs that can cause a deadlock.
 func (e *Engine) AddDeadlockCandidates(ctx context.Context, d *DryRun) (err error) {
-	d.ring, d.kin, err = e.store.Ring(ctx)
-	return err
+	if d.ring, d.kin, err = e.store.Ring(ctx); err != nil {
+		return err
+	}
+	return d.copySessions(ctx, e.store, d.ring, d.kin)
 }

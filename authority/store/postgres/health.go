@@ -29,7 +29,7 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 		appendQueryRows(r, &v.Waiters, sqlread.ScanWaiter, `SELECT w.body FROM waiter w WHERE w.state = 'waiting' ORDER BY w.order_at, w.id LIMIT $1`, limit)
 		appendQueryRows(r, &v.Promises, sqlread.ScanReservation, `SELECT `+sqlread.ReservationColumns+` FROM reservation r WHERE r.state IN ('pending', 'active') LIMIT $1`, limit)
 		appendQueryRows(r, &v.Sessions, sqlread.NewSessionScanner(), `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' LIMIT $1`, limit)
-		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`, v.MissingSessions())
+		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, v.MissingSessions())
 		v.Nodes = slices.Grow(v.Nodes, len(v.Sessions))
 		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ANY($1::text[])`, v.NodeKeys())
 		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE state <> 'open' LIMIT $1`, limit)

@@ -135,7 +135,7 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 		if v.Leases, err = queryRows(ctx, tx, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = $1 AND l.state <> 'ended' ORDER BY l.epoch`, id[:]); err != nil {
 			return err
 		}
-		sessions, err := queryRows(ctx, tx, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id = ANY($1::text[])`,
+		sessions, err := queryRows(ctx, tx, sqlread.ScanSession, namedSessions,
 			columnArray(v.Leases, func(l lease.Lease) string { return l.Session }))
 		for _, s := range sessions {
 			v.Sessions[s.ID] = s

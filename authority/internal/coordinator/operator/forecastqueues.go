@@ -16,16 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// forecastActions runs a decision that is complete with its transaction.
-func (c *Coordinator) forecastActions(ctx context.Context, p access.Person, scopes []scope.Scope, actions ...decide.Action) (Forecast, error) {
-	f, err := c.newForecaster(ctx, p, scopes...)
-	if err != nil {
-		return Forecast{}, err
-	}
-	err = f.runDecision(actions...)
-	return f.buildForecast(), err
-}
-
 // ForecastReopen is the dry run of Reopen for a user who gives every call an outcome, and waits for no
 // silent node.
 func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, closed []Closure) (Forecast, error) {
@@ -85,7 +75,12 @@ func (c *Coordinator) ForecastReservation(ctx context.Context, p access.Person, 
 	if err != nil {
 		return Forecast{}, err
 	}
-	return c.forecastActions(ctx, p, scopes, c.buildReserveAction(p, on, want, r.For))
+	f, err := c.newForecaster(ctx, p, scopes...)
+	if err != nil {
+		return Forecast{}, err
+	}
+	err = f.runDecision(c.buildReserveAction(p, on, want, r.For))
+	return f.buildForecast(), err
 }
 
 // ForecastReleaseReservation is the dry run of ReleaseReservation.
@@ -98,7 +93,13 @@ func (c *Coordinator) ForecastReleaseReservation(ctx context.Context, p access.P
 	if err != nil {
 		return Forecast{}, err
 	}
-	return c.forecastActions(ctx, p, scopes, decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: previewText}))
+	f, err := c.newForecaster(ctx, p, scopes...)
+	if err != nil {
+		return Forecast{}, err
+	}
+	f.AddReservation(found)
+	err = f.runDecision(decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: previewText}))
+	return f.buildForecast(), err
 }
 
 // listAffectedScopes returns the scope of a reservation, or those of a freeze that are waited for.

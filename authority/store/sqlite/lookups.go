@@ -1,0 +1,32 @@
+package sqlite
+
+import (
+	"context"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+var _ store.Lookups = (*Store)(nil)
+
+const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
+		WHERE r.scope_id IN (SELECT unhex(value) FROM json_each(?)) AND r.state IN ('pending', 'active')
+	UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
+		WHERE r.kind = 'freeze' AND r.tenant IN (SELECT value FROM json_each(?)) AND r.state IN ('pending', 'active')`
+
+// SessionsByID implements store.Lookups.
+func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error) {
+	return queryRows(ctx, s.read, sqlread.ScanSession, namedSessions, toJSON(ids))
+}
+
+// ReservationsOn implements store.Lookups.
+func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
+	ids := make([]string, len(scopes))
+	for i, sc := range scopes {
+		ids[i] = sc.ID().String()
+	}
+	return queryRows(ctx, s.read, sqlread.ScanReservation, reservationsOnScopes, toJSON(ids), toJSON(store.TenantsOf(scopes)))
+}
