@@ -12,8 +12,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
 // scripted starts a proxy before a provider that gives these replies in turn, and then the last one
@@ -189,4 +191,30 @@ func TestARefusedRepeatSaysHowToFindTheOutcome(t *testing.T) {
 	_, refusal, text := push.send(b, "Idempotency-Key", "k")
 	require.Equal(t, "effect-unknown", refusal)
 	require.Contains(t, text, "git ls-remote")
+}
+
+// The redirect must lead back through the proxy, and must not leave the scope blocked.
+func TestEachProfileKeepsARedirectedChangeOnItsRoute(t *testing.T) {
+	t.Parallel()
+	for _, name := range profile.Names() {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := everydayChanges()[name]
+			method, path, _ := strings.Cut(c.request, " ")
+			b, receipts := c.start(t, name, reply{status: http.StatusTemporaryRedirect, header: []string{"Location", path}})
+			if name == "grpc" { // its clients follow no redirect
+				status, refusal, _ := c.send(b)
+				require.Equal(t, []any{http.StatusTemporaryRedirect, "", 1}, []any{status, refusal, int(receipts.Load())})
+				return
+			}
+			b.client.CheckRedirect = nil
+			resp, text := b.send(method, path, c.body, c.header...)
+			require.Equal(t, []any{c.done.status, c.done.body, b.url(path)}, []any{resp.StatusCode, text, resp.Request.URL.String()})
+			require.Equal(t, []int{2, 0}, []int{int(receipts.Load()), b.unknown()})
+			effects := b.journal.List(journal.Filter{})
+			require.Len(t, effects, 2)
+			require.Equal(t, effects[0].Operation, effects[1].Operation)
+			require.ElementsMatch(t, []effect.State{effect.Failed, effect.Succeeded}, []effect.State{effects[0].State, effects[1].State})
+		})
+	}
 }

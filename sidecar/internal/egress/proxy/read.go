@@ -53,7 +53,7 @@ func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, c call) {
 		upload = &streamedBody{from: r.Body}
 		req.Body, req.ContentLength = io.NopCloser(upload), r.ContentLength
 	}
-	l, resp, err := c.upstream.roundTripRead(req)
+	l, resp, err := c.upstream.roundTripRead(req, w)
 	if err != nil {
 		p.writeReadFailure(w, r, c, err)
 		return
@@ -70,7 +70,10 @@ func (p *Proxy) forwardGRPCRead(w http.ResponseWriter, r *http.Request, c call, 
 	if r.ContentLength != 0 {
 		req.Body, req.ContentLength = r.Body, r.ContentLength
 	}
-	resp, err := c.upstream.grpcReadTransport().RoundTrip(req)
+	ctx, cancel := context.WithCancel(req.Context())
+	defer cancel()
+	send := func() (*http.Response, error) { return c.upstream.grpcReadTransport().RoundTrip(req.WithContext(ctx)) }
+	resp, err := c.upstream.awaitReadResponse(send, cancel)
 	if err == nil {
 		if err = http1.CheckStatus(resp.StatusCode); err != nil {
 			resp.Body.Close()
@@ -106,8 +109,9 @@ func (s *streamedBody) Read(b []byte) (int, error) {
 
 func (p *Proxy) writeReadFailure(w http.ResponseWriter, r *http.Request, c call, err error) {
 	p.cfg.Log.Warn("read", zap.String("operation", c.op.Name), zap.String("cause", egress.Cause(err)))
-	if r.Context().Err() != nil && r.ProtoMajor == 1 {
-		w.Header().Set("Connection", "close") // after stopReadingOnCut, net/http cancels every request of the connection
+	if r.ContentLength != 0 && r.ProtoMajor == 1 {
+		// Else net/http waits for the rest of the upload, or after stopReading cancels every request of the connection.
+		w.Header().Set("Connection", "close")
 	}
 	p.writeRefusal(w, r, &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: c.upstream.provider.describe() + " did not respond" + p.describeReadError(err)})
 }

@@ -2,12 +2,14 @@ package proxy_test
 
 import (
 	"bufio"
+	"context"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -82,4 +84,34 @@ func TestACutOfAGatedReadDoesNotFailTheClientsNextRead(t *testing.T) {
 	resp, text := b.send("GET", "/y", "")
 	require.Equal(t, http.StatusOK, resp.StatusCode, text)
 	require.True(t, cut.Close)
+}
+
+func TestCallLimitEndsAReadWhoseClientStallsItsUpload(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		length int64
+		isGRPC bool
+	}{"short": {length: 100}, "long": {length: 1 << 20}, "chunked": {length: -1}, "gRPC": {length: -1, isGRPC: true}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			up := listen(t, func(_ int64, c *net.TCPConn) { io.Copy(io.Discard, c) })
+			b := setup(t, up.addr, options{limit: 200 * time.Millisecond, routes: []route.Route{{Name: "query", Path: "/shop.Stock/Query", Kind: route.Read}}})
+			ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
+			defer cancel()
+			stalled, upload := io.Pipe()
+			context.AfterFunc(ctx, func() { upload.Close() })
+			req, err := http.NewRequestWithContext(ctx, "POST", b.url("/shop.Stock/Query"), stalled)
+			require.NoError(t, err)
+			if req.ContentLength = c.length; c.isGRPC {
+				b.speakGRPC()
+				req.Header.Set("Content-Type", "application/grpc")
+			}
+			resp, err := b.client.Do(req)
+			require.NoError(t, err)
+			defer resp.Body.Close()
+			text, err := io.ReadAll(resp.Body)
+			require.NoError(t, err)
+			require.Contains(t, string(text)+resp.Header.Get("Grpc-Message"), "proxy.call_limit")
+		})
+	}
 }

@@ -25,9 +25,9 @@ func canResend(req *http.Request) bool {
 
 // roundTripRead sends a read. If an idle connection turns out to be closed, and canResend allows it, it
 // sends the read again on a fresh one.
-func (u *upstream) roundTripRead(req *http.Request) (*pooledConn, *http.Response, error) {
+func (u *upstream) roundTripRead(req *http.Request, caller http.ResponseWriter) (*pooledConn, *http.Response, error) {
 	if l := u.idleReads.takeIdle(); l != nil {
-		resp, err := u.roundTripWithTimeout(l, req)
+		resp, err := u.roundTripWithTimeout(l, req, caller)
 		if err == nil || !canResend(req) || l.client.ReceivedAnyByte() || req.Context().Err() != nil || errors.Is(err, os.ErrDeadlineExceeded) {
 			return l, resp, err
 		}
@@ -37,27 +37,41 @@ func (u *upstream) roundTripRead(req *http.Request) (*pooledConn, *http.Response
 		return nil, nil, err
 	}
 	l := &pooledConn{client: u.client.NewConn(&hangUpTolerantConn{Conn: conn}, raw)}
-	resp, err := u.roundTripWithTimeout(l, req)
+	resp, err := u.roundTripWithTimeout(l, req, caller)
 	return l, resp, err
 }
 
-// roundTripWithTimeout makes one attempt. The timeout ends when the response begins.
-func (u *upstream) roundTripWithTimeout(l *pooledConn, req *http.Request) (*http.Response, error) {
-	late := false
-	stop := clock.Repeat(u.client.Clock, u.readTimeout, func() time.Duration {
-		late = true
+// roundTripWithTimeout makes one attempt. The timeout also ends the wait for the caller's upload.
+func (u *upstream) roundTripWithTimeout(l *pooledConn, req *http.Request, caller http.ResponseWriter) (*http.Response, error) {
+	resp, err := u.awaitReadResponse(func() (*http.Response, error) { return l.client.RoundTrip(req, nil) }, func() {
 		l.client.Abort()
-		return 0
+		if req.ContentLength != 0 {
+			stopReading(caller)
+		}
 	})
-	resp, err := l.client.RoundTrip(req, nil)
-	switch stop(); {
-	case err != nil && late:
-		return nil, os.ErrDeadlineExceeded
-	case err == nil && resp.StatusCode == http.StatusSwitchingProtocols:
+	if err == nil && resp.StatusCode == http.StatusSwitchingProtocols {
 		resp.Body.Close()
 		return nil, errSwitched
 	}
 	return resp, err
+}
+
+// awaitReadResponse calls abort if the response has not begun within the timeout. That must end send.
+func (u *upstream) awaitReadResponse(send func() (*http.Response, error), abort func()) (*http.Response, error) {
+	late := false
+	stop := clock.Repeat(u.client.Clock, u.readTimeout, func() time.Duration {
+		late = true
+		abort()
+		return 0
+	})
+	resp, err := send()
+	if stop(); !late {
+		return resp, err
+	}
+	if err == nil {
+		resp.Body.Close()
+	}
+	return nil, os.ErrDeadlineExceeded
 }
 
 // hangUpTolerantConn reports the provider's close in reads only, see fencedConn.Write.

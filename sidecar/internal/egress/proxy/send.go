@@ -267,9 +267,11 @@ func (p *Proxy) runOnCut(key ownership.Key, f func()) (stop func()) {
 
 // stopReadingOnCut ends the wait for the body of a request at the cut of its hold.
 func (p *Proxy) stopReadingOnCut(w http.ResponseWriter, key ownership.Key) (stop func()) {
-	return p.runOnCut(key, func() {
-		_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // in the past; a closed connection needs none
-	})
+	return p.runOnCut(key, func() { stopReading(w) })
+}
+
+func stopReading(w http.ResponseWriter) {
+	_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // in the past; a closed connection needs none
 }
 
 // readGraceAfterCut is how long a caller has to read the rest of a response after the cut.
