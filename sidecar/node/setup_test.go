@@ -34,6 +34,7 @@ type bench struct {
 	told         map[ownership.Key]node.Notice
 	left         []effect.Effect
 	supersedable bool // what the authority says of its grants
+	unknown      int  // effects of each lease without an outcome
 	kills        int
 	hooks        int // that were started
 	pieces       int // of all work so far
@@ -89,7 +90,7 @@ func (b *bench) perform(w *node.Work) {
 		b.step(node.Drained{Hold: key})
 	}
 	for _, c := range w.Count {
-		b.step(node.Counted{Of: c})
+		b.step(node.Counted{Of: c, Unknown: b.unknown})
 	}
 }
 

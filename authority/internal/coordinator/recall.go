@@ -13,9 +13,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// RecallDelegations recalls those of the scopes that match a pattern. It also locks the scopes whose holder
+// recallDelegations recalls those of the scopes that match a pattern. It also locks the scopes whose holder
 // may get one, so that a release in flight is either recalled or sees what was committed before this call.
-func (c *Core) RecallDelegations(ctx context.Context, pattern, why string) error {
+func (c *Core) recallDelegations(ctx context.Context, pattern, why string) (anyHeld bool, _ error) {
 	held, err := c.listLeasesIfDelegating(ctx, pattern, lease.Holder{})
 	var commands []decide.Command
 	for _, l := range held {
@@ -25,16 +25,16 @@ func (c *Core) RecallDelegations(ctx context.Context, pattern, why string) error
 	}
 	for _, r := range c.cfg.Engine.DoAll(ctx, commands) {
 		if r.Err != nil {
-			return fmt.Errorf("recall the delegations of %s: %w", pattern, r.Err)
+			return true, fmt.Errorf("recall the delegations of %s: %w", pattern, r.Err)
 		}
 	}
-	return err
+	return len(held) > 0, err
 }
 
-// RecallAndWait is RecallDelegations that blocks for up to lease.RecallTimeout. It returns the delegations
-// that have not ended by then.
+// RecallAndWait recalls the delegations of a pattern, and blocks for up to lease.RecallTimeout. It returns
+// those that have not ended by then.
 func (c *Core) RecallAndWait(ctx context.Context, pattern, why string) ([]lease.Lease, error) {
-	if err := c.RecallDelegations(ctx, pattern, why); err != nil {
+	if anyHeld, err := c.recallDelegations(ctx, pattern, why); err != nil || !anyHeld {
 		return nil, err
 	}
 	for waited := time.Duration(0); ; {
@@ -52,7 +52,7 @@ func (c *Core) RecallAndWait(ctx context.Context, pattern, why string) ([]lease.
 func (c *Core) RecallAfterReload(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
 	defer cancel()
-	if err := c.RecallDelegations(ctx, "*", "the configuration was reloaded"); err != nil {
+	if _, err := c.recallDelegations(ctx, "*", "the configuration was reloaded"); err != nil {
 		c.cfg.Log.Error("delegations were not recalled: the new configuration applies to them within a minute", zap.Error(err))
 	}
 }

@@ -74,6 +74,7 @@ type Config struct {
 	Version      uint64 // of the policies; 0: 1
 	Name         string // empty: replica-1
 	Software     string
+	NodeGrants   *access.Nodes
 	DomainMarker domaincache.RestoreMarker // the restore marker of the domains
 }
 
@@ -104,7 +105,7 @@ func Start(t testing.TB, c Config) *Replica {
 	r.Engine, r.Core = replica.Assemble(replica.Config{Policies: r.Policies, Retention: replica.DefaultRetention(), DomainMarker: c.DomainMarker, Core: coordinator.Config{
 		Store: c.Store, Clock: c.Clock, Connections: connections.New(time.Minute, r.Metrics), NotifyMoved: func([]decide.Moved) {}, Log: zap.New(logs), Metrics: r.Metrics,
 		Sealer:  decide.Sealer{Authority: "authority", Key: epoch.ReceiptKey{7}},
-		Replica: c.Name, Software: c.Software, Incarnation: ulid.Make().String(),
+		Replica: c.Name, Software: c.Software, NodeGrants: c.NodeGrants, Incarnation: ulid.Make().String(),
 	}})
 	r.Nodes, r.Operator = nodes.New(r.Core), operator.New(r.Core)
 	require.NoError(t, r.Engine.Start(t.Context()))
