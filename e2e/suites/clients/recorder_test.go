@@ -88,6 +88,11 @@ func passTo(scheme, address string) http.Handler {
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: scheme, Host: address})
 			r.Out.Host, r.Out.URL.RawQuery = r.In.Host, r.In.URL.RawQuery
+			if r.Out.ContentLength > 0 {
+				// The transport reads once more after the last byte. If the response has begun by then, net/http
+				// has closed the body, and that error would cut the response.
+				r.Out.Body = io.NopCloser(io.LimitReader(r.Out.Body, r.Out.ContentLength))
+			}
 		},
 	}
 }
