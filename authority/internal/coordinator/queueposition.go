@@ -32,3 +32,8 @@ type Ahead struct {
 
 // RoundForDisplay rounds a duration to 100 ms.
 func RoundForDisplay(d time.Duration) time.Duration { return d.Round(100 * time.Millisecond) }
+
+// WasQueuedAt reports whether w was in its queues at a time. The moments at which it joined and left count.
+func WasQueuedAt(w waitqueue.Waiter, at time.Time) bool {
+	return !w.EnqueuedAt.After(at) && (w.State == waitqueue.Waiting || !w.EndedAt.Before(at))
+}

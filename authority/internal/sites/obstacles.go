@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -33,7 +34,7 @@ func describeObstacles(found []Obstacle) string {
 	for i, o := range found {
 		lines[i] = o.Name + " (" + o.Detail + ")"
 	}
-	return joinFirstN(lines, 10, "; ")
+	return textlist.JoinFirst(lines, 10, "; ")
 }
 
 // findersForTarget returns the checks of keys and of size for a handover, which depend on whether

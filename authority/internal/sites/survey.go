@@ -4,12 +4,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -91,15 +91,7 @@ func (s *Service) describePolicyDiff(m *domain.Map, p domain.Pattern, site strin
 			lines = append(lines, fmt.Sprintf("nodes lets %s acquire %s at %s and not at %s", d.Nodes, d.Scope, allows, forbids))
 		}
 	}
-	return joinFirstN(lines, 5, ", ")
-}
-
-// joinFirstN joins the first n lines, and counts the others.
-func joinFirstN(lines []string, n int, between string) string {
-	if more := len(lines) - n; more > 0 {
-		lines = append(lines[:n:n], fmt.Sprintf("and %d more", more))
-	}
-	return strings.Join(lines, between)
+	return textlist.JoinFirst(lines, 5, ", ")
 }
 
 // Warning is something that would surprise operators after a takeover of a domain.

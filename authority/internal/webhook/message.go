@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 const (
@@ -94,7 +94,7 @@ func (s *Sender) addWaiters(ctx context.Context, m *message, ev *event) error {
 	at := ev.line.At
 	found, err := s.core.Store.Waiters(ctx, store.WaiterFilter{Scope: ev.scope, Ended: true, AsOf: at.Add(-time.Microsecond), Limit: maxCountedWaiters})
 	for _, w := range found {
-		if w.EnqueuedAt.After(at) || (w.State != waitqueue.Waiting && w.EndedAt.Before(at)) {
+		if !coordinator.WasQueuedAt(w, at) {
 			continue
 		}
 		if m.Waiting++; m.Waiting <= maxListedWaiters {

@@ -8,6 +8,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -38,13 +39,14 @@ func (c *Coordinator) recallForReservation(ctx context.Context, a lease.Answer) 
 
 func formatDelegations(all []lease.Lease) string {
 	var names []string
-	for _, d := range all[:min(len(all), maxNamedDelegations)] {
+	for _, d := range all {
 		names = append(names, fmt.Sprintf("%s is delegated to %s", d.Scope, d.Node))
 	}
-	if more := len(all) - len(names); more > 0 {
-		names = append(names, fmt.Sprintf("and %d more: forgeyard leases --holder delegation", more))
+	text := textlist.JoinFirst(names, maxNamedDelegations, ", ")
+	if len(all) > maxNamedDelegations {
+		text += ": forgeyard leases --holder delegation"
 	}
-	return strings.Join(names, ", ")
+	return text
 }
 
 func adviseDelegated(x Explanation) []string {

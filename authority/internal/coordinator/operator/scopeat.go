@@ -9,6 +9,7 @@ import (
 	"github.com/oklog/ulid/v2"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -135,7 +136,7 @@ func (c *Coordinator) addQueueAt(ctx context.Context, v View, out *PastScope) er
 	out.QueuePartial = len(waiting) == MaxHistoryRows || len(ended) == MaxHistoryRows
 	for _, w := range slices.Concat(ended, waiting) {
 		listed := slices.ContainsFunc(out.Queue, func(o waitqueue.Waiter) bool { return o.ID == w.ID }) // it has ended between the reads
-		if !listed && !w.EnqueuedAt.After(out.At) && (w.State == waitqueue.Waiting || w.EndedAt.After(out.At)) {
+		if !listed && coordinator.WasQueuedAt(w, out.At) && !w.EndedAt.Equal(out.At) {                  // at its grant it is a holder
 			out.Queue = append(out.Queue, v.Place(w).Waiter)
 		}
 	}

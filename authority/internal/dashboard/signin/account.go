@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/claims"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 )
 
 const (
@@ -135,12 +136,9 @@ func (a account) describeMissingClaim(path, key string) string {
 }
 
 func quoteList(values []string) string {
-	var out []string
-	for _, v := range values[:min(len(values), maxListed)] {
-		out = append(out, fmt.Sprintf("%.100q", v))
+	var quoted []string
+	for _, v := range values {
+		quoted = append(quoted, fmt.Sprintf("%.100q", v))
 	}
-	if len(values) > maxListed {
-		out = append(out, fmt.Sprintf("and %d more", len(values)-maxListed))
-	}
-	return strings.Join(out, ", ")
+	return textlist.JoinFirst(quoted, maxListed, ", ")
 }

@@ -1,0 +1,2 @@
+// Package textlist shortens lists for messages.
+package textlist
