@@ -70,7 +70,7 @@ func (d *Dashboard) submitForceRelease(r *request) (view, error) {
 		return view{}, err
 	}
 	if data.Holder != nil {
-		if err := r.checkTypedName("holder", actorDisplayName(data.Holder.Holder.ID)); err != nil {
+		if err := r.checkTypedName("holder", formatShortHolder(data.Holder.Holder, data.Holder.Node)); err != nil {
 			return view{}, err
 		}
 	}

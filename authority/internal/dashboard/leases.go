@@ -77,7 +77,7 @@ func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
 func (f leasesData) matchesFilter(h *overview.Held, q search, node string) bool {
 	l := h.Lease
 	return f.Kind.matchesFilter(string(l.Scope.Kind())) && f.State.matchesFilter(string(h.State)) && (f.Waited.selectsAll() || len(h.Of.Queue) > 0) &&
-		(node == "" || l.Node == node) && (q == "" || q.matchesAny(h.Of.Name, l.Node, l.ID) || q.matchesHolder(l.Holder, l.Origin))
+		(node == "" || l.Node == node) && (q == "" || q.matchesAny(h.Of.Name, l.Node, l.ID, formatLeaseHolder(*l)) || q.matchesHolder(l.Holder, l.Origin))
 }
 
 func (s search) matchesHolder(h lease.Holder, o lease.Origin) bool {

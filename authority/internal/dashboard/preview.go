@@ -60,7 +60,7 @@ func buildForecastRows(f operator.Forecast) []forecastRow {
 // leaseHolderNames names a holder of several scopes once.
 func leaseHolderNames(leases []lease.Lease) (names []string) {
 	for _, l := range leases {
-		names = append(names, actorDisplayName(l.Holder.ID))
+		names = append(names, formatShortHolder(l.Holder, l.Node))
 	}
 	slices.Sort(names)
 	return slices.Compact(names)

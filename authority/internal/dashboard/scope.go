@@ -244,7 +244,7 @@ func (s *scopeData) Lane(h *liveLease) template.HTML {
 	var posts []time.Time
 	for _, l := range s.Past {
 		if len(s.Holders) <= 1 && w.Shows(l.AcquiredAt, l.EndedAt) {
-			c.Bar("past", w.X(l.AcquiredAt), w.X(l.EndedAt), l.Holder.ID)
+			c.Bar("past", w.X(l.AcquiredAt), w.X(l.EndedAt), formatShortHolder(l.Holder, l.Node))
 			posts = append(posts, l.AcquiredAt)
 		}
 	}
@@ -252,7 +252,7 @@ func (s *scopeData) Lane(h *liveLease) template.HTML {
 		c.Box("bad", w.X(s.Closure.Since), 100, -2, 4)
 	}
 	if h != nil {
-		c.Bar("held", w.X(h.AcquiredAt), 100, h.Holder.ID)
+		c.Bar("held", w.X(h.AcquiredAt), 100, formatShortHolder(h.Holder, h.Node))
 		posts = append(posts, h.AcquiredAt)
 		if usual := h.AcquiredAt.Add(s.Usual.Median); s.Usual.Known() && !h.IsKeep() && usual.Before(w.Now) {
 			c.Box("warn", w.X(usual), 100, 12, 4)

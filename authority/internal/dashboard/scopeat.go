@@ -61,7 +61,7 @@ func (s scopeAtData) ShownQueue() []waitqueue.Waiter { return firstN(s.Queue, pa
 
 // HolderLane draws a lease from its grant to its end.
 func (s scopeAtData) HolderLane(l lease.Lease, now time.Time) template.HTML {
-	return s.Window.Lane(34).Bar("held", s.Window.X(l.AcquiredAt), s.Window.X(cmp.Or(l.EndedAt, now)), l.Holder.ID).HTML()
+	return s.Window.Lane(34).Bar("held", s.Window.X(l.AcquiredAt), s.Window.X(cmp.Or(l.EndedAt, now)), formatShortHolder(l.Holder, l.Node)).HTML()
 }
 
 // WaitLane draws a request from its arrival until it left the queue.

@@ -33,6 +33,7 @@ func (d *Dashboard) templateFuncs() template.FuncMap {
 		"add":   func(a, b int) int { return a + b },
 		"sub":   func(a, b int) int { return a - b },
 		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
+		"heldBy": formatLeaseHolder, "holderName": formatShortHolder,
 		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
 		"forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
 	}
@@ -78,12 +79,32 @@ func stateCSSClass(state any) string {
 	return "st"
 }
 
-// formatHolder reads "deployment web-6". A user has only a name.
+// formatHolder reads "deployment web-6". A user has only a name, and the id of a delegation tells nothing.
 func formatHolder(h lease.Holder) string {
-	if h.Kind == lease.HolderPerson {
+	switch h.Kind {
+	case lease.HolderPerson:
 		return actorDisplayName(h.ID)
+	case lease.HolderDelegation:
+		return "a delegation"
+	default:
+		return strings.TrimSpace(string(h.Kind) + " " + h.ID)
 	}
-	return strings.TrimSpace(string(h.Kind) + " " + h.ID)
+}
+
+// formatLeaseHolder is formatHolder for a table or a list, where it is not part of a sentence.
+func formatLeaseHolder(l lease.Lease) string {
+	if l.IsDelegation() {
+		return "delegated to " + l.Node
+	}
+	return formatHolder(l.Holder)
+}
+
+// formatShortHolder reads "web-6". The holder of a delegation is its node.
+func formatShortHolder(h lease.Holder, node string) string {
+	if h.Kind == lease.HolderDelegation {
+		return node
+	}
+	return actorDisplayName(h.ID)
 }
 
 func actorDisplayName(actor string) string { return strings.TrimPrefix(actor, access.PersonPrefix) }

@@ -47,6 +47,7 @@ func (d *Dashboard) showWaitingPage(r *request) (view, error) {
 // queue it draws every few.
 func (d waitingData) Arrivals(s *overview.Scope) template.HTML {
 	const height, most = 20, 20
+	const minWidth = 1.5 // percent of a narrow column, so that a job that has just arrived is visible
 	arrivals := make([]time.Time, len(s.Queue))
 	for i, w := range s.Queue {
 		arrivals[i] = w.EnqueuedAt
@@ -55,7 +56,7 @@ func (d waitingData) Arrivals(s *overview.Scope) template.HTML {
 	steps := min(len(arrivals), most)
 	step, c := min(height/steps, 5), d.Window.Lane(24)
 	for i := range steps {
-		c.Box("queue", d.Window.X(arrivals[i*len(arrivals)/steps]), 100, height/2-(i+1)*step, step)
+		c.Box("queue", min(d.Window.X(arrivals[i*len(arrivals)/steps]), 100-minWidth), 100, height/2-(i+1)*step, step)
 	}
 	return c.HTML()
 }

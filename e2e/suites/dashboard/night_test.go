@@ -84,7 +84,7 @@ func TestChromiumDrivesEveryPage(t *testing.T) {
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	n := &night{stack: start(t, cluster.Serving{PostgresURL: db.URL("postgres")})}
+	n := &night{stack: start(t, cluster.Serving{PostgresURL: db.URL("postgres"), More: inventory()})}
 	n.as("oncall-1")
 	b := newBrowser(t, program, n.stack)
 	b.do("begin", true)
@@ -127,6 +127,9 @@ func visitPages(b *browser, n *night) {
 	b.visit("/nodes", "nodes", "2 in eu-west-2c are silent")
 	b.do("click", "runner-eu-west-1-0412")
 	b.check("node", "The sidecar was paused")
+	b.visit("/devices", "devices", "model=pixel7")
+	b.do("open", "/no-such-page")
+	b.refused("not-found", "To the first page", "404")
 	b.visit("/authority", "authority", "Replicas")
 	b.visit("/sites", "sites-none", "has no other site")
 	b.visit("/legend", "legend", "The shape says what you have to do.")

@@ -227,6 +227,7 @@ func TestChromiumDrivesEveryPageOfSites(t *testing.T) {
 	b.visit("/sites", "sites-unseen", "waits for an operator")
 	b.visit(about("/overlap", europe)+"&since=1h+ago", "overlap", "deployment web-6")
 	b.visit(about("/open-domain", europe), "open-domain", "Check the providers")
+	require.NotContains(t, b.do("run", "document.body.innerText"), "Open the keys last", "this domain has no keys")
 	b.do("fill", "What did you check?", "no deployment ran")
 	b.do("fill", "Type the scopes", europe)
 	b.do("click", "Open it")

@@ -112,7 +112,11 @@ func (s *stack) checkDashboard(t *testing.T) {
 		require.NoError(t, err)
 		return page
 	}
-	require.Contains(t, open("/scope?s="+sc.String()).Text(), "is delegated to a")
+	for _, path := range []string{"/scope?s=", "/force-release?s=", "/leases?q="} {
+		text := open(path + sc.String()).Text()
+		require.Contains(t, text, "delegated to a", path)
+		require.NotRegexp(t, `(delegation|of|End) \d{10}`, text, path)
+	}
 	require.Contains(t, open("/force-release?s="+sc.String()+"&epoch="+used.String()).Text(), "The delegation is recalled first")
 	result, err := open("/freeze?on="+sc.String()).Press(t.Context(), "Freeze ", url.Values{"until": {"1h"}, "reason": {"incident"}})
 	require.NoError(t, err)

@@ -66,14 +66,12 @@ func (n *Node) OwnUncertain() []nodehealth.Period {
 }
 
 // Waiting counts the requests that wait for what the node holds or has left closed.
-func (n *Node) Waiting() (requests int) {
+func (n *Node) Waiting() int {
+	scopes := slices.Clone(n.Left)
 	for _, h := range n.Held {
-		requests += len(h.Of.Queue)
+		scopes = append(scopes, h.Of)
 	}
-	for _, s := range n.Left {
-		requests += len(s.Queue)
-	}
-	return requests
+	return WaitingFor(scopes)
 }
 
 // Compare orders nodes, the worst first.

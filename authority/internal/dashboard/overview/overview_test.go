@@ -198,3 +198,13 @@ func TestAHolderIsACaseWhenItIsOverdueAndWaitedFor(t *testing.T) {
 	require.Equal(t, overview.SlowHolders, cases[0].Kind)
 	require.Equal(t, 1, cases[0].Waiting)
 }
+
+func TestAJobThatWaitsForTwoScopesOfANodeCountsOnce(t *testing.T) {
+	const prod, schema = "acme/environment:prod", "acme/migration:schema"
+	b := setup(t)
+	n := b.join("node-a", "acme")
+	n.acquire("web-6", prod)
+	n.acquire("m-118", schema)
+	n.acquire("web-8", prod, schema)
+	require.Equal(t, 1, b.fresh("acme").Leases[0].Node.Waiting())
+}
