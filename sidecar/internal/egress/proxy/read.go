@@ -70,10 +70,7 @@ func (p *Proxy) forwardGRPCRead(w http.ResponseWriter, r *http.Request, c call, 
 	if r.ContentLength != 0 {
 		req.Body, req.ContentLength = r.Body, r.ContentLength
 	}
-	ctx, cancel := context.WithCancel(req.Context())
-	defer cancel()
-	send := func() (*http.Response, error) { return c.upstream.grpcReadTransport().RoundTrip(req.WithContext(ctx)) }
-	resp, err := c.upstream.awaitReadResponse(send, cancel)
+	resp, err := c.upstream.grpcReadTransport().RoundTrip(req) // no timeout: a watch may send its headers with its first event
 	if err == nil {
 		if err = http1.CheckStatus(resp.StatusCode); err != nil {
 			resp.Body.Close()

@@ -88,10 +88,7 @@ func TestACutOfAGatedReadDoesNotFailTheClientsNextRead(t *testing.T) {
 
 func TestCallLimitEndsAReadWhoseClientStallsItsUpload(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		length int64
-		isGRPC bool
-	}{"short": {length: 100}, "long": {length: 1 << 20}, "chunked": {length: -1}, "gRPC": {length: -1, isGRPC: true}} {
+	for name, length := range map[string]int64{"short": 100, "long": 1 << 20, "chunked": -1} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			up := listen(t, func(_ int64, c *net.TCPConn) { io.Copy(io.Discard, c) })
@@ -102,16 +99,13 @@ func TestCallLimitEndsAReadWhoseClientStallsItsUpload(t *testing.T) {
 			context.AfterFunc(ctx, func() { upload.Close() })
 			req, err := http.NewRequestWithContext(ctx, "POST", b.url("/shop.Stock/Query"), stalled)
 			require.NoError(t, err)
-			if req.ContentLength = c.length; c.isGRPC {
-				b.speakGRPC()
-				req.Header.Set("Content-Type", "application/grpc")
-			}
+			req.ContentLength = length
 			resp, err := b.client.Do(req)
 			require.NoError(t, err)
 			defer resp.Body.Close()
 			text, err := io.ReadAll(resp.Body)
 			require.NoError(t, err)
-			require.Contains(t, string(text)+resp.Header.Get("Grpc-Message"), "proxy.call_limit")
+			require.Contains(t, string(text), "proxy.call_limit")
 		})
 	}
 }

@@ -43,35 +43,27 @@ func (u *upstream) roundTripRead(req *http.Request, caller http.ResponseWriter) 
 
 // roundTripWithTimeout makes one attempt. The timeout also ends the wait for the caller's upload.
 func (u *upstream) roundTripWithTimeout(l *pooledConn, req *http.Request, caller http.ResponseWriter) (*http.Response, error) {
-	resp, err := u.awaitReadResponse(func() (*http.Response, error) { return l.client.RoundTrip(req, nil) }, func() {
+	late := false
+	stop := clock.Repeat(u.client.Clock, u.readTimeout, func() time.Duration {
+		late = true
 		l.client.Abort()
 		if req.ContentLength != 0 {
 			stopReading(caller)
 		}
+		return 0
 	})
-	if err == nil && resp.StatusCode == http.StatusSwitchingProtocols {
+	resp, err := l.client.RoundTrip(req, nil)
+	switch stop(); {
+	case late:
+		if err == nil {
+			resp.Body.Close()
+		}
+		return nil, os.ErrDeadlineExceeded
+	case err == nil && resp.StatusCode == http.StatusSwitchingProtocols:
 		resp.Body.Close()
 		return nil, errSwitched
 	}
 	return resp, err
-}
-
-// awaitReadResponse calls abort if the response has not begun within the timeout. That must end send.
-func (u *upstream) awaitReadResponse(send func() (*http.Response, error), abort func()) (*http.Response, error) {
-	late := false
-	stop := clock.Repeat(u.client.Clock, u.readTimeout, func() time.Duration {
-		late = true
-		abort()
-		return 0
-	})
-	resp, err := send()
-	if stop(); !late {
-		return resp, err
-	}
-	if err == nil {
-		resp.Body.Close()
-	}
-	return nil, os.ErrDeadlineExceeded
 }
 
 // hangUpTolerantConn reports the provider's close in reads only, see fencedConn.Write.
