@@ -26,7 +26,7 @@ func callUntilSuccess[Q, R any](s *testSite, call func(context.Context, Q, ...gr
 func TestI7_ARetryGetsTheFirstJoinTokenAfterARestart(t *testing.T) {
 	onBothStores(t, func(t *testing.T, kind string) {
 		s := newTestSite(t, kind, "").start()
-		request := &pb.CreateJoinTokenRequest{CommandId: ulid.Make().String(), Tenants: []string{"acme"}}
+		request := &pb.CreateJoinTokenRequest{CommandId: new(ulid.Make().String()), Tenants: []string{"acme"}}
 		first := callUntilSuccess(s, s.scopes.CreateJoinToken, request)
 		callUntilSuccess(s, s.scopes.RevokeJoinToken, &pb.RevokeJoinTokenRequest{Fingerprint: first.GetFingerprint()})
 		s.start()
@@ -39,15 +39,15 @@ func TestI7_ALateRetryUndoesNoLaterDecision(t *testing.T) {
 	onBothStores(t, func(t *testing.T, kind string) {
 		east, west := newTestSite(t, kind, "east").start(), newTestSite(t, kind, "west").start()
 		revoke := &pb.RevokeNodeRequest{Node: "runner-7", Reason: "stolen"}
-		restore := &pb.RestoreNodeRequest{CommandId: ulid.Make().String(), Node: "runner-7", Reason: "found"}
+		restore := &pb.RestoreNodeRequest{CommandId: new(ulid.Make().String()), Node: "runner-7", Reason: "found"}
 		for range 2 {
 			callUntilSuccess(east, east.scopes.RevokeNode, revoke)
 			callUntilSuccess(east, east.scopes.RestoreNode, restore)
 		}
 		require.Equal(t, "revoked", callUntilSuccess(east, east.scopes.ListNodes, &pb.ListNodesRequest{}).GetNodes()[0].GetState())
 
-		add, remove := west.introduction(), &pb.RemoveSiteRequest{CommandId: ulid.Make().String(), Name: "west"}
-		add.CommandId = ulid.Make().String()
+		add, remove := west.introduction(), &pb.RemoveSiteRequest{CommandId: new(ulid.Make().String()), Name: "west"}
+		add.CommandId = new(ulid.Make().String())
 		added := callUntilSuccess(east, east.AddSite, add)
 		callUntilSuccess(east, east.RemoveSite, remove)
 		require.True(t, proto.Equal(added, callUntilSuccess(east, east.AddSite, add)))
@@ -59,7 +59,7 @@ func TestI7_ALateRetryUndoesNoLaterDecision(t *testing.T) {
 func TestI7_ARetriedHandoverGetsItsFirstResponse(t *testing.T) {
 	t.Parallel()
 	east, west := pair(t, StoreSQLite)
-	request := &pb.HandOverRequest{CommandId: ulid.Make().String(), Pattern: "acme/*", Site: "west", Reason: "maintenance"}
+	request := &pb.HandOverRequest{CommandId: new(ulid.Make().String()), Pattern: "acme/*", Site: "west", Reason: "maintenance"}
 	first := callUntilSuccess(east, east.HandOver, request)
 	west.awaitServing()
 	west.moveAcme(east)

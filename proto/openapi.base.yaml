@@ -59,8 +59,8 @@ components:
       name: Idempotency-Key
       in: header
       description: >-
-        Names the command, so that a repeat gets the first answer and changes nothing. Send either this header
-        or `command_id`. A repeat gets 409 while the first request runs, and 422 if its content differs.
+        Names the command, so that a retry gets the first response and changes nothing. Send either this header
+        or `command_id`. A retry gets 409 while the first request runs, and 422 if its content differs.
       schema: {type: string, minLength: 1}
   headers:
     Warning:

@@ -97,16 +97,20 @@ func TestABodyThatIsTooLargeIsToldTheLimit(t *testing.T) {
 	require.Equal(t, "the request is too large: at most 1048576 bytes", got["message"])
 }
 
-func TestI7_AnIdempotencyKeyNamesAJoinToken(t *testing.T) {
+func TestI7_OnlyACommandIDNamesAJoinToken(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	create := func(who, body string) reply {
-		return b.sendRaw(who, "POST", "/v1/concurrency/join-tokens", body, "Idempotency-Key", "runner-7")
+	create := func(who, fields string, header ...string) reply {
+		return b.sendRaw(who, "POST", "/v1/concurrency/join-tokens", `{"tenants":["acme"]`+fields+`}`, header...)
 	}
-	first := create("admin", `{"tenants":["acme"]}`)
+	id := `,"command_id":"` + ulid.Make().String() + `"`
+	first := create("admin", id)
 	require.Equal(t, http.StatusOK, first.status)
-	require.Equal(t, first.body, create("admin", `{"tenants":["acme"]}`).body)
-	require.Equal(t, http.StatusUnprocessableEntity, create("admin", `{"tenants":["acme"],"uses":2}`).status)
-	require.NotEqual(t, first.body, create("acme-admin", `{"tenants":["acme"]}`).body, "each user has their own keys")
-	require.Equal(t, http.StatusForbidden, create("reader", `{"tenants":["acme"]}`).status)
+	require.Equal(t, first.body, create("admin", id).body)
+	require.Equal(t, http.StatusConflict, create("admin", id+`,"uses":2`).status)
+	require.NotEqual(t, first.body, create("acme-admin", id).body, "each user has their own ids")
+	require.Equal(t, http.StatusForbidden, create("reader", id).status)
+
+	first = create("admin", "", "Idempotency-Key", "runner")
+	require.NotEqual(t, first.body, create("admin", "", "Idempotency-Key", "runner").body, "as released, each request counts")
 }

@@ -31,7 +31,7 @@ type Taken struct {
 }
 
 // TakeOver makes this site the owner of domains whose other site is down (S8). It is refused while that
-// site answers, and if it was heard since.
+// site responds, and for Config.DownFor after its last response.
 func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Taken, error) {
 	pattern, err := parseAdminPattern(p, t.Pattern)
 	if err = cmp.Or(err, checkReason("reason", &t.Reason)); err != nil {

@@ -43,7 +43,7 @@ func (m merge) addRoute(route proto.Route) error {
 	if route.Method == http.MethodPost {
 		op.RequestBody.Value.Extensions = nil // notes of the conversion
 		m.addSchema(op.RequestBody.Value.Content.Get(jsonType).Schema, route.Call.Input())
-		if !m.local && route.Call.Input().Fields().ByName("command_id") != nil {
+		if id := route.Call.Input().Fields().ByName("command_id"); !m.local && id != nil && !id.HasOptionalKeyword() {
 			op.Parameters = append(op.Parameters, &openapi3.ParameterRef{Ref: "#/components/parameters/IdempotencyKeyHeader"})
 		}
 	}

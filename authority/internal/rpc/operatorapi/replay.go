@@ -18,9 +18,10 @@ type commandRequest interface {
 }
 
 // runOrReplay serves a call whose command id is optional. With one, a retry gets the first response.
-// The method and the encoding of the request are part of the stored digest.
+// The method and the encoding of the request are part of the stored digest. The header Idempotency-Key does
+// not count: released scripts may send the same one with each revocation, and each must take effect.
 func runOrReplay[Q commandRequest, R proto.Message](ctx context.Context, c *operator.Coordinator, method string, r Q, serve func(context.Context, Q) (R, error)) (none R, _ error) {
-	if r.GetCommandId() == "" && ctx.Value(keyInContext{}) == nil {
+	if r.GetCommandId() == ""  {
 		return serve(ctx, r)
 	}
 	p, id, err := callerAndCommandID(ctx, r)

@@ -2110,7 +2110,7 @@ type CreateJoinTokenRequest struct {
 	ValidFor *durationpb.Duration   `protobuf:"bytes,3,opt,name=valid_for,json=validFor,proto3" json:"valid_for,omitempty"` // At most 366 days. The default is one hour.
 	// The names that the nodes can have, with * for any run of characters. At most 16. The default is any name.
 	Nodes         []string `protobuf:"bytes,4,rep,name=nodes,proto3" json:"nodes,omitempty"`
-	CommandId     string   `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	CommandId     *string  `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2174,8 +2174,8 @@ func (x *CreateJoinTokenRequest) GetNodes() []string {
 }
 
 func (x *CreateJoinTokenRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -2523,7 +2523,7 @@ type RevokeNodeRequest struct {
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // The reason, for the audit log. At most 500 bytes.
 	// The tenants of the node. Required if several tenants have a node of that name.
 	Tenants       []string `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	CommandId     string   `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	CommandId     *string  `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2580,8 +2580,8 @@ func (x *RevokeNodeRequest) GetTenants() []string {
 }
 
 func (x *RevokeNodeRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -2653,7 +2653,7 @@ type RestoreNodeRequest struct {
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // The reason, for the audit log. At most 500 bytes.
 	// The tenants of the node. Required if several tenants have a node of that name.
 	Tenants       []string `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	CommandId     string   `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	CommandId     *string  `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2710,8 +2710,8 @@ func (x *RestoreNodeRequest) GetTenants() []string {
 }
 
 func (x *RestoreNodeRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -2945,7 +2945,7 @@ type RemoveNodeRequest struct {
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"` // The reason, for the audit log. At most 500 bytes.
 	// The tenants of the node. Required if several tenants have a node of that name.
 	Tenants       []string `protobuf:"bytes,3,rep,name=tenants,proto3" json:"tenants,omitempty"`
-	CommandId     string   `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	CommandId     *string  `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3002,8 +3002,8 @@ func (x *RemoveNodeRequest) GetTenants() []string {
 }
 
 func (x *RemoveNodeRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -4642,14 +4642,15 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x06reason\x18\x05 \x01(\tR\x06reasonB\x05\n" +
 	"\x03_to\"P\n" +
 	"\x14LowerOrdinalResponse\x128\n" +
-	"\x06answer\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.AnswerR\x06answer\"\xb4\x01\n" +
+	"\x06answer\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.AnswerR\x06answer\"\xc8\x01\n" +
 	"\x16CreateJoinTokenRequest\x12\x18\n" +
 	"\atenants\x18\x01 \x03(\tR\atenants\x12\x12\n" +
 	"\x04uses\x18\x02 \x01(\x05R\x04uses\x126\n" +
 	"\tvalid_for\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\bvalidFor\x12\x14\n" +
-	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12\x1e\n" +
+	"\x05nodes\x18\x04 \x03(\tR\x05nodes\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"Q\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"Q\n" +
 	"\x17CreateJoinTokenResponse\x12\x14\n" +
 	"\x05token\x18\x01 \x01(\tR\x05token\x12 \n" +
 	"\vfingerprint\x18\x02 \x01(\tR\vfingerprint\"M\n" +
@@ -4672,23 +4673,25 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\amade_at\x18\a \x01(\v2\x1a.google.protobuf.TimestampR\x06madeAt\":\n" +
 	"\x16RevokeJoinTokenRequest\x12 \n" +
 	"\vfingerprint\x18\x01 \x01(\tR\vfingerprint\"\x19\n" +
-	"\x17RevokeJoinTokenResponse\"y\n" +
+	"\x17RevokeJoinTokenResponse\"\x8d\x01\n" +
 	"\x11RevokeNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\atenants\x18\x03 \x03(\tR\atenants\x12\x1e\n" +
+	"\atenants\x18\x03 \x03(\tR\atenants\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\x91\x01\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\x91\x01\n" +
 	"\x12RevokeNodeResponse\x12\x16\n" +
 	"\x06leases\x18\x01 \x01(\x05R\x06leases\x126\n" +
 	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\x12+\n" +
-	"\x11two_person_scopes\x18\xe8\a \x03(\tR\x0ftwoPersonScopes\"z\n" +
+	"\x11two_person_scopes\x18\xe8\a \x03(\tR\x0ftwoPersonScopes\"\x8e\x01\n" +
 	"\x12RestoreNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\atenants\x18\x03 \x03(\tR\atenants\x12\x1e\n" +
+	"\atenants\x18\x03 \x03(\tR\atenants\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\x15\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\x15\n" +
 	"\x13RestoreNodeResponse\"\xa1\x02\n" +
 	"\x10ListAuditRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
@@ -4707,13 +4710,14 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\aentries\x18\x01 \x03(\v2$.forgeyard.concurrency.v1.AuditEntryR\aentries\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
 	"\x05total\x18\x03 \x01(\x05R\x05total\x12&\n" +
-	"\x0fmore_than_total\x18\x04 \x01(\bR\rmoreThanTotal\"y\n" +
+	"\x0fmore_than_total\x18\x04 \x01(\bR\rmoreThanTotal\"\x8d\x01\n" +
 	"\x11RemoveNodeRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x18\n" +
-	"\atenants\x18\x03 \x03(\tR\atenants\x12\x1e\n" +
+	"\atenants\x18\x03 \x03(\tR\atenants\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"d\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"d\n" +
 	"\x12RemoveNodeResponse\x12\x16\n" +
 	"\x06leases\x18\x01 \x01(\x05R\x06leases\x126\n" +
 	"\tsilent_in\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\bsilentIn\"\x81\x01\n" +
@@ -5087,6 +5091,10 @@ func file_forgeyard_concurrency_v1_concurrency_proto_init() {
 	file_forgeyard_concurrency_v1_node_proto_init()
 	file_forgeyard_concurrency_v1_reservation_proto_init()
 	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[22].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[24].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[31].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[33].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_concurrency_proto_msgTypes[37].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -230,10 +230,10 @@ func (x *Site) GetFailure() string {
 
 type MeetSiteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                               // The name of the other site.
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                         // The URL of its listener for people, such as https://west.example:7401.
-	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`                               // Its code, as it shows it itself. Without a code nothing is stored.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                     // The name of the other site.
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                               // The URL of its listener for people, such as https://west.example:7401.
+	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`                                     // Its code, as it shows it itself. Without a code nothing is stored.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -290,8 +290,8 @@ func (x *MeetSiteRequest) GetCode() string {
 }
 
 func (x *MeetSiteRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -374,8 +374,8 @@ func (x *MeetSiteResponse) GetJoined() bool {
 
 type RemoveSiteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                               // The name of the other site.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                     // The name of the other site.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -418,8 +418,8 @@ func (x *RemoveSiteRequest) GetName() string {
 }
 
 func (x *RemoveSiteRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -1303,7 +1303,7 @@ type HandOverRequest struct {
 	DropReservations bool                   `protobuf:"varint,6,opt,name=drop_reservations,json=dropReservations,proto3" json:"drop_reservations,omitempty"` // End its reservations, which do not move.
 	// The handover cancels itself if the domain has not moved this long after its start. Absent: it never does.
 	Timeout       *durationpb.Duration `protobuf:"bytes,7,opt,name=timeout,proto3" json:"timeout,omitempty"`
-	CommandId     string               `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	CommandId     *string              `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1388,16 +1388,16 @@ func (x *HandOverRequest) GetTimeout() *durationpb.Duration {
 }
 
 func (x *HandOverRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
 
 type CancelHandoverRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                         // The domain.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                               // The domain.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1440,19 +1440,19 @@ func (x *CancelHandoverRequest) GetPattern() string {
 }
 
 func (x *CancelHandoverRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
 
 type NameStandbyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                         // A scope, or a pattern that ends with its only *. It becomes a domain if it is none yet.
-	Site          string                 `protobuf:"bytes,2,opt,name=site,proto3" json:"site,omitempty"`                               // The standby.
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                           // Why, for the audit log.
-	Offline       bool                   `protobuf:"varint,4,opt,name=offline,proto3" json:"offline,omitempty"`                        // The other site is not asked first, because messages travel as files.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                               // A scope, or a pattern that ends with its only *. It becomes a domain if it is none yet.
+	Site          string                 `protobuf:"bytes,2,opt,name=site,proto3" json:"site,omitempty"`                                     // The standby.
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                 // Why, for the audit log.
+	Offline       bool                   `protobuf:"varint,4,opt,name=offline,proto3" json:"offline,omitempty"`                              // The other site is not asked first, because messages travel as files.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1516,17 +1516,17 @@ func (x *NameStandbyRequest) GetOffline() bool {
 }
 
 func (x *NameStandbyRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
 
 type DismissStandbyRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                         // A scope, or a pattern that ends with its only *.
-	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`                           // Why, for the audit log.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                               // A scope, or a pattern that ends with its only *.
+	Reason        string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`                                 // Why, for the audit log.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1576,8 +1576,8 @@ func (x *DismissStandbyRequest) GetReason() string {
 }
 
 func (x *DismissStandbyRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -1587,11 +1587,11 @@ type TakeOverRequest struct {
 	Pattern string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"` // All domains inside it that this site can take over.
 	// The caller's word: since then no replica of the other site has reached its database.
 	DownSince     *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=down_since,json=downSince,proto3" json:"down_since,omitempty"`
-	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                           // Why, for the audit log.
-	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`                               // The site that is down. It can be left out if there is only one.
-	Destroyed     bool                   `protobuf:"varint,5,opt,name=destroyed,proto3" json:"destroyed,omitempty"`                    // The other site will never grant in these domains again. They get no standby.
-	DryRun        bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`            // Check everything, and store nothing.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Reason        string                 `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`                                 // Why, for the audit log.
+	From          string                 `protobuf:"bytes,4,opt,name=from,proto3" json:"from,omitempty"`                                     // The site that is down. It can be left out if there is only one.
+	Destroyed     bool                   `protobuf:"varint,5,opt,name=destroyed,proto3" json:"destroyed,omitempty"`                          // The other site will never grant in these domains again. They get no standby.
+	DryRun        bool                   `protobuf:"varint,6,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`                  // Check everything, and store nothing.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1669,8 +1669,8 @@ func (x *TakeOverRequest) GetDryRun() bool {
 }
 
 func (x *TakeOverRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -1737,10 +1737,10 @@ func (x *TakeOverResponse) GetPause() *durationpb.Duration {
 
 type OpenDomainsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                         // All domains inside it.
-	Seen          string                 `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`                               // What the person has checked, for the audit log.
-	Keys          bool                   `protobuf:"varint,3,opt,name=keys,proto3" json:"keys,omitempty"`                              // Open the idempotency keys too. A request that the other site has run may then run again.
-	CommandId     string                 `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3" json:"command_id,omitempty"` // Optional. A retry with the same ULID, or header Idempotency-Key, gets the first response.
+	Pattern       string                 `protobuf:"bytes,1,opt,name=pattern,proto3" json:"pattern,omitempty"`                               // All domains inside it.
+	Seen          string                 `protobuf:"bytes,2,opt,name=seen,proto3" json:"seen,omitempty"`                                     // What the person has checked, for the audit log.
+	Keys          bool                   `protobuf:"varint,3,opt,name=keys,proto3" json:"keys,omitempty"`                                    // Open the idempotency keys too. A request that the other site has run may then run again.
+	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1797,8 +1797,8 @@ func (x *OpenDomainsRequest) GetKeys() bool {
 }
 
 func (x *OpenDomainsRequest) GetCommandId() string {
-	if x != nil {
-		return x.CommandId
+	if x != nil && x.CommandId != nil {
+		return *x.CommandId
 	}
 	return ""
 }
@@ -2091,23 +2091,25 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\bheard_at\x18\x04 \x01(\v2\x1a.google.protobuf.TimestampR\aheardAt\x12\x16\n" +
 	"\x06silent\x18\x05 \x01(\bR\x06silent\x12\x18\n" +
 	"\apartner\x18\x06 \x01(\bR\apartner\x12\x18\n" +
-	"\afailure\x18\a \x01(\tR\afailure\"s\n" +
+	"\afailure\x18\a \x01(\tR\afailure\"\x87\x01\n" +
 	"\x0fMeetSiteRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\aaddress\x18\x02 \x01(\tR\aaddress\x12\x12\n" +
-	"\x04code\x18\x03 \x01(\tR\x04code\x12\x1e\n" +
+	"\x04code\x18\x03 \x01(\tR\x04code\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\x8c\x01\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\x8c\x01\n" +
 	"\x10MeetSiteResponse\x12\x16\n" +
 	"\x06stored\x18\x01 \x01(\bR\x06stored\x12\x12\n" +
 	"\x04code\x18\x02 \x01(\tR\x04code\x12\x19\n" +
 	"\bown_name\x18\x03 \x01(\tR\aownName\x12\x19\n" +
 	"\bown_code\x18\x04 \x01(\tR\aownCode\x12\x16\n" +
-	"\x06joined\x18\x05 \x01(\bR\x06joined\"G\n" +
+	"\x06joined\x18\x05 \x01(\bR\x06joined\"[\n" +
 	"\x11RemoveSiteRequest\x12\x12\n" +
-	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1e\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\x14\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\x14\n" +
 	"\x12RemoveSiteResponse\"\xe3\x03\n" +
 	"\x06Domain\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
@@ -2170,7 +2172,7 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\x04more\x18\x03 \x01(\bR\x04more\"\x89\x01\n" +
 	"\fOverlapLease\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12B\n" +
-	"\aeffects\x18\x02 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\"\x9c\x02\n" +
+	"\aeffects\x18\x02 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\"\xb0\x02\n" +
 	"\x0fHandOverRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04site\x18\x02 \x01(\tR\x04site\x12\x16\n" +
@@ -2178,25 +2180,29 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\aoffline\x18\x04 \x01(\bR\aoffline\x12'\n" +
 	"\x0fignore_policies\x18\x05 \x01(\bR\x0eignorePolicies\x12+\n" +
 	"\x11drop_reservations\x18\x06 \x01(\bR\x10dropReservations\x123\n" +
-	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12\x1e\n" +
+	"\atimeout\x18\a \x01(\v2\x19.google.protobuf.DurationR\atimeout\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"Q\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"e\n" +
 	"\x15CancelHandoverRequest\x12\x18\n" +
-	"\apattern\x18\x01 \x01(\tR\apattern\x12\x1e\n" +
+	"\apattern\x18\x01 \x01(\tR\apattern\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\x94\x01\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\xa8\x01\n" +
 	"\x12NameStandbyRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04site\x18\x02 \x01(\tR\x04site\x12\x16\n" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x18\n" +
-	"\aoffline\x18\x04 \x01(\bR\aoffline\x12\x1e\n" +
+	"\aoffline\x18\x04 \x01(\bR\aoffline\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"i\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"}\n" +
 	"\x15DismissStandbyRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1e\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\xe9\x01\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\xfd\x01\n" +
 	"\x0fTakeOverRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x129\n" +
 	"\n" +
@@ -2204,19 +2210,21 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\x06reason\x18\x03 \x01(\tR\x06reason\x12\x12\n" +
 	"\x04from\x18\x04 \x01(\tR\x04from\x12\x1c\n" +
 	"\tdestroyed\x18\x05 \x01(\bR\tdestroyed\x12\x17\n" +
-	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12\x1e\n" +
+	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"\x93\x01\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"\x93\x01\n" +
 	"\x10TakeOverResponse\x12:\n" +
 	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\x12\x12\n" +
 	"\x04from\x18\x02 \x03(\tR\x04from\x12/\n" +
-	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\"v\n" +
+	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\"\x8a\x01\n" +
 	"\x12OpenDomainsRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04seen\x18\x02 \x01(\tR\x04seen\x12\x12\n" +
-	"\x04keys\x18\x03 \x01(\bR\x04keys\x12\x1e\n" +
+	"\x04keys\x18\x03 \x01(\bR\x04keys\x12#\n" +
 	"\n" +
-	"command_id\x18\xe8\a \x01(\tR\tcommandId\"Q\n" +
+	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
+	"\v_command_id\"Q\n" +
 	"\x13OpenDomainsResponse\x12:\n" +
 	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\"*\n" +
 	"\x14WriteQuestionRequest\x12\x12\n" +
@@ -2378,6 +2386,14 @@ func file_forgeyard_concurrency_v1_site_proto_init() {
 		return
 	}
 	file_forgeyard_concurrency_v1_lease_proto_init()
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[3].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[5].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[21].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[22].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[23].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[24].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[25].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_site_proto_msgTypes[27].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
