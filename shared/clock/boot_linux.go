@@ -5,6 +5,7 @@ import (
 	"os"
 	"strings"
 	"time"
+	"unsafe"
 
 	"golang.org/x/sys/unix"
 
@@ -17,9 +18,10 @@ func (system) Mono() time.Duration { return time.Duration(readClockNanos(unix.CL
 
 // readClockNanos returns nanoseconds. The call fails only for a clock that the kernel
 // lacks; then zero makes every deadline look far, so it must not be hidden.
+// It never blocks, so it bypasses the scheduler, which unix.ClockGettime would notify twice.
 func readClockNanos(id int32) int64 {
 	var ts unix.Timespec
-	if err := unix.ClockGettime(id, &ts); err != nil {
+	if _, _, err := unix.RawSyscall(unix.SYS_CLOCK_GETTIME, uintptr(id), uintptr(unsafe.Pointer(&ts)), 0); err != 0 {
 		panic("clock: read clock " + fmt.Sprint(id) + ": " + err.Error())
 	}
 	return ts.Nano()
