@@ -103,12 +103,26 @@ func (w *logWriter) syncAfterWarning(e zapcore.Entry) error {
 // but the console format writes its message as it is.
 func sanitizeLogEntry(entry []byte) []byte {
 	text, ended := bytes.CutSuffix(entry, []byte("\n"))
+	if isPlainObject(text) {
+		return bytes.Clone(entry)
+	}
 	text = bytes.ReplaceAll(plaintext.JSON(text), []byte("\n"), []byte(`\n`))
 	text = bytes.ReplaceAll(text, []byte("\r"), []byte(`\r`))
 	if ended {
 		text = append(text, '\n')
 	}
 	return text
+}
+
+// isPlainObject reports whether text is a JSON object that needs no escape, as most entries are. It has
+// only printable ASCII, and no # that could begin a command of a CI system.
+func isPlainObject(text []byte) bool {
+	for _, c := range text {
+		if c < ' ' || c > '~' || c == '#' {
+			return false
+		}
+	}
+	return bytes.HasPrefix(text, []byte("{"))
 }
 
 // writeLoop writes the lines. It ends with the process.

@@ -12,6 +12,23 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 )
 
+func TestOneUnsafeCharacterInAnEntryIsEscaped(t *testing.T) {
+	t.Parallel()
+	for entry, want := range map[string]string{
+		`{"a":"plain"}`: `{"a":"plain"}`,
+		`{"a":"##[b]"}`: `{"a":"##\u005bb]"}`,
+		"{\x7f}":        `{\u007f}`,
+		"{\u202e}":      `{\u202e}`,
+		"{\n}":          `{\n}`,
+		"::error::":     `\u003a:error::`,
+	} {
+		buffer := []byte(entry + "\n")
+		got := sanitizeLogEntry(buffer)
+		clear(buffer) // the logger reuses it
+		require.Equal(t, want+"\n", string(got))
+	}
+}
+
 func TestUsersTextStaysInItsLineOfTheConsoleLog(t *testing.T) {
 	t.Parallel()
 	const text = "a\r\n::error::\x1b[2J\u202e##[group]"
