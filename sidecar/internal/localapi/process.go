@@ -72,9 +72,11 @@ func translateCallerPID(caller, pid int) (named int, why string) {
 // Children returns the processes that a process has started, or adopted, and that still run.
 func Children(pid int) []node.Binding {
 	var out []node.Binding
-	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is well formed
-	for _, list := range lists {
-		text, _ := os.ReadFile(list) // the thread may have ended
+	dir := fmt.Sprintf("/proc/%d/task", pid)
+	// filepath.Glob would list the folder of each thread too, which takes over a millisecond.
+	threads, _ := os.ReadDir(dir) // the process may have ended
+	for _, thread := range threads {
+		text, _ := os.ReadFile(filepath.Join(dir, thread.Name(), "children")) // the thread may have ended
 		for _, word := range strings.Fields(string(text)) {
 			child, err := strconv.Atoi(word)
 			if err != nil {
