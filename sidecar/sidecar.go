@@ -326,8 +326,8 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses,
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 		Explain:       up.Explain,
-		CountAdmitted: s.gate.CountAdmitted,
-		Providers:     providers,
+		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term,
+		Providers: providers,
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

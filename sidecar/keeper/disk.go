@@ -20,6 +20,8 @@ type diskWriter struct {
 	busy   sync.Mutex // during a transaction
 	failed bool       // the last one
 
+	enqueued bool // belongs to the loop
+
 	mu      sync.Mutex
 	next    node.Write
 	waiting []result // for the next transaction
@@ -29,7 +31,8 @@ func newDiskWriter(write func(node.Write) error, notify func(node.Event)) *diskW
 	return &diskWriter{write: write, notify: notify, more: make(chan struct{}, 1)}
 }
 
-// enqueueWrite adds a write to the next transaction. Its result goes to stored, if that is waited for.
+// enqueueWrite adds a write to the next transaction, which begins with startCommit at the latest. Its
+// result goes to stored, if that is waited for.
 func (d *diskWriter) enqueueWrite(w node.Write, stored *result) {
 	if len(w.Changes) == 0 {
 		stored.deliver(&node.Result{})
@@ -43,6 +46,15 @@ func (d *diskWriter) enqueueWrite(w node.Write, stored *result) {
 		d.waiting, *stored = append(d.waiting, *stored), nil
 	}
 	d.mu.Unlock()
+	d.enqueued = true
+}
+
+// startCommit wakes the writer for what was enqueued since the last call.
+func (d *diskWriter) startCommit() {
+	if !d.enqueued {
+		return
+	}
+	d.enqueued = false
 	select {
 	case d.more <- struct{}{}:
 	default:

@@ -68,6 +68,7 @@ type Keeper struct {
 	stepped        boottime.Instant // the time of the last step
 	planned        boottime.Instant // the latest time of the next step, if the process runs
 	readyEvents    []node.Event     // of work that was done at once
+	fields         []zap.Field      // space for the next line of the log
 	watchers       watchers
 	hooks          hooks
 	ended          endedHolds
@@ -100,7 +101,7 @@ func New(cfg Config, fresh string) (*Keeper, error) {
 	left.Running = k.findRunningCallers(left.Holds)
 	core, work := node.New(cfg.nodeConfig(fresh), left, k.readStepTime())
 	k.core = core
-	k.status.Store(new(core.Status())) // the first reports are logged with it
+	k.publishStatus(core.Status()) // the first reports are logged with it
 	cfg.Effects.Retell(work.Retell)
 	k.ended.recordEnds(&work)
 	first := work.Write

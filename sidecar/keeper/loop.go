@@ -9,11 +9,16 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
+// maxEventsInARow bounds the queued events that share one wakeup of the disk writer and
+// one reset of the timer.
+const maxEventsInARow = 64
+
 // Run is the loop. It ends with ctx and leaves the session to a successor. It returns when the last
 // write is durable, and no reset hook runs.
 func (k *Keeper) Run(ctx context.Context, link Link) error {
 	k.link = link
 	var writer sync.WaitGroup
+	k.disk.startCommit() // of what New has left
 	writer.Go(func() { k.disk.runWriteLoop(k.stopped) })
 	timer := k.cfg.Clock.NewTimer(k.timeUntilWake())
 	defer timer.Stop()
@@ -22,9 +27,13 @@ func (k *Keeper) Run(ctx context.Context, link Link) error {
 		case <-ctx.Done():
 		case f := <-k.events:
 			f()
+			for range min(len(k.events), maxEventsInARow) {
+				(<-k.events)()
+			}
 		case <-timer.C():
 			k.stepNode(node.Tick{})
 		}
+		k.disk.startCommit()
 		timer.Reset(k.timeUntilWake())
 	}
 	k.stepNode(node.Stop{})
@@ -46,12 +55,16 @@ func (k *Keeper) timeUntilWake() time.Duration {
 
 // stepNode hands an event to the node and does the work, on the loop.
 func (k *Keeper) stepNode(e node.Event) node.Answer {
-	work := k.core.Step(k.readStepTime(), e)
+	now := k.readStepTime()
+	work := k.core.Step(now, e)
 	answer := work.Answer
-	for k.performWork(&work); len(k.readyEvents) > 0; k.performWork(&work) {
-		e, k.readyEvents = k.readyEvents[0], k.readyEvents[1:]
-		work = k.core.Step(k.readStepTime(), e)
+	k.performWork(&work)
+	for i := 0; i < len(k.readyEvents); i++ { // their work can add more
+		work = k.core.Step(now, k.readyEvents[i])
+		k.performWork(&work)
 	}
+	clear(k.readyEvents)
+	k.readyEvents = k.readyEvents[:0]
 	return answer
 }
 
@@ -63,12 +76,18 @@ func (k *Keeper) performWork(w *node.Work) {
 	k.applyProcessWork(w)
 	k.ended.recordEnds(w)
 	k.disk.enqueueWrite(w.Write, &k.stored)
-	k.status.Store(new(k.core.Status()))
-	k.metrics.updateGauges(k.status.Load())
+	if status := k.core.Status(); status != *k.status.Load() {
+		k.publishStatus(status)
+	}
 	k.applyLinkWork(w)
 	k.watchers.notifyAll(k.core, w)
 	k.wake = w.Wake
 	k.updateHealth(w)
+}
+
+func (k *Keeper) publishStatus(s node.Status) {
+	k.status.Store(&s)
+	k.metrics.updateGauges(&s)
 }
 
 // postToLoop hands f to the loop. It is dropped when the loop has ended.

@@ -16,7 +16,8 @@ type metrics struct {
 	diskErrors  prometheus.Counter
 	conflicts   prometheus.Counter
 	accounts    *prometheus.CounterVec
-	owed        *prometheus.GaugeVec
+	covered     prometheus.Gauge
+	uncovered   prometheus.Gauge
 }
 
 func newMetrics(reg prometheus.Registerer) metrics {
@@ -46,10 +47,11 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	m.accounts = prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_accounts_total", Help: "Accounts of leases that ended without their receipt: settled, unknown (effects are left) or refused.",
 	}, []string{"result"})
-	m.owed = prometheus.NewGaugeVec(prometheus.GaugeOpts{
+	owed := prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "forgeyard_sidecar_owed_leases", Help: "Ended leases of this node that keep their scopes blocked, by whether its journal can account for them.",
 	}, []string{"journal"})
-	reg.MustRegister(m.beats, m.transitions, m.lost, m.holds, m.unknown, m.diskErrors, m.conflicts, m.accounts, m.owed)
+	reg.MustRegister(m.beats, m.transitions, m.lost, m.holds, m.unknown, m.diskErrors, m.conflicts, m.accounts, owed)
+	m.covered, m.uncovered = owed.WithLabelValues("covers"), owed.WithLabelValues("does-not-cover")
 	return m
 }
 
@@ -79,8 +81,8 @@ func (m *metrics) countReport(r *node.Report) {
 
 func (m *metrics) updateGauges(s *node.Status) {
 	m.holds.Set(float64(s.Holds))
-	m.owed.WithLabelValues("covers").Set(float64(s.Owed - s.Uncovered))
-	m.owed.WithLabelValues("does-not-cover").Set(float64(s.Uncovered))
+	m.covered.Set(float64(s.Owed - s.Uncovered))
+	m.uncovered.Set(float64(s.Uncovered))
 }
 
 // registerConfirmedAgeGauge exports the time since the last confirmation. It is computed at each

@@ -22,7 +22,7 @@ func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) 
 	var notices chan node.Notice
 	written := make(result, 1)
 	e.NoWait = e.NoWait && e.HandOnTo == ""
-	err := k.runOnLoop(ctx, func() (err error) {
+	err := k.tickAndRun(ctx, func() (err error) {
 		notices, err = k.watchers.watchHold(k.core, key)
 		k.stored = written
 		k.stepNode(node.Release{Hold: key, Ending: e})

@@ -40,7 +40,8 @@ func logLevel(r *node.Report) zapcore.Level {
 
 func (k *Keeper) logFields(r *node.Report) []zap.Field {
 	if r.Term != nil {
-		return termLogFields(r.Term, r.From)
+		k.fields = appendTermFields(k.fields[:0], r.Term, r.From)
+		return k.fields
 	}
 	fields := []zap.Field{zap.String("session", k.status.Load().Session)}
 	if l := r.Lease; l.Lease != "" {
@@ -62,11 +63,11 @@ func (k *Keeper) logFields(r *node.Report) []zap.Field {
 	return fields
 }
 
-func termLogFields(t *ownership.Term, from ownership.State) []zap.Field {
-	fields := []zap.Field{
-		zap.Stringer("scope", t.Scope), zap.Stringer("epoch", t.Epoch), zap.String("state", string(t.State)),
+func appendTermFields(fields []zap.Field, t *ownership.Term, from ownership.State) []zap.Field {
+	fields = append(fields,
+		zap.Stringer("scope", &t.Scope), zap.Stringer("epoch", &t.Epoch), zap.String("state", string(t.State)),
 		zap.String("from", string(from)), zap.String("reason", string(t.Reason)), zap.String("detail", t.Detail), zap.String("lease", t.Lease),
-	}
+	)
 	if t.Successor != nil {
 		fields = append(fields, zap.String("successor", t.Successor.Holder.ID), zap.Stringer("successor_holder", t.Successor.Holder),
 			zap.Stringer("successor_epoch", t.Successor.Epoch))

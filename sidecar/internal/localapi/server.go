@@ -97,6 +97,8 @@ type Config struct {
 	// Explain asks the authority about a request or a lease of this node. It may be nil.
 	Explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
 
+	// Term returns a hold as the gate has it, or the zero Term.
+	Term func(ownership.Key) ownership.Term
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
 	CountAdmitted func(lease string) (n int64, known bool)
 	Providers     []string // the names of the configured providers

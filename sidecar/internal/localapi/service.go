@@ -171,20 +171,31 @@ func awaitGrantOrEnd(ctx context.Context, notices <-chan node.Notice, spans *acq
 	}
 }
 
-// findCallerHold finds a hold by its key, if it belongs to the caller's user.
-func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Key, node.Held, error) {
+// findCallerTerm finds a hold by its key, if it belongs to the caller's user. It does not wait for the
+// keeper, so the hold may be due to end.
+func (v *service) findCallerTerm(ctx context.Context, text string) (ownership.Key, ownership.Term, error) {
 	peer, err := peerFromContext(ctx)
 	if err != nil {
-		return ownership.Key{}, node.Held{}, err
+		return ownership.Key{}, ownership.Term{}, err
 	}
 	key, err := ownership.ParseKey(text)
+	if err != nil {
+		return key, ownership.Term{}, err
+	}
+	t := v.s.cfg.Term(key)
+	if t.State == "" || !peer.canUseHoldOf(t.UID) {
+		return key, ownership.Term{}, node.ErrNoHold // a key of another user gets the same response as a wrong one
+	}
+	return key, t, nil
+}
+
+// findCallerHold is findCallerTerm with the current state and the binding.
+func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Key, node.Held, error) {
+	key, _, err := v.findCallerTerm(ctx, text)
 	if err != nil {
 		return key, node.Held{}, err
 	}
 	held, err := v.s.cfg.Keeper.Held(ctx, key)
-	if err == nil && !peer.canUseHoldOf(held.UID) {
-		return key, node.Held{}, node.ErrNoHold // a key of another user gets the same response as a wrong one
-	}
 	return key, held, err
 }
 
@@ -197,9 +208,9 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 	}
 	var n node.Notice
 	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()}
-	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+	key, term, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
-		n, err = v.releaseTraced(ctx, held.Term, e)
+		n, err = v.releaseTraced(ctx, term, e)
 	}
 	if errors.Is(err, node.ErrNoHold) {
 		return v.replayRelease(ctx, key, e)

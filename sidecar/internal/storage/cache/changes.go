@@ -71,22 +71,22 @@ func (b *batch) addChange(change node.Change) error {
 	switch c := change.(type) {
 	case node.Nonce:
 		b.touchesSession = true
-		return b.put(bucketState, keyNonce, c)
+		return b.put(bucketState, keyNonce, change)
 	case node.SessionRecord:
 		b.touchesSession = true
-		return b.put(bucketState, keySession, c)
+		return b.put(bucketState, keySession, change)
 	case node.HoldRecord:
-		return b.put(bucketHolds, c.ID(), c)
+		return b.put(bucketHolds, c.ID(), change)
 	case node.EndedHold:
-		return b.put(bucketEnded, endedSlot(c), c)
+		return b.put(bucketEnded, endedSlot(c), change)
 	case node.WaitingRecord:
-		return b.put(bucketWaiting, c.Request, c)
+		return b.put(bucketWaiting, c.Request, change)
 	case node.Cover:
-		return b.put(bucketCovers, c.Lease, c)
+		return b.put(bucketCovers, c.Lease, change)
 	case node.LeaseResult:
-		return b.put(bucketResults, c.Lease, c)
+		return b.put(bucketResults, c.Lease, change)
 	case node.UseRecord:
-		return b.put(bucketUses, c.Lease, c)
+		return b.put(bucketUses, c.Lease, change)
 	case node.Receipt:
 		return b.addReceipt(c)
 	case node.DeleteHold:
