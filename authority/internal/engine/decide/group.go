@@ -131,7 +131,7 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 // checkDeadlock refuses a wait that could only end when the waiter itself proceeds
 // (DESIGN 3, Request 5; FC-107).
 func (s *txState) checkDeadlock(w waitqueue.Waiter) *lease.Answer {
-	if w.Lineage == "" { // no operation links it to what it may hold
+	if w.Lineage == "" || !s.mayLineageHold(w.Lineage) { // no operation links it to a lease
 		return nil
 	}
 	lineageLeases, waiting := s.lineageLeases(), append(s.deadlockCandidates(), w)
@@ -189,6 +189,17 @@ func (s *txState) deadlockCandidates() []waitqueue.Waiter {
 		add(w)
 	}
 	return out
+}
+
+// mayLineageHold is false if lineageLeases has no lease of an operation, nor of one that it is a part of.
+// It copies nothing, because each new job of a batch asks.
+func (s *txState) mayLineageHold(lineage string) bool {
+	for i := range s.loaded.Kin {
+		if lease.PartOf(lineage, s.loaded.Kin[i].Lineage) {
+			return true
+		}
+	}
+	return slices.ContainsFunc(s.leases.order, func(id string) bool { return lease.PartOf(lineage, s.leases.rows[id].Lineage) })
 }
 
 // lineageLeases returns the leases of operations that may hold more than one.
