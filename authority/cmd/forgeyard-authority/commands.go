@@ -125,7 +125,7 @@ type serveHooks struct {
 // serve runs an authority until ctx is done.
 func (l *configLoader) serve(ctx context.Context, cfg authority.Config, h serveHooks) error {
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the authority
-	defer runtime.KeepAlive(newGCBallast())
+	defer runtime.KeepAlive(telemetry.NewGCBallast(32 << 20))
 	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
 	if err != nil {
 		return err

@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"os"
 	"os/signal"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -104,6 +105,7 @@ func logHangups(ctx context.Context, hangups <-chan os.Signal, log *zap.Logger) 
 
 // runSidecar runs a sidecar until ctx is done. announced is called once it serves. hangups may be nil.
 func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups <-chan os.Signal, announced func(sidecar.Ready)) error {
+	defer runtime.KeepAlive(telemetry.NewGCBallast(4 << 20))
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the leases
 	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
 	if err != nil {
