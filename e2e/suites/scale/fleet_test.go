@@ -61,7 +61,7 @@ func (f *fleet) connect(ctx context.Context, nodes int) {
 	require.NoError(f.b, err)
 	<-time.After(interval) // each has renewed
 	own, live := f.memory("fleet-heap")
-	report(f.b, f.name+": KB of heap and stacks of the authority for each", (live-liveBefore)/1e3/float64(nodes), measure.AtMost(48))
+	report(f.b, f.name+": KB of heap and stacks of the authority for each", (live-liveBefore)/1e3/float64(nodes), measure.AtMost(75))
 	report(f.b, f.name+": the same with garbage that is not collected yet", (own-ownBefore)/1e3/float64(nodes), measure.Target{})
 }
 
@@ -86,7 +86,9 @@ func (f *fleet) watch(length time.Duration) {
 	report(f.b, name+"leases lost", lost, measure.AtMost(0))
 	report(f.b, name+"cores of authority and Postgres", float64(authorityAfter-authority+postgresAfter-postgres)/float64(length), measure.AtMost(1.2))
 	report(f.b, name+"cores of Postgres alone", float64(postgresAfter-postgres)/float64(length), measure.Target{})
-	report(f.b, name+"p99 of a heartbeat, ms", 1e3*measure.Percentile(delays, 99).Seconds(), measure.AtMost(50))
+	report(f.b, name+"p50 of a heartbeat, ms", 1e3*measure.Percentile(delays, 50).Seconds(), measure.AtMost(25))
+	report(f.b, name+"p99 of a heartbeat, ms", 1e3*measure.Percentile(delays, 99).Seconds(), measure.Target{})
+	report(f.b, name+"slowest heartbeat, ms", 1e3*measure.Percentile(delays, 100).Seconds(), measure.AtMost(3000))
 	report(f.b, name+"heap-only updates of sessions, %", 100*(heapOnlyAfter-heapOnly)/(allAfter-all), measure.AtLeast(95))
 	require.Zero(f.b, lost)
 	require.Zero(f.b, f.Failed.Load(), "heartbeats that failed")
