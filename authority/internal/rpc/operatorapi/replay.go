@@ -21,7 +21,7 @@ type commandRequest interface {
 // The method and the encoding of the request are part of the stored digest. The header Idempotency-Key does
 // not count: released scripts may send the same one with each revocation, and each must take effect.
 func runOrReplay[Q commandRequest, R proto.Message](ctx context.Context, c *operator.Coordinator, method string, r Q, serve func(context.Context, Q) (R, error)) (none R, _ error) {
-	if r.GetCommandId() == ""  {
+	if r.GetCommandId() == "" {
 		return serve(ctx, r)
 	}
 	p, id, err := callerAndCommandID(ctx, r)
