@@ -42,6 +42,7 @@ func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
 	require.NoError(t, node.Restart(t.Context()))
 	require.Equal(t, "released", holder.finish())
 	require.NotContains(t, holder.output(), "on_stop")
+	require.NoError(t, second.input.Close()) // it goes first if the release arrives before the other has reconnected
 	require.Equal(t, "released", first.finish())
 	require.Equal(t, "released", second.finish())
 }
