@@ -3,7 +3,6 @@ package sqlite
 import (
 	"context"
 	"database/sql"
-	"encoding/hex"
 	"errors"
 	"fmt"
 	"os"
@@ -50,12 +49,7 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 		appendQueryRows(r, &v.Sessions, sqlread.ScanSession, namedSessions, toJSON(v.MissingSessions()))
 		appendQueryRows(r, &v.Nodes, sqlread.ScanNode, namedNodes, toJSON(v.NodeKeys()))
 		appendQueryRows(r, &v.Scopes, sqlread.ScanRecord, surveyClosed, limit)
-		ids := []string{}
-		for _, sc := range v.MissingScopes() {
-			id := sc.ID()
-			ids = append(ids, hex.EncodeToString(id[:]))
-		}
-		appendQueryRows(r, &v.Scopes, sqlread.NewRecordScanner(), namedScopes, toJSON(ids))
+		appendQueryRows(r, &v.Scopes, sqlread.NewRecordScanner(), namedScopes, toJSON(formatScopeIDs(v.MissingScopes())))
 		return r.err
 	})
 	return v, err

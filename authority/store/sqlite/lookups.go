@@ -24,9 +24,14 @@ func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session
 
 // ReservationsOn implements store.Lookups.
 func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
+	return queryRows(ctx, s.read, sqlread.ScanReservation, reservationsOnScopes, toJSON(formatScopeIDs(scopes)), toJSON(store.TenantsOf(scopes)))
+}
+
+// formatScopeIDs returns the ids in hex, because a JSON list cannot hold blobs.
+func formatScopeIDs(scopes []scope.Scope) []string {
 	ids := make([]string, len(scopes))
 	for i, sc := range scopes {
 		ids[i] = sc.ID().String()
 	}
-	return queryRows(ctx, s.read, sqlread.ScanReservation, reservationsOnScopes, toJSON(ids), toJSON(store.TenantsOf(scopes)))
+	return ids
 }
