@@ -90,9 +90,9 @@ type filterSelect struct {
 	Chosen      string
 }
 
-// OptionLabel returns the word for an option. Values with older words stay, because links have them.
-func (filterSelect) OptionLabel(option string) string {
-	return cmp.Or(map[string]string{"people": "operators", "somebody": "with waiters", "shaky": "unstable", "well": "healthy"}[option], option)
+// formatLabel returns the word for an option or a state. Values with older words stay, because links have them.
+func formatLabel(value string) string {
+	return cmp.Or(map[string]string{"people": "operators", "somebody": "with waiters", "shaky": "unstable", "well": "healthy"}[value], value)
 }
 
 func newFilterSelect[T ~string](r *request, label, name string, options ...T) filterSelect {

@@ -33,7 +33,7 @@ func (d *Dashboard) templateFuncs() template.FuncMap {
 		"add":   func(a, b int) int { return a + b },
 		"sub":   func(a, b int) int { return a - b },
 		"asset": d.assets.versionedURL, "link": pageURL, "mark": stateCSSClass, "holder": formatHolder, "actor": actorDisplayName, "split": splitScope,
-		"heldBy": formatLeaseHolder, "holderName": formatShortHolder,
+		"heldBy": formatLeaseHolder, "holderName": formatShortHolder, "label": formatLabel,
 		"nodeOf": newNodeName, "exact": toVerbatim, "typable": normalizeVisibleName, "literally": exactInputPattern,
 		"forecastRows": buildForecastRows, "linkAtGrant": scopeAtURL, "historyRows": func() int { return operator.MaxHistoryRows },
 	}
