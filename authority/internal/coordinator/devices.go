@@ -31,16 +31,15 @@ func (c *Core) CheckMayAcquire(node string, s scope.Scope) error {
 	return c.cfg.NodeGrants.MayAcquire(node, s)
 }
 
-// CheckScopeListed is CheckPatternListed with a fast path for a device, because every acquire calls it.
+// CheckScopeListed is Policies.CheckListed, except that the devices of the inventory need no entry.
 func (c *Core) CheckScopeListed(s scope.Scope, mayShow func(entry string) bool) error {
 	if c.Inventory().Find(s) != nil {
 		return nil
 	}
-	return c.CheckPatternListed(s.String(), mayShow)
+	return c.cfg.Policies.CheckListed(s.String(), mayShow)
 }
 
-// CheckPatternListed is Policies.CheckListed, except that the devices of the inventory need no entry.
-// One valid scope that matches is enough.
+// CheckPatternListed is CheckScopeListed for a pattern. One valid scope that matches is enough.
 func (c *Core) CheckPatternListed(pattern string, mayShow func(entry string) bool) error {
 	err := c.cfg.Policies.CheckListed(pattern, mayShow)
 	if err != nil && slices.ContainsFunc(c.Inventory().All(), func(d *inventory.Device) bool { return scope.Match(pattern, d.Scope.String()) }) {
