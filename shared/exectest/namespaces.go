@@ -12,9 +12,26 @@ import (
 // cannot. Where CI is set it fails instead.
 func NeedNamespaces(t testing.TB) {
 	t.Helper()
-	out, err := exec.Command("unshare", "--net", "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "unshare", "--map-root-user", "--net", "true").CombinedOutput()
-	if err != nil {
-		require.Empty(t, os.Getenv("CI"), "this test needs root, and user namespaces for other users: %v: %s", err, out)
-		t.Skipf("needs root, and user namespaces for other users: %v: %s", err, out)
+	needCommand(t, "root, and user namespaces for other users",
+		"unshare", "--net", "setpriv", "--reuid=65534", "--regid=65534", "--clear-groups", "unshare", "--map-root-user", "--net", "true")
+}
+
+// HideCgroups returns the prefix of a command line whose program sees no cgroups. It skips or fails as
+// NeedNamespaces does. In a chroot that is no mount point, not even root can hide them.
+func HideCgroups(t testing.TB) []string {
+	t.Helper()
+	if !HasCgroups(t) {
+		return nil
+	}
+	prefix := []string{"unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$0" "$@"`}
+	needCommand(t, "root and a mount namespace to hide cgroups", append(prefix, "true")...)
+	return prefix
+}
+
+func needCommand(t testing.TB, what string, probe ...string) {
+	t.Helper()
+	if out, err := exec.Command(probe[0], probe[1:]...).CombinedOutput(); err != nil {
+		require.Empty(t, os.Getenv("CI"), "this test needs %s: %v: %s", what, err, out)
+		t.Skipf("needs %s: %v: %s", what, err, out)
 	}
 }

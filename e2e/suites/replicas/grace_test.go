@@ -38,14 +38,7 @@ func withAndWithoutCgroup(t *testing.T, test func(t *testing.T, prefix []string)
 	})
 	t.Run("signals", func(t *testing.T) {
 		t.Parallel()
-		if !exectest.HasCgroups(t) {
-			test(t, nil)
-			return
-		}
-		if os.Getuid() != 0 {
-			t.Skip("needs root to hide cgroups")
-		}
-		test(t, []string{"unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$0" "$@"`})
+		test(t, exectest.HideCgroups(t))
 	})
 }
 

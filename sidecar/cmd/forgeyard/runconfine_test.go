@@ -158,7 +158,7 @@ func TestConfineKeepsTheProcessAsItIs(t *testing.T) {
 
 func TestConfineEndsTheCommandWhenTheRunIsKilled(t *testing.T) {
 	eachRunner(t, func(t *testing.T, r runner) {
-		r.by = append(withoutCgroups(t), r.by...)
+		r.by = append(exectest.HideCgroups(t), r.by...)
 		p := r.startConfined(sidecartest.Start(t, slow()), `echo command $$; exec sleep 1000`)
 		pid := p.hearPID()
 		t.Cleanup(func() {

@@ -30,7 +30,7 @@ func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	sudo := exectest.CopyForAll(t, setpriv, 0o755|os.ModeSetuid)
 	status := filepath.Join(t.TempDir(), "status.json")
 	exectest.Open(t, filepath.Dir(status), 0o777)
-	user := slices.Concat(withoutCgroups(t), []string{setpriv, "--reuid=65534", "--regid=65534", "--clear-groups"})
+	user := slices.Concat(exectest.HideCgroups(t), []string{setpriv, "--reuid=65534", "--regid=65534", "--clear-groups"})
 	p := startProgram(t, slices.Concat(user, []string{exectest.CopyForAll(t, self, 0o755), "run", "--socket", s.Socket, "--scope", prod, "--status-file", status, "--",
 		sudo, "--reuid=0", "--regid=0", "--clear-groups", "sh", "-c", "echo command $$; exec sleep 1000"}))
 	pid := p.hearPID()

@@ -27,18 +27,8 @@ func bothWays(t *testing.T, test func(*testing.T, way)) {
 	})
 	t.Run("subreaper", func(t *testing.T) {
 		t.Parallel()
-		test(t, way{by: withoutCgroups(t)})
+		test(t, way{by: exectest.HideCgroups(t)})
 	})
-}
-
-// withoutCgroups starts a program that sees none.
-func withoutCgroups(t *testing.T) []string {
-	t.Helper()
-	if !exectest.HasCgroups(t) {
-		return nil
-	}
-	needRoot(t)
-	return []string{"unshare", "--mount", "sh", "-c", `mount -t tmpfs none /sys/fs/cgroup && exec "$0" "$@"`}
 }
 
 func needCgroup(t *testing.T) way {
@@ -51,7 +41,7 @@ func needRoot(t *testing.T) {
 	t.Helper()
 	if os.Getuid() != 0 {
 		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to hide cgroups, and to act as another user")
+		t.Skip("needs root to act as another user")
 	}
 }
 
