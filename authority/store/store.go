@@ -210,6 +210,8 @@ type Incarnation struct {
 	Joins     bool
 	Doubt     string
 	Recovered Recovered
+	// MayReclaim says that the data loss is a failover after which holders may keep their leases (Enlist only).
+	MayReclaim bool
 	// Forget decides what a data loss does to everything that the store still has. It runs in the
 	// transaction of the raise, which excludes all others, and may get the scopes in pages. nil: nothing (Enlist only).
 	Forget func(l Loaded, why string) (Changes, error)
@@ -230,14 +232,15 @@ type Standing struct {
 	Domains    string // Loaded.Domains
 	ClockSteps int64  // Loaded.ClockSteps
 	Identity   Identity
-	Raised     bool          // the generation rose: no other replica was live, or data may have been lost
-	Cut        bool          // data may have been lost since the store was last in use (Enlist only)
-	CutAt      time.Time     // time of the last data loss, whichever replica saw it; long ago: never (Enlist only)
-	Pausing    bool          // no replica has called EndPause since then (Enlist only)
-	Longest    time.Duration // any session can act for so long after its last heartbeat, also a lost one (Enlist only)
-	Missing    bool          // this incarnation's row is gone: data was lost (Renew only)
-	Behind     bool          // the row lacks commits that were acknowledged: data was lost (Renew only)
-	Switchover bool          // the timeline changed as PrepareSwitchover had announced: nothing was lost (Enlist only)
+	Raised     bool             // the generation rose: no other replica was live, or data may have been lost
+	Cut        bool             // data may have been lost since the store was last in use (Enlist only)
+	CutAt      time.Time        // time of the last data loss, whichever replica saw it; long ago: never (Enlist only)
+	Pausing    bool             // no replica has called EndPause since then (Enlist only)
+	ReclaimsIn epoch.Generation // in this one nodes may reclaim grants that the store has lost (Enlist only)
+	Longest    time.Duration    // any session can act for so long after its last heartbeat, also a lost one (Enlist only)
+	Missing    bool             // this incarnation's row is gone: data was lost (Renew only)
+	Behind     bool             // the row lacks commits that were acknowledged: data was lost (Renew only)
+	Switchover bool             // the timeline changed as PrepareSwitchover had announced: nothing was lost (Enlist only)
 	// Doubt says why it is unknown whether an older copy was restored. The store counts this as a
 	// data loss that leaves its records as they are: CutAt is now (Enlist only).
 	Doubt string

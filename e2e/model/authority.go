@@ -90,6 +90,8 @@ func (a *authority) Apply(m Move) decision {
 		a.restore(memory.Dump)
 	case FailOver:
 		a.restore(memory.Failover)
+	case FailOverAlone:
+		a.failOverAlone()
 	case RestoreUnmarked:
 		a.restore(memory.FileCopy)
 		a.outside = memory.Outside{}
@@ -167,6 +169,22 @@ func (a *authority) restore(how memory.Method) {
 	}
 }
 
+// failOverAlone adds a dead member to the dump, and fails over to it.
+func (a *authority) failOverAlone() {
+	if a.dump == nil {
+		return
+	}
+	ctx := context.Background()
+	a.db.Restore(*a.dump, memory.FileCopy)
+	dead := a.db.Open(memory.Options{})
+	must(dead.Enlist(ctx, store.Incarnation{ID: "dead", Live: time.Hour, Joins: true}))
+	a.fail(dead.ChangeRoster(ctx, func(store.Roster) []store.ReplicaRow {
+		return []store.ReplicaRow{{ID: "dead", Membership: store.Member}}
+	}))
+	a.dump = new(a.db.Snapshot())
+	a.restore(memory.Failover)
+}
+
 func (a *authority) leases(f store.LeaseFilter) []lease.Lease {
 	return must(a.reader.Leases(context.Background(), f))
 }
@@ -174,13 +192,16 @@ func (a *authority) leases(f store.LeaseFilter) []lease.Lease {
 func (a *authority) fail(err error) { a.decision.broken = errors.Join(a.decision.broken, err) }
 
 func (a *authority) checkEpochs(c memory.Commit) {
-	if slices.ContainsFunc(c.Audit, func(line lease.Audit) bool { return line.Action == "failover-recovered" }) {
+	if hasAuditLine(c, "failover-recovered") {
 		a.restored = false // the database must have every lease again
 		return
 	}
 	for _, l := range c.Granted {
 		if slices.ContainsFunc(c.Ended, func(d lease.Lease) bool { return d.EndReason == lease.Converted && d.Delegates(l.Epoch) }) {
 			a.granted = l.Epoch // no new holder
+			continue
+		}
+		if l.Epoch == a.granted && hasAuditLine(c, "lease-reclaimed") { // the last holder again
 			continue
 		}
 		if l.FirstEpoch() <= a.issued {
@@ -191,6 +212,10 @@ func (a *authority) checkEpochs(c memory.Commit) {
 	for _, s := range c.Scopes {
 		a.issued = max(a.issued, s.Epoch)
 	}
+}
+
+func hasAuditLine(c memory.Commit, action string) bool {
+	return slices.ContainsFunc(c.Audit, func(line lease.Audit) bool { return line.Action == action })
 }
 
 // checkDefects reports each change that lease.Validate has refused.

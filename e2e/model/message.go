@@ -20,6 +20,7 @@ const (
 	Acquire  Kind = "acquire"
 	Cancel   Kind = "cancel"
 	Claim    Kind = "claim"
+	Reclaim  Kind = "reclaim"
 	Release  Kind = "release"
 	Account  Kind = "account"
 	Close    Kind = "close"
@@ -43,6 +44,8 @@ func kindOf(m node.Message) Kind {
 		return Cancel
 	case c.Claim != nil:
 		return Claim
+	case c.Reclaim != nil:
+		return Reclaim
 	case c.Account != nil:
 		return Account
 	case c.Convert != nil:

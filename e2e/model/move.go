@@ -26,6 +26,7 @@ const (
 	Restore
 	RestoreUnmarked
 	FailOver
+	FailOverAlone
 
 	// On a node.
 	Ask
@@ -54,6 +55,7 @@ var verbTexts = [...]string{
 	Dump:            "the database is dumped",
 	Restore:         "the dump is restored",
 	RestoreUnmarked: "a file copy is restored, and the authority starts without its restore marker",
+	FailOverAlone:   "the database fails over to a standby that has the dump, and a second replica never checks in",
 	FailOver:        "the database fails over to a standby that has the dump",
 	Ask:             "has a caller that asks for the scope",
 	Leave:           "has a caller that releases",

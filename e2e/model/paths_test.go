@@ -33,3 +33,9 @@ func TestFC98_ALoweredMaxTTLDoesNotShortenThePauseAfterACut(t *testing.T) {
 	require.Equal(t, []int{0}, s.waitAndAcquire(6).Users())
 	require.Equal(t, []int{1}, s.waitAndAcquire(6).Users())
 }
+
+func TestALostGrantIsReclaimed(t *testing.T) {
+	cfg := small()
+	recovering(&cfg)
+	require.Equal(t, []int{0}, reclaiming(play(t, cfg)).settle(0).settle(1).Users())
+}

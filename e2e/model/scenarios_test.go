@@ -84,6 +84,10 @@ var scenarios = []scenario{
 		bounds: within(3, kinds{{Beat, Fetch, Release}, {Beat, Acquire}}, ticks(2), once(FailOver.Move()), once(Leave.On(0), Force.Move())),
 	},
 	{
+		name: "FC51 reclaim of a lost grant", states: 36_000, from: reclaiming, shape: recovering,
+		bounds: within(3, kinds{{Reclaim, Fetch, Release}, {Beat, Acquire}}, ticks(3), once(Leave.On(0), Force.Move())),
+	},
+	{
 		name: "I6 reconciling scope", states: 39_000, from: owned, shape: reconciling, off: Off{Unclean: true},
 		bounds: within(3, kinds{{Beat, Fetch, Release, Account}, {Beat, Acquire}}, ticks(4), force),
 	},

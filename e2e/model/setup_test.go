@@ -104,6 +104,19 @@ func owned(s *script) *script { return idle(s).own(0).do(Ask.On(1)) }
 // dumped is owned, with a dump from before the grant.
 func dumped(s *script) *script { return idle(s).do(Dump.Move()).own(0).do(Ask.On(1)) }
 
+// reclaiming: a failover has lost the grant of node 0, and a replica. The reclaim of node 0 and the acquire of
+// node 1 are on their way.
+func reclaiming(s *script) *script {
+	idle(s).do(Dump.Move()).own(0).do(FailOverAlone.Move())
+	for range 20 { // the recovery waits for ten sweeps
+		if _, sent := s.do(Pass.By(time.Second)).settle(0, Register, Beat, Fetch).settle(1).next(0, Reclaim); sent {
+			return s.do(Ask.On(1))
+		}
+	}
+	require.Fail(s.t, "node 0 sends no reclaim", "%v", s.trace)
+	return s
+}
+
 // suspended: the command of node 0 is paused beyond the expiry of its lease, which a dump has. A heartbeat
 // of node 0 and the acquire of node 1 are on their way.
 func suspended(s *script) *script {

@@ -2,18 +2,22 @@ package mutants_test
 
 // reclaimRules let jobs outlast a failover that a missing replica makes a data loss.
 func reclaimRules() []mutant {
-	const reclaims = "sidecar/node/reclaims.go"
+	const reclaims, lostGrant = "sidecar/node/reclaims.go", "shared/lease/lostgrant.go"
 	short := story("reclaim-after-a-short-failover")
 	return []mutant{
 		{"heartbeats go on during a recovery", "authority/internal/engine/heartbeat.go", "if !b.AcceptsProvisional ||", "if true ||", short},
 		{"the nodes of a dead replica reconnect during a recovery", "authority/internal/coordinator/nodes/session.go", "len(ch.Sessions) == 0 {", "len(ch.Sessions) < 0 {", short},
-		{"a node reclaims its leases", reclaims, "if l.IsReclaimable() &&", "if false &&", short},
+		{"a node reclaims its leases", reclaims, "; l.IsReclaimable() {", "; false {", short},
+		{"a node reclaims a lost grant", reclaims, "if h.sealed != nil &&", "if false &&", story("reclaim-of-a-lost-grant")},
+		{"only a failover gives a lost grant back", lostGrant, "case !f.Failover || f.Domains", "case f.Domains", story("reclaim-of-a-lost-grant-undoes-a-force-release")},
+		{"a lost grant replaces no later lease", lostGrant, "l.Epoch > held.Epoch || ", "", rules + " -run=TestALostGrantThatMustEnd"},
+		{"a late retry does not reclaim a lease that has ended", "authority/internal/coordinator/nodes/reclaim.go", "if len(known) > 0 {", "if len(known) < 0 {", inMemory + " -run=TestALostGrantIsReclaimed"},
 		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", storyBreaks("reclaim-not-from-a-cut-off-replica", "I5")},
 		{"a provisional renewal bridges no gap", "sidecar/node/trust.go", "return !n.hasPassed(n.Deadline) && n.versions", "return n.versions", node + " -run=TestAProvisionalRenewalBridgesNoGap"},
 		{"an unused grant is not reclaimed", reclaims, "h.isRenewed() && !released", "!released", node + " -run=TestAnUnusedGrantIsNotReclaimed"},
 		{"a force release prevents a reclaim", "shared/lease/force.go", " && l.IsEnding() ||", " ||", rules + " -run=TestALeaseThatMustEnd"},
 		{"a force release that a log has prevents a reclaim", "authority/internal/engine/recovery/checkin.go", "!slices.ContainsFunc(p.Lost, Lost.endsWork)", "true", story("reclaim-undoes-a-force-release")},
-		{"a reclaimed lease makes no keep", "shared/lease/reclaim.go", `"a failover", ""`, `"", ""`, story("reclaim-forgets-a-give-back")},
+		{"a reclaimed lease makes no keep", "shared/lease/reclaim.go", `givenBackByFailover, ""`, `"", ""`, story("reclaim-forgets-a-give-back")},
 		{"a reclaimable lease counts as held", "shared/lease/reclaim.go", " && !l.IsReclaimable() }", " }", story("reclaim-superseded-by-an-older-job")},
 		{"a node that has connected since a failover is waited for", "authority/internal/coordinator/reports.go", " && n.SeenAt.Before(loss.StoredUntil)", "", storyBreaks("reports-of-a-node-that-came-back", "I6")},
 		{"nobody waits for a node that was dead before a failover", "authority/internal/coordinator/reports.go", " && !w.wasDeadBefore(r)", "", story("reports-of-a-node-that-was-dead")},

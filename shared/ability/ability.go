@@ -132,8 +132,9 @@ var neededAbilities = Fields{
 
 	protoPackagePrefix + "HandOverRequest.timeout": HandoverTimeout,
 
-	protoPackagePrefix + "Command.result":  LeaseResults,
-	protoPackagePrefix + "Command.reclaim": Reclaim,
+	protoPackagePrefix + "Command.result":             LeaseResults,
+	protoPackagePrefix + "Command.reclaim":            Reclaim,
+	protoPackagePrefix + "Command.reclaim_lost_grant": Reclaim,
 
 	protoPackagePrefix + "Command.convert_use": Delegation,
 	protoPackagePrefix + "Command.report_uses": Delegation,

@@ -17,7 +17,7 @@ type Facts struct {
 	MaxTTL     time.Duration // the longest ttl that any session of this authority may have
 	LockDelay  time.Duration // for decisions on sessions as such
 	Switchover bool          // a planned change of the database is under way: nothing is granted
-	Failover   bool          // for Forget: the data loss is a failover, so holders may reclaim their leases
+	Failover   bool          // the last data loss is a failover, so holders may reclaim their leases
 
 	Domains *domain.Map // of the version that was read with Generation; nil: the authority owns every scope
 	Out     bool        // the site may have been down, and this replica grants nothing (S4)

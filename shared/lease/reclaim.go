@@ -27,15 +27,23 @@ func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	l, ok := c.findLease(r)
 	switch {
 	case ok && l.State == Live:
+		return ch, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}
 	case ok && l.IsReclaimable() && f.Domains == nil && c.Scope.State != Quarantined:
-		s := c.Sessions[r.Session]
-		s.SetVersion++
-		l.State, l.EndReason, l.EndedBy, l.EndDetail = Live, "", "a failover", "" // see GivenBackBy
-		l.DrainUntil, l.DrainVersion = time.Time{}, SetVersion{}
-		line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, l.Holder.String()+" has held it without a gap; repeat a force release or a revocation that the failover has lost")
-		ch = ch.merge(Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}})
-	default:
-		return ch, lostAnswer(c, r)
+		live, a := f.makeLiveAgain(l, c.Sessions[r.Session])
+		return ch.merge(live), a
 	}
-	return ch, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}
+	return ch, lostAnswer(c, r)
+}
+
+// givenBackByFailover is the GivenBackBy of a reclaimed lease.
+const givenBackByFailover = "a failover"
+
+func (l Lease) isReclaimed() bool { return l.State == Live && l.EndedBy == givenBackByFailover }
+
+func (f Facts) makeLiveAgain(l Lease, s Session) (Change, Answer) {
+	s.SetVersion++
+	l.State, l.EndReason, l.EndedBy, l.EndDetail = Live, "", givenBackByFailover, ""
+	l.DrainUntil, l.DrainVersion = time.Time{}, SetVersion{}
+	line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, l.Holder.String()+" has held it without a gap; repeat a force release or a revocation that the failover has lost")
+	return Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}
 }

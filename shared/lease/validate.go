@@ -78,7 +78,7 @@ func checkOneOwnerPerSlot(leases []Lease) error {
 }
 
 func validateLeaseTransition(was, is Record, old Lease, known bool, l Lease) error {
-	if !known && l.isRestored() && was.Forgotten && is.Forgotten && l.Epoch <= is.Epoch {
+	if !known && (l.isRestored() && was.Forgotten && is.Forgotten || l.isReclaimed()) && l.Epoch <= is.Epoch {
 		return nil
 	}
 	if !known {

@@ -22,7 +22,7 @@ func (n *claims) handleAcquired(a *lease.Answer) {
 	for i := range leases {
 		l := &leases[i]
 		if i < len(receipts) {
-			n.records.putReceipt(*l, receipts[i])
+			n.keepReceipt(l, receipts[i])
 		}
 		if h := n.holds.findInStage(l.ID, asked); h != nil {
 			// A set that is newer than the response may have lacked the lease. And only a claim or a set
@@ -34,6 +34,20 @@ func (n *claims) handleAcquired(a *lease.Answer) {
 		n.strays.releaseIfStray(l)
 	}
 	n.versions.applyResponseVersion(a)
+}
+
+// keepReceipt stores a receipt, and lets the holds of l reclaim it if a failover loses its grant.
+func (n *claims) keepReceipt(l *lease.Lease, seal epoch.Receipt) {
+	if len(seal) == 0 {
+		return
+	}
+	n.records.putReceipt(*l, seal)
+	for _, h := range n.holds.byLease[l.ID] {
+		if !h.shared && (h.sealed == nil || h.sealed.Lease.Epoch < l.Epoch) {
+			h.sealed = &SealedGrant{Lease: *l, Receipt: seal}
+			h.sealed.Lease.Ordinal = h.request.Ordinal // responses lack it
+		}
+	}
 }
 
 // recordGrant records a grant when the node first learns of it, from a response or from a set.
@@ -127,7 +141,7 @@ func (n *claims) sendClaim(h *hold) { n.session.sendCommand(Command{Claim: new(h
 func (n *claims) handleClaimReply(r *Reply) {
 	a, ref := &r.Answer, *r.To.Command.Claim
 	if r.Err == nil && a.Code == lease.Claimed && a.Lease != nil {
-		n.records.putReceipt(*a.Lease, a.Receipt) // a request that has waited has none yet
+		n.keepReceipt(a.Lease, a.Receipt) // a request that has waited has none yet
 	}
 	switch h := n.holds.findInStage(ref.Lease, claiming); {
 	case h == nil:

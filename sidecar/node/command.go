@@ -17,7 +17,7 @@ type Command struct {
 	Acquire  *AcquireCommand
 	Cancel   *CancelCommand
 	Claim    *LeaseRef
-	Reclaim  *LeaseRef
+	Reclaim  *ReclaimCommand
 	Release  *ReleaseCommand
 	Cleaned  *CleanedCommand
 	Account  *AccountCommand
@@ -86,6 +86,18 @@ type ReleaseCommand struct {
 	Unfenced bool // a command or the steps of a job had the lease, and the gate admitted no request
 
 	Delegation lease.DelegationRequest
+}
+
+// ReclaimCommand makes a lease live again after a failover.
+type ReclaimCommand struct {
+	LeaseRef
+	Lost *SealedGrant // nil: the store still has the lease
+}
+
+// SealedGrant is a lease as it was granted, with its receipt.
+type SealedGrant struct {
+	Lease   lease.Lease
+	Receipt epoch.Receipt
 }
 
 // ConvertCommand replaces a delegation with an ordinary lease for its running use.

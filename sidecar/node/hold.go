@@ -31,11 +31,12 @@ type grant struct {
 	limitedBy   string           // when known
 	reliance    reliance
 	options     LeaseOptions
-	live        bool        // it needs no claim
-	shared      bool        // the lease was another hold's before
-	fromRestart bool        // the lease is from the previous process
-	suspendedAs string      // the process of its caller, while the hold is suspended
-	delegation  *delegation // under which this node has granted the lease; nil: the authority has
+	live        bool         // it needs no claim
+	shared      bool         // the lease was another hold's before
+	fromRestart bool         // the lease is from the previous process
+	suspendedAs string       // the process of its caller, while the hold is suspended
+	sealed      *SealedGrant // nil: this process has no receipt for the lease
+	delegation  *delegation  // under which this node has granted the lease; nil: the authority has
 }
 
 // reliance says whether the node relies on a lease.

@@ -14,24 +14,53 @@ type reclaims struct {
 	inFlight int
 }
 
-// reclaimLeases reclaims the leases in use that a set lists as reclaimable. It reports whether the set has
-// to be dropped, because it would end them. No set extends the trust meanwhile.
+// reclaimLeases reclaims the leases in use that a set lists as reclaimable, or lacks. It reports whether the
+// set has to be dropped, because it would end them. No set extends the trust meanwhile.
 func (n *reclaims) reclaimLeases(set *Set) bool {
 	if !n.trust.isUnbroken() {
 		return false
 	}
 	for i := range set.Leases {
-		l := &set.Leases[i].Lease
-		if l.IsReclaimable() && n.sentIn[l.ID] != set.Version.Generation && n.isInUse(l) {
-			n.sentIn[l.ID] = set.Version.Generation
-			n.inFlight++
-			n.session.sendCommand(Command{Reclaim: new(leaseToRef(l))})
+		if l := &set.Leases[i].Lease; l.IsReclaimable() {
+			n.sendReclaim(l, nil, set.Version.Generation)
 		}
+	}
+	for _, lost := range n.listLostGrants(set) {
+		n.sendReclaim(&lost.Lease, lost, set.Version.Generation)
 	}
 	if n.inFlight == 0 {
 		clear(n.sentIn)
 	}
 	return n.inFlight > 0
+}
+
+// listLostGrants lists the grants of earlier generations of which a set knows nothing. A hold that a newer
+// request has superseded is left to end.
+func (n *reclaims) listLostGrants(set *Set) (lost []*SealedGrant) {
+	if set.Version.Generation <= n.versions.lastFetched.Generation {
+		return nil
+	}
+	known := map[string]bool{}
+	for i := range set.Leases {
+		known[set.Leases[i].ID] = true
+	}
+	for i := range set.Ended {
+		known[set.Ended[i].Lease.ID] = true
+	}
+	for _, h := range n.holds.oldestFirst() {
+		if h.sealed != nil && !known[h.lease] && h.version.Generation < set.Version.Generation && h.term.SupersededBy == "" {
+			lost = append(lost, h.sealed)
+		}
+	}
+	return lost
+}
+
+func (n *reclaims) sendReclaim(l *lease.Lease, lost *SealedGrant, g epoch.Generation) {
+	if n.sentIn[l.ID] != g && n.isInUse(l) {
+		n.sentIn[l.ID] = g
+		n.inFlight++
+		n.session.sendCommand(Command{Reclaim: &ReclaimCommand{LeaseRef: leaseToRef(l), Lost: lost}})
+	}
 }
 
 // isInUse reports whether a gate has opened for l, and the node still relies on it. A grant that it has
@@ -49,7 +78,7 @@ func (n *reclaims) isInUse(l *lease.Lease) bool {
 
 // handleReclaimReply fetches the set after the last response. The set decides what is held.
 func (n *reclaims) handleReclaimReply(r *Reply) {
-	report := Report{What: LeaseReclaimed, Lease: *r.To.Command.Reclaim}
+	report := Report{What: LeaseReclaimed, Lease: r.To.Command.Reclaim.LeaseRef}
 	if r.Err != nil || r.Answer.Code != lease.Claimed {
 		report.What, report.Detail = ReclaimRefused, r.errorText()
 	}

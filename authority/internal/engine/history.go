@@ -33,6 +33,7 @@ type history struct {
 	longest      time.Duration    // any session can act for so long after its last heartbeat
 	lostAt       time.Time        // History.LostAt
 	shortLoss    ShortLoss        // History.ShortLoss
+	reclaimsIn   epoch.Generation // store.Standing.ReclaimsIn
 	markerFailed bool             // the restore marker does not work
 	stepped      bool             // the store's clock was stepped, and the queues are due by the former one
 	pausing      epoch.Generation // the generation whose pause after a data loss the store still records; 0: none
@@ -56,6 +57,7 @@ type History struct {
 
 	ShortLoss     ShortLoss // the last one that this replica has declared
 	MayLackLeases bool      // a node may still use one that the store has lost
+	MayReclaim    bool      // and may reclaim it
 }
 
 // ShortLoss is a failover that counts as a data loss only because a replica was missing. The logs of the
@@ -74,6 +76,7 @@ func (e *Engine) History() History {
 	out := History{Identity: h.identity, Generation: h.generation, Pause: h.watch.Remaining(at), Silent: h.watch.SinceLastCommit(at), Longest: h.longest, Failure: h.failure, LostAt: h.lostAt, ShortLoss: h.shortLoss}
 	pause := h.watch.Pause(at)
 	out.MayLackLeases = pause.Whole && pause.Cut < h.longest
+	out.MayReclaim = out.MayLackLeases && h.reclaimsIn == h.generation
 	if out.Pause > 0 {
 		out.PauseCause = h.cause
 	}

@@ -68,10 +68,11 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	var leases, scopes int
 	var earlierLossOpen bool
 	known := e.History().Identity
+	inc.MayReclaim = e.members != nil && e.members.failed.Partial.MayReclaim && e.domains.Last().Domains == ""
 	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
 		f := e.buildFacts(l, lease.Pause{Whole: true})
 		if m := e.members; m != nil && m.failed.Failure != "" && known.System == l.Identity.System {
-			f.Failover, why = m.failed.Partial.MayReclaim && e.domains.Last().Domains == "", why+", and "+m.failed.Failure
+			f.Failover, why = inc.MayReclaim, why+", and "+m.failed.Failure
 		}
 		changes, err := decide.Forget(f, l, e.opts.Policies, why)
 		reason, leases, scopes = why, leases+len(changes.Leases), scopes+len(changes.Scopes)
@@ -133,7 +134,7 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	at := e.opts.Clock.Boot()
 	otherTimeline := h.generation != 0 && h.identity != st.Identity
 	h.identity, h.generation, h.confirmed = st.Identity, max(h.generation, st.Generation), st.Generation
-	h.renewed, h.lostAt = asked, st.CutAt
+	h.renewed, h.lostAt, h.reclaimsIn = asked, st.CutAt, st.ReclaimsIn
 	seen := e.observeClockLocked(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
 	if seen == storeclock.Start {
 		h.steps.count = st.ClockSteps

@@ -147,6 +147,7 @@ func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (dec
 			return store.Changes{}, err
 		}
 		f := e.buildFacts(l, e.shortenPause(pause))
+		f.Failover = pause.Whole && e.History().MayReclaim
 		if f.Domains, f.Out, err = e.domains.For(l.Domains, l.Generation); err != nil {
 			return store.Changes{}, err
 		}

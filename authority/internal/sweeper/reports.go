@@ -104,19 +104,24 @@ func (c *Maintenance) storeNodeReport(ctx context.Context, r connections.Report,
 		}
 	}
 	var errs []error
+	mayReclaim := c.cfg.Engine.History().MayReclaim
 	for _, id := range slices.Sorted(maps.Keys(left)) {
-		errs = append(errs, c.restoreLostLease(ctx, r.Node, left[id]))
+		errs = append(errs, c.restoreLostLease(ctx, r.Node, left[id], mayReclaim))
 	}
-	if err := errors.Join(errs...); err != nil || !r.Complete || c.cfg.Engine.History().Pause > 0 {
+	if err := errors.Join(errs...); err != nil || !r.Complete || mayReclaim || c.cfg.Engine.History().Pause > 0 {
 		return err
 	}
 	return c.cfg.Store.NodeReported(ctx, r.Node, r.Tenants, asked)
 }
 
 // restoreLostLease stores the lease of these effects, unless the store has it.
-func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []effect.Effect) error {
+func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []effect.Effect, mayReclaim bool) error {
 	if err := input.CheckEffects(left); err != nil {
 		return err
+	}
+	isUnknown := func(e effect.Effect) bool { return e.State == effect.Unknown }
+	if mayReclaim && !slices.ContainsFunc(left, isUnknown) {
+		return nil // they are in flight, and a tombstone would end their job
 	}
 	of := left[0]
 	if err := input.CheckULID("lease", of.Lease); err != nil {

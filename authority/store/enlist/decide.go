@@ -21,7 +21,7 @@ func Kept(inc store.Incarnation) time.Duration { return max(store.IncarnationKep
 
 // Found is what a database holds when a replica starts.
 type Found struct {
-	store.Standing // Now, Generation, Identity, CutAt, Pausing, and whether a switchover is prepared
+	store.Standing // Now, Generation, Identity, CutAt, Pausing, ReclaimsIn, and whether a switchover is prepared
 	Authority      string
 	Stored         store.Identity // at the last start
 	UnsureAt       time.Time      // when a replica started with a doubt
@@ -85,7 +85,17 @@ func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, 
 		st.Generation, st.Raised = raised, true
 	}
 	d.Standing = st
+	d.Standing.ReclaimsIn = f.nextReclaimsIn(inc, st)
 	return d, nil
+}
+
+// nextReclaimsIn allows no reclaims during the pause after an earlier data loss that has allowed none. A node
+// may not have heard of that one yet.
+func (f Found) nextReclaimsIn(inc store.Incarnation, st store.Standing) epoch.Generation {
+	if st.Cut && inc.MayReclaim && f.Stored.System == st.Identity.System && (!f.Pausing || f.ReclaimsIn == f.Generation) {
+		return st.Generation
+	}
+	return f.ReclaimsIn
 }
 
 func (f Found) silenceWithMarker(last Record) store.Silence {

@@ -58,7 +58,7 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 func (db *Database) registrationFacts(inc store.Incarnation, former string) enlist.Found {
 	a := db.authority
 	f := enlist.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
-	f.CutAt, f.Pausing, f.Silence.Stored = a.cutAt, a.pausing, a.longest
+	f.CutAt, f.Pausing, f.ReclaimsIn, f.Silence.Stored = a.cutAt, a.pausing, a.reclaimsIn, a.longest
 	for _, s := range db.sessions.rows {
 		f.Silence.Sessions = max(f.Silence.Sessions, s.TTL+max(s.LockDelay, inc.LockDelay))
 	}
@@ -113,7 +113,7 @@ func (r *records) postponeSessionEnds(since, to time.Time) {
 func (r *records) saveAuthority(d enlist.Decision) {
 	a, st := &r.authority, d.Standing
 	a.generation, a.registeredWith, a.longest = st.Generation, st.Identity, st.Longest
-	a.cutAt, a.unsureAt, a.pausing = d.CutAt, d.UnsureAt, st.Pausing
+	a.cutAt, a.unsureAt, a.pausing, a.reclaimsIn = d.CutAt, d.UnsureAt, st.Pausing, st.ReclaimsIn
 	if st.Switchover {
 		a.switchover = ""
 	}

@@ -19,6 +19,7 @@ type authorityRow struct {
 	registeredWith  store.Identity
 	cutAt, unsureAt time.Time
 	pausing         bool
+	reclaimsIn      epoch.Generation
 	longest         time.Duration
 	clockSteps      int64
 	switchover      string

@@ -156,7 +156,7 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 	queueScopeTableLock(p)
 	p.Queue(advanceAuditSequence)
 	p.Queue(`SELECT 1 FROM authority FOR UPDATE`)
-	p.Queue(`SELECT `+statusColumns+`, a.system_id, a.timeline, a.cut_at, a.unsure_at, a.pausing,
+	p.Queue(`SELECT `+statusColumns+`, a.system_id, a.timeline, a.cut_at, a.unsure_at, a.pausing, a.reclaims_in,
 		(SELECT coalesce(max(ttl + greatest(lock_delay, $4)), interval '0') FROM session), (SELECT coalesce(max(i.longest), interval '0') FROM incarnation i),
 		ARRAY(SELECT i.id FROM incarnation i WHERE i.id <> $1 AND i.renewed_at > clock_timestamp() - $2::interval
 		                                  AND i.renewed_at <= clock_timestamp() + $2::interval),
@@ -170,7 +170,7 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 		}
 	}
 	err = results.QueryRow().Scan(&e.Generation, &e.Identity.System, &e.Identity.Timeline, &e.Now, &e.Silence.Stored, &e.Domains, &e.ClockSteps, &e.Switchover,
-		&e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt, &e.Pausing, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
+		&e.Stored.System, &e.Stored.Timeline, &e.CutAt, &e.UnsureAt, &e.Pausing, &e.ReclaimsIn, &e.Silence.Sessions, &e.Silence.Replicas, &live, &e.Authority, &e.Commits, &e.Newest)
 	if closeErr := results.Close(); err == nil {
 		err = closeErr
 	}
@@ -180,7 +180,8 @@ func (s *Store) lockAndReadReplicas(ctx context.Context, conn *pgxpool.Conn, inc
 func buildRegistrationWrites(inc store.Incarnation, d enlist.Decision, commits int64, ended string) *pgx.Batch {
 	w, st := &pgx.Batch{}, d.Standing
 	w.Queue(`UPDATE authority SET generation = $1, system_id = $2, timeline = $3, switchover = CASE WHEN $4 THEN '' ELSE switchover END,
-		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8`, int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing)
+		cut_at = $5, unsure_at = $6, longest = $7, pausing = $8, reclaims_in = $9`,
+		int32(st.Generation), st.Identity.System, st.Identity.Timeline, st.Switchover, d.CutAt, d.UnsureAt, st.Longest, st.Pausing, int32(st.ReclaimsIn))
 	w.Queue(`DELETE FROM incarnation WHERE id <> $1 AND (renewed_at < clock_timestamp() - $2::interval OR $3)`, inc.ID, enlist.Kept(inc), st.Cut)
 	if ended != "" { // nor will it be live for the start after this one
 		w.Queue(`UPDATE incarnation SET renewed_at = least(renewed_at, clock_timestamp() - $2::interval) WHERE id = $1`, ended, inc.Live)

@@ -18,6 +18,7 @@ func generationCases() []Case {
 		{"generation/a start that sees nobody raises it by the clock rule", testFirstStartRaisesGeneration},
 		{"generation/a witness is outdone", testGenerationExceedsWitness},
 		{"generation/FC98 a cut is remembered for those who start after it", testLaterStartsSeeDataLoss},
+		{"generation/later starts learn whether a data loss allows reclaims", testLaterStartsSeeReclaims},
 		{"generation/FC98 the pause after a cut lasts until a replica ends it", testPauseLastsUntilEndPause},
 		{"generation/FC98 the longest time that any replica allowed counts after a cut", testLongestTTLCountsAfterDataLoss},
 		{"generation/FC94 a raise waits for a granting transaction, the next grant has it", testGenerationRaiseWaitsForGrant},
@@ -59,6 +60,24 @@ func testLaterStartsSeeDataLoss(t *testing.T, b *Bench) {
 		require.Equal(t, MaxTTL+time.Second, later.Longest)
 		require.WithinDuration(t, cut.Now, later.CutAt, time.Millisecond)
 	}
+}
+
+func testLaterStartsSeeReclaims(t *testing.T, b *Bench) {
+	if _, ok := b.Store.(store.Recovery); !ok {
+		t.Skip("the store has no failovers")
+	}
+	require.NoError(t, b.Store.EndPause(t.Context(), b.Start.Generation))
+	allowsReclaims := func(mayReclaim bool) bool {
+		_, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test", MayReclaim: mayReclaim})
+		require.NoError(t, err)
+		later, err := b.DB.Open(t).Enlist(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute})
+		require.NoError(t, err)
+		return later.ReclaimsIn == later.Generation
+	}
+	require.True(t, allowsReclaims(true))
+	require.True(t, allowsReclaims(true), "a second failover")
+	require.False(t, allowsReclaims(false))
+	require.False(t, allowsReclaims(true), "during the pause after a restore")
 }
 
 func testPauseLastsUntilEndPause(t *testing.T, b *Bench) {

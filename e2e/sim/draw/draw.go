@@ -67,6 +67,9 @@ func Story(seed uint64) story.Story {
 	if seed >= firstWithDelegation && seed%2 == 1 {
 		a.useDelegation()
 	}
+	if seed >= firstWithLostGrants && seed%5 == 0 {
+		a.loseGrants()
+	}
 	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines

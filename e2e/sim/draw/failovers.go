@@ -47,6 +47,26 @@ func (a *author) failovers(seed uint64) {
 	}
 }
 
+// firstWithLostGrants is the first seed that loseGrants adds to.
+const firstWithLostGrants = 750
+
+// loseGrants draws a short failover that takes a replica along, and loses the grants of jobs that outlast it.
+func (a *author) loseGrants() {
+	t := a.target()
+	if t.authority.Replicas < 2 {
+		return
+	}
+	a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })
+	f := story.Failover{Authority: t.authority.Name, Lag: time.Second + a.UpTo(8*time.Second), For: a.UpTo(3 * time.Second), Kills: time.Second + a.span()}
+	at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
+	a.add(at, f)
+	for _, s := range someOf(a, 2, a.scopes) {
+		j := a.extraJob(at+a.UpTo(f.Lag), s.Name)
+		j.Calls, j.Each = 10+a.IntN(10), 4*time.Second // a recovery waits for ten sweeps
+		a.addJob(j)
+	}
+}
+
 func (a *author) replicaFault(of story.Authority) story.Verb {
 	replica := a.IntN(of.Replicas)
 	return oneOf[story.Verb](a,

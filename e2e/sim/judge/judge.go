@@ -156,7 +156,9 @@ func (j *Judge) Committed(c memory.Commit) {
 
 func (j *Judge) grantedAll(c *memory.Commit) {
 	for _, l := range c.Granted {
-		if j.grants[token{l.ID, l.Epoch}] == nil || l.State != lease.Ended { // otherwise a node has reported a lease that the database had lost
+		if g := j.grants[token{l.ID, l.Epoch}]; g != nil && isReclaimed(c.Audit, l) {
+			j.checkReclaim(g)
+		} else if g == nil || l.State != lease.Ended { // otherwise a node has reported a lease that the database had lost
 			j.granted(l, c)
 		}
 	}

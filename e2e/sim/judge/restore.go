@@ -47,3 +47,20 @@ func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
 		}
 	}
 }
+
+func isReclaimed(lines []lease.Audit, l lease.Lease) bool {
+	return slices.ContainsFunc(lines, func(a lease.Audit) bool { return a.Action == "lease-reclaimed" && a.Lease == l.ID })
+}
+
+// checkReclaim judges a grant that the database had lost, and has again. No history may have a successor of it.
+func (j *Judge) checkReclaim(g *Grant) {
+	j.notes.Say("%s is stored again", g)
+	if g.successor != nil {
+		j.Break("I2", "%s is stored again after %s was granted", g, g.successor)
+	}
+	g.lost &^= database
+	if g.ended = g.lease.State == lease.Ended; !g.ended {
+		j.checkRoom(g)
+		g.of.held = append(g.of.held, g)
+	}
+}

@@ -113,6 +113,9 @@ func (u *uplink) answered(q *question, r *node.Reply, taken bool) {
 	u.watch.trackContact(q, r)
 	if q.Command != nil && q.Command.Reclaim != nil && r.Answer.Code == lease.Claimed {
 		u.notes.Count(story.LeaseReclaimed)
+		if q.Command.Reclaim.Lost != nil {
+			u.notes.Count(story.LostGrantReclaimed)
+		}
 	}
 	if q.Command != nil && q.Command.Acquire != nil {
 		u.watch.noteRefusal(q.Command.Acquire, &r.Answer, q.firstSentAt)

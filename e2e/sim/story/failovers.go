@@ -29,10 +29,11 @@ type (
 
 // How a failover has ended.
 const (
-	FailoverRecovered = "failover recovered"
-	FailoverReplayed  = "lost grant replayed"
-	FailoverLostData  = "failover with data loss"
-	LeaseReclaimed    = "lease reclaimed"
+	FailoverRecovered  = "failover recovered"
+	FailoverReplayed   = "lost grant replayed"
+	FailoverLostData   = "failover with data loss"
+	LeaseReclaimed     = "lease reclaimed"
+	LostGrantReclaimed = "lost grant reclaimed"
 )
 
 // FailoverFaults lists these verbs.
@@ -40,5 +41,5 @@ func FailoverFaults() []Verb { return []Verb{Failover{}, ReplaceReplica{}, CutOf
 
 // Failovers lists the names under which they and their results are counted.
 func Failovers() []string {
-	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed)
+	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed, LostGrantReclaimed)
 }

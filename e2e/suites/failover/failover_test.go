@@ -113,6 +113,25 @@ func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
 	f.finishJobs()
 }
 
+func TestAJobOutlastsAShortFailoverThatLosesItsGrantAndAReplica(t *testing.T) {
+	skipUnlessLong(t)
+	f := startFleet(t, asynchronous, "")
+	f.awaitExpiryOfDeadRunner()
+	f.db.expiresAtOnce = true
+	r := f.observe(func(primary, standby *member) {
+		f.db.pauseReplication()
+		f.startJob(f.sidecars[0], "environment:", "idle-1")
+		f.startJob(f.sidecars[1], "environment:", "new")
+		f.startJob(f.sidecars[2], "workflow-group:", "new-build")
+		require.Empty(t, f.awaitJobs(time.Now()))
+		f.killReplicaAndPrimary(primary, standby)
+	})
+	require.Greater(t, r.resumed, time.Minute)
+	require.Empty(t, r.lost)
+	require.Empty(t, r.blocked)
+	f.finishJobs()
+}
+
 // awaitExpiryOfDeadRunner returns when that runner no longer counts as alive at the last sweep.
 func (f *fleet) awaitExpiryOfDeadRunner() {
 	await(f.t, "the session of the dead runner has expired", func() bool {
@@ -139,9 +158,9 @@ func (f *fleet) observe(fail incident) result {
 		return len(granted) > 0
 	})
 	r := result{resumed: granted[0].at.Sub(o.until), lost: f.awaitJobs(granted[0].at)}
-	await(f.t, "the idle scopes reopen after a data loss", func() bool {
+	await(f.t, "the scopes reopen after a data loss", func() bool {
 		r.blocked = f.listBlockedScopes()
-		return r.resumed < maxResume || !slices.Contains(r.blocked, "acme/environment:idle-0")
+		return r.resumed < maxResume || !slices.Contains(r.blocked, "acme/environment:idle-0") && !slices.Contains(r.blocked, "acme/environment:new")
 	})
 	promise.Kept(f.t, provider.Judge(f.guard.Log(), true))
 	f.t.Logf("the database was away for %.1f s; grants resumed %.1f s after it; %d of %d jobs lost; %d scopes blocked; no token fell",

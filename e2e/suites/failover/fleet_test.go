@@ -143,10 +143,7 @@ func (f *fleet) startJobs() {
 		if i >= 6 {
 			kind = "workflow-group:"
 		}
-		f.jobs = append(f.jobs, startProcess(f.t, cluster.Command{
-			Name: name, Path: filepath.Join(f.opts.Bin, "forgeyard"), Dir: f.opts.Dir,
-			Args: runArgs(f.sidecars[i%len(f.sidecars)], kind+name, writeUntilFile, name, f.stopFile()),
-		}))
+		f.startJob(f.sidecars[i%len(f.sidecars)], kind, name)
 	}
 	var ctx context.Context
 	ctx, f.stop = context.WithCancel(f.t.Context())
@@ -164,6 +161,13 @@ func (f *fleet) startJobs() {
 		})
 	}
 	require.Empty(f.t, f.awaitJobs(time.Now()))
+}
+
+func (f *fleet) startJob(on *cluster.Sidecar, kind, name string) {
+	f.jobs = append(f.jobs, startProcess(f.t, cluster.Command{
+		Name: name, Path: filepath.Join(f.opts.Bin, "forgeyard"), Dir: f.opts.Dir,
+		Args: runArgs(on, kind+name, writeUntilFile, name, f.stopFile()),
+	}))
 }
 
 func (f *fleet) runShortJob(s *cluster.Sidecar, scope string) error {

@@ -2,6 +2,7 @@ package failover_test
 
 import (
 	"context"
+	"encoding/base64"
 	"fmt"
 	"io"
 	"net/http"
@@ -38,6 +39,9 @@ type database struct {
 	mode    replication
 	port    int // of HAProxy
 	members [2]*member
+	etcd    string
+
+	expiresAtOnce bool // the leader key of a killed primary, as under a very short ttl
 }
 
 // member is one Patroni with its Postgres.
@@ -59,7 +63,8 @@ func startDatabase(t *testing.T, mode replication) *database {
 		"--data-dir", filepath.Join(d.dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
 	}})
-	await(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
+	d.etcd = "http://" + clients
+	await(t, "etcd serves", func() bool { return respondsOK(t, d.etcd+"/health") })
 
 	addresses := []string{"127.0.0.1:5000", loopback(d.port)}
 	for i := range d.members {
@@ -220,6 +225,11 @@ func (d *database) killPrimary(primary, standby *member, others ...*cluster.Proc
 	}
 	for _, p := range others { // on the same machine
 		require.NoError(d.t, p.Kill())
+	}
+	if d.expiresAtOnce {
+		key := base64.StdEncoding.EncodeToString([]byte("/service/forgeyard/leader"))
+		_, response := sendRequest(d.t, http.MethodPost, d.etcd+"/v3/kv/deleterange", fmt.Sprintf(`{"key": %q}`, key))
+		require.Contains(d.t, response, "deleted")
 	}
 	await(d.t, "the standby is promoted", func() bool { return standby.has(d.t, "primary") })
 	// Postgres takes a postmaster that nobody has reaped for a running one.

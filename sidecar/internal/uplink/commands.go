@@ -23,8 +23,10 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 		out.Action = &pb.Command_Cancel{Cancel: toCancel(*c.Cancel)}
 	case c.Claim != nil:
 		out.Action = &pb.Command_Claim{Claim: toRef(*c.Claim)}
+	case c.Reclaim != nil && c.Reclaim.Lost != nil:
+		out.Action = &pb.Command_ReclaimLostGrant{ReclaimLostGrant: toLostGrant(c.Reclaim.Lost)}
 	case c.Reclaim != nil:
-		out.Action = &pb.Command_Reclaim{Reclaim: toRef(*c.Reclaim)}
+		out.Action = &pb.Command_Reclaim{Reclaim: toRef(c.Reclaim.LeaseRef)}
 	case c.Release != nil:
 		out.Action = &pb.Command_Release{Release: u.toRelease(*c.Release)}
 	case c.Cleaned != nil:
@@ -113,4 +115,8 @@ func toCancel(c node.CancelCommand) *pb.Cancel {
 
 func toRef(r node.LeaseRef) *pb.LeaseRef {
 	return &pb.LeaseRef{Scope: r.Scope.String(), Lease: r.Lease, Epoch: r.Epoch}
+}
+
+func toLostGrant(g *node.SealedGrant) *pb.LostGrant {
+	return &pb.LostGrant{Lease: wire.ToLease(g.Lease, g.Lease.AcquiredAt), Receipt: g.Receipt, Ordinal: g.Lease.Ordinal}
 }

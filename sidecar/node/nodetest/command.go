@@ -32,8 +32,10 @@ func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Ans
 		return to.Cancel(ctx, c.caller, r, cmd.Cancel.Request, mapSlice(cmd.Cancel.Scopes, scope.Scope.String))
 	case cmd.Claim != nil:
 		return to.Claim(ctx, c.caller, toRef(r, *cmd.Claim))
+	case cmd.Reclaim != nil && cmd.Reclaim.Lost != nil:
+		return to.ReclaimLostGrant(ctx, c.caller, r, cmd.Reclaim.Lost.Lease, cmd.Reclaim.Lost.Receipt)
 	case cmd.Reclaim != nil:
-		return to.Reclaim(ctx, c.caller, toRef(r, *cmd.Reclaim))
+		return to.Reclaim(ctx, c.caller, toRef(r, cmd.Reclaim.LeaseRef))
 	case cmd.Release != nil:
 		return to.Release(ctx, c.caller, toRef(r, cmd.Release.LeaseRef), toEnding(cmd.Release))
 	case cmd.Cleaned != nil:

@@ -48,18 +48,6 @@ func (c *Coordinator) PlanClaim(caller Caller, r Ref) Plan {
 		func(s scope.Scope) decide.Action { return decide.Claim(s, r.toLeaseRef()) })
 }
 
-// Reclaim makes a lease live again that drains because of a failover. It is idempotent, so no response is stored.
-func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
-	s, err := input.ParseScope("scope", r.Scope)
-	if err != nil {
-		return lease.Answer{}, false, err
-	}
-	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
-		return coordinator.Refuse(ForeignTenant, err.Error())
-	}
-	return c.core.Do(ctx, decide.Command{Action: decide.Reclaim(s, r.toLeaseRef())})
-}
-
 // Renew moves the lease's own limit to extend from now.
 func (c *Coordinator) Renew(ctx context.Context, caller Caller, r Ref, extend time.Duration) (lease.Answer, bool, error) {
 	if extend <= 0 {

@@ -181,14 +181,6 @@ func Claim(s scope.Scope, r lease.Ref) Action {
 		}}
 }
 
-// Reclaim makes a lease live again that drains because of a failover.
-func Reclaim(s scope.Scope, r lease.Ref) Action {
-	return Action{Verb: VerbReclaim, Scope: s, Session: r.Session,
-		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Reclaim(f, p, c, r)
-		}}
-}
-
 // Renew moves a lease's own limit to extend from now.
 func Renew(s scope.Scope, r lease.Ref, extend time.Duration) Action {
 	return Action{Verb: VerbRenew, Scope: s, Session: r.Session,

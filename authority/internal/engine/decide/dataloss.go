@@ -63,3 +63,19 @@ func Forget(f lease.Facts, l store.Loaded, policyOf func(scope.Scope) lease.Poli
 	}
 	return st.collectChanges(), nil
 }
+
+// Reclaim makes a lease live again that drains because of a failover.
+func Reclaim(s scope.Scope, r lease.Ref) Action {
+	return Action{Verb: VerbReclaim, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Reclaim(f, p, c, r)
+		}}
+}
+
+// ReclaimLostGrant stores a lease again whose grant a failover has lost.
+func ReclaimLostGrant(nonce string, held lease.Lease) Action {
+	return Action{Verb: VerbReclaim, Scope: held.Scope, Session: held.Session, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.ReclaimLostGrant(f, p, c, nonce, held)
+		}}
+}

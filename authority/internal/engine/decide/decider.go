@@ -187,7 +187,7 @@ func (s *txState) runScopeRule(f lease.Facts, a Action) Result {
 			return defectResult(err)
 		}
 	}
-	makesLease := answer.Code == lease.Acquired || a.Verb == VerbConvert && answer.Code == lease.Claimed
+	makesLease := answer.Code == lease.Acquired || (a.Verb == VerbConvert || a.Verb == VerbReclaim) && answer.Code == lease.Claimed
 	if makesLease && !containsLease(c, *answer.Lease) && s.isLeaseIDTaken(answer.Lease.ID) {
 		return Result{Answer: lease.Answer{
 			Code: lease.Rejected, Reason: lease.InvalidRequest,

@@ -81,6 +81,8 @@ func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, b
 		return coord.Cancel(ctx, caller, request, a.Cancel.GetRequest(), a.Cancel.GetScopes())
 	case *pb.Command_Reclaim:
 		return coord.Reclaim(ctx, caller, ref(a.Reclaim))
+	case *pb.Command_ReclaimLostGrant:
+		return s.reclaimLostGrant(ctx, request, a.ReclaimLostGrant)
 	case *pb.Command_ConvertUse:
 		uses, err := fromUses(a.ConvertUse.GetUse())
 		if err != nil {
@@ -116,6 +118,15 @@ func (s *stream) runCommand(ctx context.Context, c *pb.Command) (lease.Answer, b
 		return coord.CloseAndReport(ctx, caller, request, epoch.Generation(a.Close.GetNothingLeftIn()))
 	}
 	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
+}
+
+func (s *stream) reclaimLostGrant(ctx context.Context, r nodes.Request, m *pb.LostGrant) (lease.Answer, bool, error) {
+	held, err := wire.FromLease(m.GetLease())
+	if err != nil {
+		return lease.Answer{}, false, &input.Error{Field: "lease", Problem: err.Error()}
+	}
+	held.Ordinal = m.GetOrdinal()
+	return s.service.Coordinator.ReclaimLostGrant(ctx, s.caller(), r, held, m.GetReceipt())
 }
 
 func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {

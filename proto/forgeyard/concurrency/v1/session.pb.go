@@ -1630,6 +1630,7 @@ type Command struct {
 	//	*Command_DrainDevice
 	//	*Command_ConvertUse
 	//	*Command_ReportUses
+	//	*Command_ReclaimLostGrant
 	Action        isCommand_Action `protobuf_oneof:"action"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1829,6 +1830,15 @@ func (x *Command) GetReportUses() *ReportUses {
 	return nil
 }
 
+func (x *Command) GetReclaimLostGrant() *LostGrant {
+	if x != nil {
+		if x, ok := x.Action.(*Command_ReclaimLostGrant); ok {
+			return x.ReclaimLostGrant
+		}
+	}
+	return nil
+}
+
 type isCommand_Action interface {
 	isCommand_Action()
 }
@@ -1896,6 +1906,10 @@ type Command_ReportUses struct {
 	ReportUses *ReportUses `protobuf:"bytes,29,opt,name=report_uses,json=reportUses,proto3,oneof"`
 }
 
+type Command_ReclaimLostGrant struct {
+	ReclaimLostGrant *LostGrant `protobuf:"bytes,30,opt,name=reclaim_lost_grant,json=reclaimLostGrant,proto3,oneof"`
+}
+
 func (*Command_Acquire) isCommand_Action() {}
 
 func (*Command_Claim) isCommand_Action() {}
@@ -1925,6 +1939,69 @@ func (*Command_DrainDevice) isCommand_Action() {}
 func (*Command_ConvertUse) isCommand_Action() {}
 
 func (*Command_ReportUses) isCommand_Action() {}
+
+func (*Command_ReclaimLostGrant) isCommand_Action() {}
+
+// LostGrant is a lease that its node holds, and that a set lacks after a failover.
+type LostGrant struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"` // as it was granted
+	Receipt       []byte                 `protobuf:"bytes,2,opt,name=receipt,proto3" json:"receipt,omitempty"`
+	Ordinal       uint64                 `protobuf:"varint,3,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // of its request
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *LostGrant) Reset() {
+	*x = LostGrant{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *LostGrant) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*LostGrant) ProtoMessage() {}
+
+func (x *LostGrant) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use LostGrant.ProtoReflect.Descriptor instead.
+func (*LostGrant) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{17}
+}
+
+func (x *LostGrant) GetLease() *Lease {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *LostGrant) GetReceipt() []byte {
+	if x != nil {
+		return x.Receipt
+	}
+	return nil
+}
+
+func (x *LostGrant) GetOrdinal() uint64 {
+	if x != nil {
+		return x.Ordinal
+	}
+	return 0
+}
 
 type Acquire struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -1974,7 +2051,7 @@ type Acquire struct {
 
 func (x *Acquire) Reset() {
 	*x = Acquire{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1986,7 +2063,7 @@ func (x *Acquire) String() string {
 func (*Acquire) ProtoMessage() {}
 
 func (x *Acquire) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1999,7 +2076,7 @@ func (x *Acquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquire.ProtoReflect.Descriptor instead.
 func (*Acquire) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *Acquire) GetScope() string {
@@ -2225,7 +2302,7 @@ type News struct {
 
 func (x *News) Reset() {
 	*x = News{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2314,7 @@ func (x *News) String() string {
 func (*News) ProtoMessage() {}
 
 func (x *News) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2327,7 @@ func (x *News) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use News.ProtoReflect.Descriptor instead.
 func (*News) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *News) GetVersion() *SetVersion {
@@ -2288,7 +2365,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2300,7 +2377,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2313,7 +2390,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Ask) GetScope() string {
@@ -2363,7 +2440,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2375,7 +2452,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2388,7 +2465,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Cancel) GetRequest() string {
@@ -2416,7 +2493,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2428,7 +2505,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2441,7 +2518,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *LeaseRef) GetScope() string {
@@ -2475,7 +2552,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2487,7 +2564,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2500,7 +2577,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *RenewLease) GetLease() *LeaseRef {
@@ -2542,7 +2619,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2554,7 +2631,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2567,7 +2644,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Release) GetLease() *LeaseRef {
@@ -2662,7 +2739,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2674,7 +2751,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2687,7 +2764,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Use) GetLease() *LeaseRef {
@@ -2743,7 +2820,7 @@ type ConvertUse struct {
 
 func (x *ConvertUse) Reset() {
 	*x = ConvertUse{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2755,7 +2832,7 @@ func (x *ConvertUse) String() string {
 func (*ConvertUse) ProtoMessage() {}
 
 func (x *ConvertUse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2768,7 +2845,7 @@ func (x *ConvertUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertUse.ProtoReflect.Descriptor instead.
 func (*ConvertUse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *ConvertUse) GetDelegation() *LeaseRef {
@@ -2795,7 +2872,7 @@ type ReportUses struct {
 
 func (x *ReportUses) Reset() {
 	*x = ReportUses{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2807,7 +2884,7 @@ func (x *ReportUses) String() string {
 func (*ReportUses) ProtoMessage() {}
 
 func (x *ReportUses) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2820,7 +2897,7 @@ func (x *ReportUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUses.ProtoReflect.Descriptor instead.
 func (*ReportUses) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ReportUses) GetUses() []*Use {
@@ -2841,7 +2918,7 @@ type GiveBack struct {
 
 func (x *GiveBack) Reset() {
 	*x = GiveBack{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2853,7 +2930,7 @@ func (x *GiveBack) String() string {
 func (*GiveBack) ProtoMessage() {}
 
 func (x *GiveBack) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2866,7 +2943,7 @@ func (x *GiveBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBack.ProtoReflect.Descriptor instead.
 func (*GiveBack) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *GiveBack) GetScope() string {
@@ -2894,7 +2971,7 @@ type DrainDevice struct {
 
 func (x *DrainDevice) Reset() {
 	*x = DrainDevice{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2906,7 +2983,7 @@ func (x *DrainDevice) String() string {
 func (*DrainDevice) ProtoMessage() {}
 
 func (x *DrainDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2919,7 +2996,7 @@ func (x *DrainDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainDevice.ProtoReflect.Descriptor instead.
 func (*DrainDevice) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *DrainDevice) GetLease() *LeaseRef {
@@ -2948,7 +3025,7 @@ type Cleaned struct {
 
 func (x *Cleaned) Reset() {
 	*x = Cleaned{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2960,7 +3037,7 @@ func (x *Cleaned) String() string {
 func (*Cleaned) ProtoMessage() {}
 
 func (x *Cleaned) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2973,7 +3050,7 @@ func (x *Cleaned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cleaned.ProtoReflect.Descriptor instead.
 func (*Cleaned) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *Cleaned) GetRelease() *Release {
@@ -3003,7 +3080,7 @@ type LeaseResult struct {
 
 func (x *LeaseResult) Reset() {
 	*x = LeaseResult{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3092,7 @@ func (x *LeaseResult) String() string {
 func (*LeaseResult) ProtoMessage() {}
 
 func (x *LeaseResult) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3105,7 @@ func (x *LeaseResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseResult.ProtoReflect.Descriptor instead.
 func (*LeaseResult) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *LeaseResult) GetLease() *LeaseRef {
@@ -3063,7 +3140,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3075,7 +3152,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3088,7 +3165,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *CloseSession) GetNothingLeftIn() uint64 {
@@ -3112,7 +3189,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3124,7 +3201,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3137,7 +3214,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *Account) GetLease() *LeaseRef {
@@ -3174,7 +3251,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3186,7 +3263,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3199,7 +3276,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Resolve) GetLease() *LeaseRef {
@@ -3244,7 +3321,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3256,7 +3333,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3269,7 +3346,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Confirm) GetSession() string {
@@ -3309,7 +3386,7 @@ type EvidenceQuery struct {
 
 func (x *EvidenceQuery) Reset() {
 	*x = EvidenceQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3321,7 +3398,7 @@ func (x *EvidenceQuery) String() string {
 func (*EvidenceQuery) ProtoMessage() {}
 
 func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3334,7 +3411,7 @@ func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceQuery.ProtoReflect.Descriptor instead.
 func (*EvidenceQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *EvidenceQuery) GetScope() string {
@@ -3355,7 +3432,7 @@ type BlockedQuery struct {
 
 func (x *BlockedQuery) Reset() {
 	*x = BlockedQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3367,7 +3444,7 @@ func (x *BlockedQuery) String() string {
 func (*BlockedQuery) ProtoMessage() {}
 
 func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3380,7 +3457,7 @@ func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedQuery.ProtoReflect.Descriptor instead.
 func (*BlockedQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *BlockedQuery) GetKinds() []string {
@@ -3407,7 +3484,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3419,7 +3496,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3432,7 +3509,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -3462,7 +3539,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3474,7 +3551,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3487,7 +3564,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -3587,7 +3664,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3599,7 +3676,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3612,7 +3689,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -3657,7 +3734,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3669,7 +3746,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3682,7 +3759,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{40}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -3729,7 +3806,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3741,7 +3818,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3754,7 +3831,7 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{41}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
 }
 
 type BlockedScopes struct {
@@ -3766,7 +3843,7 @@ type BlockedScopes struct {
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3778,7 +3855,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3791,7 +3868,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -3934,7 +4011,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\ahistory\x18\xe8\a \x01(\tR\ahistory\"\x7f\n" +
 	"\x05Ended\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12?\n" +
-	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\xb9\b\n" +
+	"\tsuccessor\x18\x02 \x01(\v2!.forgeyard.concurrency.v1.SummaryR\tsuccessor\"\x8e\t\n" +
 	"\aCommand\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12\x18\n" +
@@ -3957,8 +4034,13 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vconvert_use\x18\x1c \x01(\v2$.forgeyard.concurrency.v1.ConvertUseH\x00R\n" +
 	"convertUse\x12G\n" +
 	"\vreport_uses\x18\x1d \x01(\v2$.forgeyard.concurrency.v1.ReportUsesH\x00R\n" +
-	"reportUsesB\b\n" +
-	"\x06action\"\xf6\a\n" +
+	"reportUses\x12S\n" +
+	"\x12reclaim_lost_grant\x18\x1e \x01(\v2#.forgeyard.concurrency.v1.LostGrantH\x00R\x10reclaimLostGrantB\b\n" +
+	"\x06action\"v\n" +
+	"\tLostGrant\x125\n" +
+	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12\x18\n" +
+	"\areceipt\x18\x02 \x01(\fR\areceipt\x12\x18\n" +
+	"\aordinal\x18\x03 \x01(\x04R\aordinal\"\xf6\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -4123,7 +4205,7 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*VouchRequest)(nil),             // 0: forgeyard.concurrency.v1.VouchRequest
 	(*VouchResponse)(nil),            // 1: forgeyard.concurrency.v1.VouchResponse
@@ -4142,161 +4224,164 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*LeaseSet)(nil),                 // 14: forgeyard.concurrency.v1.LeaseSet
 	(*Ended)(nil),                    // 15: forgeyard.concurrency.v1.Ended
 	(*Command)(nil),                  // 16: forgeyard.concurrency.v1.Command
-	(*Acquire)(nil),                  // 17: forgeyard.concurrency.v1.Acquire
-	(*News)(nil),                     // 18: forgeyard.concurrency.v1.News
-	(*Ask)(nil),                      // 19: forgeyard.concurrency.v1.Ask
-	(*Cancel)(nil),                   // 20: forgeyard.concurrency.v1.Cancel
-	(*LeaseRef)(nil),                 // 21: forgeyard.concurrency.v1.LeaseRef
-	(*RenewLease)(nil),               // 22: forgeyard.concurrency.v1.RenewLease
-	(*Release)(nil),                  // 23: forgeyard.concurrency.v1.Release
-	(*Use)(nil),                      // 24: forgeyard.concurrency.v1.Use
-	(*ConvertUse)(nil),               // 25: forgeyard.concurrency.v1.ConvertUse
-	(*ReportUses)(nil),               // 26: forgeyard.concurrency.v1.ReportUses
-	(*GiveBack)(nil),                 // 27: forgeyard.concurrency.v1.GiveBack
-	(*DrainDevice)(nil),              // 28: forgeyard.concurrency.v1.DrainDevice
-	(*Cleaned)(nil),                  // 29: forgeyard.concurrency.v1.Cleaned
-	(*LeaseResult)(nil),              // 30: forgeyard.concurrency.v1.LeaseResult
-	(*CloseSession)(nil),             // 31: forgeyard.concurrency.v1.CloseSession
-	(*Account)(nil),                  // 32: forgeyard.concurrency.v1.Account
-	(*Resolve)(nil),                  // 33: forgeyard.concurrency.v1.Resolve
-	(*Confirm)(nil),                  // 34: forgeyard.concurrency.v1.Confirm
-	(*EvidenceQuery)(nil),            // 35: forgeyard.concurrency.v1.EvidenceQuery
-	(*BlockedQuery)(nil),             // 36: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),             // 37: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),       // 38: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),             // 39: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),          // 40: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),           // 41: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),            // 42: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),      // 43: google.protobuf.Duration
-	(*CheckOwnerRequest)(nil),        // 44: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*ExplainRequest)(nil),           // 45: forgeyard.concurrency.v1.ExplainRequest
-	(*Answer)(nil),                   // 46: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 47: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 48: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),       // 49: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*ExplainResponse)(nil),          // 50: forgeyard.concurrency.v1.ExplainResponse
-	(*IdempotencyAnswer)(nil),        // 51: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 52: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 53: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 54: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 55: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 56: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 57: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 58: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 59: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 60: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 61: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 62: forgeyard.concurrency.v1.ClosedState
+	(*LostGrant)(nil),                // 17: forgeyard.concurrency.v1.LostGrant
+	(*Acquire)(nil),                  // 18: forgeyard.concurrency.v1.Acquire
+	(*News)(nil),                     // 19: forgeyard.concurrency.v1.News
+	(*Ask)(nil),                      // 20: forgeyard.concurrency.v1.Ask
+	(*Cancel)(nil),                   // 21: forgeyard.concurrency.v1.Cancel
+	(*LeaseRef)(nil),                 // 22: forgeyard.concurrency.v1.LeaseRef
+	(*RenewLease)(nil),               // 23: forgeyard.concurrency.v1.RenewLease
+	(*Release)(nil),                  // 24: forgeyard.concurrency.v1.Release
+	(*Use)(nil),                      // 25: forgeyard.concurrency.v1.Use
+	(*ConvertUse)(nil),               // 26: forgeyard.concurrency.v1.ConvertUse
+	(*ReportUses)(nil),               // 27: forgeyard.concurrency.v1.ReportUses
+	(*GiveBack)(nil),                 // 28: forgeyard.concurrency.v1.GiveBack
+	(*DrainDevice)(nil),              // 29: forgeyard.concurrency.v1.DrainDevice
+	(*Cleaned)(nil),                  // 30: forgeyard.concurrency.v1.Cleaned
+	(*LeaseResult)(nil),              // 31: forgeyard.concurrency.v1.LeaseResult
+	(*CloseSession)(nil),             // 32: forgeyard.concurrency.v1.CloseSession
+	(*Account)(nil),                  // 33: forgeyard.concurrency.v1.Account
+	(*Resolve)(nil),                  // 34: forgeyard.concurrency.v1.Resolve
+	(*Confirm)(nil),                  // 35: forgeyard.concurrency.v1.Confirm
+	(*EvidenceQuery)(nil),            // 36: forgeyard.concurrency.v1.EvidenceQuery
+	(*BlockedQuery)(nil),             // 37: forgeyard.concurrency.v1.BlockedQuery
+	(*WaitingQuery)(nil),             // 38: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),       // 39: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),             // 40: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),          // 41: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),           // 42: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),            // 43: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),      // 44: google.protobuf.Duration
+	(*CheckOwnerRequest)(nil),        // 45: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*ExplainRequest)(nil),           // 46: forgeyard.concurrency.v1.ExplainRequest
+	(*Answer)(nil),                   // 47: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 48: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 49: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),       // 50: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*ExplainResponse)(nil),          // 51: forgeyard.concurrency.v1.ExplainResponse
+	(*IdempotencyAnswer)(nil),        // 52: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 53: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 54: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 55: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 56: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 57: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 58: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 59: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 60: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 61: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 62: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 63: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
-	21, // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	43, // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
-	6,  // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
-	7,  // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
-	9,  // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
-	11, // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
-	16, // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
-	13, // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
-	34, // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
-	35, // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
-	36, // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	37, // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	44, // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	45, // 13: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
-	38, // 14: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	10, // 15: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	12, // 16: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	46, // 17: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	14, // 18: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
-	8,  // 19: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	47, // 20: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	42, // 21: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	48, // 22: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	18, // 23: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	49, // 24: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	50, // 25: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
-	51, // 26: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	43, // 27: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	43, // 28: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	52, // 29: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	43, // 30: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	53, // 31: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	43, // 32: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	43, // 33: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	53, // 34: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	54, // 35: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	55, // 36: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	53, // 37: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	43, // 38: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	56, // 39: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	53, // 40: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	43, // 41: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	57, // 42: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 43: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	57, // 44: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	48, // 45: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	57, // 46: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	58, // 47: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	17, // 48: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	21, // 49: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	22, // 50: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	23, // 51: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	31, // 52: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	32, // 53: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	33, // 54: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	20, // 55: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	29, // 56: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	27, // 57: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	30, // 58: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	21, // 59: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	28, // 60: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
-	25, // 61: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
-	26, // 62: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
-	59, // 63: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	19, // 64: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	43, // 65: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	23, // 66: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	43, // 67: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	43, // 68: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	53, // 69: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	46, // 70: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	21, // 71: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	43, // 72: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	21, // 73: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	54, // 74: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	43, // 75: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	21, // 76: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59, // 77: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
-	43, // 78: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
-	21, // 79: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
-	24, // 80: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
-	24, // 81: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
-	21, // 82: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	23, // 83: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	21, // 84: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	21, // 85: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	54, // 86: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	21, // 87: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	60, // 88: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	21, // 89: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	54, // 90: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	61, // 91: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	39, // 92: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	40, // 93: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	41, // 94: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	62, // 95: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 96: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,  // 97: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,  // 98: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,  // 99: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,  // 100: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,  // 101: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	99, // [99:102] is the sub-list for method output_type
-	96, // [96:99] is the sub-list for method input_type
-	96, // [96:96] is the sub-list for extension type_name
-	96, // [96:96] is the sub-list for extension extendee
-	0,  // [0:96] is the sub-list for field type_name
+	22,  // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	44,  // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	6,   // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
+	7,   // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
+	9,   // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
+	11,  // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
+	16,  // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
+	13,  // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
+	35,  // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
+	36,  // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
+	37,  // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
+	38,  // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	45,  // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	46,  // 13: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
+	39,  // 14: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	10,  // 15: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	12,  // 16: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	47,  // 17: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	14,  // 18: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	8,   // 19: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
+	48,  // 20: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	43,  // 21: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	49,  // 22: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	19,  // 23: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	50,  // 24: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	51,  // 25: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
+	52,  // 26: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	44,  // 27: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	44,  // 28: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	53,  // 29: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	44,  // 30: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	54,  // 31: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	44,  // 32: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	44,  // 33: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	54,  // 34: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	55,  // 35: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	56,  // 36: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	54,  // 37: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	44,  // 38: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	57,  // 39: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	54,  // 40: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	44,  // 41: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	58,  // 42: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	15,  // 43: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	58,  // 44: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	49,  // 45: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	58,  // 46: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	59,  // 47: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	18,  // 48: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	22,  // 49: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	23,  // 50: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	24,  // 51: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	32,  // 52: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	33,  // 53: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	34,  // 54: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	21,  // 55: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	30,  // 56: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	28,  // 57: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	31,  // 58: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	22,  // 59: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	29,  // 60: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	26,  // 61: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
+	27,  // 62: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
+	17,  // 63: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
+	58,  // 64: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
+	60,  // 65: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	20,  // 66: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	44,  // 67: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	24,  // 68: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	44,  // 69: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	44,  // 70: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	54,  // 71: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	47,  // 72: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	22,  // 73: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	44,  // 74: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	22,  // 75: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	55,  // 76: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	44,  // 77: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	22,  // 78: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	60,  // 79: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
+	44,  // 80: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
+	22,  // 81: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
+	25,  // 82: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
+	25,  // 83: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
+	22,  // 84: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	24,  // 85: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	22,  // 86: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	22,  // 87: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	55,  // 88: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	22,  // 89: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	61,  // 90: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	22,  // 91: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	55,  // 92: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	62,  // 93: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	40,  // 94: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	41,  // 95: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	42,  // 96: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	63,  // 97: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,   // 98: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,   // 99: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,   // 100: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,   // 101: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,   // 102: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,   // 103: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	101, // [101:104] is the sub-list for method output_type
+	98,  // [98:101] is the sub-list for method input_type
+	98,  // [98:98] is the sub-list for extension type_name
+	98,  // [98:98] is the sub-list for extension extendee
+	0,   // [0:98] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -4352,10 +4437,11 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_DrainDevice)(nil),
 		(*Command_ConvertUse)(nil),
 		(*Command_ReportUses)(nil),
+		(*Command_ReclaimLostGrant)(nil),
 	}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[38].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[18].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[20].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[39].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -4366,7 +4452,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   43,
+			NumMessages:   44,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -1,0 +1,80 @@
+package lease
+
+import (
+	"fmt"
+	"slices"
+)
+
+// ReclaimLostGrant is Reclaim for a lease that the store lacks, because a failover has lost its grant
+// (DESIGN 5.8). held is the lease as its node got it. The caller has verified its receipt, and that the
+// store has no tombstone of it. The case needs the unsettled leases.
+func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease) (Change, Answer) {
+	ref := Ref{Session: held.Session, Nonce: nonce, Lease: held.ID, Epoch: held.Epoch}
+	ch, a := Reclaim(f, p, c, ref)
+	if a.Code != Lost {
+		return ch, a
+	}
+	c = c.Apply(ch)
+	if a.Detail = f.describeReclaimObstacle(p, c, held); a.Detail != "" {
+		return ch, a
+	}
+	made := f.Testify(p, c, Witness{Epoch: held.Epoch, Node: held.Node})
+	for _, l := range filter(c.Leases, held.overlaps) {
+		now, detail := c.Apply(made), fmt.Sprintf("the database has lost its end, which preceded the grant of epoch %d", held.Epoch)
+		made = made.merge(f.endLease(p, now, l, now.Sessions[l.Session], l.EndReason, endDetails{by: Authority, detail: detail, clean: true}))
+	}
+	live, a := f.makeLiveAgain(f.rebuildLease(p, held), c.Apply(made).Sessions[held.Session])
+	return ch.merge(made).merge(live), a
+}
+
+// describeReclaimObstacle says why a lost grant cannot come back, or returns "".
+func (f Facts) describeReclaimObstacle(p Policy, c Case, held Lease) string {
+	isSame := func(l Lease) bool { return l.ID == held.ID || l.Epoch == held.Epoch }
+	isRival := func(l Lease) bool { return held.overlaps(l) && (l.Epoch > held.Epoch || l.State != Draining) }
+	switch {
+	case !f.Failover || f.Domains != nil:
+		return "this kind of data loss ends every lease"
+	case f.Forgotten() == 0 || max(held.Epoch, c.Scope.Epoch).Generation() >= f.Generation:
+		return "grants have resumed since the failover"
+	case c.Scope.State == Quarantined:
+		return "the scope is quarantined"
+	case held.Purpose != Work || held.Confirm || p.ConfirmEach:
+		return "the lease relies on evidence that may be lost"
+	case !held.fitsPolicy(p):
+		return fmt.Sprintf("slots %v do not fit the policy of the scope", held.Slots)
+	case slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame):
+		return "the lease has ended"
+	case slices.ContainsFunc(c.Leases, isRival):
+		return "another lease has its slot"
+	}
+	return ""
+}
+
+// overlaps reports whether the two leases cannot exist together.
+func (l Lease) overlaps(other Lease) bool {
+	sharesSlot := slices.ContainsFunc(l.Slots, func(slot int) bool { return slices.Contains(other.Slots, slot) })
+	return sharesSlot || l.Exclusive && other.Units() > 0 || other.Exclusive && l.Units() > 0
+}
+
+// fitsPolicy reports whether p could have given l its slots. The receipt does not cover them.
+func (l Lease) fitsPolicy(p Policy) bool {
+	isOutside := func(slot int) bool { return slot < 0 || slot >= p.Slots() }
+	return !slices.ContainsFunc(l.Slots, isOutside) && checkOneOwnerPerSlot([]Lease{l}) == nil &&
+		l.Exclusive == (p.Requirement == Exclusive && l.Units() > 0)
+}
+
+// rebuildLease takes from a node's copy of a lease only what a grant sets.
+func (f Facts) rebuildLease(p Policy, held Lease) Lease {
+	l := Lease{
+		ID: held.ID, Scope: held.Scope, Slots: append([]int{}, held.Slots...), Exclusive: held.Exclusive, Holder: held.Holder, Origin: held.Origin,
+		Session: held.Session, Node: held.Node, Epoch: held.Epoch, Purpose: Work, AcquiredAt: held.AcquiredAt, ClaimBy: f.Stamp(), MaxUntil: held.MaxUntil,
+		Lineage: held.Lineage, Ordinal: held.Ordinal, Supersedable: held.Supersedable,
+	}
+	if l.AcquiredAt.IsZero() || l.AcquiredAt.After(f.Now) {
+		l.AcquiredAt = f.Stamp()
+	}
+	if latest := l.AcquiredAt.Add(p.MaxHold); p.MaxHold > 0 && (l.MaxUntil.IsZero() || l.MaxUntil.After(latest)) {
+		l.MaxUntil = latest
+	}
+	return l
+}
