@@ -24,7 +24,7 @@ type Node struct {
 	conn   *grpc.ClientConn
 
 	mu             sync.Mutex
-	stream         grpc.BidiStreamingClient[pb.OpenRequest, pb.OpenResponse]
+	stream         tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
 	seq            uint64
 	session, nonce string
 	applied        *pb.SetVersion
@@ -34,14 +34,20 @@ type Node struct {
 // connect dials and registers. The session lasts as long as ctx.
 func connect(ctx context.Context, name, address string, identity *tls.Config, cfg Config) (n *Node, err error) {
 	n = &Node{Name: name, nonce: ulid.Make().String(), health: &pb.HealthReport{Host: name}}
-	if n.tunnel, err = tunnel.Dial(ctx, address, identity, tunnel.Options{KeepAlive: cfg.Interval}); err != nil {
+	if n.tunnel, err = tunnel.Dial(ctx, address, tunnel.OfferDirect(identity), tunnel.Options{KeepAlive: cfg.Interval}); err != nil {
 		return nil, err
 	}
 	go grpc.NewServer(tunnel.ServerOptions()...).Serve(n.tunnel.Listener()) // refuses every call, until the tunnel ends
 	if n.conn, err = n.tunnel.ClientConn(); err != nil {
 		return nil, errors.Join(err, n.tunnel.Close())
 	}
-	if n.stream, err = pb.NewSessionServiceClient(n.conn).Open(ctx); err == nil {
+	if n.tunnel.IsDirect() {
+		context.AfterFunc(ctx, n.Vanish)
+		n.stream, err = tunnel.OpenDirect[pb.OpenRequest, pb.OpenResponse](n.tunnel)
+	} else {
+		n.stream, err = pb.NewSessionServiceClient(n.conn).Open(ctx)
+	}
+	if err == nil {
 		err = n.register(cfg.TTL)
 	}
 	if err != nil {

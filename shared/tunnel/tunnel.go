@@ -47,9 +47,11 @@ var ErrNoCertificate = errors.New("tunnel: peer has no certificate")
 
 // Tunnel is one live connection.
 type Tunnel struct {
-	session *yamux.Session
-	peer    *x509.Certificate
-	remote  net.Addr
+	session      *yamux.Session
+	peer         *x509.Certificate
+	remote       net.Addr
+	direct       bool
+	writeTimeout time.Duration
 }
 
 // Dial connects to addr as the dialling end. The context bounds connecting and
@@ -102,14 +104,15 @@ func handshake(ctx context.Context, conn *tls.Conn) (*x509.Certificate, error) {
 	return chain[0], nil
 }
 
-func newMultiplexedTunnel(conn net.Conn, start func(io.ReadWriteCloser, *yamux.Config) (*yamux.Session, error), peer *x509.Certificate, opts Options) (*Tunnel, error) {
+func newMultiplexedTunnel(conn *tls.Conn, start func(io.ReadWriteCloser, *yamux.Config) (*yamux.Session, error), peer *x509.Certificate, opts Options) (*Tunnel, error) {
 	framed := newFramedConn(conn, clock.System())
 	session, err := start(framed, newYamuxConfig(opts))
 	if err != nil {
 		conn.Close()
 		return nil, fmt.Errorf("start multiplexer: %w", err)
 	}
-	t := &Tunnel{session: session, peer: peer, remote: conn.RemoteAddr()}
+	t := &Tunnel{session: session, peer: peer, remote: conn.RemoteAddr(), writeTimeout: opts.WriteTimeout}
+	t.direct = conn.ConnectionState().NegotiatedProtocol == directProtocol
 	clock.Repeat(framed.clock, opts.KeepAlive, func() time.Duration { return t.pingIfSilent(framed, opts) })
 	return t, nil
 }

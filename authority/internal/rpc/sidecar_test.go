@@ -28,7 +28,7 @@ type sidecar struct {
 	nonce   string
 	session string
 	tunnel  *tunnel.Tunnel
-	stream  grpc.BidiStreamingClient[pb.OpenRequest, pb.OpenResponse]
+	stream  tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
 	seq     uint64
 	waiting map[uint64]*pb.DownFrame
 
@@ -87,17 +87,18 @@ func (s *sidecar) dial(b *bench, tenants []string) {
 func (s *sidecar) connectWithCert(b *bench, chain [][]byte, key crypto.Signer) {
 	cert := tls.Certificate{Certificate: chain, PrivateKey: key}
 	var err error
-	s.tunnel, err = tunnel.Dial(s.t.Context(), b.nodes, identity.ClientTLS(&cert, b.ca.Pool(), "localhost"), tunnel.Options{})
+	s.tunnel, err = tunnel.Dial(s.t.Context(), b.nodes, tunnel.OfferDirect(identity.ClientTLS(&cert, b.ca.Pool(), "localhost")), tunnel.Options{})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { s.tunnel.Close() })
 	back := grpc.NewServer()
 	pb.RegisterNodeServiceServer(back, &nodeService{s: s})
 	go back.Serve(s.tunnel.Listener())
 	s.t.Cleanup(back.Stop)
-	s.open()
+	s.stream, err = tunnel.OpenDirect[pb.OpenRequest, pb.OpenResponse](s.tunnel)
+	require.NoError(s.t, err)
 }
 
-// open starts a session stream on the tunnel.
+// open starts another session stream on the tunnel, with gRPC.
 func (s *sidecar) open() {
 	var err error
 	s.stream, err = pb.NewSessionServiceClient(s.conn()).Open(context.Background())

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"sync"
 
-	"google.golang.org/grpc"
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -37,7 +36,7 @@ type conn struct {
 	addr   string
 	server *x509.Certificate // of the replica
 	calls  pb.SessionServiceClient
-	stream grpc.BidiStreamingClient[pb.OpenRequest, pb.OpenResponse]
+	stream tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
 	cancel context.CancelFunc
 	out    *outbox.Box[*pb.UpFrame]
 	news   func(node.News)
@@ -61,7 +60,12 @@ func openSessionStream(ctx context.Context, t *tunnel.Tunnel, addr string) (*con
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	calls := pb.NewSessionServiceClient(cc)
-	stream, err := calls.Open(ctx)
+	var stream tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
+	if t.IsDirect() {
+		stream, err = tunnel.OpenDirect[pb.OpenRequest, pb.OpenResponse](t)
+	} else {
+		stream, err = calls.Open(ctx)
+	}
 	if err != nil {
 		cancel()
 		cc.Close()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -198,9 +199,9 @@ func (u *Uplink) runConnection(ctx context.Context, addr string) (registered boo
 	if err != nil {
 		return false, fmt.Errorf("address %q: %w", addr, err)
 	}
-	t, err := tunnel.Dial(ctx, addr, u.cfg.Credential.ClientTLS(host), u.tunnelOptions())
+	t, err := tunnel.Dial(ctx, addr, tunnel.OfferDirect(u.cfg.Credential.ClientTLS(host)), u.tunnelOptions())
 	if err != nil {
-		return false, err
+		return false, explainDialFailure(err)
 	}
 	defer t.Close()
 	stop := serveNodeService(t, u.cfg)
@@ -229,6 +230,14 @@ func (u *Uplink) runConnection(ctx context.Context, addr string) (registered boo
 	case <-c.done:
 	}
 	return true, c.closeReason()
+}
+
+// explainDialFailure names the usual cause of a server that wants to speak HTTP. The alert has no exported type.
+func explainDialFailure(err error) error {
+	if strings.HasSuffix(err.Error(), "tls: no application protocol") {
+		return fmt.Errorf("%w: this is not the port for sidecars. Change authority.addresses to listen.nodes of the authority, 7400 by default", err)
+	}
+	return err
 }
 
 func (u *Uplink) setCurrentConn(c *conn) {

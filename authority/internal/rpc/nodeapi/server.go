@@ -11,6 +11,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -48,7 +49,7 @@ func NewServer(cfg *tls.Config, trustDomain string, opts tunnel.Options, session
 		grpc.Creds(peerCredentials{}), grpc.MaxRecvMsgSize(maxMessage), grpc.MaxConcurrentStreams(16),
 		grpc.ConnectionTimeout(10*time.Second))
 	s := &Server{
-		tls: cfg, trustDomain: trustDomain, tunnels: opts, log: log, sessions: sessions, shed: newShedCounter(reg),
+		tls: tunnel.OfferDirect(cfg), trustDomain: trustDomain, tunnels: opts, log: log, sessions: sessions, shed: newShedCounter(reg),
 		grpc: grpc.NewServer(options...), open: map[*tunnel.Tunnel]struct{}{},
 	}
 	pb.RegisterSessionServiceServer(s.grpc, sessions)
@@ -105,8 +106,22 @@ func (s *Server) serveConn(raw net.Conn) {
 	r := newRemote(t)
 	defer r.Close()
 	s.log.Info("node connected", zap.String("node", node.Name), zap.Stringer("remote", raw.RemoteAddr()))
-	_ = s.grpc.Serve(nodeListener{t.Listener(), Peer{Node: node.Name, Tenants: node.Tenants, Certificate: nodes.CertificateOf(t.Peer()), RenewsByToken: node.RenewsByToken, Remote: r}})
+	s.serveCalls(t, Peer{Node: node.Name, Tenants: node.Tenants, Certificate: nodes.CertificateOf(t.Peer()), RenewsByToken: node.RenewsByToken, Remote: r})
 	s.log.Info("node disconnected", zap.String("node", node.Name))
+}
+
+// serveCalls returns when the tunnel has ended.
+func (s *Server) serveCalls(t *tunnel.Tunnel, node Peer) {
+	if t.IsDirect() {
+		session, err := tunnel.AcceptDirect[pb.OpenResponse, pb.OpenRequest](t, maxMessage)
+		if err != nil {
+			return
+		}
+		ctx, cancel := context.WithCancel(peer.NewContext(context.Background(), &peer.Peer{Addr: t.RemoteAddr(), AuthInfo: peerAuth{node}}))
+		defer cancel()
+		s.done.Go(func() { session.End(s.sessions.serveSession(ctx, session)) })
+	}
+	_ = s.grpc.Serve(nodeListener{t.Listener(), node})
 }
 
 func (s *Server) trackTunnel(t *tunnel.Tunnel) bool {

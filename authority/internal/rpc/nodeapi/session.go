@@ -52,9 +52,13 @@ type Sessions struct {
 
 var _ pb.SessionServiceServer = (*Sessions)(nil)
 
-// Open serves one session.
+// Open serves the session of a sidecar without a direct stream.
 func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenResponse]) error {
-	peer, ok := peerFromContext(g.Context())
+	return s.serveSession(g.Context(), g)
+}
+
+func (s *Sessions) serveSession(ctx context.Context, messages messageStream) error {
+	peer, ok := peerFromContext(ctx)
 	if !ok {
 		return status.Error(codes.Unauthenticated, "no node certificate")
 	}
@@ -65,7 +69,7 @@ func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenRespon
 	defer leave()
 	st := &stream{
 		stop:    stop,
-		service: s, peer: peer, grpc: g,
+		service: s, peer: peer, messages: messages,
 		responses: outbox.New[*pb.DownFrame](),
 		permits:   make(chan struct{}, maxOutstanding),
 	}
@@ -74,7 +78,7 @@ func (s *Sessions) Open(g grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenRespon
 			st.unregister()
 		}
 	}()
-	err := st.run(g.Context())
+	err := st.run(ctx)
 	s.Log.Info("session stream ended", zap.String("node", peer.Node), zap.String("session", st.session), zap.Error(err))
 	return err
 }

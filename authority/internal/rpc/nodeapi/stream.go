@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/outbox"
+	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
 
@@ -28,12 +28,14 @@ const (
 	maxResponseBatch = 256  // responses in one message
 )
 
+type messageStream = tunnel.Stream[pb.OpenResponse, pb.OpenRequest]
+
 // stream is one run of SessionService.Open.
 type stream struct {
-	service *Sessions
-	peer    Peer
-	grpc    grpc.BidiStreamingServer[pb.OpenRequest, pb.OpenResponse]
-	cancel  context.CancelCauseFunc
+	service  *Sessions
+	peer     Peer
+	messages messageStream
+	cancel   context.CancelCauseFunc
 
 	session        string // set by handleRegister, before any other frame is read
 	nonce          string
@@ -122,7 +124,7 @@ func (s *stream) tryAdmitRequest() bool {
 func (s *stream) writeLoop() error {
 	for batch := s.responses.Take(nil); len(batch) > 0; batch = s.responses.Take(batch) {
 		for part := range slices.Chunk(batch, maxResponseBatch) {
-			if err := s.grpc.Send(&pb.OpenResponse{Frames: part}); err != nil {
+			if err := s.messages.Send(&pb.OpenResponse{Frames: part}); err != nil {
 				return err
 			}
 		}
@@ -153,7 +155,7 @@ func (p pushRemote) Push(m decide.Moved) bool {
 // readLoop runs until the sidecar half-closes. The first frame registers.
 func (s *stream) readLoop(ctx context.Context) error {
 	for first := true; ; {
-		m, err := s.grpc.Recv()
+		m, err := s.messages.Recv()
 		if errors.Is(err, io.EOF) {
 			return nil
 		}
