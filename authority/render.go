@@ -3,14 +3,19 @@ package authority
 import (
 	"net/url"
 	"reflect"
+	"regexp"
 	"time"
 
 	"go.yaml.in/yaml/v3"
 )
 
+// passwordInQuery matches the parameters password and sslpassword of a Postgres URL.
+var passwordInQuery = regexp.MustCompile(`(password=)[^&]*`)
+
 // Render is the configuration in force as YAML, without secrets.
 func (c Config) Render() ([]byte, error) {
-	if u, err := url.Parse(c.Store.URL); err == nil && c.Store.URL != "" {
+	if u, err := url.Parse(c.Store.URL); err == nil && u.Scheme != "" {
+		u.RawQuery = passwordInQuery.ReplaceAllString(u.RawQuery, "${1}xxxxx")
 		c.Store.URL = u.Redacted()
 	} else if c.Store.URL != "" {
 		c.Store.URL = "redacted"
