@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 )
 
 // CheckIneffective returns the settings that are valid and cannot work as they are written. A sidecar
@@ -31,9 +32,9 @@ func (c Config) CheckIneffective() error {
 func (c ProviderConfig) findIneffective(p *conffile.Problems, at string) {
 	switch unknown := (forward.Provider{URL: c.URL}).UnknownPlaceholder(); {
 	case !c.isRaw() && strings.Contains(c.URL, "{"):
-		p.Addf(at+".url", "%q: only tcp:// and unix:// providers have placeholders; use one of those, or write a brace as %%7B", hidePassword(c.URL))
+		p.Addf(at+".url", "%q: only tcp:// and unix:// providers have placeholders; use one of those, or write a brace as %%7B", proxy.RedactURL(c.URL))
 	case unknown != "":
-		p.Addf(at+".url", "%q: %s is not replaced; the placeholders are {name} and {labels.NAME}", hidePassword(c.URL), unknown)
+		p.Addf(at+".url", "%q: %s is not replaced; the placeholders are {name} and {labels.NAME}", proxy.RedactURL(c.URL), unknown)
 	}
 	if c.Scopes != nil && len(c.Scopes) == 0 {
 		p.AddUnset(at+".scopes", "[]", "every holder may use the provider; to admit none, remove it")

@@ -7,7 +7,6 @@ import (
 	"net/netip"
 	"net/url"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -142,13 +141,13 @@ func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, sco
 	}
 	var err error
 	if provider.URL, err = url.Parse(conf.URL); err != nil {
-		p.Addf(at+".url", "%q: is not a valid URL", hidePassword(conf.URL))
+		p.Addf(at+".url", "%q: is not a valid URL", proxy.RedactURL(conf.URL))
 		return provider
 	}
 	for i, alias := range conf.Aliases {
 		u, err := url.Parse(alias)
 		if err != nil {
-			p.Addf(fmt.Sprintf("%s.aliases[%d]", at, i), "%q: is not a valid URL", hidePassword(alias))
+			p.Addf(fmt.Sprintf("%s.aliases[%d]", at, i), "%q: is not a valid URL", proxy.RedactURL(alias))
 			continue
 		}
 		provider.Aliases = append(provider.Aliases, u)
@@ -189,10 +188,10 @@ const maxSocketPath = 107
 func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) forward.Provider {
 	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes}
 	if !strings.HasPrefix(conf.URL, "unix://") {
-		provider.URL = hidePassword(conf.URL) // no valid address has one, and the errors quote it
+		provider.URL = proxy.RedactURL(conf.URL) // errors quote it; a valid address is unchanged
 	}
 	if len(conf.Routes) > 0 || conf.CAFile != "" || conf.Profile != "" || len(conf.Aliases) > 0 || conf.OwnAddress || conf.OwnSocket || conf.Intercept || conf.FencingSignature {
-		p.Addf(at+".url", "%q: profile, routes, aliases, own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://", hidePassword(conf.URL))
+		p.Addf(at+".url", "%q: profile, routes, aliases, own_address, own_socket, intercept, fencing_signature and ca_file are for http:// and https://", proxy.RedactURL(conf.URL))
 	}
 	if conf.ReuseWithin != 0 {
 		p.Addf(at+".reuse_within", "%s: is for http:// and https:// providers", conf.ReuseWithin)
@@ -205,7 +204,7 @@ func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderC
 		provider.Networks = append(provider.Networks, network)
 	}
 	if dir := c.socketDir(); strings.HasPrefix(conf.URL, "unix://") && len(dir)+forward.SocketName > maxSocketPath {
-		p.Addf(at+".url", "%q: data_dir %q is too long for the sockets that holders would get", hidePassword(conf.URL), c.DataDir)
+		p.Addf(at+".url", "%q: data_dir %q is too long for the sockets that holders would get", proxy.RedactURL(conf.URL), c.DataDir)
 	}
 	p.Add(at, provider.Validate())
 	return provider
@@ -224,11 +223,4 @@ func parseScopePatterns(texts []string) (scope.Patterns, error) {
 		out = append(out, p)
 	}
 	return out, nil
-}
-
-var passwordInURL = regexp.MustCompile(`(//[^:/]*:).*@`)
-
-// hidePassword is url.URL.Redacted for a text that may be no valid URL.
-func hidePassword(address string) string {
-	return passwordInURL.ReplaceAllString(address, "${1}xxxxx@")
 }

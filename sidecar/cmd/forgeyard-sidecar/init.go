@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/setup"
 )
 
@@ -112,8 +113,8 @@ func (o initOptions) toSetupOptions() (setup.Options, error) {
 		return want, cmdline.Usagef(`--authority "": must name a host`)
 	}
 	for _, host := range o.hosts {
-		if host == "" || strings.ContainsAny(host, ":/ ") && net.ParseIP(host) == nil {
-			return want, cmdline.Usagef("--authority %q: must be a host name or an IP address. For other ports than 7400 and 7401, edit the file afterwards", host)
+		if host == "" || strings.ContainsAny(host, ":/@ ") && net.ParseIP(host) == nil {
+			return want, cmdline.Usagef("--authority %q: must be a host name or an IP address. For other ports than 7400 and 7401, edit the file afterwards", proxy.RedactURL(host))
 		}
 	}
 	for i, text := range o.providers {

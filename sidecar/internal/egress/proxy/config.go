@@ -56,14 +56,14 @@ func (p Provider) Validate() error {
 		return fmt.Errorf("name %q: must be a plain path segment", p.Name)
 	}
 	if err := checkBaseURL(p.URL); err != nil {
-		return fmt.Errorf("url %q: %w", p.URL.Redacted(), err)
+		return fmt.Errorf("url %q: %w", RedactURL(p.URL.Redacted()), err)
 	}
 	if p.ReuseWithin < 0 || p.ReuseWithin > maxIdleAge {
 		return fmt.Errorf("reuse_within %s: must be from 0s (off) to %s, such as 100ms", p.ReuseWithin, maxIdleAge)
 	}
 	for i, alias := range p.Aliases {
 		if err := checkBaseURL(alias); err != nil {
-			return fmt.Errorf("aliases[%d] %q: %w", i, alias.Redacted(), err)
+			return fmt.Errorf("aliases[%d] %q: %w", i, RedactURL(alias.Redacted()), err)
 		}
 	}
 	return nil
