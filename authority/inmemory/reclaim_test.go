@@ -23,7 +23,7 @@ func TestALostGrantIsReclaimedOnlyByItsNodeAndOnlyOnce(t *testing.T) {
 	require.NoError(t, err)
 	w.second(holder)
 	reclaim := func(s session) lease.Answer {
-		a, _, err := r.Nodes.ReclaimLostGrant(t.Context(), s.caller, s.request(), *granted.Lease, granted.Receipt)
+		a, _, err := r.Nodes.ReclaimLostGrant(t.Context(), s.caller, s.request(), *granted.Lease, "", granted.Receipt)
 		require.NoError(t, err)
 		return a
 	}

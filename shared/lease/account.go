@@ -45,7 +45,7 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	said := Change{Evidence: f.evidenceFromEffects(l, r.Quiescence.Left)}
 	action := "lease-accounted"
 	if l.Unknown == 0 {
-		said.Evidence = append(said.Evidence, f.closeEvidenceOfLease(c, l)...)
+		said.Evidence = append(said.Evidence, f.closeEvidenceOfLease(c, l, "settled by its node")...) // the report of an outcome may have been lost
 	}
 	if l.Unknown == 0 && !p.needsResetAfter(l.EndReason) {
 		l.Unsettled, action = false, "lease-settled"
@@ -59,13 +59,12 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch}
 }
 
-// closeEvidenceOfLease marks the unresolved effects of l as reconciled. Its node says that every
-// call got a response, and the report of an outcome may have been lost.
-func (f Facts) closeEvidenceOfLease(c Case, l Lease) []Evidence {
+// closeEvidenceOfLease marks the unresolved effects of l as reconciled.
+func (f Facts) closeEvidenceOfLease(c Case, l Lease, why string) []Evidence {
 	var out []Evidence
 	for _, e := range c.Evidence {
 		if e.Effect.Lease == l.ID && e.Unresolved() {
-			e.Effect.State, e.Effect.Reason = effect.Reconciled, "settled by its node"
+			e.Effect.State, e.Effect.Reason = effect.Reconciled, why
 			e.Effect.SettledAt, e.ReportedAt = f.Stamp(), f.Stamp()
 			out = append(out, e)
 		}

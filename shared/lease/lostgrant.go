@@ -8,7 +8,7 @@ import (
 // ReclaimLostGrant is Reclaim for a lease that the store lacks, because a failover has lost its grant
 // (DESIGN 5.8). held is the lease as its node got it. The caller has verified its receipt, and that the
 // store has no tombstone of it. The case needs the unsettled leases.
-func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease) (Change, Answer) {
+func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reservationID string) (Change, Answer) {
 	ref := Ref{Session: held.Session, Nonce: nonce, Lease: held.ID, Epoch: held.Epoch}
 	ch, a := Reclaim(f, p, c, ref)
 	if a.Code != Lost {
@@ -19,12 +19,32 @@ func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease) (Chan
 		return ch, a
 	}
 	made := f.Testify(p, c, Witness{Epoch: held.Epoch, Node: held.Node})
-	for _, l := range filter(c.Leases, held.overlaps) {
-		now, detail := c.Apply(made), fmt.Sprintf("the database has lost its end, which preceded the grant of epoch %d", held.Epoch)
-		made = made.merge(f.endLease(p, now, l, now.Sessions[l.Session], l.EndReason, endDetails{by: Authority, detail: detail, clean: true}))
+	made = made.merge(f.settlePredecessors(p, c.Apply(made), held))
+	if used, err := c.consumeReservation(AcquireRequest{LeaseID: held.ID, Reservation: reservationID}, f.Stamp()); err == nil {
+		made.Promises = append(made.Promises, used)
 	}
 	live, a := f.makeLiveAgain(f.rebuildLease(p, held), c.Apply(made).Sessions[held.Session])
 	return ch.merge(made).merge(live), a
+}
+
+// settlePredecessors settles the earlier leases of the slots of held, as the lost history had done before
+// its grant.
+func (f Facts) settlePredecessors(p Policy, c Case, held Lease) (ch Change) {
+	detail := fmt.Sprintf("the database has lost its end, which preceded the grant of epoch %d", held.Epoch)
+	for _, l := range filter(c.Leases, held.overlaps) {
+		now := c.Apply(ch)
+		ch = ch.merge(f.endLease(p, now, l, now.Sessions[l.Session], l.EndReason, endDetails{by: Authority, detail: detail, clean: true}))
+	}
+	for _, l := range filter(c.Unsettled, held.overlaps) {
+		if l.Epoch < held.Epoch {
+			l.Unsettled = false
+			ch = ch.merge(Change{Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(Authority, "lease-settled", l, detail)}})
+		}
+	}
+	for _, l := range ch.Leases {
+		ch.Evidence = append(ch.Evidence, f.closeEvidenceOfLease(c, l, "settled before a later grant")...)
+	}
+	return ch
 }
 
 // describeReclaimObstacle says why a lost grant cannot come back, or returns "".

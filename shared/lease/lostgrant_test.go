@@ -23,7 +23,7 @@ func setupWithLostGrant(t *testing.T) (*bench, lease.Lease) {
 }
 
 func (b *bench) reclaimLost(held lease.Lease) lease.Answer {
-	return b.applyChange(lease.ReclaimLostGrant(b.facts, b.pol, b.c, b.c.Sessions[held.Session].Nonce, held))
+	return b.applyChange(lease.ReclaimLostGrant(b.facts, b.pol, b.c, b.c.Sessions[held.Session].Nonce, held, ""))
 }
 
 func TestALostGrantReplacesItsPredecessor(t *testing.T) {

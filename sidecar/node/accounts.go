@@ -16,6 +16,7 @@ type accounts struct {
 	owed      map[string]lease.Lease // from the last set: ended leases for which the authority expects an account
 	uncovered int                    // owed leases that the journal does not cover
 	inFlight  map[string]bool        // a message about the lease is in flight
+	released  recentReleases
 }
 
 // startCover records that this journal covers a grant. It must precede the first effect.
@@ -33,7 +34,7 @@ func (n *accounts) hasSucceeded(l *lease.Lease) bool {
 // isCovered reports whether the journal knows every effect of a lease.
 func (n *accounts) isCovered(id string) bool {
 	c, ok := n.covers[id]
-	return ok && c.Journal == n.cfg.Journal
+	return ok && c.Journal == n.cfg.Journal || n.released.has[id]
 }
 
 // areAllCovered reports whether the journal knows every effect of the leases that may be unsettled.
@@ -97,7 +98,7 @@ func (n *accounts) sendAccount(id string, q lease.Quiescence) {
 	}
 	if l, owed := n.owed[id]; owed && n.isLeaseIdle(id) && (!l.Accounted || l.Unknown != q.Unknown) {
 		n.inFlight[id] = true
-		n.session.sendCommand(Command{Account: &AccountCommand{LeaseRef: n.covers[id].leaseRef(), Quiescence: q}})
+		n.session.sendCommand(Command{Account: &AccountCommand{LeaseRef: leaseToRef(&l), Quiescence: q}})
 	}
 }
 
@@ -129,6 +130,9 @@ func (n *accounts) onLeaseReleased(id string, a *lease.Answer) {
 	switch _, known := n.covers[id]; {
 	case !known:
 	case a.Code == lease.Done && a.Lease != nil && !a.Lease.Unsettled:
+		if n.isCovered(id) {
+			n.released.addLease(id)
+		}
 		n.forgetLease(id)
 	default:
 		n.sets.requestFetch() // the set says whether an account is expected
@@ -139,7 +143,7 @@ func (n *accounts) onLeaseReleased(id string, a *lease.Answer) {
 // forgetLease deletes the cover of a lease for which nothing is owed any more.
 func (n *accounts) forgetLease(id string) {
 	if _, owed := n.owed[id]; owed && !n.isCovered(id) {
-		n.uncovered--
+		n.uncovered = max(n.uncovered-1, 0)
 	}
 	delete(n.covers, id)
 	delete(n.owed, id)

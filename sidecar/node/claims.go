@@ -44,7 +44,7 @@ func (n *claims) keepReceipt(l *lease.Lease, seal epoch.Receipt) {
 	n.records.putReceipt(*l, seal)
 	for _, h := range n.holds.byLease[l.ID] {
 		if !h.shared && (h.sealed == nil || h.sealed.Lease.Epoch < l.Epoch) {
-			h.sealed = &SealedGrant{Lease: *l, Receipt: seal}
+			h.sealed = &SealedGrant{Lease: *l, Receipt: seal, Reservation: h.wanted.Reservation}
 			h.sealed.Lease.Ordinal = h.request.Ordinal // responses lack it
 		}
 	}

@@ -96,8 +96,9 @@ type ReclaimCommand struct {
 
 // SealedGrant is a lease as it was granted, with its receipt.
 type SealedGrant struct {
-	Lease   lease.Lease
-	Receipt epoch.Receipt
+	Lease       lease.Lease
+	Receipt     epoch.Receipt
+	Reservation string // that it has consumed
 }
 
 // ConvertCommand replaces a delegation with an ordinary lease for its running use.

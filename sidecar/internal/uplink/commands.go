@@ -118,5 +118,5 @@ func toRef(r node.LeaseRef) *pb.LeaseRef {
 }
 
 func toLostGrant(g *node.SealedGrant) *pb.LostGrant {
-	return &pb.LostGrant{Lease: wire.ToLease(g.Lease, g.Lease.AcquiredAt), Receipt: g.Receipt, Ordinal: g.Lease.Ordinal}
+	return &pb.LostGrant{Lease: wire.ToLease(g.Lease, g.Lease.AcquiredAt), Receipt: g.Receipt, Ordinal: g.Lease.Ordinal, Reservation: g.Reservation}
 }

@@ -33,7 +33,7 @@ func (c *Conn) dispatchCommand(ctx context.Context, cmd node.Command) (lease.Ans
 	case cmd.Claim != nil:
 		return to.Claim(ctx, c.caller, toRef(r, *cmd.Claim))
 	case cmd.Reclaim != nil && cmd.Reclaim.Lost != nil:
-		return to.ReclaimLostGrant(ctx, c.caller, r, cmd.Reclaim.Lost.Lease, cmd.Reclaim.Lost.Receipt)
+		return to.ReclaimLostGrant(ctx, c.caller, r, cmd.Reclaim.Lost.Lease, cmd.Reclaim.Lost.Reservation, cmd.Reclaim.Lost.Receipt)
 	case cmd.Reclaim != nil:
 		return to.Reclaim(ctx, c.caller, toRef(r, cmd.Reclaim.LeaseRef))
 	case cmd.Release != nil:

@@ -28,7 +28,7 @@ func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.
 
 // ReclaimLostGrant stores a lease again whose grant a failover has lost. held is the node's copy of it.
 // It is idempotent, so no response is stored.
-func (c *Coordinator) ReclaimLostGrant(ctx context.Context, caller Caller, r Request, held lease.Lease, seal epoch.Receipt) (lease.Answer, bool, error) {
+func (c *Coordinator) ReclaimLostGrant(ctx context.Context, caller Caller, r Request, held lease.Lease, reservation string, seal epoch.Receipt) (lease.Answer, bool, error) {
 	_, forged := c.verifyReceipts(caller, []Receipt{{Scope: held.Scope.String(), Epoch: held.Epoch, Seal: seal}})
 	named := lease.Use{Scope: held.Scope, Lease: held.ID, Holder: held.Holder, Origin: held.Origin, Lineage: held.Lineage}
 	if err := cmp.Or(checkUse(caller, named), forged); err != nil {
@@ -42,7 +42,7 @@ func (c *Coordinator) ReclaimLostGrant(ctx context.Context, caller Caller, r Req
 		return lease.Answer{Code: lease.Lost, Detail: "the lease has ended"}, false, nil
 	}
 	held.Session, held.Node = r.Session, caller.Node
-	a, replayed, err := c.core.Do(ctx, decide.Command{Action: decide.ReclaimLostGrant(r.Nonce, held)})
+	a, replayed, err := c.core.Do(ctx, decide.Command{Action: decide.ReclaimLostGrant(r.Nonce, held, reservation)})
 	if err == nil && a.Code == lease.Claimed {
 		c.cfg.Quotas.CountLeases(*a.Lease)
 	}

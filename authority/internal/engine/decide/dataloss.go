@@ -73,9 +73,9 @@ func Reclaim(s scope.Scope, r lease.Ref) Action {
 }
 
 // ReclaimLostGrant stores a lease again whose grant a failover has lost.
-func ReclaimLostGrant(nonce string, held lease.Lease) Action {
-	return Action{Verb: VerbReclaim, Scope: held.Scope, Session: held.Session, evidence: true,
+func ReclaimLostGrant(nonce string, held lease.Lease, reservation string) Action {
+	return Action{Verb: VerbReclaim, Scope: held.Scope, Session: held.Session, evidence: true, allReservations: reservation != "",
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.ReclaimLostGrant(f, p, c, nonce, held)
+			return lease.ReclaimLostGrant(f, p, c, nonce, held, reservation)
 		}}
 }

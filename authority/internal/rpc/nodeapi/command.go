@@ -126,7 +126,7 @@ func (s *stream) reclaimLostGrant(ctx context.Context, r nodes.Request, m *pb.Lo
 		return lease.Answer{}, false, &input.Error{Field: "lease", Problem: err.Error()}
 	}
 	held.Ordinal = m.GetOrdinal()
-	return s.service.Coordinator.ReclaimLostGrant(ctx, s.caller(), r, held, m.GetReceipt())
+	return s.service.Coordinator.ReclaimLostGrant(ctx, s.caller(), r, held, m.GetReservation(), m.GetReceipt())
 }
 
 func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {

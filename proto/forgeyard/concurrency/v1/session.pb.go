@@ -1947,7 +1947,8 @@ type LostGrant struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"` // as it was granted
 	Receipt       []byte                 `protobuf:"bytes,2,opt,name=receipt,proto3" json:"receipt,omitempty"`
-	Ordinal       uint64                 `protobuf:"varint,3,opt,name=ordinal,proto3" json:"ordinal,omitempty"` // of its request
+	Ordinal       uint64                 `protobuf:"varint,3,opt,name=ordinal,proto3" json:"ordinal,omitempty"`        // of its request
+	Reservation   string                 `protobuf:"bytes,4,opt,name=reservation,proto3" json:"reservation,omitempty"` // that it has consumed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2001,6 +2002,13 @@ func (x *LostGrant) GetOrdinal() uint64 {
 		return x.Ordinal
 	}
 	return 0
+}
+
+func (x *LostGrant) GetReservation() string {
+	if x != nil {
+		return x.Reservation
+	}
+	return ""
 }
 
 type Acquire struct {
@@ -4036,11 +4044,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vreport_uses\x18\x1d \x01(\v2$.forgeyard.concurrency.v1.ReportUsesH\x00R\n" +
 	"reportUses\x12S\n" +
 	"\x12reclaim_lost_grant\x18\x1e \x01(\v2#.forgeyard.concurrency.v1.LostGrantH\x00R\x10reclaimLostGrantB\b\n" +
-	"\x06action\"v\n" +
+	"\x06action\"\x98\x01\n" +
 	"\tLostGrant\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\fR\areceipt\x12\x18\n" +
-	"\aordinal\x18\x03 \x01(\x04R\aordinal\"\xf6\a\n" +
+	"\aordinal\x18\x03 \x01(\x04R\aordinal\x12 \n" +
+	"\vreservation\x18\x04 \x01(\tR\vreservation\"\xf6\a\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
