@@ -31,6 +31,8 @@ type lab struct {
 	turns    int // so far
 	newNames atomic.Int64
 
+	omitsDelegation bool // no selected turn needs it, so -bin may be a release without it
+
 	product  func() (*product, error)
 	reusing  func() (*product, error)
 	etcd     func() (*etcd, error)

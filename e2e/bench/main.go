@@ -88,6 +88,7 @@ func run(ctx context.Context, o options) (err error) {
 	if len(rows) == 0 {
 		return fmt.Errorf("-rows %q: matches no turn; names look like pairs/16/free", o.rows)
 	}
+	l.omitsDelegation = len(selectRows(rows, regexp.MustCompile("/delegated$"), false)) == 0
 	before := loadAverage()
 	got, err := l.play(ctx, rows)
 	if err != nil {

@@ -37,10 +37,11 @@ func startProduct(ctx context.Context, l *lab) (p *product, err error) {
 	}
 	p = &product{}
 	opts := cluster.Options{Bin: l.bin, Dir: l.dir}
-	serving := cluster.Serving{More: l.commonConfig(), Policy: map[string]any{"version": 1, "rules": []any{
-		map[string]any{"match": freeScopes + "*", "why": "benchmark", "on_unclean_end": "free"},
-		map[string]any{"match": delegatedScopes + "*", "why": "benchmark", "on_unclean_end": "free", "delegate": "2s"},
-	}}}
+	rules := []any{map[string]any{"match": freeScopes + "*", "why": "benchmark", "on_unclean_end": "free"}}
+	if !l.omitsDelegation {
+		rules = append(rules, map[string]any{"match": delegatedScopes + "*", "why": "benchmark", "on_unclean_end": "free", "delegate": "2s"})
+	}
+	serving := cluster.Serving{More: l.commonConfig(), Policy: map[string]any{"version": 1, "rules": rules}}
 	if l.store == "postgres" {
 		if serving.PostgresURL, p.postgres, err = startPostgres(ctx, l); err != nil {
 			return nil, err
