@@ -1,6 +1,7 @@
 package cmdline
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,7 +66,9 @@ func addUsageChecks(c *cobra.Command) {
 		c.Args = func(c *cobra.Command, args []string) error { return checkArguments(c, args, check) }
 	}
 	if c.PreRunE == nil && c.PreRun == nil { // cobra makes its own checks of the flags right after it
-		c.PreRunE = checkRequiredFlags
+		c.PreRunE = func(c *cobra.Command, _ []string) error {
+			return cmp.Or(trimListItems(c.Flags()), checkRequiredFlags(c))
+		}
 	}
 	for _, sub := range c.Commands() {
 		addUsageChecks(sub)
@@ -84,7 +87,7 @@ func checkArguments(c *cobra.Command, args []string, check cobra.PositionalArgs)
 }
 
 // checkRequiredFlags describes each missing flag, because its help says where to find the value.
-func checkRequiredFlags(c *cobra.Command, _ []string) error {
+func checkRequiredFlags(c *cobra.Command) error {
 	if c.DisableFlagParsing {
 		return nil
 	}

@@ -148,7 +148,7 @@ func currentUser(t *testing.T) string {
 
 func TestTheServersCertificateIsRenewedForTheSameHosts(t *testing.T) {
 	t.Parallel()
-	dir, _ := initialised(t, "--host", "authority.example.com,192.0.2.7")
+	dir, _ := initialised(t, "--host", "authority.example.com, 192.0.2.7")
 	config := dir + "/authority.yaml"
 	former, err := os.ReadFile(dir + "/server.pem")
 	require.NoError(t, err)

@@ -46,7 +46,7 @@ func TestInitWritesAConfigurationThatPassesTheCheck(t *testing.T) {
 	t.Parallel()
 	from := dirWithCA(t)
 	dir := filepath.Join(from, "a: #b")
-	out, err := runInit(t, "s3cret\r\n", "--dir", dir, "--ca-file", from+"/ca.pem", "--authority", "a.example,::1", "--provider", "plans=https://plans.example/v1")
+	out, err := runInit(t, "s3cret\r\n", "--dir", dir, "--ca-file", from+"/ca.pem", "--authority", "a.example, ::1", "--provider", "plans=https://plans.example/v1")
 	require.NoError(t, err)
 	require.Contains(t, out, "FORGEYARD_URL_PLANS")
 	require.NotContains(t, out, "s3cret")
