@@ -18,6 +18,7 @@ type Facts struct {
 	LockDelay  time.Duration // for decisions on sessions as such
 	Switchover bool          // a planned change of the database is under way: nothing is granted
 	Failover   bool          // the last data loss is a failover, so holders may reclaim their leases
+	FailoverAt time.Time     // when that was declared; zero: unknown
 
 	Domains *domain.Map // of the version that was read with Generation; nil: the authority owns every scope
 	Out     bool        // the site may have been down, and this replica grants nothing (S4)

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
@@ -94,6 +95,10 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	ch := Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, "grant-forgotten", Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)}}
 	if p.OnUncleanEnd == FreeAfter || f.Elsewhere(rec.Scope) != nil {
 		return ch
+	}
+	// No report is final yet, so the scope can wait for the same nodes as those that the failover has closed.
+	if since := f.Now.Sub(f.FailoverAt); f.Failover && rec.ForgottenAt.IsZero() && since >= 0 && since < f.MaxTTL {
+		rec.ForgottenAt = f.FailoverAt.Truncate(time.Microsecond)
 	}
 	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
 }

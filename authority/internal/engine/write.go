@@ -147,7 +147,10 @@ func (e *Engine) transactOnce(commands []decide.Command, needs store.Batch) (dec
 			return store.Changes{}, err
 		}
 		f := e.buildFacts(l, e.shortenPause(pause))
-		f.Failover = pause.Whole && e.History().MayReclaim
+		if pause.Whole {
+			h := e.History()
+			f.Failover, f.FailoverAt = h.MayReclaim, h.LostAt
+		}
 		if f.Domains, f.Out, err = e.domains.For(l.Domains, l.Generation); err != nil {
 			return store.Changes{}, err
 		}
