@@ -98,7 +98,7 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	}
 	// No report is final yet, so the scope can wait for the same nodes as those that the failover has closed.
 	if since := f.Now.Sub(f.FailoverAt); f.Failover && rec.ForgottenAt.IsZero() && since >= 0 && since < f.MaxTTL {
-		rec.ForgottenAt = f.FailoverAt.Truncate(time.Microsecond)
+		ch.Scope.ForgottenAt = f.FailoverAt.Truncate(time.Microsecond)
 	}
 	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
 }

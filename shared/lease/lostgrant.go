@@ -31,11 +31,11 @@ func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reser
 // its grant.
 func (f Facts) settlePredecessors(p Policy, c Case, held Lease) (ch Change) {
 	detail := fmt.Sprintf("the database has lost its end, which preceded the grant of epoch %d", held.Epoch)
-	for _, l := range filter(c.Leases, held.overlaps) {
+	for _, l := range filter(c.Leases, held.conflictsWith) {
 		now := c.Apply(ch)
 		ch = ch.merge(f.endLease(p, now, l, now.Sessions[l.Session], l.EndReason, endDetails{by: Authority, detail: detail, clean: true}))
 	}
-	for _, l := range filter(c.Unsettled, held.overlaps) {
+	for _, l := range filter(c.Unsettled, held.conflictsWith) {
 		if l.Epoch < held.Epoch {
 			l.Unsettled = false
 			ch = ch.merge(Change{Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(Authority, "lease-settled", l, detail)}})
@@ -50,7 +50,7 @@ func (f Facts) settlePredecessors(p Policy, c Case, held Lease) (ch Change) {
 // describeReclaimObstacle says why a lost grant cannot come back, or returns "".
 func (f Facts) describeReclaimObstacle(p Policy, c Case, held Lease) string {
 	isSame := func(l Lease) bool { return l.ID == held.ID || l.Epoch == held.Epoch }
-	isRival := func(l Lease) bool { return held.overlaps(l) && (l.Epoch > held.Epoch || l.State != Draining) }
+	isRival := func(l Lease) bool { return held.conflictsWith(l) && (l.Epoch > held.Epoch || l.State != Draining) }
 	switch {
 	case !f.Failover || f.Domains != nil:
 		return "this kind of data loss ends every lease"
@@ -70,8 +70,8 @@ func (f Facts) describeReclaimObstacle(p Policy, c Case, held Lease) string {
 	return ""
 }
 
-// overlaps reports whether the two leases cannot exist together.
-func (l Lease) overlaps(other Lease) bool {
+// conflictsWith reports whether the two leases cannot exist together.
+func (l Lease) conflictsWith(other Lease) bool {
 	sharesSlot := slices.ContainsFunc(l.Slots, func(slot int) bool { return slices.Contains(other.Slots, slot) })
 	return sharesSlot || l.Exclusive && other.Units() > 0 || other.Exclusive && l.Units() > 0
 }

@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -75,6 +76,26 @@ func TestALostGrantThatMustEndStaysLost(t *testing.T) {
 			b, held := setupWithLostGrant(t)
 			change(b, &held)
 			require.Equal(t, lease.Lost, b.reclaimLost(held).Code)
+		})
+	}
+}
+
+func TestValidateRefusesAWrongReclaim(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*lease.Case, *lease.Lease){
+		"a quarantine":      func(c *lease.Case, _ *lease.Lease) { c.Scope.State = lease.Quarantined },
+		"confirmed effects": func(_ *lease.Case, l *lease.Lease) { l.Confirm = true },
+		"to reconcile":      func(_ *lease.Case, l *lease.Lease) { l.Purpose = lease.Reconcile },
+		"the epoch of L1":   func(_ *lease.Case, l *lease.Lease) { l.Epoch-- },
+		"an earlier epoch":  func(_ *lease.Case, l *lease.Lease) { l.Epoch -= 2 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b, held := setupWithLostGrant(t)
+			ch, _ := lease.ReclaimLostGrant(b.facts, b.pol, b.c, b.c.Sessions["b"].Nonce, held, "")
+			change(&b.c, &ch.Leases[slices.IndexFunc(ch.Leases, func(l lease.Lease) bool { return l.ID == held.ID })])
+			_, err := lease.Validate(b.c, ch)
+			require.ErrorContains(t, err, "lease: L2: ")
 		})
 	}
 }

@@ -1,6 +1,9 @@
 package lease
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Validate checks that ch may be written over c: I1, I2, the step rules of a
 // single lease, and that a session whose set changed has a new set version
@@ -33,7 +36,7 @@ func validateChange(c Case, ch Change, after Case) error {
 		if !known && c.isConvertedUse(l) { // validateHolders has shown that its delegation ends
 			continue
 		}
-		if err := validateLeaseTransition(c.Scope, after.Scope, old, known, l); err != nil {
+		if err := validateLeaseTransition(c, after.Scope, old, known, l); err != nil {
 			return err
 		}
 		if err := validateSetVersion(c, after, old, known, l); err != nil {
@@ -77,8 +80,18 @@ func checkOneOwnerPerSlot(leases []Lease) error {
 	return nil
 }
 
-func validateLeaseTransition(was, is Record, old Lease, known bool, l Lease) error {
-	if !known && (l.isRestored() && was.Forgotten && is.Forgotten || l.isReclaimed()) && l.Epoch <= is.Epoch {
+// admitsLostGrant reports whether l may come back under its former epoch: it is reclaimed work, and the
+// store knows neither its epoch nor a successor.
+func (c Case) admitsLostGrant(l Lease) bool {
+	contradicts := func(other Lease) bool {
+		return other.Epoch == l.Epoch || other.Epoch > l.Epoch && l.conflictsWith(other)
+	}
+	return l.isReclaimed() && l.Purpose == Work && !l.Confirm && c.Scope.State != Quarantined && !slices.ContainsFunc(c.Leases, contradicts)
+}
+
+func validateLeaseTransition(c Case, is Record, old Lease, known bool, l Lease) error {
+	was := c.Scope
+	if !known && (l.isRestored() && was.Forgotten && is.Forgotten || c.admitsLostGrant(l)) && l.Epoch <= is.Epoch {
 		return nil
 	}
 	if !known {

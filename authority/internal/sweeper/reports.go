@@ -127,7 +127,7 @@ func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []
 	if err := input.CheckULID("lease", of.Lease); err != nil {
 		return err
 	}
-	stored, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: of.Scope, Ended: true})
+	stored, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: of.Scope, FromID: of.Lease, Search: of.Lease, Ended: true})
 	if err != nil {
 		return err
 	}

@@ -53,9 +53,6 @@ const firstWithLostGrants = 750
 // loseGrants draws a short failover that takes a replica along, and loses the grants of jobs that outlast it.
 func (a *author) loseGrants() {
 	t := a.target()
-	if t.authority.Replicas < 2 {
-		return
-	}
 	a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })
 	f := story.Failover{Authority: t.authority.Name, Lag: time.Second + a.UpTo(8*time.Second), For: a.UpTo(3 * time.Second), Kills: time.Second + a.span()}
 	at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
