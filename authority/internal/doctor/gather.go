@@ -140,11 +140,15 @@ func otherPeers(all store.Replicas, this peer, young time.Duration) []peer {
 
 func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	var s store.Survey
-	f.recordsErr = callWithOneRetry(ctx, readTimeout, func(ctx context.Context) (err error) {
+	known := d.currentRun().records
+	f.recordsErr = callWithOneRetry(ctx, min(readTimeout+time.Duration(known)*timeoutPerRecord, maxSurveyTimeout), func(ctx context.Context) (err error) {
 		s, err = d.core.Store.Survey(ctx, maxRows+1)
 		return err
 	})
 	f.surveyed = len(s.Leases) + len(s.Waiters) + len(s.Sessions)
+	if f.recordsErr != nil { // an overloaded store must not be asked more often
+		f.surveyed = max(f.surveyed, known)
+	}
 	if max(len(s.Leases), len(s.Unsettled), len(s.Calls), len(s.Waiters), len(s.Promises), len(s.Sessions)) > maxRows {
 		f.recordsErr = fmt.Errorf("the store has more than %s of one kind that have not ended", formatCount(maxRows, "record"))
 	}

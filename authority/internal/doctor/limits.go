@@ -44,6 +44,10 @@ const (
 	readTimeout = 6 * time.Second // of one that reads many rows
 	echoTimeout = 2 * time.Second
 
+	// The survey gets more than readTimeout for each record that the last one has read.
+	timeoutPerRecord = 100 * time.Microsecond
+	maxSurveyTimeout = 18 * time.Second
+
 	// pausePerRecord keeps the runs at a few percent of one core, however much is held.
 	pausePerRecord = 500 * time.Microsecond
 
