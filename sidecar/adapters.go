@@ -97,10 +97,10 @@ func replicaTimeout(s SessionConfig) time.Duration {
 }
 
 // tunnelOptions notice a dead peer early enough to try another replica while
-// the session can still be saved.
+// the session can still be saved. A ping is due just after the response to a heartbeat, which spares it.
 func tunnelOptions(s SessionConfig, log *zap.Logger) tunnel.Options {
 	return tunnel.Options{
-		KeepAlive: max(s.Interval, 200*time.Millisecond), WriteTimeout: replicaTimeout(s), HandshakeTimeout: replicaTimeout(s), Logger: log,
+		KeepAlive: max(s.Interval*11/10, 200*time.Millisecond), WriteTimeout: replicaTimeout(s), HandshakeTimeout: replicaTimeout(s), Logger: log,
 	}
 }
 

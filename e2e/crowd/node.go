@@ -34,7 +34,7 @@ type Node struct {
 // connect dials and registers. The session lasts as long as ctx.
 func connect(ctx context.Context, name, address string, identity *tls.Config, cfg Config) (n *Node, err error) {
 	n = &Node{Name: name, nonce: ulid.Make().String(), health: &pb.HealthReport{Host: name}}
-	if n.tunnel, err = tunnel.Dial(ctx, address, tunnel.OfferDirect(identity), tunnel.Options{KeepAlive: cfg.Interval}); err != nil {
+	if n.tunnel, err = tunnel.Dial(ctx, address, tunnel.OfferDirect(identity), tunnel.Options{KeepAlive: cfg.Interval * 11 / 10}); err != nil {
 		return nil, err
 	}
 	go grpc.NewServer(tunnel.ServerOptions()...).Serve(n.tunnel.Listener()) // refuses every call, until the tunnel ends
