@@ -116,13 +116,14 @@ func (s *DirectStream[Out, In]) Recv() (*In, error) {
 	if err != nil {
 		return nil, err
 	}
-	m, end := new(In), new(spb.Status)
 	switch s.prefix[0] {
 	case kindMessage:
+		m := new(In)
 		if err = proto.Unmarshal(body, any(m).(proto.Message)); err == nil {
 			return m, nil
 		}
 	case kindStatus:
+		end := new(spb.Status)
 		if err = proto.Unmarshal(body, end); err == nil {
 			return nil, cmp.Or(status.ErrorProto(end), io.EOF)
 		}

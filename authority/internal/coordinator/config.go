@@ -42,6 +42,7 @@ type Engine interface {
 	DoAll(ctx context.Context, commands []decide.Command) []engine.Reply
 	Send(ctx context.Context, c decide.Command, done func(engine.Reply))
 	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
+	SendBeat(lease.Beat, func(lease.Answer, error))
 	Renew(ctx context.Context) error
 	CountServedTime(ctx context.Context) error
 	CheckRenewalsAllowed() error

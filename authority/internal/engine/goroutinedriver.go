@@ -7,11 +7,19 @@ import (
 	"runtime"
 	"sync"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const (
 	maxBeats  = 1024 // of one statement
 	slowBeats = 32   // heartbeats at once that wait for a locked row
+
+	// A statement costs as much as dozens of its rows, so a steady stream of heartbeats shares one
+	// in each beatWindow.
+	beatWindow  = 10 * time.Millisecond
+	enoughBeats = 32 // in the queue, for a statement at once
 )
 
 // goroutineDriver is the driver of a real authority: one goroutine for commands, and one for heartbeats.
@@ -43,14 +51,28 @@ func (l *goroutineDriver) runCommandLoop() {
 }
 
 func (l *goroutineDriver) runHeartbeatLoop() {
+	machine := clock.System() // heartbeats must not wait for a manual clock
 	var batch, deferred []*beatCall
 	for {
 		batch, deferred = collectBatch(l.beats, deferred, maxBeats, func(c *beatCall) string { return c.beat.Session })
 		if batch == nil {
 			return
 		}
+		began := machine.Boot()
 		l.e.renewSessions(batch, false)
+		if delay := computeBeatDelay(len(l.beats), machine.Boot().Sub(began)); delay > 0 {
+			<-machine.NewTimer(delay).C()
+		}
 	}
+}
+
+// computeBeatDelay returns how long the queued heartbeats wait for more, after a statement that took so
+// long. A heartbeat that finds the engine idle does not wait.
+func computeBeatDelay(queued int, took time.Duration) time.Duration {
+	if queued == 0 || queued >= enoughBeats {
+		return 0
+	}
+	return max(beatWindow-took, 0)
 }
 
 func (l *goroutineDriver) awaitReply(c *call) Reply {
@@ -69,7 +91,7 @@ func (l *goroutineDriver) retryContendedBeat(c *beatCall) {
 	select {
 	case l.slow <- struct{}{}:
 	default:
-		c.response <- beatResponse{err: fmt.Errorf("%w: too many locked session rows", ErrOverloaded)}
+		c.respond(lease.Answer{}, fmt.Errorf("%w: too many locked session rows", ErrOverloaded))
 		return
 	}
 	l.done.Go(func() {

@@ -7,6 +7,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -14,31 +15,32 @@ import (
 
 // beatCall is one pending heartbeat.
 type beatCall struct {
-	beat     lease.Beat
-	response chan beatResponse // of capacity 1
-}
-
-type beatResponse struct {
-	answer lease.Answer
-	err    error
+	beat    lease.Beat
+	respond func(lease.Answer, error)
 }
 
 // Beat renews a session. An error means that nothing is known to be renewed:
 // the next heartbeat tries again. Errors: ErrOverloaded, ErrClosed, ErrCut,
 // the store's, or the caller's context error.
 func (e *Engine) Beat(ctx context.Context, b lease.Beat) (lease.Answer, error) {
-	if err := e.checkSiteMayRenew(); err != nil {
-		return lease.Answer{}, err
-	}
-	queued := &beatCall{beat: b, response: make(chan beatResponse, 1)}
-	if err := e.driver.submitBeat(queued); err != nil {
-		return lease.Answer{}, err
-	}
+	response := make(chan Reply, 1)
+	e.SendBeat(b, func(a lease.Answer, err error) { response <- Reply{Result: decide.Result{Answer: a}, Err: err} })
 	select {
-	case a := <-queued.response:
-		return a.answer, a.err
+	case r := <-response:
+		return r.Result.Answer, r.Err
 	case <-ctx.Done():
 		return lease.Answer{}, ctx.Err()
+	}
+}
+
+// SendBeat is Beat without waiting. It calls respond once, which must not block.
+func (e *Engine) SendBeat(b lease.Beat, respond func(lease.Answer, error)) {
+	err := e.checkSiteMayRenew()
+	if err == nil {
+		err = e.driver.submitBeat(&beatCall{beat: b, respond: respond})
+	}
+	if err != nil {
+		respond(lease.Answer{}, err)
 	}
 }
 
@@ -53,30 +55,30 @@ func (e *Engine) renewSessions(batch []*beatCall, wait bool) {
 	if err != nil {
 		e.opts.Log.Warn("heartbeats not renewed", zap.Int("count", len(batch)), zap.Error(err))
 		for _, c := range batch {
-			c.response <- e.respondToFailedBeat(c.beat, err)
+			c.respond(e.respondToFailedBeat(c.beat, err))
 		}
 		return
 	}
 	for i, c := range batch {
 		switch p := got.Pulses[i]; {
 		case p.Skipped && wait:
-			c.response <- beatResponse{err: fmt.Errorf("%w: session row locked", store.ErrConflict)}
+			c.respond(lease.Answer{}, fmt.Errorf("%w: session row locked", store.ErrConflict))
 		case p.Skipped:
 			e.metrics.skipped.Inc()
 			e.driver.retryContendedBeat(c)
 		default:
-			c.response <- beatResponse{answer: p.Answer}
+			c.respond(p.Answer, nil)
 		}
 	}
 }
 
 // respondToFailedBeat renews provisionally during a recovery. ErrRecovering says that the recovery was
 // open after the heartbeat had come. However it ends, every replica begins an expiry pause after that.
-func (e *Engine) respondToFailedBeat(b lease.Beat, err error) beatResponse {
+func (e *Engine) respondToFailedBeat(b lease.Beat, err error) (lease.Answer, error) {
 	if !b.AcceptsProvisional || !errors.Is(err, ErrRecovering) {
-		return beatResponse{err: err}
+		return lease.Answer{}, err
 	}
-	return beatResponse{answer: lease.Answer{Code: lease.Provisional, Detail: err.Error(), Remaining: e.opts.MaxTTL}}
+	return lease.Answer{Code: lease.Provisional, Detail: err.Error(), Remaining: e.opts.MaxTTL}, nil
 }
 
 func (e *Engine) writeHeartbeats(beats []lease.Beat, wait bool) (store.Beats, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"testing"
 	"time"
@@ -71,6 +72,7 @@ func (f *fleet) watch(length time.Duration) {
 		const from = "::float8 FROM pg_stat_user_tables WHERE relname = 'session'"
 		return f.number("SELECT n_tup_upd" + from), f.number("SELECT n_tup_hot_upd" + from)
 	}
+	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // real nodes do not share one garbage collector
 	all, heapOnly := updates()
 	authority, postgres := f.used()
 	f.TakeDelays()

@@ -143,35 +143,6 @@ func (c *Coordinator) verifyReceipts(caller Caller, receipts []Receipt) ([]decid
 	return out, nil
 }
 
-// Heartbeat renews a session. anew says that the node must register again, with
-// its receipts (DESIGN 5.8): it has applied a set that the store has never had,
-// or the generation has risen since it joined, so that what it was granted may
-// have been lost.
-func (c *Coordinator) Heartbeat(ctx context.Context, caller Caller, b lease.Beat, joined epoch.Generation) (a lease.Answer, anew bool, err error) {
-	a, err = c.cfg.Engine.Beat(ctx, b)
-	if err != nil {
-		return lease.Answer{}, false, err
-	}
-	if a.Reason == lease.NodeRevoked {
-		a.Detail = c.revocationReason(ctx, caller)
-		return a, false, nil
-	}
-	if a.Code == lease.Renewed && a.Version.Before(b.Applied) {
-		c.metrics.ahead.Inc()
-		c.cfg.Log.Error("node reports a set ahead of the store", zap.String("node", caller.Node),
-			zap.Uint64("applied", b.Applied.Version), zap.Uint64("stored", a.Version.Version))
-		return lease.Answer{}, true, c.endSessionAheadOfStore(ctx, b)
-	}
-	return a, a.Code == lease.Renewed && a.Version.Generation > joined, nil
-}
-
-// endSessionAheadOfStore ends a session that is ahead of the store. The receipts of its node may never
-// raise the generation of the sets: they can be older, or of a domain. The node would stay ahead for ever.
-func (c *Coordinator) endSessionAheadOfStore(ctx context.Context, b lease.Beat) error {
-	_, _, err := c.core.Do(ctx, decide.Command{Action: decide.Outdate(b.Session, b.Nonce)})
-	return err
-}
-
 // Close ends the caller's session: its process closed its gates and cut its
 // connections before. What it held is settled at once.
 func (c *Coordinator) Close(ctx context.Context, caller Caller, commandID, session, nonce string) (lease.Answer, bool, error) {

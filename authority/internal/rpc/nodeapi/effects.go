@@ -19,10 +19,10 @@ import (
 const effectStoreTimeout = 200 * time.Millisecond
 
 // startStoringEffects runs concurrently with the heartbeat. taken waits, and reports whether the
-// effects were stored.
+// effects were stored. It is nil if there are none.
 func (s *stream) startStoringEffects(ctx context.Context, m []*pb.Effect) (taken func() bool) {
 	if len(m) == 0 {
-		return func() bool { return false }
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, effectStoreTimeout)
 	stored := make(chan error, 1)

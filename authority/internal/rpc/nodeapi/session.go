@@ -145,13 +145,10 @@ func fromRegister(r *pb.Register, address string) nodes.Registration {
 	return out
 }
 
-// handleFrame returns the response, or nil if the stream ends.
+// handleFrame blocks until it has the response.
 func (s *stream) handleFrame(ctx context.Context, f *pb.UpFrame) *pb.DownFrame {
-	switch b := f.GetBody().(type) {
-	case *pb.UpFrame_Heartbeat:
-		return s.handleHeartbeat(ctx, b.Heartbeat)
-	case *pb.UpFrame_FetchSet:
-		return s.handleFetchSet(ctx, b.FetchSet)
+	if fetch := f.GetFetchSet(); fetch != nil {
+		return s.handleFetchSet(ctx, fetch)
 	}
 	if err := ability.Receive(ability.Authority, f); err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
@@ -189,35 +186,6 @@ func (s *stream) checkOwnSession(session, nonce string) error {
 		return nil
 	}
 	return &input.Error{Field: "session", Value: session, Problem: "must be the session that is registered on this stream, " + s.session + ", with its nonce"}
-}
-
-func (s *stream) handleHeartbeat(ctx context.Context, h *pb.Heartbeat) *pb.DownFrame {
-	if err := s.checkOwnSession(h.GetSession(), h.GetNonce()); err != nil {
-		return &pb.DownFrame{Body: toFault(err)}
-	}
-	if err := s.service.Coordinator.Expired(s.caller()); err != nil {
-		s.cancel(err)
-		return nil
-	}
-	taken := s.startStoringEffects(ctx, h.GetEffects())
-	a, ahead, err := s.service.Coordinator.Heartbeat(ctx, s.caller(), lease.Beat{
-		Session: h.GetSession(), Nonce: h.GetNonce(), Applied: wire.FromVersion(h.GetApplied()), AcceptsProvisional: h.GetAcceptsProvisional(),
-	}, s.joinGeneration)
-	if err != nil {
-		return &pb.DownFrame{Body: toFault(err)}
-	}
-	if ahead {
-		s.cancel(errRegisterAgain)
-		return nil
-	}
-	if a.Code == lease.Renewed {
-		s.forwardHealthReport(ctx, h.GetHealth())
-	}
-	return &pb.DownFrame{Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
-		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail,
-		Version: wire.ToVersion(a.Version), Remaining: durationpb.New(a.Remaining), EffectsTaken: taken() && a.Code != lease.Provisional,
-		StoreTime: wire.ToTime(s.service.Coordinator.StoreNow()),
-	}}}
 }
 
 func (s *stream) handleFetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFrame {

@@ -207,7 +207,9 @@ func (s *stream) dispatchFrame(ctx context.Context, f *pb.UpFrame) error {
 		return errStopping
 	}
 	done := s.newResponder(ctx, f)
-	if !isInlineCommand(f.GetCommand()) {
+	if h := f.GetHeartbeat(); h != nil {
+		s.startHeartbeat(ctx, h, done)
+	} else if !isInlineCommand(f.GetCommand()) {
 		go func() { done(s.handleFrame(ctx, f)) }()
 	} else if plan, err := s.planInlineCommand(f); err != nil {
 		done(&pb.DownFrame{Body: toFault(err)})
