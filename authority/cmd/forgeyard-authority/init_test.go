@@ -71,6 +71,14 @@ func TestInitMakesAnAuthorityThatServes(t *testing.T) {
 	}
 }
 
+// Without --dir, the sidecar's init writes to /etc/forgeyard and needs the group of the package.
+func TestInitPassesItsDirectoryToTheSidecar(t *testing.T) {
+	t.Parallel()
+	dir, printed := initialised(t)
+	require.Contains(t, printed, "| forgeyard-sidecar init --dir "+dir+" --provider NAME=URL")
+	require.FileExists(t, dir+"/ca.pem")
+}
+
 // Containers run as users that have no name on the machine.
 func TestInitAcceptsTheNumberOfAUser(t *testing.T) {
 	t.Parallel()

@@ -93,7 +93,7 @@ func (o initOptions) printNextSteps(out io.Writer, made setup.Options) {
 	}
 	initSidecar := []string{"forgeyard-sidecar", "init"}
 	if made.Dir != packagedDir {
-		initSidecar = append(initSidecar, "--ca-file", made.In("ca.pem"))
+		initSidecar = append(initSidecar, "--dir", made.Dir) // it finds ca.pem there
 	}
 	fmt.Fprintf(out, "  forgeyard status\n  forgeyard token create --tenant acme | %s --provider NAME=URL   # a sidecar for the tenant acme\n", places.CommandLine(initSidecar...))
 }
