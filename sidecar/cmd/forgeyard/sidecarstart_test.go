@@ -26,7 +26,7 @@ func startWaitingForSidecar(t *testing.T, variables []string, line string, more 
 	self, err := os.Executable()
 	require.NoError(t, err)
 	p := startProgram(t, slices.Concat([]string{"env"}, variables, []string{self}, strings.Fields(line), more))
-	require.Regexp(t, `^forgeyard: waiting up to \S+: no sidecar responds`, p.hear(p.errs))
+	require.Regexp(t, `^forgeyard: waiting up to \S+: no sidecar responds at .*; it may still be starting$`, p.hear(p.errs))
 	return p
 }
 
@@ -71,5 +71,6 @@ func TestTheWaitForASidecarEnds(t *testing.T) {
 		code, last := startRun(t, socket, []string{"--wait", wait}, "true").end()
 		require.Equal(t, cli.ExitUnreachable, code, last)
 		require.Contains(t, last, prod+" was not granted: no sidecar responds")
+		require.Contains(t, last, "Start one with")
 	}
 }

@@ -181,7 +181,7 @@ func (f *SiteFollower) pauseBeforeRetry(ctx context.Context, err error) bool {
 	}
 	if now := f.Clock.Boot(); !now.Before(f.repeatAt) {
 		f.repeatAt = now.Add(MaxSilence)
-		f.Say("waiting up to %s: %s%s", show.ShortDuration(left.Round(time.Second)), DescribeUnreachable(f.Route.Current().At, err), f.Route.DescribeTried())
+		f.Say("waiting up to %s: %s%s", show.ShortDuration(left.Round(time.Second)), describeRetryCause(f.Route.Current().At, err), f.Route.DescribeTried())
 	}
 	return clock.Wait(ctx, f.Clock, retryPause) == nil
 }

@@ -40,6 +40,15 @@ func DescribeUnreachable(socket string, err error) string {
 	return strings.TrimPrefix(err.Error(), client.ErrUnreachable.Error()+": ")
 }
 
+// describeRetryCause is DescribeUnreachable for a job that still waits. It does not advise starting a
+// sidecar, because one that is starting cannot be told from none.
+func describeRetryCause(socket string, err error) string {
+	if cli.NoSidecar(socket) != "" && cli.MayServeLater(socket) {
+		return fmt.Sprintf("no sidecar responds at %s (--socket or FORGEYARD_SOCKET names it); it may still be starting", socket)
+	}
+	return DescribeUnreachable(socket, err)
+}
+
 // MaxSilence is the time between two lines of something that waits. CI systems end jobs
 // that print nothing for ten minutes, some after five.
 const MaxSilence = 3 * time.Minute
