@@ -25,9 +25,22 @@ func NewParentCommand(name, short string) *cobra.Command {
 	}
 }
 
+// NoArgs rejects every argument. Use it instead of cobra.NoArgs, which calls the argument an unknown
+// command even if the command has no subcommands.
+func NoArgs(c *cobra.Command, args []string) error {
+	switch {
+	case len(args) == 0:
+		return nil
+	case c.HasAvailableSubCommands():
+		return fmt.Errorf("`%s` takes no argument, and has no subcommand %q: `%[1]s --help` lists its subcommands and flags", c.CommandPath(), args[0])
+	default:
+		return fmt.Errorf("`%s` takes no argument, but got %q: `%[1]s --help` lists its flags", c.CommandPath(), args[0])
+	}
+}
+
 // NewVersionCommand returns a command that prints the same as --version.
 func NewVersionCommand() *cobra.Command {
-	return StrictUsage(&cobra.Command{Use: "version", Short: "Print the version", Args: cobra.NoArgs,
+	return StrictUsage(&cobra.Command{Use: "version", Short: "Print the version", Args: NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(c.OutOrStdout(), c.Root().Name(), "version", c.Root().Version)
 			return err

@@ -22,7 +22,7 @@ func newCACommand(l *configLoader) *cobra.Command {
 // withConfigOrDevDir makes cmd run do on the files of a configuration, or of a dev authority.
 func withConfigOrDevDir(l *configLoader, cmd *cobra.Command, do func(cmd *cobra.Command, cfg authority.Config) error) *cobra.Command {
 	dir := ""
-	cmd.Args = cobra.NoArgs
+	cmd.Args = cmdline.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		cfg, err := l.load(cmd)
 		if err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
@@ -30,7 +31,7 @@ type policyQuery struct {
 
 func newCheckConfigCommand(l *configLoader) *cobra.Command {
 	show, query := false, policyQuery{}
-	cmd := &cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cmdline.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. If Postgres responds, check that the authority can work with it. Run it as the\n" +
 			"user of the service. It changes nothing.\n\n" +

@@ -93,7 +93,7 @@ func (l *configLoader) warnOfIneffective(log *zap.Logger) {
 }
 
 func newServeCommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "serve", Aliases: []string{"run"}, Short: "Run the authority until SIGTERM", Args: cmdline.NoArgs,
 		Long: "Serve sidecars, the operator API and the dashboard until SIGTERM.\n\n" +
 			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles,\n" +
 			"join rules, quotas, devices and webhooks if they are valid, and keeps the present ones\n" +
@@ -176,7 +176,7 @@ func reloadOnSignal(ctx context.Context, hangups <-chan os.Signal, a *authority.
 }
 
 func newMigrateCommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the schema of the store to this version", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the schema of the store to this version", Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := l.loadRequired(cmd)
 			if err != nil {

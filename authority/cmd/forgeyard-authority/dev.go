@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/telemetry"
@@ -35,7 +36,7 @@ type devOptions struct {
 
 func newDevCommand(l *configLoader) *cobra.Command {
 	o := devOptions{}
-	cmd := &cobra.Command{Use: "dev", Short: "Run a local authority for development, without a configuration file", Long: devLong, Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "dev", Short: "Run a local authority for development, without a configuration file", Long: devLong, Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := authority.DefaultConfig()
 			if cfg.Log.Format = telemetry.Format(); cfg.Log.Format == "console" {

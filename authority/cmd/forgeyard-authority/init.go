@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
 
@@ -36,7 +37,7 @@ type initOptions struct {
 func newInitCommand() *cobra.Command {
 	o := initOptions{}
 	cmd := &cobra.Command{
-		Use: "init", Short: "Set up a new authority: certificates, keys, configuration and an admin token", Args: cobra.NoArgs,
+		Use: "init", Short: "Set up a new authority: certificates, keys, configuration and an admin token", Args: cmdline.NoArgs,
 		Long: "Create everything that a new authority needs: a CA, the server certificate, keys, the\n" +
 			"configuration, and the token of the first administrator. Then print the next commands.\n\n" +
 			"init overwrites nothing. If an authority is already set up, it says so and changes\n" +

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
@@ -21,7 +22,7 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 			"The command raises the generation, so that all earlier fencing tokens are stale. It ends\n" +
 			"all leases early, and closes the scopes with the policy reconcile. Replicas may keep\n" +
 			"running. An authority with the embedded store must be stopped first.",
-		Args: cobra.NoArgs,
+		Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
 				return fmt.Errorf("--reason %q: must say why, for the audit log", reason)
@@ -64,7 +65,7 @@ func newSwitchoverCommand(l *configLoader) *cobra.Command {
 			"timeline, raises the generation and keeps the leases. Each promotion needs a\n" +
 			"preparation of its own. It is needed only while a replica is of an earlier release,\n" +
 			"or if a replica may be lost with the primary.",
-		Args: cobra.NoArgs,
+		Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg, err := l.loadRequired(cmd)
 			if err != nil {

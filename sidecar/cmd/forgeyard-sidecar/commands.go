@@ -76,7 +76,7 @@ func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 }
 
 func newRunCommand(environ []string) *cobra.Command {
-	return addConfigFlags(&cobra.Command{Use: "run", Aliases: []string{"serve"}, Short: "Run the sidecar until SIGTERM, or until the end of one job", Args: cobra.NoArgs,
+	return addConfigFlags(&cobra.Command{Use: "run", Aliases: []string{"serve"}, Short: "Run the sidecar until SIGTERM, or until the end of one job", Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
@@ -155,7 +155,7 @@ func publishSocketPath(socket string, environ []string, log *zap.Logger) (withdr
 
 func newCheckConfigCommand(environ []string) *cobra.Command {
 	explain := ""
-	cmd := addConfigFlags(&cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cobra.NoArgs,
+	cmd := addConfigFlags(&cobra.Command{Use: "check-config", Short: "Check the configuration and print OK or every problem", Args: cmdline.NoArgs,
 		Long: "Check the configuration, and that this user can read and write the files that it\n" +
 			"names. Run it as the user of the service. It changes nothing.\n\n" +
 			"A setting without effect fails the check, unless systemd runs it as a part of a unit.",
@@ -188,7 +188,7 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 // newStatusCommand asks a running sidecar over its socket.
 func newStatusCommand(environ []string) *cobra.Command {
 	socket := ""
-	cmd := &cobra.Command{Use: "status", Short: "Print the status of a running sidecar as JSON", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "status", Short: "Print the status of a running sidecar as JSON", Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if !cmd.Flags().Changed("socket") {
 				socket = places.Of(environ).Socket(places.UnitSocket)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/sidecar"
@@ -28,7 +29,7 @@ const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can 
 func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions
 	cmd := addConfigFlags(&cobra.Command{
-		Use: "dev", Short: "Run a sidecar for the dev authority of this machine", Long: devLong, Args: cobra.NoArgs,
+		Use: "dev", Short: "Run a sidecar for the dev authority of this machine", Long: devLong, Args: cmdline.NoArgs,
 		Example: "  forgeyard-sidecar dev --provider plans=http://127.0.0.1:8080",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			cfg := sidecar.DefaultConfig()

@@ -42,7 +42,7 @@ type initOptions struct {
 func newInitCommand() *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Args: cobra.NoArgs,
+		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Args: cmdline.NoArgs,
 		Long: "Read a join token from standard input, and write it with sidecar.yaml and the CA certificate.\n" +
 			"The sidecar enrols with the token when it first starts. init overwrites no configuration,\n" +
 			"except the unchanged one of the package.",

@@ -6,6 +6,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/guard/githook"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -21,7 +22,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 func newGuardSQLCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "sql", Short: "Print the SQL that installs fencing in a Postgres database", Args: cobra.NoArgs,
+		Use: "sql", Short: "Print the SQL that installs fencing in a Postgres database", Args: cmdline.NoArgs,
 		Long: "Print the script that installs fencing in a database of Postgres 13 or newer. It\nis safe to run it again.",
 		Example: `  forgeyard guard sql | psql -1 -v ON_ERROR_STOP=1 "$DATABASE_URL"` + "\n" +
 			`  psql -c "SELECT forgeyard.fence_table('orders', 'acme/migration:orders')" "$DATABASE_URL"`,

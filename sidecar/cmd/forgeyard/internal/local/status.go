@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
@@ -24,7 +25,7 @@ import (
 func NewCommand(a *cli.App) *cobra.Command {
 	cmd := cli.NewParentCommand("sidecar", "Inspect the sidecar of this machine")
 	wait := cli.Period{Longest: time.Hour}
-	shown := &cobra.Command{Use: "status", Short: "Show the session of the sidecar with the authority, and the holds of this machine", Args: cobra.NoArgs,
+	shown := &cobra.Command{Use: "status", Short: "Show the session of the sidecar with the authority, and the holds of this machine", Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if wait.Time > 0 {
 				if err := awaitSession(cmd.Context(), a, wait.Time); err != nil {

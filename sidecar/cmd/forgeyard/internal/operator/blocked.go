@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -21,7 +22,7 @@ const maxAdvisedScopes = 10
 func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
-		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cobra.NoArgs,
+		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cmdline.NoArgs,
 		Long: "List the scopes that stay closed until an operator reopens them, the most urgent first.\n" +
 			"CALLS are requests with an unknown outcome. The commands that reopen the scopes follow on\n" +
 			"standard error.",

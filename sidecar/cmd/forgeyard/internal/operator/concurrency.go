@@ -65,7 +65,7 @@ func findSubcommand(parent *cobra.Command, path string) *cobra.Command {
 }
 
 func newStatusCommand(a *cli.App) *cobra.Command {
-	return &cobra.Command{Use: "status", Short: "Show the status of the authority", Args: cobra.NoArgs,
+	return &cobra.Command{Use: "status", Short: "Show the status of the authority", Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.GetStatus(cmd.Context(), &pb.GetStatusRequest{})

@@ -10,6 +10,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -19,7 +20,7 @@ func newDevicesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListDevicesRequest{}
 	var pages cli.Pages
 	cmd := &cobra.Command{
-		Use: "devices", Short: "List the devices with their labels, state and holder", Args: cobra.NoArgs,
+		Use: "devices", Short: "List the devices with their labels, state and holder", Args: cmdline.NoArgs,
 		Long: "List the devices of the inventory. HOST is the node of the holder, or else the nodes that\ncan reach the device.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {

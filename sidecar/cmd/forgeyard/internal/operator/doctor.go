@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -32,7 +33,7 @@ const doctorExits = `Exit codes:
 
 func newDoctorCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{
-		Use: "doctor", Short: "Run the health checks, and show the next step for each problem", Args: cobra.NoArgs,
+		Use: "doctor", Short: "Run the health checks, and show the next step for each problem", Args: cmdline.NoArgs,
 		Annotations: map[string]string{cli.EndAnnotation: doctorExits},
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {

@@ -7,6 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -16,7 +17,7 @@ const maxNamedNodes = 5
 
 func newEffectsCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListEffectsRequest{}
-	cmd := &cobra.Command{Use: "effects", Short: "List effects: the writes to providers that the sidecars have recorded", Args: cobra.NoArgs,
+	cmd := &cobra.Command{Use: "effects", Short: "List effects: the writes to providers that the sidecars have recorded", Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				list, err := cli.ReadPages(cmd.Context(), cli.Pages{SizeField: "page_size"}, r, c.ListEffects)

@@ -13,6 +13,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -24,7 +25,7 @@ type listMethod[Q proto.Message, R cli.Page] func(pb.ConcurrencyServiceClient, c
 func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, rows string, request Q, method listMethod[Q, R], table func(*show.Grid, R)) *cobra.Command {
 	var pages cli.Pages
 	pages.Flags(cmd, rows)
-	cmd.Args = cobra.NoArgs
+	cmd.Args = cmdline.NoArgs
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 			list, err := cli.ReadPages(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })

@@ -9,6 +9,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -23,7 +24,7 @@ func newCreateTokenCommand(a *cli.App) *cobra.Command {
 	r := &pb.CreateJoinTokenRequest{}
 	var valid time.Duration
 	cmd := &cobra.Command{
-		Use: "create", Short: "Create a join token, with which a new sidecar enrols", Args: cobra.NoArgs,
+		Use: "create", Short: "Create a join token, with which a new sidecar enrols", Args: cmdline.NoArgs,
 		Long: "Create a join token and print it. It is a secret, and is not shown again.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if valid <= 0 || r.GetUses() <= 0 {

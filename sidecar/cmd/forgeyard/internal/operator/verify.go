@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -25,7 +26,7 @@ const (
 func newVerifyAuditCommand(a *cli.App) *cobra.Command {
 	r := &pb.VerifyAuditRequest{}
 	cmd := &cobra.Command{
-		Use: "verify", Short: "Verify the hash chain of the audit log", Args: cobra.NoArgs,
+		Use: "verify", Short: "Verify the hash chain of the audit log", Args: cmdline.NoArgs,
 		Long: "Compare each line of the audit log with its hash chain. The exit code is 1 if a line was\n" +
 			"changed, deleted, inserted or moved. Keep the head that it prints outside the database:\n" +
 			"with --head, a later run also finds that the end of the log was removed.",

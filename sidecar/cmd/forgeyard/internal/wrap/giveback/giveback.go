@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -38,7 +39,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 	var lineage string
 	cmd := &cobra.Command{
 		Use: "give-back --scope SCOPE --lineage NAME", Short: "Give back the scopes that a pipeline has kept", Long: help,
-		Example: "  forgeyard give-back --scope acme/environment:prod --lineage pipeline-77", Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		Example: "  forgeyard give-back --scope acme/environment:prod --lineage pipeline-77", Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			scopes, err := parseScopesAndCheckLineage(names, lineage)
 			if err != nil {

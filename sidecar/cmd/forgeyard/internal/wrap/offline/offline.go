@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -30,7 +31,7 @@ func NewCommand(a *cli.App) *cobra.Command {
 	var name, reason string
 	cmd := &cobra.Command{
 		Use: "offline --reason TEXT [--scope SCOPE]", Short: "Take the device of this job out of service", Long: help,
-		Example: `  forgeyard offline --reason "the screen stays black"`, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		Example: `  forgeyard offline --reason "the screen stays black"`, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
 				return &cli.ExitError{Code: cli.ExitUsage, Text: "--reason: must say what is wrong with the device"}

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -52,7 +53,7 @@ type releaseRun struct {
 func NewCommand(a *cli.App) *cobra.Command {
 	r := &releaseRun{app: a, reported: map[string]bool{}, repeats: map[string]bool{}}
 	cmd := &cobra.Command{
-		Use: "release [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cobra.NoArgs, DisableFlagsInUseLine: true,
+		Use: "release [flags]", Short: "Release what `forgeyard acquire` holds", Long: help, Args: cmdline.NoArgs, DisableFlagsInUseLine: true,
 		Example: "  forgeyard release\n  forgeyard release --lineage pipeline-77 --succeeded", Annotations: map[string]string{cli.EndAnnotation: helpEnd},
 		RunE: func(cmd *cobra.Command, _ []string) error { return r.dialAndRelease(cmd.Context()) },
 	}
