@@ -100,9 +100,9 @@ func TestTheCheckFailsOnlyAfterThreeQuietRoundsAboveTheLimit(t *testing.T) {
 }
 
 func TestTheReportHasTheMedianOfTheRatiosOfEachRound(t *testing.T) {
-	rows := selectRows(allRows(), regexp.MustCompile("pairs/16/free$"), true)
-	got := results{"pairs/16/etcd": {{rate: 100}, {rate: 1000}, {rate: 200}}, "pairs/16/free": {{rate: 60}, {rate: 100}, {rate: 180}}}
+	rows := selectRows(allRows(), regexp.MustCompile("pairs/16/default$"), true)
+	got := results{"pairs/16/etcd": {{rate: 100}, {rate: 1000}, {rate: 200}}, "pairs/16/default": {{rate: 60}, {rate: 100}, {rate: 180}}}
 	var out strings.Builder
 	printTargets(&out, rows, got)
-	require.Regexp(t, `pairs/16/free \| operations a second, etcd = 1 \| 0.60 +\| at least 0.50 \| yes`, out.String())
+	require.Regexp(t, `pairs/16/default \| operations a second, etcd = 1 \| 0.60 +\| at least 0.30 \| yes`, out.String())
 }

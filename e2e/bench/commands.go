@@ -24,7 +24,7 @@ func etcdctlLock(_ context.Context, l *lab, r row) (*work, error) {
 	if err != nil {
 		return nil, err
 	}
-	return commandWork([]meter{servers("etcd", e.PID())}, besideThisProgram("etcdctl"), "--endpoints", e.address, "lock", l.lockName(r, 0)), nil
+	return commandWork([]meter{processes("etcd", e.PID())}, besideThisProgram("etcdctl"), "--endpoints", e.address, "lock", l.lockName(r, 0)), nil
 }
 
 // commandWork starts a program whose last argument is the command `true`. Its meter includes the
@@ -35,7 +35,7 @@ func commandWork(meters []meter, program string, args ...string) *work {
 		cmd := exec.CommandContext(ctx, program, append(args[:len(args):len(args)], command...)...)
 		out, err := cmd.CombinedOutput()
 		if err != nil || string(out) != want {
-			return fmt.Errorf("%s ended with %v and printed %q", cmd, cmd.ProcessState, out)
+			return fmt.Errorf("%s printed %q (error: %v)", cmd, out, err)
 		}
 		used.Add(int64(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()))
 		return nil

@@ -81,7 +81,7 @@ func etcdLocks(ctx context.Context, l *lab, r row) (*work, error) {
 			return 0, nil, err
 		}
 		return uint64(m.Header().Revision), m.Unlock, nil
-	}, servers("etcd", e.PID()))
+	}, processes("etcd", e.PID()))
 	w.finish = func(context.Context, int) (err error) {
 		for _, s := range sessions {
 			err = errors.Join(err, s.Close())

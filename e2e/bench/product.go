@@ -133,12 +133,12 @@ func (p *product) meters() []meter {
 	for _, s := range p.sidecars {
 		pids, ops = append(pids, s.PID()), append(ops, s.Ops)
 	}
-	sidecars, authority := processes("sidecar", pids...), servers("authority", p.authority.Process.PID())
+	sidecars, authority := processes("sidecar", pids...), processes("authority", p.authority.Process.PID())
 	sidecars.ops, authority.ops = ops, []string{p.authority.Ops}
 	if p.postgres == 0 {
 		return []meter{sidecars, authority}
 	}
-	return []meter{sidecars, authority, servers("postgres", p.postgres)}
+	return []meter{sidecars, authority, processes("postgres", p.postgres)}
 }
 
 // awaitNoHolds blocks until every release has been completed.

@@ -48,7 +48,7 @@ func redisLocks(ctx context.Context, l *lab, r row) (*work, error) {
 			}
 			return err
 		}, errors.Join(err, ctx.Err())
-	}, servers("redis", s.PID()))
+	}, processes("redis", s.PID()))
 	w.finish = func(context.Context, int) (err error) {
 		for _, conn := range conns {
 			err = errors.Join(err, conn.Close())

@@ -69,7 +69,7 @@ func etcdKeepAlives(ctx context.Context, l *lab, r row) (*work, error) {
 		}
 	}
 	return &work{
-		meters: []meter{servers("etcd", e.PID())},
+		meters: []meter{processes("etcd", e.PID())},
 		do:     timed(func(_ context.Context, caller int) error { return all[caller].renew() }),
 		finish: func(ctx context.Context, _ int) (err error) {
 			for _, n := range all {

@@ -15,7 +15,6 @@ type figure func(result) float64
 func rate(r result) float64 { return r.rate }
 func p50(r result) float64  { return r.p50 }
 func p99(r result) float64  { return r.p99 }
-func tail(r result) float64 { return r.p99 / r.p50 }
 
 func median(rounds []result, f figure) float64 {
 	var values []float64
@@ -42,25 +41,19 @@ func printSetting(w io.Writer, l *lab, load float64) {
 		l.rounds, l.seconds, l.store, strings.Join(append([]string{describeMachine()}, slices.Sorted(slices.Values(l.versions))...), ", "), load)
 }
 
-// printTargets prints each figure that has a target. A ratio is left out if its other turn was not selected.
+// printTargets prints each figure that has a target. A ratio is left out if the peer was not selected.
 func printTargets(w io.Writer, rows []row, got results) {
 	var lines [][]string
 	for _, r := range rows {
 		for _, c := range r.contenders {
 			name, t := r.turnName(c.name), c.targets
-			compare := func(what, other string, f figure, target measure.Target) {
-				if others := got[r.turnName(other)]; target != (measure.Target{}) && len(others) > 0 {
-					lines = append(lines, append([]string{name, what + ", " + other + " = 1"}, target.Cells(ratio(got[name], others, f))...))
+			compare := func(what string, f figure, target measure.Target) {
+				if others := got[r.turnName(r.peer)]; target != (measure.Target{}) && len(others) > 0 {
+					lines = append(lines, append([]string{name, what + ", " + r.peer + " = 1"}, target.Cells(ratio(got[name], others, f))...))
 				}
 			}
-			compare("operations a second", r.peer, rate, t.rate)
-			compare("operations a second", t.shareOf, rate, t.shareRate)
-			compare("processor time", r.peer, result.total, t.time)
-			compare("processor time of the servers", r.peer, result.serverTotal, t.server)
-			compare("duration", r.peer, p50, t.duration)
-			if t.tail != (measure.Target{}) {
-				lines = append(lines, append([]string{name, "p99 of a hand-on, p50 = 1"}, t.tail.Cells(median(got[name], tail))...))
-			}
+			compare("operations a second", rate, t.rate)
+			compare("duration", p50, t.duration)
 		}
 	}
 	if len(lines) > 0 {

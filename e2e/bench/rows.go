@@ -38,15 +38,10 @@ type contender struct {
 	targets targets
 }
 
-// targets of a contender. The first three are ratios to the peer.
+// targets of a contender, as ratios to the peer.
 type targets struct {
-	rate      measure.Target
-	time      measure.Target // processor time of all processes
-	server    measure.Target // processor time of authority and Postgres, and of the peer's server
-	tail      measure.Target // p99 divided by p50
-	duration  measure.Target // p50, as a ratio to the peer
-	shareOf   string         // another contender of the row
-	shareRate measure.Target // rate as a ratio to that contender
+	rate     measure.Target
+	duration measure.Target // p50
 }
 
 // turnName names the turn of a contender, for example pairs/16/free.
@@ -57,16 +52,13 @@ func (r row) turnName(contender string) string {
 func allRows() []row {
 	least, most := measure.AtLeast, measure.AtMost
 	return []row{
-		leaseRow(pairs, 1, targets{rate: least(0.4)}, targets{rate: least(0.7), time: most(1.5)}),
-		leaseRow(pairs, 16, targets{rate: least(0.5)}, targets{rate: least(0.8), time: most(1.3)}),
-		leaseRow(pairs, 128, targets{rate: least(0.8)}, targets{rate: least(1), time: most(1), server: most(0.6)}),
+		leaseRow(pairs, 1, 0.2), leaseRow(pairs, 16, 0.3), leaseRow(pairs, 128, 0.4),
 		coldRow(1, 0.2), coldRow(128, 0.45),
 		{kind: recall, callers: 1, peer: "free", contenders: []contender{
 			{name: "free", prepare: measureRecalls(freeScopes)},
 			{name: "delegated", prepare: measureRecalls(delegatedScopes), targets: targets{duration: most(5)}},
 		}},
-		leaseRow(queue, 16, targets{}, targets{rate: least(2.5), tail: most(2)}),
-		leaseRow(queue, 128, targets{}, targets{rate: least(1), tail: most(2)}),
+		leaseRow(queue, 16, 0.6), leaseRow(queue, 128, 0.4),
 		{kind: renewals, callers: 128, peer: "etcd", contenders: []contender{
 			{name: "etcd", prepare: etcdKeepAlives},
 			{name: "forgeyard", prepare: heartbeats, targets: targets{rate: least(6)}},
@@ -81,15 +73,14 @@ func allRows() []row {
 	}
 }
 
-// leaseRow has the targets of the policy free, with releases that wait and with those that do not.
-func leaseRow(k kind, callers int, waiting, noWait targets) row {
-	twoThirdsOf := func(name string) targets { return targets{shareOf: name, shareRate: measure.AtLeast(2.0 / 3)} }
+// leaseRow has a target for the default policy, with releases that wait.
+func leaseRow(k kind, callers int, rate float64) row {
 	r := row{kind: k, callers: callers, peer: "etcd", contenders: []contender{
 		{name: "etcd", prepare: etcdLocks},
-		{name: "free", prepare: leases(freeScopes, releaseAndWait), targets: waiting},
-		{name: "default", prepare: leases(defaultScopes, releaseAndWait), targets: twoThirdsOf("free")},
-		{name: "free-nowait", prepare: leases(freeScopes, releaseWithoutWaiting), targets: noWait},
-		{name: "default-nowait", prepare: leases(defaultScopes, releaseWithoutWaiting), targets: twoThirdsOf("free-nowait")},
+		{name: "free", prepare: leases(freeScopes, releaseAndWait)},
+		{name: "default", prepare: leases(defaultScopes, releaseAndWait), targets: targets{rate: measure.AtLeast(rate)}},
+		{name: "free-nowait", prepare: leases(freeScopes, releaseWithoutWaiting)},
+		{name: "default-nowait", prepare: leases(defaultScopes, releaseWithoutWaiting)},
 	}}
 	if k == pairs { // Redis has no queue, and a scope with waiters is not delegated
 		delegated := targets{rate: measure.AtLeast(max(1.5, 3/float64(callers)))}

@@ -32,10 +32,9 @@ type work struct {
 
 // meter reads the processor time of the processes that have one role.
 type meter struct {
-	name   string
-	server bool // it would run on the coordinating machine
-	read   func() (time.Duration, error)
-	ops    []string // addresses that serve profiles
+	name string
+	read func() (time.Duration, error)
+	ops  []string // addresses that serve profiles
 }
 
 // processes returns a meter for processes and all their descendants.
@@ -52,12 +51,6 @@ func processes(name string, pids ...int) meter {
 	}}
 }
 
-func servers(name string, pids ...int) meter {
-	m := processes(name, pids...)
-	m.server = true
-	return m
-}
-
 // result is what one turn measured.
 type result struct {
 	rate        float64 // operations in a second
@@ -69,22 +62,12 @@ type result struct {
 // cost is the processor time of one role for one operation.
 type cost struct {
 	name   string
-	server bool
 	micros float64
 }
 
 func (r result) total() (micros float64) {
 	for _, c := range r.costs {
 		micros += c.micros
-	}
-	return micros
-}
-
-func (r result) serverTotal() (micros float64) {
-	for _, c := range r.costs {
-		if c.server {
-			micros += c.micros
-		}
 	}
 	return micros
 }
@@ -154,7 +137,7 @@ func (w *work) metered(ctx context.Context, callers int, length time.Duration) (
 	var used time.Duration
 	for i, m := range meters {
 		used += after[i] - before[i]
-		res.costs = append(res.costs, cost{m.name, m.server, 1e6 * (after[i] - before[i]).Seconds() / float64(len(delays))})
+		res.costs = append(res.costs, cost{m.name, 1e6 * (after[i] - before[i]).Seconds() / float64(len(delays))})
 	}
 	res.disturbance = others(used)
 	res.rate = float64(len(delays)) / elapsed.Seconds()
