@@ -42,7 +42,7 @@ type initOptions struct {
 func newInitCommand() *cobra.Command {
 	var o initOptions
 	cmd := &cobra.Command{
-		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Args: cmdline.NoArgs,
+		Use: "init", Short: "Set up a new sidecar, with a join token from standard input", Args: rejectTokenArgument,
 		Long: "Read a join token from standard input, and write it with sidecar.yaml and the CA certificate.\n" +
 			"The sidecar enrols with the token when it first starts. init overwrites no configuration,\n" +
 			"except the unchanged one of the package.",
@@ -186,4 +186,12 @@ func lookupServiceGroup() (*int, error) {
 	}
 	id, err := strconv.Atoi(group.Gid)
 	return &id, err
+}
+
+// rejectTokenArgument does not print the argument, which may be the token.
+func rejectTokenArgument(c *cobra.Command, args []string) error {
+	if len(args) > 0 {
+		return fmt.Errorf("`%s` takes no argument: pass the join token on standard input", c.CommandPath())
+	}
+	return nil
 }

@@ -147,3 +147,9 @@ func TestRunWithoutAConfigurationNamesInit(t *testing.T) {
 	require.ErrorContains(t, runCLI(t.Context(), []string{"run"}, nil, io.Discard), "no configuration: name a file with -c, create one with `forgeyard-sidecar init`")
 	require.ErrorContains(t, runCLI(t.Context(), []string{"run"}, []string{"FORGEYARD_SIDECAR_NODE=n1"}, io.Discard), "data_dir", "variables are a configuration too")
 }
+
+func TestInitDoesNotPrintATokenThatIsGivenAsAnArgument(t *testing.T) {
+	t.Parallel()
+	_, err := runInit(t, "", "s3cret")
+	require.EqualError(t, err, "`forgeyard-sidecar init` takes no argument: pass the join token on standard input")
+}
