@@ -135,6 +135,7 @@ func checkPureImports(t *Tree) []string {
 		"net/http", "net/url", "path", "regexp", "slices", "sort", "strconv", "strings",
 		"sync/atomic", // a View carries the counter of its hold for readers
 		"time", "unicode", "unicode/utf16", "unicode/utf8",
+		"shared/internal/lazyregexp", // regexp, compiled later
 	}
 	var out []string
 	for _, p := range t.Packages {

@@ -66,7 +66,7 @@ func isEffectivelyConstant(name *ast.Ident, value ast.Expr) bool {
 	case *ast.CompositeLit:
 		return !name.IsExported()
 	case *ast.CallExpr:
-		made := []string{"errors.New", "fmt.Errorf", "regexp.MustCompile", "time.Date", "reflect.TypeFor", "sync.OnceValue", "sync.OnceValues", "strings.NewReplacer"}
+		made := []string{"errors.New", "fmt.Errorf", "regexp.MustCompile", "lazyregexp.New", "time.Date", "reflect.TypeFor", "sync.OnceValue", "sync.OnceValues", "strings.NewReplacer"}
 		return slices.Contains(made, qualifiedCalleeName(v.Fun))
 	default:
 		return false

@@ -2,25 +2,26 @@ package conffile
 
 import (
 	"fmt"
-	"regexp"
 	"strings"
+
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 )
 
 var (
 	// codeFence matches a line that a Markdown page has around an example.
-	codeFence = regexp.MustCompile("(?m)^ *```")
+	codeFence = lazyregexp.New("(?m)^ *```")
 	// reserved matches a value without quotes that begins with a sign of YAML: a pattern, not an alias.
-	reserved = regexp.MustCompile("(?m)^(?:[^#\"'\n]*?(?:: +|- +|[\\[,] *))(\\*(?:[^\\w\n]|$)|[@`%])")
+	reserved = lazyregexp.New("(?m)^(?:[^#\"'\n]*?(?:: +|- +|[\\[,] *))(\\*(?:[^\\w\n]|$)|[@`%])")
 )
 
 // addSyntaxErrorHint adds the cause to an error of syntax, where the YAML library names neither it
 // nor the line.
 func addSyntaxErrorHint(err error, text []byte) error {
 	line := func(offset int) int { return 1 + strings.Count(string(text[:offset]), "\n") }
-	if at := codeFence.FindIndex(text); at != nil {
+	if at := codeFence().FindIndex(text); at != nil {
 		return fmt.Errorf("line %d has the ``` of a Markdown page: remove it: %w", line(at[0]), err)
 	}
-	if at := reserved.FindSubmatchIndex(text); at != nil {
+	if at := reserved().FindSubmatchIndex(text); at != nil {
 		return fmt.Errorf("line %d has a value that begins with %c: put it in quotes: %w", line(at[2]), text[at[2]], err)
 	}
 	return err

@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 	"github.com/forgeyard/concurrency/shared/sdnotify"
 )
 
@@ -34,10 +34,10 @@ func newUnsetError(value, advice string) error {
 	return errors.New(value + `: has no effect, because it is read as "not set"; ` + cmp.Or(advice, "remove the key, or give a value above 0"))
 }
 
-var shellVariable = regexp.MustCompile(`\$\{\w+(:?[-?=][^}]*)?\}`)
+var shellVariable = lazyregexp.New(`\$\{\w+(:?[-?=][^}]*)?\}`)
 
 // freeTextPath matches the keys whose text is only shown, or can be read by a shell.
-var freeTextPath = regexp.MustCompile(`\.(why|note|source|command\[[1-9]\d*\])$`)
+var freeTextPath = lazyregexp.New(`\.(why|note|source|command\[[1-9]\d*\])$`)
 
 // findIneffective reports the values of the file whose problem the decoded configuration does not show.
 // An entry of a list has no defaults, so a 0 that was typed there looks like a key that was left out.
@@ -48,7 +48,7 @@ func (s *source) findIneffective(src Sources) {
 		case inList && !f.isPointer && f.isZeroNumber():
 			key := path[strings.LastIndexByte(path, '.')+1:]
 			found.addProblem(f.line, path, newUnsetError(f.value.Value, src.ZeroAdvice[key]))
-		case f.want.Kind() == reflect.String && shellVariable.MatchString(f.value.Value) && !freeTextPath.MatchString(path):
+		case f.want.Kind() == reflect.String && shellVariable().MatchString(f.value.Value) && !freeTextPath().MatchString(path):
 			text := "has a ${...}, which is not expanded; write the value" // the value may be a secret
 			if !inList {
 				text += ", or set the environment variable of the key"

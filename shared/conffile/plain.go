@@ -6,11 +6,11 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
@@ -28,12 +28,12 @@ func PlainYAML(raw []byte) ([]byte, error) {
 	return replaceIndentTabs(text)
 }
 
-var tabIndent = regexp.MustCompile(`(?m)^[ \t-]*\t`)
+var tabIndent = lazyregexp.New(`(?m)^[ \t-]*\t`)
 
 // replaceIndentTabs replaces tabs that indent, which YAML forbids. The editor may have shown a tab 2, 4 or
 // 8 columns wide, so all widths that give valid YAML must give the same.
 func replaceIndentTabs(text []byte) ([]byte, error) {
-	first := tabIndent.FindIndex(text)
+	first := tabIndent().FindIndex(text)
 	if first == nil {
 		return text, nil
 	}
@@ -79,7 +79,7 @@ func decodeAllDocuments(text []byte) (documents []any, valid bool) {
 }
 
 func expandIndentTabs(text []byte, width int) []byte {
-	return tabIndent.ReplaceAllFunc(text, func(indent []byte) (out []byte) {
+	return tabIndent().ReplaceAllFunc(text, func(indent []byte) (out []byte) {
 		for _, c := range indent {
 			if c == '\t' {
 				out = append(out, strings.Repeat(" ", width-len(out)%width)...)

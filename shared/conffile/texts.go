@@ -7,11 +7,11 @@ import (
 	"fmt"
 	"io"
 	"reflect"
-	"regexp"
 	"strings"
 
 	"go.yaml.in/yaml/v3"
 
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
@@ -172,7 +172,7 @@ func retagScalar(n *yaml.Node, t reflect.Type, presence presence) {
 	case isIntegerType(t):
 		if digits, err := typed.Digits(n.Value); err == nil {
 			n.Tag, n.Value = "", digits // YAML would read 010 as 8
-		} else if n.ShortTag() == "!!float" && !exponent.MatchString(n.Value) {
+		} else if n.ShortTag() == "!!float" && !exponent().MatchString(n.Value) {
 			n.Tag = "!!str" // the decoder would cut 2.5 to 2
 		}
 	case t.Kind() == reflect.Float64 && !strings.Contains(n.Value, "."):
@@ -183,7 +183,7 @@ func retagScalar(n *yaml.Node, t reflect.Type, presence presence) {
 }
 
 // exponent matches a whole number such as 1e6, or 1.048576e+06 as Helm writes it.
-var exponent = regexp.MustCompile(`^\d+(\.\d+)?[eE]\+?\d+$`)
+var exponent = lazyregexp.New(`^\d+(\.\d+)?[eE]\+?\d+$`)
 
 func isIntegerType(t reflect.Type) bool {
 	return t != durationType && reflect.Int <= t.Kind() && t.Kind() <= reflect.Uint64

@@ -5,6 +5,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 	"github.com/forgeyard/concurrency/shared/typed"
 )
 
@@ -30,12 +31,12 @@ type typographyNormalizer struct {
 const blank = `[\t\p{Zs}\x{200b}\x{2060}\x{feff}]`
 
 var (
-	blanks    = regexp.MustCompile(`^` + blank + `+`)
-	indicator = regexp.MustCompile(`(?m)\A(?:[-?:\x{2010}-\x{2015}\x{2212}]|[&!][!-~]*)(?:` + blank + `|$)`)
-	verbatim  = regexp.MustCompile(`(?s)^(?:#[^\n]*|"(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
-	plainEnd  = regexp.MustCompile(`(?m)` + blank + `*(?:$|:(?:` + blank + `|$))|` + blank + `+#`)
-	nextLine  = regexp.MustCompile(`^(?: *\n)+( +)([^#\s\p{Zs}\x{200b}\x{2060}\x{feff}])`)
-	flowEnd   = regexp.MustCompile(`(?m)` + blank + `*(?:$|:(?:` + blank + `|$)|[,\]}])|` + blank + `+#`)
+	blanks    = lazyregexp.New(`^` + blank + `+`)
+	indicator = lazyregexp.New(`(?m)\A(?:[-?:\x{2010}-\x{2015}\x{2212}]|[&!][!-~]*)(?:` + blank + `|$)`)
+	verbatim  = lazyregexp.New(`(?s)^(?:#[^\n]*|"(?:[^"\\]|\\.)*"|'(?:[^']|'')*')`)
+	plainEnd  = lazyregexp.New(`(?m)` + blank + `*(?:$|:(?:` + blank + `|$))|` + blank + `+#`)
+	nextLine  = lazyregexp.New(`^(?: *\n)+( +)([^#\s\p{Zs}\x{200b}\x{2060}\x{feff}])`)
+	flowEnd   = lazyregexp.New(`(?m)` + blank + `*(?:$|:(?:` + blank + `|$)|[,\]}])|` + blank + `+#`)
 )
 
 // replaceNext writes a text in the place of the next n bytes.
@@ -49,11 +50,11 @@ func (s *typographyNormalizer) copyNext(n int) { s.replaceNext(n, s.rest[:n]) }
 // normalizeNextToken copies what begins between two values.
 func (s *typographyNormalizer) normalizeNextToken() {
 	first, size := utf8.DecodeRuneInString(s.rest)
-	if spaces := blanks.FindString(s.rest); spaces != "" {
+	if spaces := blanks().FindString(s.rest); spaces != "" {
 		s.replaceNext(len(spaces), strings.Map(toASCIIBlank, spaces))
-	} else if same := verbatim.FindString(s.rest); same != "" {
+	} else if same := verbatim().FindString(s.rest); same != "" {
 		s.copyNext(len(same))
-	} else if sign := indicator.FindString(s.rest); sign != "" && typed.IsDash(first) {
+	} else if sign := indicator().FindString(s.rest); sign != "" && typed.IsDash(first) {
 		s.normalizeListDash(size)
 	} else if sign != "" {
 		s.copyNext(len(strings.TrimRightFunc(sign, typed.IsBlank)))
@@ -110,11 +111,11 @@ func (s *typographyNormalizer) normalizeValueStart(first rune, size int) {
 // indented more than its key, and a dash or a quote at their start is a part of it.
 func (s *typographyNormalizer) copyPlainScalar() {
 	n, parent := s.plainScalarLength(), -1
-	if s.depth == 0 && nextLine.MatchString(s.rest[n:]) {
+	if s.depth == 0 && nextLine().MatchString(s.rest[n:]) {
 		parent = s.parentColumn()
 	}
 	for s.copyNext(n); parent >= 0; {
-		next := nextLine.FindStringSubmatch(s.rest)
+		next := nextLine().FindStringSubmatch(s.rest)
 		if next == nil || len(next[1]) <= parent {
 			return
 		}
@@ -139,9 +140,9 @@ func (s *typographyNormalizer) parentColumn() int {
 // plainScalarEndPattern matches what ends a value without quotes.
 func (s *typographyNormalizer) plainScalarEndPattern() *regexp.Regexp {
 	if s.depth > 0 {
-		return flowEnd
+		return flowEnd()
 	}
-	return plainEnd
+	return plainEnd()
 }
 
 // plainScalarLength returns the length of a value without quotes, at least one character.
@@ -179,7 +180,7 @@ func (s *typographyNormalizer) copyBlockScalar() {
 	}, header))
 	for s.rest != "" {
 		line, _, _ := strings.Cut(s.rest[1:], "\n")
-		indent := blanks.FindString(line)
+		indent := blanks().FindString(line)
 		if utf8.RuneCountInString(indent) <= parent && indent != line {
 			return
 		}

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"iter"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
 
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
@@ -18,7 +18,7 @@ const (
 )
 
 // A name is also a part of the name of an environment variable.
-var validName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,62}$`)
+var validName = lazyregexp.New(`^[a-z][a-z0-9_]{0,62}$`)
 
 // Labels are pairs of name and value, as text in the order of their names: "model=pixel8,os=14".
 // The empty text has none.
@@ -42,7 +42,7 @@ func NewLabels(byName map[string]string) (Labels, error) {
 		switch {
 		case len(pairs) == maxLabels:
 			return "", &InvalidError{pair, fmt.Sprintf("at most %d labels are allowed", maxLabels)}
-		case !validName.MatchString(name):
+		case !validName().MatchString(name):
 			return "", &InvalidError{pair, "the name must be 1 to 63 of a-z, 0-9 and _, starting with a letter"}
 		case !isValidValue(value):
 			return "", &InvalidError{pair, fmt.Sprintf("the value must be 1 to %d bytes of visible text, without a comma, and without a space at its start or end", maxValue)}

@@ -3,10 +3,11 @@ package moment
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 )
 
 // DurationHelp is what Duration accepts, for help texts.
@@ -18,10 +19,10 @@ var (
 	errNoDuration = errors.New("must be " + DurationHelp)
 	errTooLong    = errors.New("must be shorter than 290 years")
 
-	bareNumber = regexp.MustCompile(`^\d+(?:[.,]\d+)?$`)
-	stopwatch  = regexp.MustCompile(`^(\d+):([0-5]\d)(?::([0-5]\d))?$`)
-	iso8601    = regexp.MustCompile(`^P(\d+W)?(\d+D)?(?:T([\d.]+H)?([\d.]+M)?([\d.]+S)?)?$`)
-	amount     = regexp.MustCompile(`^(\d+(?:\.\d+|,\d\d?)?|\.\d+) ?([A-Za-z]*)(?:,? and |,? )?`)
+	bareNumber = lazyregexp.New(`^\d+(?:[.,]\d+)?$`)
+	stopwatch  = lazyregexp.New(`^(\d+):([0-5]\d)(?::([0-5]\d))?$`)
+	iso8601    = lazyregexp.New(`^P(\d+W)?(\d+D)?(?:T([\d.]+H)?([\d.]+M)?([\d.]+S)?)?$`)
+	amount     = lazyregexp.New(`^(\d+(?:\.\d+|,\d\d?)?|\.\d+) ?([A-Za-z]*)(?:,? and |,? )?`)
 )
 
 // Duration reads a length of time. It takes all that time.ParseDuration takes, with the same
@@ -32,10 +33,10 @@ func Duration(text string) (time.Duration, error) {
 	}
 	phrase := normalizePhrase(text)
 	d, err := parseDurationPhrase(phrase)
-	switch clock := stopwatch.FindStringSubmatch(phrase); {
+	switch clock := stopwatch().FindStringSubmatch(phrase); {
 	case len(phrase) > maxTextLength:
 		err = errNoDuration
-	case err != nil && bareNumber.MatchString(phrase):
+	case err != nil && bareNumber().MatchString(phrase):
 		err = fmt.Errorf("must be a duration with a unit, such as %[1]ss, %[1]sm or %[1]sh", phrase)
 	case clock != nil && clock[3] == "":
 		err = fmt.Errorf("can mean %[1]sh%[2]sm or %[1]sm%[2]ss: write one of them", clock[1], clock[2])
@@ -53,12 +54,12 @@ func parseDurationPhrase(phrase string) (time.Duration, error) {
 	if d, err := time.ParseDuration(phrase); err == nil {
 		return d, nil
 	}
-	if parts := iso8601.FindStringSubmatch(phrase); parts != nil {
+	if parts := iso8601().FindStringSubmatch(phrase); parts != nil {
 		phrase = strings.ToLower(strings.Join(parts[1:], ""))
 	}
 	var sum, former time.Duration
 	for rest := phrase; rest != "" || former == 0; {
-		found := amount.FindStringSubmatch(rest)
+		found := amount().FindStringSubmatch(rest)
 		if found == nil {
 			return 0, errNoDuration
 		}

@@ -87,7 +87,7 @@ func parseTimePhrase(phrase string, now time.Time, way direction) (time.Time, er
 	length := way.trimDirectionWords(phrase)
 	if d, err := parseDurationPhrase(length); err == nil && d > 0 {
 		return now.Add(time.Duration(way) * d), nil
-	} else if bareNumber.MatchString(length) {
+	} else if bareNumber().MatchString(length) {
 		return time.Time{}, way.errorWithHelp("a number needs a unit, as in %[1]sm or %[1]sh", length)
 	} else if err != nil && !errors.Is(err, errNoDuration) {
 		return time.Time{}, err

@@ -2,10 +2,11 @@ package moment
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 )
 
 // zone is the location in which a text is read.
@@ -30,12 +31,12 @@ var zonesByAbbreviation = map[string]string{
 // wholeYear has the abbreviations that include summer time.
 var wholeYear = map[string]string{"ET": "America/New_York", "CT": "America/Chicago", "MT": "America/Denver", "PT": "America/Los_Angeles"}
 
-var offsetForm = regexp.MustCompile(`^(?:UTC|GMT)?([+-])(\d\d?)(?::?([0-5]\d))?$`)
+var offsetForm = lazyregexp.New(`^(?:UTC|GMT)?([+-])(\d\d?)(?::?([0-5]\d))?$`)
 
 // parseZone reads a zone. Without one, and for an abbreviation that it uses, it is the location of now.
 func parseZone(name string, now time.Time, way direction) (zone, error) {
 	upper := strings.ToUpper(name)
-	offset, candidates := offsetForm.FindStringSubmatch(upper), strings.Fields(zonesByAbbreviation[upper])
+	offset, candidates := offsetForm().FindStringSubmatch(upper), strings.Fields(zonesByAbbreviation[upper])
 	switch {
 	case name == "":
 		return zone{location: now.Location()}, nil
@@ -66,11 +67,11 @@ func usesAbbreviation(now time.Time, upper string) bool {
 	})
 }
 
-var wordStart = regexp.MustCompile(`(?:^|[/_-])[a-z]`)
+var wordStart = lazyregexp.New(`(?:^|[/_-])[a-z]`)
 
 // loadZone takes a name of the IANA database, also in lower case.
 func loadZone(name, short string) (zone, error) {
-	for _, spelling := range []string{name, wordStart.ReplaceAllStringFunc(strings.ToLower(name), strings.ToUpper)} {
+	for _, spelling := range []string{name, wordStart().ReplaceAllStringFunc(strings.ToLower(name), strings.ToUpper)} {
 		if location, err := time.LoadLocation(spelling); err == nil {
 			return zone{location, short}, nil
 		}

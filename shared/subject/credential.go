@@ -1,16 +1,17 @@
 package subject
 
 import (
-	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 )
 
 // knownCredential matches credentials that say what they are: PEM, JSON web tokens,
 // passwords in addresses, and tokens of providers with a prefix of their own.
-var knownCredential = regexp.MustCompile(strings.Join([]string{
+var knownCredential = lazyregexp.New(strings.Join([]string{
 	`-----BEGIN `,
 	`eyJ[\w-]{8,}\.[\w-]{8,}`,
 	`://[^/\s]*:[^/\s]*@`,
@@ -23,10 +24,10 @@ var knownCredential = regexp.MustCompile(strings.Join([]string{
 }, "|"))
 
 // longToken matches what a long random text could be, in any of the usual encodings.
-var longToken = regexp.MustCompile(`[\w-]{24,}`)
+var longToken = lazyregexp.New(`[\w-]{24,}`)
 
 func looksLikeCredential(t Type, v string) bool {
-	return t.impliesSecret() || knownCredential.MatchString(v) || slices.ContainsFunc(longToken.FindAllString(v, -1), func(text string) bool {
+	return t.impliesSecret() || knownCredential().MatchString(v) || slices.ContainsFunc(longToken().FindAllString(v, -1), func(text string) bool {
 		return looksRandom(text) && !isPublicIdentifier(t, text)
 	})
 }
@@ -69,13 +70,13 @@ func charClass(c byte) byte {
 }
 
 // uuidPattern is random by design, and no secret.
-var uuidPattern = regexp.MustCompile(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
+var uuidPattern = lazyregexp.New(`^[0-9a-fA-F]{8}(-[0-9a-fA-F]{4}){3}-[0-9a-fA-F]{12}$`)
 
 // isPublicIdentifier reports whether a random text is one that is no secret: a ULID, a
 // UUID, or a hash of git or an image where one is expected. Branches of merge
 // queues end in one.
 func isPublicIdentifier(t Type, text string) bool {
-	if _, err := ulid.ParseStrict(text); err == nil || uuidPattern.MatchString(text) {
+	if _, err := ulid.ParseStrict(text); err == nil || uuidPattern().MatchString(text) {
 		return true
 	}
 	at := strings.LastIndexByte(text, '-') + 1

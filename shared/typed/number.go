@@ -3,19 +3,20 @@ package typed
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/forgeyard/concurrency/shared/internal/lazyregexp"
 )
 
 // ErrNotWhole refuses a text that is no whole number.
 var ErrNotWhole = errors.New("must be a whole number")
 
 var (
-	decimal   = regexp.MustCompile(`^([+-]?)(\d+(?:_\d+)*|[1-9]\d{0,2}(?:(?:,\d{3})+|(?: \d{3})+|(?:['’]\d{3})+|(?:\.\d{3}){2,}))(?:\.00?)?$`)
-	twoWays   = regexp.MustCompile(`^[+-]?[1-9]\d{0,2}\.\d{3}$`)
-	otherBase = regexp.MustCompile(`^[+-]?0[xXoObB][0-9a-fA-F_]+$`)
-	notDigit  = regexp.MustCompile(`\D`)
+	decimal   = lazyregexp.New(`^([+-]?)(\d+(?:_\d+)*|[1-9]\d{0,2}(?:(?:,\d{3})+|(?: \d{3})+|(?:['’]\d{3})+|(?:\.\d{3}){2,}))(?:\.00?)?$`)
+	twoWays   = lazyregexp.New(`^[+-]?[1-9]\d{0,2}\.\d{3}$`)
+	otherBase = lazyregexp.New(`^[+-]?0[xXoObB][0-9a-fA-F_]+$`)
+	notDigit  = lazyregexp.New(`\D`)
 )
 
 // Digits returns a whole number in the form that every parser reads alike: decimal, without leading
@@ -23,18 +24,18 @@ var (
 // error does not repeat the text.
 func Digits(text string) (string, error) {
 	text = Term(text)
-	if found := decimal.FindStringSubmatch(text); found != nil {
-		digits := strings.TrimLeft(notDigit.ReplaceAllString(found[2], ""), "0")
+	if found := decimal().FindStringSubmatch(text); found != nil {
+		digits := strings.TrimLeft(notDigit().ReplaceAllString(found[2], ""), "0")
 		if digits == "" {
 			return "0", nil
 		}
 		return strings.TrimPrefix(found[1], "+") + digits, nil
 	}
-	if twoWays.MatchString(text) {
+	if twoWays().MatchString(text) {
 		fraction := strings.TrimSuffix(strings.TrimRight(text, "0"), ".")
 		return "", fmt.Errorf("can mean %s or %s: %w without a point", strings.Replace(text, ".", "", 1), fraction, ErrNotWhole)
 	}
-	if otherBase.MatchString(text) {
+	if otherBase().MatchString(text) {
 		if n, err := strconv.ParseInt(text, 0, 64); err == nil {
 			return strconv.FormatInt(n, 10), nil
 		}

@@ -1,0 +1,3 @@
+// Package lazyregexp compiles regular expressions at their first use. Every job starts the forgeyard
+// command, which would otherwise compile dozens that it does not need.
+package lazyregexp
