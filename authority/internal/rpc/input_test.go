@@ -49,6 +49,15 @@ func TestStreamRules(t *testing.T) {
 	}
 }
 
+func TestAnOversizeMessageEndsTheStream(t *testing.T) {
+	t.Parallel()
+	a := setup(t).join("node-a", "acme")
+	beat := &pb.Heartbeat{Session: a.session, Nonce: strings.Repeat("x", 2<<20)}
+	go a.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{Seq: 2, Body: &pb.UpFrame_Heartbeat{Heartbeat: beat}}}}) // blocks: the body is not read
+	_, err := a.stream.Recv()
+	require.Equal(t, codes.ResourceExhausted, status.Code(err), "%v", err)
+}
+
 func TestBadInputNamesFieldAndValue(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -86,19 +86,27 @@ func (s *sidecar) dial(b *bench, tenants []string) {
 // connectWithCert connects with a certificate.
 func (s *sidecar) connectWithCert(b *bench, chain [][]byte, key crypto.Signer) {
 	cert := tls.Certificate{Certificate: chain, PrivateKey: key}
+	cfg := identity.ClientTLS(&cert, b.ca.Pool(), "localhost")
+	if !usesGRPCSessions(s.t) {
+		cfg = tunnel.OfferDirect(cfg)
+	}
 	var err error
-	s.tunnel, err = tunnel.Dial(s.t.Context(), b.nodes, tunnel.OfferDirect(identity.ClientTLS(&cert, b.ca.Pool(), "localhost")), tunnel.Options{})
+	s.tunnel, err = tunnel.Dial(s.t.Context(), b.nodes, cfg, tunnel.Options{})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { s.tunnel.Close() })
 	back := grpc.NewServer()
 	pb.RegisterNodeServiceServer(back, &nodeService{s: s})
 	go back.Serve(s.tunnel.Listener())
 	s.t.Cleanup(back.Stop)
+	if usesGRPCSessions(s.t) {
+		s.open()
+		return
+	}
 	s.stream, err = tunnel.OpenDirect[pb.OpenRequest, pb.OpenResponse](s.tunnel)
 	require.NoError(s.t, err)
 }
 
-// open starts another session stream on the tunnel, with gRPC.
+// open starts a session stream on the tunnel, with gRPC.
 func (s *sidecar) open() {
 	var err error
 	s.stream, err = pb.NewSessionServiceClient(s.conn()).Open(context.Background())
