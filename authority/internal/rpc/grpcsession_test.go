@@ -28,7 +28,7 @@ func TestSessionsWithoutADirectStream(t *testing.T) {
 		"reconnect":           TestFC55_CommandIsAnsweredAlikeOnAnotherStream,
 		"second instance":     TestFC06_SecondInstanceOfANodeWaits,
 		"data loss":           TestHeartbeatAheadOfTheStoreMustRegisterAnew,
-		"shutdown":            TestStopAnswersWhatIsInFlight,
+		"shutdown":            TestStopDoesNotWaitForAStalledStoreAfterItsTimeout,
 	} {
 		t.Run(grpcPrefix+name, test)
 	}

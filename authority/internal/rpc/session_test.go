@@ -1,9 +1,7 @@
 package rpc_test
 
 import (
-	"context"
 	"fmt"
-	"io"
 	"testing"
 	"time"
 
@@ -268,24 +266,4 @@ func TestManyCommandsOfOneStreamAreAllAnswered(t *testing.T) {
 		}
 	}
 	<-sent
-}
-
-func TestStopAnswersWhatIsInFlight(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	a := b.join("node-a", "acme")
-	seqs := a.send(&pb.UpFrame{Body: &pb.UpFrame_Command{Command: func() *pb.Command {
-		c := acquireCommand(prod)
-		c.Session, c.Nonce = a.session, a.nonce
-		return c
-	}()}})
-	require.Equal(t, "acquired", a.awaitResponse(seqs[0]).GetAnswer().GetCode())
-	b.listener.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-	defer cancel()
-	b.server.Close(ctx)
-	_, err := a.stream.Recv()
-	require.Error(t, err)
-	require.NotErrorIs(t, err, io.EOF)
-	<-a.tunnel.Done()
 }

@@ -119,7 +119,7 @@ func (s *Server) serveCalls(t *tunnel.Tunnel, node Peer) {
 		}
 		ctx, cancel := context.WithCancel(peer.NewContext(context.Background(), &peer.Peer{Addr: t.RemoteAddr(), AuthInfo: peerAuth{node}}))
 		defer cancel()
-		s.done.Go(func() { session.End(s.sessions.serveSession(ctx, session)) })
+		go func() { session.End(s.sessions.serveSession(ctx, session)) }() // Close waits for it only within its timeout
 	}
 	_ = s.grpc.Serve(nodeListener{t.Listener(), node})
 }
@@ -141,7 +141,7 @@ func (s *Server) untrackTunnel(t *tunnel.Tunnel) {
 }
 
 // Close responds to outstanding requests, within ctx, and closes every tunnel. The listener must be
-// closed before.
+// closed before. A session on gRPC can lose its last responses, and retries those requests.
 func (s *Server) Close(ctx context.Context) {
 	s.pending.closeAll()
 	s.sessions.Shutdown(ctx)
