@@ -68,11 +68,13 @@ func join(ctx context.Context, a *cluster.Authority, name string, cfg Config) (*
 	return connect(ctx, name, a.Nodes, identity.ClientTLS(&cert, roots, "localhost"), cfg)
 }
 
+// renew keeps the phase of the node. Otherwise one pause of this process would make all nodes that were
+// due in it renew at the same instant for ever, which separate machines do not.
 func (c *Crowd) renew(ctx context.Context, n *Node, interval time.Duration) {
 	defer n.Vanish()
 	for next := time.Now().Add(rand.N(interval)); clock.Wait(ctx, clock.System(), time.Until(next)) == nil; {
 		began := time.Now()
-		next = began.Add(interval)
+		next = next.Add(began.Sub(next).Truncate(interval) + interval)
 		if n.Renew() == nil {
 			c.Renewed.Add(1)
 		} else {
