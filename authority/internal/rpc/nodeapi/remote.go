@@ -21,12 +21,11 @@ type dialer interface {
 	Close() error
 }
 
-// remoteIdleTimeout is the time after which the unused connection to a sidecar gives back its goroutines and
-// buffers. The doctor asks every node in turn, so with gRPC's 30 minutes most nodes would have one.
+// remoteIdleTimeout is the time after which the unused connection to a sidecar gives back its buffers.
 const remoteIdleTimeout = time.Minute
 
-// remote calls NodeService of a sidecar. The connection is made at the first
-// call: most nodes are never asked anything.
+// remote calls NodeService of a sidecar. The connection for hints is made at the first one: most nodes
+// never get any.
 type remote struct {
 	tunnel dialer
 
@@ -85,13 +84,15 @@ func (r *remote) Wake(ctx context.Context, scopes []string) error {
 	return err
 }
 
-// Inspect implements connections.Remote.
+// Inspect implements connections.Remote. It keeps no connection, because the doctor asks every node in
+// turn, and an idle connection still has goroutines.
 func (r *remote) Inspect(ctx context.Context, q connections.Question) (connections.Report, error) {
-	c, err := r.nodeServiceClient()
+	conn, err := r.tunnel.ClientConn()
 	if err != nil {
-		return connections.Report{}, err
+		return connections.Report{}, fmt.Errorf("call sidecar: %w", err)
 	}
-	got, err := c.Inspect(ctx, &pb.InspectRequest{Effects: q.Effects, EffectLimit: int32(q.Limit), Scope: q.Scope, State: q.State, Left: q.Left})
+	defer conn.Close()
+	got, err := pb.NewNodeServiceClient(conn).Inspect(ctx, &pb.InspectRequest{Effects: q.Effects, EffectLimit: int32(q.Limit), Scope: q.Scope, State: q.State, Left: q.Left})
 	if err != nil {
 		return connections.Report{}, err
 	}
