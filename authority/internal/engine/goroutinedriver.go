@@ -19,7 +19,7 @@ const (
 	// A statement costs as much as dozens of its rows, so a steady stream of heartbeats shares one
 	// in each beatWindow.
 	beatWindow  = 10 * time.Millisecond
-	enoughBeats = 32 // in the queue, for a statement at once
+	enoughBeats = 64 // in the last statement and the queue together: then waiting would only limit the rate
 )
 
 // goroutineDriver is the driver of a real authority: one goroutine for commands, and one for heartbeats.
@@ -60,7 +60,7 @@ func (l *goroutineDriver) runHeartbeatLoop() {
 		}
 		began := machine.Boot()
 		l.e.renewSessions(batch, false)
-		if delay := computeBeatDelay(len(l.beats), machine.Boot().Sub(began)); delay > 0 {
+		if delay := computeBeatDelay(len(batch), len(l.beats), machine.Boot().Sub(began)); delay > 0 {
 			<-machine.NewTimer(delay).C()
 		}
 	}
@@ -68,8 +68,8 @@ func (l *goroutineDriver) runHeartbeatLoop() {
 
 // computeBeatDelay returns how long the queued heartbeats wait for more, after a statement that took so
 // long. A heartbeat that finds the engine idle does not wait.
-func computeBeatDelay(queued int, took time.Duration) time.Duration {
-	if queued == 0 || queued >= enoughBeats {
+func computeBeatDelay(written, queued int, took time.Duration) time.Duration {
+	if queued == 0 || written+queued >= enoughBeats {
 		return 0
 	}
 	return max(beatWindow-took, 0)
