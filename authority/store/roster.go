@@ -42,7 +42,7 @@ type ReplicaRow struct {
 	Joins      int64 // how often it has asked for admission again
 	Commits    int64
 	RenewedAt  time.Time
-	CheckIn    string // what it has told the recovery in progress; Enlist clears it with a new generation
+	CheckIn    string // what it or its successor has told the recovery in progress; Enlist clears it with a new generation
 }
 
 // Roster is the rows of all replicas, with the history that they were read from.

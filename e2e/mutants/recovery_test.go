@@ -23,6 +23,8 @@ func recoveryRules() []mutant {
 		{"a replica that was away for long completes no recovery", dir + "recovery/membership.go", "away > c.maxAbsence()", "away < 0", storyBreaks("failover-unseen-newcomer", "I11")},
 		{"a log that is too short completes no recovery", dir + "recovery/log.go", "stored >= l.droppedUpTo", "true", storyBreaks("failover-beyond-the-log", "I11")},
 		{"an earlier release completes no recovery", dir + "recovery/membership.go", "if row.Membership == store.Unmanaged && !(", "if false && !(", storyBreaks("failover-with-an-earlier-release", "I11")},
+		{"a replica that has ended is missing", dir + "recovery/checkin.go", "row.CheckIn = endedWithoutCheckIn", "row.Membership = store.Retired", storyBreaks("failover-with-a-restarted-replica", "I11")},
+		{"no start waits for a replica that has ended", dir + "recovery/checkin.go", "row.ID != r.Ended && row.CheckIn != endedWithoutCheckIn", "row.ID != r.Ended", storyBreaks("failover-with-every-replica", "I9")},
 		{"a check-in counts on its own timeline only", dir + "recovery/checkin.go", "if in.Identity != r.Identity {", "if false {", storyBreaks("failover-during-a-recovery", "I11")},
 		{"a declaration does not outweigh a lost commit", dir + "recovery/checkin.go", "c.Lossless && !short", "c.Lossless && (short || !short)", storyBreaks("failover-declared-but-lossy", "I11")},
 		{"a declaration needs a member", dir + "membership.go", "err := e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)", startAsRecovered, storyBreaks("failover-declared-without-a-member", "I11")},

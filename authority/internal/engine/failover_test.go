@@ -157,6 +157,14 @@ func TestFC51_RevocationsAndConfirmedEffectsAreWrittenAgain(t *testing.T) {
 	require.Equal(t, "lost laptop", refused[0].Reason)
 }
 
+func restartSecondAfterFailover(c *cluster, _, second *member) memory.Snapshot {
+	c.silence(second)
+	c.db.Restore(c.db.Snapshot(), memory.Failover)
+	c.start(second.marker)
+	c.pass(time.Second)
+	return c.db.Snapshot()
+}
+
 func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) {
 	for name, tc := range map[string]struct {
 		lossless, recovered bool
@@ -183,6 +191,8 @@ func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) 
 			c.start(first.marker)
 			return c.db.Snapshot()
 		}},
+		"a replica restarts":           {prepare: restartSecondAfterFailover},
+		"a replica restarts, declared": {lossless: true, recovered: true, prepare: restartSecondAfterFailover},
 		"a replica was retired": {recovered: true, prepare: func(c *cluster, _, second *member) memory.Snapshot {
 			c.silence(second)
 			c.pass(12 * time.Second)

@@ -90,9 +90,21 @@ func (e *Engine) awaitRecoveryOfOthers(ctx context.Context) error {
 		if !recovery.IsFailover(r) || !recovery.HasMembers(r) {
 			break
 		}
+		e.reportEndedPredecessor(ctx, r)
 		e.driver.backOff(m.cfg.Sweep() / 5)
 	}
 	return nil
+}
+
+// reportEndedPredecessor only shortens the wait of others, so its failure does not stop the start.
+func (e *Engine) reportEndedPredecessor(ctx context.Context, seen store.Roster) {
+	plan := func(r store.Roster) []store.ReplicaRow { return recovery.PlanEndReport(r, seen.Ended) }
+	if len(plan(seen)) == 0 {
+		return
+	}
+	if err := e.members.store.ChangeRoster(ctx, plan); err != nil {
+		e.opts.Log.Warn("cannot report that the previous process has ended; retrying", zap.String("incarnation", seen.Ended), zap.Error(err))
+	}
 }
 
 // applyAfterRegistration asks for the admission of a row that may be new.

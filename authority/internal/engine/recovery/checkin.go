@@ -48,7 +48,27 @@ func IsFailover(r store.Roster) bool {
 
 // HasMembers reports whether a replica may be there to complete a recovery.
 func HasMembers(r store.Roster) bool {
-	return slices.ContainsFunc(r.Replicas, func(row store.ReplicaRow) bool { return isMember(row) && row.ID != r.Ended })
+	return slices.ContainsFunc(r.Replicas, func(row store.ReplicaRow) bool {
+		return isMember(row) && row.ID != r.Ended && row.CheckIn != endedWithoutCheckIn
+	})
+}
+
+// endedWithoutCheckIn is stored in place of a check-in that will never come. The replica counts as missing.
+const endedWithoutCheckIn = "ended"
+
+func hasCheckedIn(row store.ReplicaRow) bool {
+	return row.CheckIn != "" && row.CheckIn != endedWithoutCheckIn
+}
+
+// PlanEndReport returns the row with which a starting process reports that its predecessor has ended.
+// Replicas that restart together then do not wait for each other's predecessors.
+func PlanEndReport(r store.Roster, predecessor string) []store.ReplicaRow {
+	row, _ := FindReplica(r, predecessor)
+	if !IsFailover(r) || !isMember(row) || row.CheckIn != "" {
+		return nil
+	}
+	row.CheckIn = endedWithoutCheckIn
+	return []store.ReplicaRow{row}
 }
 
 // Witness is what a replica knows when it checks in. It must tell nothing of its generation afterwards.
@@ -62,7 +82,7 @@ type Witness struct {
 // OwesCheckIn reports whether the recovery waits for this replica.
 func OwesCheckIn(c Config, r store.Roster) bool {
 	own, _ := FindReplica(r, c.Replica)
-	return isAwaited(own) && own.CheckIn == ""
+	return isAwaited(own) && !hasCheckedIn(own)
 }
 
 // CheckIn returns the roster with the check-in of this replica, if it owes one, and the changed row.
@@ -118,7 +138,7 @@ func Judge(c Config, r store.Roster, waited time.Duration) Progress {
 		if !isAwaited(row) {
 			continue
 		}
-		if row.CheckIn == "" {
+		if !hasCheckedIn(row) {
 			p.Missing = append(p.Missing, row.ID)
 			continue
 		}
