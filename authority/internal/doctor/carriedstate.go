@@ -15,6 +15,7 @@ import (
 // carriedState is what one run keeps for the next. Only the goroutine of the runs uses it.
 type carriedState struct {
 	pause           span
+	surveyed        int      // records at the last survey
 	samples         []sample // oldest first
 	epochsAfter     scope.ID
 	regressedEpochs []store.Epochs

@@ -254,17 +254,15 @@ func TestTheManualDescribesEveryCheck(t *testing.T) {
 	require.ElementsMatch(t, IDs(), described)
 }
 
-type storeWithoutSurvey struct{ store.Store }
-
-func (storeWithoutSurvey) Survey(context.Context, int) (store.Survey, error) {
-	return store.Survey{}, context.DeadlineExceeded
-}
-
 func TestAFailedSurveyOfALargeFleetKeepsTheLongInterval(t *testing.T) {
 	t.Parallel()
 	b := embedded(t)
-	b.doctor.publishRun(runResult{records: 100_000}.withAllChecksFailed("earlier"))
-	b.doctor.core.Store = storeWithoutSurvey{b.store}
+	b.doctor.carried.surveyed = 100_000
+	b.timeOutCall("Replicas")
+	b.doctor.runChecks(t.Context())
+	require.Zero(t, b.doctor.currentRun().records, "the end of an outage is noticed soon")
+
+	b.timeOutCall("Survey")
 	b.doctor.runChecks(t.Context())
 	require.Equal(t, 100_000, b.doctor.currentRun().records)
 	require.ErrorContains(t, b.doctor.gatherFacts(t.Context()).recordsErr, "no response within 16s")

@@ -140,7 +140,7 @@ func otherPeers(all store.Replicas, this peer, young time.Duration) []peer {
 
 func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	var s store.Survey
-	known := d.currentRun().records
+	known := d.carried.surveyed
 	f.recordsErr = callWithOneRetry(ctx, min(readTimeout+time.Duration(known)*timeoutPerRecord, maxSurveyTimeout), func(ctx context.Context) (err error) {
 		s, err = d.core.Store.Survey(ctx, maxRows+1)
 		return err
@@ -149,6 +149,7 @@ func (d *Doctor) readRecords(ctx context.Context, f *facts) {
 	if f.recordsErr != nil { // an overloaded store must not be asked more often
 		f.surveyed = max(f.surveyed, known)
 	}
+	d.carried.surveyed = f.surveyed
 	if max(len(s.Leases), len(s.Unsettled), len(s.Calls), len(s.Waiters), len(s.Promises), len(s.Sessions)) > maxRows {
 		f.recordsErr = fmt.Errorf("the store has more than %s of one kind that have not ended", formatCount(maxRows, "record"))
 	}

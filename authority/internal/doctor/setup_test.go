@@ -233,6 +233,23 @@ func (h hookedStore) Replicas(ctx context.Context, live time.Duration) (store.Re
 	return h.Store.Replicas(ctx, live)
 }
 
+func (h hookedStore) Survey(ctx context.Context, limit int) (store.Survey, error) {
+	if err := h.before("Survey"); err != nil {
+		return store.Survey{}, err
+	}
+	return h.Store.Survey(ctx, limit)
+}
+
+// timeOutCall lets a call of the store fail with a timeout.
+func (b *bench) timeOutCall(name string) {
+	b.doctor.core.Store = hookedStore{b.store, func(call string) error {
+		if call == name {
+			return context.DeadlineExceeded
+		}
+		return nil
+	}}
+}
+
 // slowDownCall lets a call of the store take two minutes on the doctor's clock.
 func (b *bench) slowDownCall(name string) {
 	b.doctor.core.Store = hookedStore{b.store, func(call string) error {
