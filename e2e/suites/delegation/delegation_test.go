@@ -131,6 +131,10 @@ func (s *stack) checkForceRelease(t *testing.T) {
 	require.NoError(t, h.Context().Err())
 	s.runCommand(t, "force-release", sc.String(), "--epoch", (seen + 1).String(), "--reason", "stuck")
 	<-h.Context().Done()
+
+	idle := s.delegateScope(t, "forced-idle")
+	s.runCommand(t, "force-release", idle.String(), "--epoch", s.a.useScope(t, idle).String(), "--reason", "ticket 4711")
+	require.Contains(t, s.runCommand(t, "audit", idle.String()), "ticket 4711")
 }
 
 func (s *stack) checkReload(t *testing.T) {

@@ -37,7 +37,7 @@ func (c *Coordinator) ForceRelease(ctx context.Context, p access.Person, r Force
 	var requests []lease.Audit
 	if s, err := scope.Parse(r.Scope); err == nil && p.MayOn(access.ForceRelease, r.Scope) == nil { // else runOperatorDecision refuses
 		// Under a delegation, another job may run by now than the operator has seen (FC-84).
-		if _, err := c.core.RecallAndWait(ctx, s.String(), p.Principal()+" asks for a force release"); err != nil {
+		if _, err := c.core.RecallAndWait(ctx, s.String(), p.Principal()+" asks for a force release: "+r.Reason); err != nil {
 			return lease.Answer{}, false, err
 		}
 		if requests, err = c.readScopeForceRequests(ctx, s); err != nil {
