@@ -46,6 +46,9 @@ func TestI6_ACheckReopensAScopeOnlyIfItPasses(t *testing.T) {
 	require.NoError(t, err)
 	require.Regexp(t, `"id": ?"`+id+`"`, string(text))
 
+	require.Contains(t, w.runs(w.other, "", "", "--scope", orders, "--check", "echo succeeded "+id[1:]).ends(118), "ambiguous line")
+	w.left("an ambiguous line has resolved the effect", unknown)
+
 	job := w.runs(w.other, "", "", "--scope", orders, "--check", `echo "schema 42, key $FORGEYARD_HOLD_KEY"; echo succeeded `+id)
 	require.Empty(t, job.started()[len("started"):], "standard output belongs to the job")
 	job.ends(0)

@@ -98,7 +98,7 @@ func fetchEvidenceToCheck(ctx context.Context, c *client.Client, s scope.Scope) 
 	case !e.GetComplete():
 		return nil, &checkError{s, "some nodes have not reported since a data loss, and may still act"}
 	}
-	return nil, &checkError{s, "that needs `check: allowed` and `on_unclean_end: reconcile` in its policy, an authority and a sidecar that know this key, and no takeover that nobody has checked"}
+	return nil, &checkError{s, "that needs `check: allowed` and `on_unclean_end: reconcile` in its policy. If it has both, upgrade the authority and the sidecar, or have an operator check the last takeover"}
 }
 
 // newCheckRun returns the run of the check command under a lease to reconcile s. It has a lineage of its own,
@@ -146,7 +146,7 @@ func (r *scopeRun) reconcileScope(ctx context.Context, at *sidecarConn, signals 
 	if e, err := fetchEvidenceToCheck(ctx, at.Client, s); e == nil { // a holder without a unit can end meanwhile
 		return err
 	}
-	if err := reopenAfterCheck(ctx, hold, evidence, output); err != nil {
+	if err := reopenAfterCheck(ctx, hold, output); err != nil {
 		return err
 	}
 	r.app.Say("the check has passed, and %s is open", s)
@@ -158,10 +158,14 @@ const reopenTimeout = time.Minute
 
 // reopenAfterCheck resolves the effects that the check was given, and reopens the scope. The authority
 // refuses that if another effect has become unknown since.
-func reopenAfterCheck(ctx context.Context, hold *client.Hold, evidence *pb.Evidence, output *checkOutput) error {
+func reopenAfterCheck(ctx context.Context, hold *client.Hold, output *checkOutput) error {
 	ctx, cancel := context.WithTimeout(ctx, reopenTimeout)
 	defer cancel()
-	if found := output.resolutions(evidence); len(found) > 0 {
+	found, err := output.decideOutcomes()
+	if err != nil {
+		return err
+	}
+	if len(found) > 0 {
 		if err := hold.Resolve(ctx, found...); err != nil {
 			return err
 		}

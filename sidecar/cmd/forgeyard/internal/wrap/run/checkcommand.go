@@ -3,31 +3,23 @@
 package run
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
-// maxCheckOutput is how much of the end of a check's output is kept.
-const maxCheckOutput = 1 << 20
-
-// checkOutputTimeout bounds the wait for the end of that output, which a process outside the run may hold open.
+// checkOutputTimeout bounds the wait for the end of a check's output, which a process outside the run may hold open.
 const checkOutputTimeout = 10 * time.Second
 
 // runCheckCommand runs the check with the evidence on its standard input. It returns its output if it has
@@ -40,7 +32,7 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	if err != nil {
 		return nil, err
 	}
-	output := &checkOutput{}
+	output := newCheckOutput(evidence)
 	files, closeFiles, err := openCheckFiles(evidence, io.MultiWriter(output, ignoreWriteErrors{r.app.Err}))
 	if err != nil {
 		return nil, err
@@ -105,49 +97,4 @@ type ignoreWriteErrors struct{ to io.Writer }
 func (w ignoreWriteErrors) Write(p []byte) (int, error) {
 	_, _ = w.to.Write(p)
 	return len(p), nil
-}
-
-// checkOutput keeps the end of what a check has printed.
-type checkOutput struct{ text []byte }
-
-// Write implements io.Writer.
-func (o *checkOutput) Write(p []byte) (int, error) {
-	if o.text = append(o.text, p...); len(o.text) > 2*maxCheckOutput {
-		o.text = bytes.Clone(o.text[len(o.text)-maxCheckOutput:])
-	}
-	return len(p), nil
-}
-
-// resolutions returns the outcome of each effect that has none: succeeded if the check has printed the line
-// "succeeded ID", else failed.
-func (o *checkOutput) resolutions(evidence *pb.Evidence) (found []lease.Resolution) {
-	succeeded := map[string]bool{}
-	for line := range strings.Lines(string(o.text)) {
-		if id, ok := strings.CutPrefix(strings.TrimSpace(line), "succeeded "); ok {
-			succeeded[id] = true
-		}
-	}
-	for _, reported := range evidence.GetEffects() {
-		switch e := reported.GetEffect(); {
-		case !(lease.Evidence{Effect: effect.Effect{State: effect.State(e.GetState())}}).Unresolved():
-		case succeeded[e.GetId()]:
-			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Succeeded, Seen: "the check of the next job has found it"})
-		default:
-			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Failed, Seen: "the check of the next job has passed, and has not named it as succeeded"})
-		}
-	}
-	return found
-}
-
-// summary returns the end of the output for the audit log, without the hold key.
-func (o *checkOutput) summary(holdKey string) string {
-	const prefix, cut = "the check has passed: ", "..."
-	text := plaintext.Lines(strings.ReplaceAll(strings.TrimSpace(string(o.text)), holdKey, "***"))
-	if text == "" {
-		return prefix + "it printed nothing"
-	}
-	if room := lease.MaxReason - len(prefix); len(text) > room {
-		text = cut + strings.ToValidUTF8(text[len(text)-room+len(cut):], "")
-	}
-	return prefix + text
 }

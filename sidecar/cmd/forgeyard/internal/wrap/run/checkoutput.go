@@ -1,0 +1,110 @@
+//go:build linux
+
+package run
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"strings"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/plaintext"
+)
+
+// maxCheckOutput is how much of the end of a check's output, and of each line, is kept.
+const maxCheckOutput = 1 << 20
+
+// checkOutput finds the lines "succeeded ID" in the output of a check, and keeps its end.
+type checkOutput struct {
+	evidence *pb.Evidence
+	text     []byte
+	line     []byte                   // the last one, until it is complete
+	reports  map[string]*effectReport // by id, for each effect of the evidence
+	invalid  string                   // the first line that begins with "succeeded" and names no such effect
+}
+
+// effectReport is what a check has printed about one effect.
+type effectReport struct {
+	succeeded bool
+	invalid   string // a line that has other text before "succeeded ID"
+}
+
+func newCheckOutput(evidence *pb.Evidence) *checkOutput {
+	o := &checkOutput{evidence: evidence, reports: map[string]*effectReport{}}
+	for _, reported := range evidence.GetEffects() {
+		o.reports[reported.GetEffect().GetId()] = &effectReport{}
+	}
+	return o
+}
+
+// Write implements io.Writer.
+func (o *checkOutput) Write(p []byte) (int, error) {
+	o.text = appendToTail(o.text, p)
+	for part := range bytes.Lines(p) {
+		if o.line = appendToTail(o.line, part); bytes.HasSuffix(part, []byte("\n")) {
+			o.parseLine()
+		}
+	}
+	return len(p), nil
+}
+
+func appendToTail(tail, p []byte) []byte {
+	if tail = append(tail, p...); len(tail) > 2*maxCheckOutput {
+		return bytes.Clone(tail[len(tail)-maxCheckOutput:])
+	}
+	return tail
+}
+
+func (o *checkOutput) parseLine() {
+	const keyword = "succeeded"
+	line := strings.TrimSpace(string(o.line))
+	o.line = o.line[:0]
+	at := strings.LastIndex(line, keyword)
+	if at < 0 {
+		return
+	}
+	switch report := o.reports[strings.TrimSpace(line[at+len(keyword):])]; {
+	case report != nil && at == 0:
+		report.succeeded = true
+	case report != nil:
+		report.invalid = line
+	case line == keyword || strings.HasPrefix(line, keyword+" "):
+		o.invalid = cmp.Or(o.invalid, line)
+	}
+}
+
+// decideOutcomes returns the outcome of each effect that has none: succeeded if the check has printed so,
+// else failed. It fails if an invalid line may have meant an effect that would count as failed.
+func (o *checkOutput) decideOutcomes() (found []lease.Resolution, err error) {
+	o.parseLine()
+	for _, reported := range o.evidence.GetEffects() {
+		e := reported.GetEffect()
+		report := o.reports[e.GetId()]
+		switch invalid := cmp.Or(report.invalid, o.invalid); {
+		case !(lease.Evidence{Effect: effect.Effect{State: effect.State(e.GetState())}}).Unresolved():
+		case report.succeeded:
+			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Succeeded, Seen: "the check of the next job has found it"})
+		case invalid != "":
+			return nil, fmt.Errorf("the check printed the ambiguous line %.100q: remove it, or print `succeeded %s` on a line of its own if that effect has succeeded", invalid, e.GetId())
+		default:
+			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Failed, Seen: "the check of the next job has passed, and has not named it as succeeded"})
+		}
+	}
+	return found, nil
+}
+
+// summary returns the end of the output for the audit log, without the hold key.
+func (o *checkOutput) summary(holdKey string) string {
+	const prefix, cut = "the check has passed: ", "..."
+	text := plaintext.Lines(strings.ReplaceAll(strings.TrimSpace(string(o.text)), holdKey, "***"))
+	if text == "" {
+		return prefix + "it printed nothing"
+	}
+	if room := lease.MaxReason - len(prefix); len(text) > room {
+		text = cut + strings.ToValidUTF8(text[len(text)-room+len(cut):], "")
+	}
+	return prefix + text
+}
