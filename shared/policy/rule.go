@@ -19,7 +19,7 @@ type Rule struct {
 	MaxTTL       time.Duration      `config:"max_ttl"`                   // maximum `session.ttl` of a holder's sidecar, capped by `timing.max_ttl`
 	LockDelay    time.Duration      `config:"lock_delay"`                // time from the expiry of a lease to the next grant, at least `timing.lock_delay`
 	ClaimTimeout time.Duration      `config:"claim_timeout"`             // time for a job to claim a granted lease, before the next request is served
-	MaxHold      time.Duration      `config:"max_hold"`                  // maximum time that a job holds the scope; default: no limit
+	MaxHold      time.Duration      `config:"max_hold"`                  // maximum time that a job holds the scope, including the kill grace of its command; default: no limit
 	MaxKeep      time.Duration      `config:"max_keep"`                  // maximum time that a pipeline keeps the scope between two jobs; default: `max_hold`, or `24h`
 	OnUncleanEnd lease.OnUncleanEnd `config:"on_unclean_end"`            // what follows an unclean end. `reconcile` blocks the scope, `free` grants it again, `clean` runs a reset hook; default: by the kind of the scope
 	Confirm      Confirm            `config:"confirm"`                   // record each request to a provider at the authority before it is sent. It needs `on_unclean_end: reconcile`
