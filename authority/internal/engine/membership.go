@@ -87,7 +87,7 @@ func (e *Engine) awaitRecoveryOfOthers(ctx context.Context) error {
 		if err != nil {
 			return fmt.Errorf("read the replicas: %w", err)
 		}
-		if !recovery.IsFailover(r) || !recovery.HasMembers(r) {
+		if !recovery.IsFailover(r) || !recovery.MayHaveSurvivor(r) {
 			break
 		}
 		e.reportEndedPredecessor(ctx, r)

@@ -46,10 +46,12 @@ func IsFailover(r store.Roster) bool {
 	return r.Registered.System == r.Identity.System && r.Registered.Timeline != r.Identity.Timeline
 }
 
-// HasMembers reports whether a replica may be there to complete a recovery.
-func HasMembers(r store.Roster) bool {
-	return slices.ContainsFunc(r.Replicas, func(row store.ReplicaRow) bool {
-		return isMember(row) && row.ID != r.Ended && row.CheckIn != endedWithoutCheckIn
+func hasMembers(r store.Roster) bool { return slices.ContainsFunc(r.Replicas, isMember) }
+
+// MayHaveSurvivor reports whether a replica may be there to complete a recovery, or to allow reclaims.
+func MayHaveSurvivor(r store.Roster) bool {
+	return hasMembers(r) && slices.ContainsFunc(r.Replicas, func(row store.ReplicaRow) bool {
+		return isAwaited(row) && row.ID != r.Ended && row.CheckIn != endedWithoutCheckIn
 	})
 }
 
@@ -64,7 +66,7 @@ func hasCheckedIn(row store.ReplicaRow) bool {
 // Replicas that restart together then do not wait for each other's predecessors.
 func PlanEndReport(r store.Roster, predecessor string) []store.ReplicaRow {
 	row, _ := FindReplica(r, predecessor)
-	if !IsFailover(r) || !isMember(row) || row.CheckIn != "" {
+	if !IsFailover(r) || !isAwaited(row) || row.CheckIn != "" {
 		return nil
 	}
 	row.CheckIn = endedWithoutCheckIn
@@ -161,7 +163,7 @@ func Judge(c Config, r store.Roster, waited time.Duration) Progress {
 		p.Complete = len(p.Missing) == 0 || waited >= c.ShortWait()
 	case problem != "" && !declared:
 		p.Failure = problem
-	case !HasMembers(r):
+	case !hasMembers(r):
 		p.Failure = "no replica was serving when the stored history ended"
 	case waited >= c.Live && len(p.Missing) == 0:
 		p.Failure = fmt.Sprintf("no member has completed the recovery within %s", c.Live)
