@@ -176,5 +176,8 @@ func (n *sets) onLeaseListed(h *hold, fetch Message, v lease.SetVersion, l *SetL
 	n.resetHooks.onLeaseListed(h, fetch.Number)
 	if h.stage == claiming && l.State == lease.Live { // the set is faster than the response
 		n.claims.markClaimed(h)
+		if v.Before(n.versions.Applied) { // an overtaken set confirms nothing
+			n.heartbeat.sendSoon()
+		}
 	}
 }
