@@ -170,5 +170,5 @@ func reopenAfterCheck(ctx context.Context, hold *client.Hold, output *checkOutpu
 			return err
 		}
 	}
-	return hold.Reopen(ctx, output.summary(hold.Key()))
+	return hold.Reopen(ctx, output.formatAuditReason(hold.Key()))
 }

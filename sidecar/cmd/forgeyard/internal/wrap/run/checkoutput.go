@@ -19,17 +19,17 @@ const maxCheckOutput = 1 << 20
 
 // checkOutput finds the lines "succeeded ID" in the output of a check, and keeps its end.
 type checkOutput struct {
-	evidence *pb.Evidence
-	text     []byte
-	line     []byte                   // the last one, until it is complete
-	reports  map[string]*effectReport // by id, for each effect of the evidence
-	invalid  string                   // the first line that begins with "succeeded" and names no such effect
+	evidence  *pb.Evidence
+	text      []byte
+	line      []byte                   // the last one, until it is complete
+	reports   map[string]*effectReport // by id, for each effect of the evidence
+	ambiguous string                   // the first line that begins with "succeeded" and names no such effect
 }
 
 // effectReport is what a check has printed about one effect.
 type effectReport struct {
 	succeeded bool
-	invalid   string // a line that has other text before "succeeded ID"
+	ambiguous string // a line that has other text before "succeeded ID"
 }
 
 func newCheckOutput(evidence *pb.Evidence) *checkOutput {
@@ -70,25 +70,25 @@ func (o *checkOutput) parseLine() {
 	case report != nil && at == 0:
 		report.succeeded = true
 	case report != nil:
-		report.invalid = line
+		report.ambiguous = line
 	case line == keyword || strings.HasPrefix(line, keyword+" "):
-		o.invalid = cmp.Or(o.invalid, line)
+		o.ambiguous = cmp.Or(o.ambiguous, line)
 	}
 }
 
 // decideOutcomes returns the outcome of each effect that has none: succeeded if the check has printed so,
-// else failed. It fails if an invalid line may have meant an effect that would count as failed.
+// else failed. It fails if an ambiguous line may have meant an effect that would count as failed.
 func (o *checkOutput) decideOutcomes() (found []lease.Resolution, err error) {
 	o.parseLine()
 	for _, reported := range o.evidence.GetEffects() {
 		e := reported.GetEffect()
 		report := o.reports[e.GetId()]
-		switch invalid := cmp.Or(report.invalid, o.invalid); {
+		switch ambiguous := cmp.Or(report.ambiguous, o.ambiguous); {
 		case !(lease.Evidence{Effect: effect.Effect{State: effect.State(e.GetState())}}).Unresolved():
 		case report.succeeded:
 			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Succeeded, Seen: "the check of the next job has found it"})
-		case invalid != "":
-			return nil, fmt.Errorf("the check printed the ambiguous line %.100q: remove it, or print `succeeded %s` on a line of its own if that effect has succeeded", invalid, e.GetId())
+		case ambiguous != "":
+			return nil, fmt.Errorf("the check printed the ambiguous line %.100q: remove it, or print `succeeded %s` on a line of its own if that effect has succeeded", ambiguous, e.GetId())
 		default:
 			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Failed, Seen: "the check of the next job has passed, and has not named it as succeeded"})
 		}
@@ -96,8 +96,8 @@ func (o *checkOutput) decideOutcomes() (found []lease.Resolution, err error) {
 	return found, nil
 }
 
-// summary returns the end of the output for the audit log, without the hold key.
-func (o *checkOutput) summary(holdKey string) string {
+// formatAuditReason returns the end of the output for the audit log, without the hold key.
+func (o *checkOutput) formatAuditReason(holdKey string) string {
 	const prefix, cut = "the check has passed: ", "..."
 	text := plaintext.Lines(strings.ReplaceAll(strings.TrimSpace(string(o.text)), holdKey, "***"))
 	if text == "" {
