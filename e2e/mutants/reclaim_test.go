@@ -13,6 +13,8 @@ func reclaimRules() []mutant {
 		{"a lost grant settles its predecessor", lostGrant, "l.Unsettled = false", "l.Unsettled = true", story("reclaim-after-its-predecessor")},
 		{"a lost grant consumes its reservation", lostGrant, "Reservation: reservationID}", `Reservation: ""}`, story("reclaim-consumes-its-reservation")},
 		{"a node repeats a lost release as clean", "sidecar/node/accounts.go", " || n.released.has[id]", "", story("reports-of-a-lost-release")},
+		{"a node accounts for a grant that it has not stored", "sidecar/node/accounts.go", " || n.unopened.has[id]", "", story("data-loss-ends-the-grant-of-a-finished-wait")},
+		{"a data loss ends no wait", "sidecar/node/losses.go", " || end == lease.HistoryWasCut", "", story("data-loss-ends-an-unused-grant")},
 		{"a call in flight ends no lost grant", "authority/internal/sweeper/reports.go", "if mayReclaim && ", "if false && ", story("reclaim-after-a-report")},
 		{"a lost grant replaces no later lease", lostGrant, "l.Epoch > held.Epoch || ", "", rules + " -run=TestALostGrantThatMustEnd"},
 		{"a late retry does not reclaim a lease that has ended", "authority/internal/coordinator/nodes/reclaim.go", "if len(known) > 0 {", "if len(known) < 0 {", inMemory + " -run=TestALostGrantIsReclaimed"},

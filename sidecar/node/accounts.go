@@ -16,7 +16,11 @@ type accounts struct {
 	owed      map[string]lease.Lease // from the last set: ended leases for which the authority expects an account
 	uncovered int                    // owed leases that the journal does not cover
 	inFlight  map[string]bool        // a message about the lease is in flight
-	released  recentReleases
+
+	// This process knows that these leases have left nothing, although they have no cover. A data loss can
+	// make the authority ask about them.
+	released recentLeases // released cleanly
+	unopened recentLeases // asked for, and given up before their gates opened
 }
 
 // startCover records that this journal covers a grant. It must precede the first effect.
@@ -24,6 +28,17 @@ func (n *accounts) startCover(h *hold) Cover {
 	c := Cover{Lease: h.lease, Scope: h.term.Scope, Epoch: h.term.Epoch, Journal: n.cfg.Journal, At: n.now.Wall}
 	n.covers[c.Lease] = c
 	return c
+}
+
+// coverUnopened notes that nothing has run under a lease, and nothing will.
+func (n *accounts) coverUnopened(id string) {
+	if n.isCovered(id) {
+		return
+	}
+	n.unopened.addLease(id)
+	if _, owed := n.owed[id]; owed {
+		n.sets.requestFetch() // the last set has counted it as uncovered
+	}
 }
 
 // hasSucceeded reports whether the holder of this grant has succeeded.
@@ -34,7 +49,7 @@ func (n *accounts) hasSucceeded(l *lease.Lease) bool {
 // isCovered reports whether the journal knows every effect of a lease.
 func (n *accounts) isCovered(id string) bool {
 	c, ok := n.covers[id]
-	return ok && c.Journal == n.cfg.Journal || n.released.has[id]
+	return ok && c.Journal == n.cfg.Journal || n.released.has[id] || n.unopened.has[id]
 }
 
 // areAllCovered reports whether the journal knows every effect of the leases that may be unsettled.

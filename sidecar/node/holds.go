@@ -60,6 +60,9 @@ func (n *holds) unassignLease(h *hold) {
 		n.timers.cancel(h, useTimeout)
 		n.delegations.onLeaseUnassigned(h.delegation)
 	}
+	if h.lease != "" && h.reliance == unused {
+		n.accounts.coverUnopened(h.lease)
+	}
 	h.grant = grant{}
 }
 

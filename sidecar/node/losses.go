@@ -101,7 +101,7 @@ func (n *losses) onLeaseEnded(h *hold, e *Ended) {
 func (n *losses) onUnusedGrantEnded(h *hold, e *Ended) {
 	n.claims.discardGrant(h)
 	n.queue.markDequeued(h.request)
-	if end := e.Lease.EndReason; end == lease.Moved || end == lease.Unconfirmed { // the response names the site, or why to wait
+	if end := e.Lease.EndReason; end == lease.Moved || end == lease.Unconfirmed || end == lease.HistoryWasCut { // the response names the site, or why to wait
 		n.requests.retryAfter(h.request, minRetryDelay)
 		return
 	}
