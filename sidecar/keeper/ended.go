@@ -15,14 +15,14 @@ type endedHolds struct {
 	bySlot    map[uint64]*node.EndedHold
 	byKey     map[string]*node.EndedHold
 	byCommand map[commandid.Key]*node.EndedHold
-	// unrecorded has the successes that the authority lacks, by lease. Their write may have failed.
-	unrecorded map[string]node.LeaseResult
+	// successes has the results with an ordinal, by lease. Their write may have failed.
+	successes map[string]node.LeaseResult
 }
 
 func newEndedHolds(stored []node.EndedHold) endedHolds {
 	x := endedHolds{
 		bySlot: map[uint64]*node.EndedHold{}, byKey: map[string]*node.EndedHold{}, byCommand: map[commandid.Key]*node.EndedHold{},
-		unrecorded: map[string]node.LeaseResult{},
+		successes: map[string]node.LeaseResult{},
 	}
 	for _, e := range stored {
 		x.add(&e)
@@ -47,13 +47,13 @@ func (x *endedHolds) add(e *node.EndedHold) {
 }
 
 // recordEnds keeps the holds that a step has ended. The write that deletes them stores their ends,
-// and their unrecorded successes again: the next process must not find an end without its success.
+// and their successes again: the next process must not find an end without its success.
 func (x *endedHolds) recordEnds(w *node.Work) {
 	x.trackSuccesses(w.Write.Changes)
 	for _, e := range w.Ended {
 		e.Number = x.next
 		x.add(&e)
-		w.Write.Changes = append(append(w.Write.Changes, e), x.unrecordedSuccesses(&e)...)
+		w.Write.Changes = append(append(w.Write.Changes, e), x.listSuccesses(&e)...)
 	}
 }
 
@@ -61,28 +61,28 @@ func (x *endedHolds) trackSuccesses(changes []node.Change) {
 	for _, change := range changes {
 		switch c := change.(type) {
 		case node.LeaseResult:
-			delete(x.unrecorded, c.Lease)
-			if c.Ordinal != 0 && c.RecordedIn == 0 {
-				x.unrecorded[c.Lease] = c
+			delete(x.successes, c.Lease)
+			if c.Ordinal != 0 {
+				x.successes[c.Lease] = c
 			}
 		case node.DeleteResult:
-			delete(x.unrecorded, string(c))
+			delete(x.successes, string(c))
 		}
 	}
 }
 
-// unrecordedSuccesses returns the changes that store what the release of e has reported.
-func (x *endedHolds) unrecordedSuccesses(e *node.EndedHold) (changes []node.Change) {
+// listSuccesses returns the changes that store what the release of e has reported.
+func (x *endedHolds) listSuccesses(e *node.EndedHold) (changes []node.Change) {
 	for _, t := range e.Terms {
-		if r, ok := x.unrecorded[t.Lease]; ok && e.Succeeded && t.State != ownership.Lost {
+		if r, ok := x.successes[t.Lease]; ok && e.Succeeded && t.State != ownership.Lost {
 			changes = append(changes, r)
 		}
 	}
 	return changes
 }
 
-// ReplayRelease returns the result of the release of a hold that has ended. It first stores a success that
-// the authority lacks. Errors: those of node.EndedHold.ReplayRelease, ErrSuccessNotStored, ErrStopped, ctx's.
+// ReplayRelease returns the result of the release of a hold that has ended. It first stores its success.
+// Errors: those of node.EndedHold.ReplayRelease, ErrSuccessNotStored, ErrStopped, ctx's.
 func (k *Keeper) ReplayRelease(ctx context.Context, ended *node.EndedHold, again node.Ending) (node.Notice, error) {
 	n, err := ended.ReplayRelease(again)
 	if err != nil {
@@ -90,7 +90,7 @@ func (k *Keeper) ReplayRelease(ctx context.Context, ended *node.EndedHold, again
 	}
 	written := make(result, 1)
 	err = k.runOnLoop(ctx, func() error {
-		k.disk.enqueueWrite(node.Write{Changes: k.ended.unrecordedSuccesses(ended), Sync: true}, new(written))
+		k.disk.enqueueWrite(node.Write{Changes: k.ended.listSuccesses(ended), Sync: true}, new(written))
 		return nil
 	})
 	if err != nil {

@@ -47,21 +47,17 @@ func (b *bench) hasStoredSuccess() bool {
 
 func TestFC38_ARetriedReleaseSucceedsOnlyWhenItsSuccessIsStored(t *testing.T) {
 	t.Parallel()
-	b := setup(t)
-	key, finish := b.releaseOnFullDisk()
-	require.ErrorIs(t, finish(lease.AlreadyEnded), keeper.ErrSuccessNotStored)
-	require.ErrorIs(t, b.retryRelease(key), keeper.ErrSuccessNotStored)
-	b.keeper.AllowWrites()
-	require.NoError(t, b.retryRelease(key))
-	require.True(t, b.hasStoredSuccess())
-}
-
-func TestFC38_ARetriedReleaseNeedsNoDiskIfTheAuthorityHasItsSuccess(t *testing.T) {
-	t.Parallel()
-	b := setup(t)
-	key, finish := b.releaseOnFullDisk()
-	require.NoError(t, finish(lease.Done))
-	require.NoError(t, b.retryRelease(key))
+	for _, code := range []lease.Code{lease.Done, lease.AlreadyEnded} {
+		t.Run(string(code), func(t *testing.T) {
+			b := setup(t)
+			key, finish := b.releaseOnFullDisk()
+			require.ErrorIs(t, finish(code), keeper.ErrSuccessNotStored)
+			require.ErrorIs(t, b.retryRelease(key), keeper.ErrSuccessNotStored)
+			b.keeper.AllowWrites()
+			require.NoError(t, b.retryRelease(key))
+			require.True(t, b.hasStoredSuccess())
+		})
+	}
 }
 
 // The next process replays the release from the stored end.

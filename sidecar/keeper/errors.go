@@ -25,5 +25,5 @@ var (
 // any more: it must not be sent.
 var ErrNotConfirmed = errors.New("the authority did not confirm the effect")
 
-// ErrSuccessNotStored says that a hold is released, and a crash would lose the success of its ordinal.
+// ErrSuccessNotStored says that a hold is released, and a crash can lose the success of its ordinal.
 var ErrSuccessNotStored = errors.New("the hold is released, but the success of its ordinal could not be stored")

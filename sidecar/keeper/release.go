@@ -17,7 +17,7 @@ import (
 // says so, and the reset continues without the caller. It also returns when the lease has expired,
 // which no authority has to confirm. Releasing a Lost hold forgets it. The first key of a request
 // for several scopes releases all. With NoWait it returns when the release is stored and being
-// sent. It returns ErrSuccessNotStored if the success of an ordinal is neither stored nor with the authority.
+// sent. It returns ErrSuccessNotStored if the success of an ordinal cannot be stored.
 func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
 	var notices chan node.Notice
 	written := make(result, 1)
@@ -36,7 +36,7 @@ func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) 
 	n, err := k.awaitReleased(ctx, notices, e)
 	switch {
 	case err != nil:
-	case n.Unconfirmed && awaitWrite() != nil:
+	case n.CarriesSuccess && awaitWrite() != nil:
 		err = newSuccessNotStoredError(awaitWrite())
 	case n.Cleaning: // the authority does not have the release yet
 		_ = awaitWrite() // a failed write is logged, and the reset goes on

@@ -432,24 +432,3 @@ func TestFC38_ASuccessThatIsNotStoredIsNotAcknowledged(t *testing.T) {
 		})
 	}
 }
-
-// TestFC38_OnlyATimelyReleaseReplacesTheStoredSuccess on a full disk.
-func TestFC38_OnlyATimelyReleaseReplacesTheStoredSuccess(t *testing.T) {
-	t.Parallel()
-	for code, want := range map[lease.Code]error{lease.Done: nil, lease.AlreadyEnded: keeper.ErrSuccessNotStored} {
-		t.Run(string(code), func(t *testing.T) {
-			b := setup(t)
-			r := b.request()
-			r.Ordinal = 42
-			key, _ := b.own(r)
-			b.keeper.FailWrites(errors.New("no space left on device"))
-			released := make(chan error, 1)
-			go func() {
-				_, err := b.keeper.Release(t.Context(), key, node.Ending{Succeeded: true})
-				released <- err
-			}()
-			b.link.next(releases).answer(lease.Answer{Code: code, Version: b.at()})
-			require.ErrorIs(t, <-released, want)
-		})
-	}
-}

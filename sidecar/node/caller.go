@@ -120,9 +120,9 @@ type Notice struct {
 	Offer bool // a grant waits for the caller's Claim
 	Keeps bool // the release asks for a keep, so its caller needs the response of the authority
 	Sent  bool // nothing acts under any of the holds, and their releases are on their way
-	// Unconfirmed says that the release carries the success of an ordinal which the authority does not have
-	// yet. That survives a crash only if the Write of the Release has succeeded.
-	Unconfirmed bool
+	// CarriesSuccess says that the release carries the success of an ordinal. The authority can lose that, so
+	// it is acknowledged only if the Write of the Release has succeeded.
+	CarriesSuccess bool
 }
 
 // Lost reports whether any of it was lost.

@@ -60,7 +60,7 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 		}
 		e.HandOnTo = "" // that is meant for the first scope
 		n.endHold(h, ownership.ReleasedByCaller)
-		if h.hasUnconfirmedSuccess() {
+		if h.carriesSuccess() {
 			n.syncSuccess(h)
 		}
 	}

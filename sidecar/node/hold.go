@@ -54,7 +54,6 @@ type endState struct {
 	endReason       lease.EndReason // that its release names
 	ending          Ending
 	sharerSucceeded bool   // a hold that has left its lease has succeeded
-	confirmed       bool   // its release has ended the lease
 	unfenced        bool   // the gate is known to have admitted no request under its lease
 	keeps           bool   // its release asks for a keep
 	noHandOnReason  string // why the scope was not handed on
@@ -69,10 +68,10 @@ func (h *hold) isRenewed() bool { return h.reliance == renewed }
 
 func (h *hold) isGranted() bool { return h.stage != asked && h.term.Lease != "" }
 
-// hasUnconfirmedSuccess reports whether only this node knows that the ordinal of h has succeeded. The
+// carriesSuccess reports whether the release of h says that its ordinal has succeeded. The
 // caller of a lost hold is told of the loss instead.
-func (h *hold) hasUnconfirmedSuccess() bool {
-	return h.ending.Succeeded && h.request.Ordinal != 0 && !h.confirmed && h.term.State != ownership.Lost
+func (h *hold) carriesSuccess() bool {
+	return h.ending.Succeeded && h.request.Ordinal != 0 && h.term.State != ownership.Lost
 }
 
 // matchesEpoch reports whether l, which has the id of its lease, is the same grant. After a restore

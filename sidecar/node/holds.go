@@ -153,7 +153,7 @@ func (n *holds) publishChanges() {
 
 func (n *holds) buildNotice(h *hold) Notice {
 	out := Notice{Term: n.currentTerm(h), Final: h.isFinal(), Offer: h.stage == offered, Sent: h.stage >= returning, Keeps: h.keeps}
-	out.Unconfirmed = slices.ContainsFunc(h.holdsForKey(), (*hold).hasUnconfirmedSuccess)
+	out.CarriesSuccess = slices.ContainsFunc(h.holdsForKey(), (*hold).carriesSuccess)
 	if h != h.request.holds[0] {
 		return out
 	}

@@ -157,12 +157,10 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 	delete(n.strays.leases, c.Lease)
 	n.delegations.handleReleaseReply(&c, r)
 	failed := r.Err != nil || !isDoneOrEnded(*a)
-	ended := r.Err == nil && a.Code == lease.Done // a late release records nothing
-	if ended {
+	if r.Err == nil && a.Code == lease.Done { // a late release records nothing
 		n.results.onReleased(c, r.To.Command.resetFailure(), a.Version.Generation)
 	}
 	if h != nil {
-		h.confirmed = ended
 		h.recordKeepResult(r)
 		n.finishRelease(h)
 	}

@@ -111,7 +111,7 @@ type leaseToken struct {
 func terms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
 
 func newsOf(n *node.Notice) news {
-	out := news{owned: true, given: n.Given(), unstored: n.Unconfirmed}
+	out := news{owned: true, given: n.Given(), unstored: n.CarriesSuccess}
 	out.add(&n.Term)
 	for i := range n.More {
 		out.add(&n.More[i])
