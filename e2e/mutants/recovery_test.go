@@ -27,6 +27,7 @@ func recoveryRules() []mutant {
 		{"no start waits for a replica that has ended", dir + "recovery/checkin.go", "row.ID != r.Ended && row.CheckIn != endedWithoutCheckIn", "row.ID != r.Ended", storyBreaks("failover-with-every-replica", "I9")},
 		{"a check-in counts on its own timeline only", dir + "recovery/checkin.go", "if in.Identity != r.Identity {", "if false {", storyBreaks("failover-during-a-recovery", "I11")},
 		{"a declaration does not outweigh a lost commit", dir + "recovery/checkin.go", "c.Lossless && !short", "c.Lossless && (short || !short)", storyBreaks("failover-declared-but-lossy", "I11")},
+		{"a data loss may hide a replica", dir + "recovery/membership.go", "if p.incomplete {", "if false {", storyBreaks("failover-loses-the-return-of-a-replica", "acknowledged")},
 		{"a declaration needs a member", dir + "membership.go", "err := e.registerReplica(ctx, e.incarnation(), storeclock.NoCause)", startAsRecovered, storyBreaks("failover-declared-without-a-member", "I11")},
 		{"lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", storyBreaks("failover-replays-grants", "I11")},
 		{"search: lost commits are written again", dir + "recovery/log.go", "e.number > stored && e.commit != nil", "e.number < 0", model + "FC51"},

@@ -203,6 +203,16 @@ func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) 
 			c.silence(c.start(nil))
 			return standby
 		}},
+		"the pause after a data loss has not ended": {prepare: func(c *cluster, first, _ *member) memory.Snapshot {
+			require.NoError(c.t, first.Cut(c.t.Context(), "restored"))
+			c.pass(2 * time.Second)
+			return c.db.Snapshot()
+		}},
+		"the pause after a data loss has ended": {recovered: true, prepare: func(c *cluster, first, _ *member) memory.Snapshot {
+			require.NoError(c.t, first.Cut(c.t.Context(), "restored"))
+			c.pass(2 * maxTTL)
+			return c.db.Snapshot()
+		}},
 		"the database was away for long": {prepare: func(c *cluster, _, _ *member) memory.Snapshot {
 			c.clock.Advance(maxTTL)
 			return c.db.Snapshot()

@@ -210,6 +210,15 @@ func (m *membership) wasSealedBefore(at boottime.Instant) bool {
 	return m.sealedAt != 0 && m.sealedAt.Before(at)
 }
 
+// markPeersIncomplete makes every failover a data loss, until forgetPeers.
+func (m *membership) markPeersIncomplete() {
+	if m != nil {
+		m.mu.Lock()
+		defer m.mu.Unlock()
+		m.peers.MarkIncomplete()
+	}
+}
+
 // forgetPeers keeps this replica from completing a recovery until it has read the roster again. Call it
 // before the end of a pause is stored: a replica that has admitted itself under that pause is unknown so far.
 func (m *membership) forgetPeers() {

@@ -84,6 +84,9 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 		e.opts.Log.Error("the database has lost data: leases drain, and scopes with the policy reconcile close",
 			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes))
 		e.recordShortLoss(st.Now, earlierLossOpen)
+		if st.ReclaimsIn != st.Generation { // every lease ends, so another data loss kills no job
+			e.members.markPeersIncomplete()
+		}
 	}
 	return st, err
 }

@@ -36,8 +36,9 @@ const retiredKept = time.Hour
 
 // Peers is what a replica has seen of the roster in its own history. The zero value has seen nothing.
 type Peers struct {
-	rows    map[string]peer
-	askedAt boottime.Instant // for the last roster
+	rows       map[string]peer
+	askedAt    boottime.Instant // for the last roster
+	incomplete bool             // see MarkIncomplete
 }
 
 type peer struct {
@@ -69,6 +70,10 @@ func (p *Peers) Observe(c Config, r store.Roster, asked boottime.Instant) {
 	}
 	p.rows, p.askedAt = rows, asked
 }
+
+// MarkIncomplete says that replicas may serve which no roster has shown: a data loss has removed their rows,
+// and they admit themselves under its pause. They grant nothing, but they can store a freeze.
+func (p *Peers) MarkIncomplete() { p.incomplete = true }
 
 func (p *Peers) isSilent(c Config, id string) bool {
 	return p.askedAt.Sub(p.rows[id].renewedAt) >= c.Live
@@ -122,6 +127,9 @@ func HasAllCommits(c Config, r store.Roster) bool {
 // describeUnknownServer says why a replica that no recovery waits for may have served in the lost part
 // of the history, or returns "". r is the roster of the new timeline.
 func (p *Peers) describeUnknownServer(c Config, r store.Roster, now boottime.Instant) string {
+	if p.incomplete {
+		return "the pause after the last data loss has not ended"
+	}
 	if away := now.Sub(p.askedAt); away > c.maxAbsence() {
 		return fmt.Sprintf("replica %s has not reached the database for %s, which is longer than %s", c.Replica, away.Round(time.Second), c.maxAbsence())
 	}
