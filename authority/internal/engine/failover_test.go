@@ -203,16 +203,6 @@ func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) 
 			c.silence(c.start(nil))
 			return standby
 		}},
-		"the pause after a data loss has not ended": {prepare: func(c *cluster, first, _ *member) memory.Snapshot {
-			require.NoError(c.t, first.Cut(c.t.Context(), "restored"))
-			c.pass(2 * time.Second)
-			return c.db.Snapshot()
-		}},
-		"the pause after a data loss has ended": {recovered: true, prepare: func(c *cluster, first, _ *member) memory.Snapshot {
-			require.NoError(c.t, first.Cut(c.t.Context(), "restored"))
-			c.pass(2 * maxTTL)
-			return c.db.Snapshot()
-		}},
 		"the database was away for long": {prepare: func(c *cluster, _, _ *member) memory.Snapshot {
 			c.clock.Advance(maxTTL)
 			return c.db.Snapshot()
@@ -257,6 +247,20 @@ func TestFC51_AFailoverIsADataLossUnlessTheReplicasKnowEverything(t *testing.T) 
 			require.Equal(t, !tc.recovered, c.failOver(tc.prepare(c, first, second)))
 			serving := c.sweeping[0].Engine
 			require.Equal(t, tc.recovered, acquire(t, serving, register(t, serving, "node-c"), environment(t, "prod")).Code == lease.Acquired)
+		})
+	}
+}
+
+func TestFC51_AFailoverIsRecoveredOnlyAfterThePauseOfTheLastDataLoss(t *testing.T) {
+	for after, recovered := range map[time.Duration]bool{2 * time.Second: false, 2 * maxTTL: true} {
+		t.Run(after.String(), func(t *testing.T) {
+			c := newCluster(t)
+			first, _, _, _ := c.pair()
+			require.NoError(t, first.Cut(t.Context(), "restored"))
+			lostAt := first.History().LostAt
+			c.pass(after)
+			c.failOver(c.db.Snapshot())
+			require.Equal(t, recovered, first.History().LostAt.Equal(lostAt))
 		})
 	}
 }
