@@ -88,18 +88,35 @@ func (k *Keeper) ReplayRelease(ctx context.Context, ended *node.EndedHold, again
 	if err != nil {
 		return n, err
 	}
-	written := make(result, 1)
+	var writes []result
 	err = k.runOnLoop(ctx, func() error {
-		k.disk.enqueueWrite(node.Write{Changes: k.ended.listSuccesses(ended), Sync: true}, new(written))
+		writes = k.storeSuccessAgain(ended, n.More)
 		return nil
 	})
 	if err != nil {
 		return n, err
 	}
-	if err := k.awaitResult(ctx, written); err != nil {
-		return n, newSuccessNotStoredError(err)
+	for _, written := range writes {
+		if err := k.awaitResult(ctx, written); err != nil {
+			return n, newSuccessNotStoredError(err)
+		}
 	}
 	return n, nil
+}
+
+// storeSuccessAgain writes the success of an ended hold, and of the others of its request. One that is still
+// being released may have no result yet, so its release is repeated.
+func (k *Keeper) storeSuccessAgain(ended *node.EndedHold, others []ownership.Term) (writes []result) {
+	for _, t := range others {
+		if n, known := k.core.Notice(t.Key); known && n.CarriesSuccess {
+			k.stored = make(result, 1)
+			writes = append(writes, k.stored)
+			k.stepNode(node.Release{Hold: t.Key})
+		}
+	}
+	written := make(result, 1)
+	k.disk.enqueueWrite(node.Write{Changes: k.ended.listSuccesses(ended), Sync: true}, new(written))
+	return append(writes, written)
 }
 
 // findEndedRequest returns the ended request that r is a retry of, unless the node still knows it.

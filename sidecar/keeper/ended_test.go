@@ -2,6 +2,7 @@ package keeper_test
 
 import (
 	"errors"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -58,6 +59,28 @@ func TestFC38_ARetriedReleaseSucceedsOnlyWhenItsSuccessIsStored(t *testing.T) {
 			require.True(t, b.hasStoredSuccess())
 		})
 	}
+}
+
+func TestFC38_ARetriedReleaseStoresTheSuccessOfAScopeThatStillDrains(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	r := b.both()
+	r.Ordinal = 42
+	notices, key, _ := b.grantedBoth(r)
+	b.claim()
+	b.claim()
+	owned := b.heard(notices, func(n node.Notice) bool { return n.State == ownership.Owned })
+	defer b.admitted(owned.More[0].Key).Done()
+	b.keeper.FailWrites(errors.New("no space left on device"))
+	go func() { _, _ = b.keeper.Release(t.Context(), key, succeeded) }()
+	b.done(b.link.next(releases))
+	b.eventually(func() bool { _, err := b.keeper.FindEnded(t.Context(), key, r.UID); return err == nil }, "the first hold has not ended")
+	require.ErrorIs(t, b.retryRelease(key), keeper.ErrSuccessNotStored)
+	b.keeper.AllowWrites()
+	require.NoError(t, b.retryRelease(key))
+	stored, err := b.cache.Load()
+	require.NoError(t, err)
+	require.True(t, slices.ContainsFunc(stored.Holds, func(h node.HoldRecord) bool { return h.Scope == database(t) && h.Succeeded }))
 }
 
 // The next process replays the release from the stored end.
