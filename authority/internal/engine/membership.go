@@ -210,12 +210,11 @@ func (m *membership) wasSealedBefore(at boottime.Instant) bool {
 	return m.sealedAt != 0 && m.sealedAt.Before(at)
 }
 
-// markPeersIncomplete makes every failover a data loss, until forgetPeers.
-func (m *membership) markPeersIncomplete() {
+func (m *membership) recordDataLoss(at boottime.Instant) {
 	if m != nil {
 		m.mu.Lock()
 		defer m.mu.Unlock()
-		m.peers.MarkIncomplete()
+		m.peers.RecordDataLoss(at)
 	}
 }
 

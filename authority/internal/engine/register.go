@@ -84,9 +84,6 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 		e.opts.Log.Error("the database has lost data: leases drain, and scopes with the policy reconcile close",
 			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes))
 		e.recordShortLoss(st.Now, earlierLossOpen)
-		if st.ReclaimsIn != st.Generation { // every lease ends, so another data loss kills no job
-			e.members.markPeersIncomplete()
-		}
 	}
 	return st, err
 }
@@ -110,6 +107,9 @@ func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cau
 	}
 	if cause == storeclock.DataLoss {
 		e.metrics.dataLosses.Inc()
+	}
+	if st.Cut && st.ReclaimsIn != st.Generation { // every lease ends, so another data loss kills no job
+		e.members.recordDataLoss(asked)
 	}
 	e.members.beginGeneration(st.Generation)
 	e.applyReplicaStatus(st, asked, cause)

@@ -36,9 +36,9 @@ const retiredKept = time.Hour
 
 // Peers is what a replica has seen of the roster in its own history. The zero value has seen nothing.
 type Peers struct {
-	rows       map[string]peer
-	askedAt    boottime.Instant // for the last roster
-	incomplete bool             // see MarkIncomplete
+	rows    map[string]peer
+	askedAt boottime.Instant // for the last roster
+	lostAt  boottime.Instant // of RecordDataLoss; 0: none
 }
 
 type peer struct {
@@ -71,9 +71,9 @@ func (p *Peers) Observe(c Config, r store.Roster, asked boottime.Instant) {
 	p.rows, p.askedAt = rows, asked
 }
 
-// MarkIncomplete says that replicas may serve which no roster has shown: a data loss has removed their rows,
+// RecordDataLoss notes that replicas may serve which no roster has shown: a data loss has removed their rows,
 // and they admit themselves under its pause. They grant nothing, but they can store a freeze.
-func (p *Peers) MarkIncomplete() { p.incomplete = true }
+func (p *Peers) RecordDataLoss(at boottime.Instant) { p.lostAt = at }
 
 func (p *Peers) isSilent(c Config, id string) bool {
 	return p.askedAt.Sub(p.rows[id].renewedAt) >= c.Live
@@ -127,7 +127,7 @@ func HasAllCommits(c Config, r store.Roster) bool {
 // describeUnknownServer says why a replica that no recovery waits for may have served in the lost part
 // of the history, or returns "". r is the roster of the new timeline.
 func (p *Peers) describeUnknownServer(c Config, r store.Roster, now boottime.Instant) string {
-	if p.incomplete {
+	if p.lostAt != 0 && now.Sub(p.lostAt) < c.maxAbsence() { // so nothing has been granted since
 		return "the pause after the last data loss has not ended"
 	}
 	if away := now.Sub(p.askedAt); away > c.maxAbsence() {
