@@ -97,7 +97,7 @@ func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) 
 		}
 	}
 	for _, l := range held {
-		if l.Lineage != "" && g.remaining[l.Lineage] > 0 {
+		if l.Lineage != "" && g.remaining[l.Lineage] > 0 && l.EndReason != lease.HistoryWasCut { // that ends without a release
 			g.holds = append(g.holds, l)
 			g.held[l.Scope] += l.Units()
 			g.byScope[l.Scope] = append(g.byScope[l.Scope], l)

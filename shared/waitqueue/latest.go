@@ -27,7 +27,7 @@ func Latest(w Waiter, waiting []Waiter, aging time.Duration) Replacement {
 		return out
 	}
 	for _, other := range sortedByQueueOrder(waiting) {
-		switch older := w.isOlderThan(other); {
+		switch older := w.IsOlderThan(other); {
 		case !w.isSameWork(other):
 		case older && other.Replaceable && w.canBeReplaced():
 			return Replacement{Waiter: w, Newer: &other}
@@ -68,10 +68,10 @@ func (w Waiter) isSameWork(other Waiter) bool {
 	return len(w.Asks) == len(theirs) && !slices.ContainsFunc(w.Asks, func(a Ask) bool { return !slices.Contains(theirs, a.Scope) })
 }
 
-// isOlderThan reports whether w, which arrives now, is older than a request that waits. Ordinals
+// IsOlderThan reports whether w, which arrives now, is older than a request that waits. Ordinals
 // decide where both have one. Without them only a request that is sent again can be older, and
 // never older than its own former attempt.
-func (w Waiter) isOlderThan(other Waiter) bool {
+func (w Waiter) IsOlderThan(other Waiter) bool {
 	if w.Ordinal != 0 && other.Ordinal != 0 {
 		return w.Ordinal < other.Ordinal
 	}

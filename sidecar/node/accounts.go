@@ -32,13 +32,10 @@ func (n *accounts) startCover(h *hold) Cover {
 
 // coverUnopened notes that nothing has run under a lease, and nothing will.
 func (n *accounts) coverUnopened(id string) {
-	if n.isCovered(id) {
-		return
-	}
-	n.unopened.addLease(id)
-	if _, owed := n.owed[id]; owed {
+	if _, owed := n.owed[id]; owed && !n.isCovered(id) {
 		n.sets.requestFetch() // the last set has counted it as uncovered
 	}
+	n.unopened.addLease(id)
 }
 
 // hasSucceeded reports whether the holder of this grant has succeeded.

@@ -10,6 +10,9 @@ type recentLeases struct {
 }
 
 func (r *recentLeases) addLease(id string) {
+	if r.has[id] {
+		return
+	}
 	if r.has == nil {
 		r.has = map[string]bool{}
 	}

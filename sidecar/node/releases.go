@@ -26,6 +26,7 @@ func (n *releases) startRelease(h *hold, shown ownership.State, why ownership.Re
 	case h.stage.isUnopened():
 		h.activity = finished // it never began
 		n.claims.stopClaiming(h)
+		n.accounts.coverUnopened(h.lease)
 		fallthrough
 	default:
 		h.setStage(silencing)

@@ -65,6 +65,9 @@ func (s *txState) listReplaceableWaiters(f lease.Facts, w waitqueue.Waiter) ([]w
 		if isOlderThanOrdinal(w, other.Ordinal) {
 			return nil, outdatedRefusal(w, other.Holder, other.Ordinal, "waiting")
 		}
+		if other.Mode == lease.ModeCancelPrevious && w.Supersedable && w.IsOlderThan(other) {
+			return nil, new(replacedByNewerRefusal(w, other))
+		}
 	}
 	if len(s.missingLocks) > 0 {
 		return nil, &lease.Answer{Code: lease.Busy} // never sent: the transaction runs again with more locks
@@ -116,6 +119,9 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.lookupSession(l.Session)
 				if f.IsInGrace(s.policyOf(a.Scope), l, v) { // it ends without its holder
+					continue
+				}
+				if l.EndReason == lease.HistoryWasCut && l.Holder == w.Holder { // the job has given it up, and asks again
 					continue
 				}
 				return &lease.Answer{
