@@ -250,9 +250,13 @@ func (w *world) awaitRestoreMarkers(ctx context.Context, after time.Time) error 
 	return nil
 }
 
-// queryValue reads one value from the primary, past the pooler.
-func (d *database) queryValue(ctx context.Context, query string, into any) error {
-	conn, err := pgx.Connect(ctx, d.primary.URL(d.name))
+// queryValue reads one value from the primary, past the pooler. It waits for a server that recovers from a crash.
+func (d *database) queryValue(ctx context.Context, query string, into any) (err error) {
+	var conn *pgx.Conn
+	poll.Until(time.Minute, 50*time.Millisecond, func() bool {
+		conn, err = pgx.Connect(ctx, d.primary.URL(d.name))
+		return err == nil || ctx.Err() != nil
+	})
 	if err != nil {
 		return err
 	}
