@@ -178,7 +178,7 @@ func (s *txState) isAnyLockedScopeBusy(f lease.Facts, w waitqueue.Waiter) bool {
 }
 
 // waitEndReason returns why the wait of w has ended without a grant: its session has ended, or it
-// has timed out. Nothing times out during an expiry pause (FC-01).
+// has timed out. Nothing times out during an expiry pause (FC-01), unless its node cannot come back.
 func (s *txState) waitEndReason(f lease.Facts, w waitqueue.Waiter) (lease.Reason, string) {
 	v, ok := s.lookupSession(w.Session)
 	switch {
@@ -186,6 +186,8 @@ func (s *txState) waitEndReason(f lease.Facts, w waitqueue.Waiter) (lease.Reason
 		return lease.SessionEnded, "its session has ended"
 	case f.Gone(v):
 		return lease.SessionExpired, "its session expired while it waited"
+	case v.TTL > f.MaxTTL && !f.Alive(v):
+		return lease.SessionExpired, fmt.Sprintf("its session expired, and cannot register again with a ttl above max_ttl %s", f.MaxTTL)
 	case !s.queues.newRequests[w.ID] && f.Passed(v, w.WaitUntil):
 		return lease.WaitOver, fmt.Sprintf("not granted within %s", w.WaitUntil.Sub(w.EnqueuedAt))
 	}
