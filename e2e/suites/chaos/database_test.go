@@ -251,11 +251,11 @@ func (w *world) awaitRestoreMarkers(ctx context.Context, after time.Time) error 
 }
 
 // queryValue reads one value from the primary, past the pooler. It waits for a server that recovers from a crash.
-func (d *database) queryValue(ctx context.Context, query string, into any) (err error) {
+func (d *database) queryValue(ctx context.Context, query string, into any) error {
 	var conn *pgx.Conn
-	poll.Until(time.Minute, 50*time.Millisecond, func() bool {
+	err := again(ctx, func(ctx context.Context) (err error) {
 		conn, err = pgx.Connect(ctx, d.primary.URL(d.name))
-		return err == nil || ctx.Err() != nil
+		return err
 	})
 	if err != nil {
 		return err

@@ -163,7 +163,7 @@ func locked(l sync.Locker, f func() error) error {
 	return f()
 }
 
-// again starts a process as a service manager does: it may need what another
+// again retries the start of a process or a connection: it may need what another
 // fault has taken away just now.
 func again(ctx context.Context, start func(context.Context) error) error {
 	var err error
