@@ -137,8 +137,8 @@ lint-action: $(JSTOOLS)/node_modules ## The part of `make lint` for the GitHub A
 	$(JSTOOLS)/node_modules/.bin/tsc --project $(JSTOOLS)
 	$(JSTOOLS)/node_modules/.bin/oxlint --deny-warnings --deny correctness --deny suspicious deploy/github-action
 
-# The newest release. It has every exported name of those before it.
-RELEASE := d0140f9
+# The commit of the newest release. It has every exported name of those before it.
+RELEASE = $(shell awk '/^[0-9]/ && NF == 2 {commit = $$2} END {print commit}' shared/buildinfo/releases.txt)
 .PHONY: api-check
 api-check: ## Fail if a program that imports the packages of a release would no longer compile
 	@git cat-file -e $(RELEASE)^{commit} || { echo "this clone lacks the release $(RELEASE). Run: git fetch --unshallow"; exit 1; }
