@@ -86,6 +86,11 @@ func (f Facts) hasDrained(p Policy, l Lease, s Session) bool {
 	return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)
 }
 
+// ActionBlockedByLease is the audit action of a scope that the end of a lease has blocked. Its line
+// names the lease, and follows the line of that end in the same transaction. It is not "scope-blocked",
+// because a replica of 0.3 would then send the webhook event for both lines.
+const ActionBlockedByLease = "scope-blocked-by-lease"
+
 type endDetails struct {
 	by, detail string
 	leftBehind string // human-readable
@@ -110,13 +115,14 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		s.SetVersion++
 		ch.Sessions = []Session{s}
 	}
+	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(why), l, how.detail)}
 	if l.Unsettled && c.Scope.State == Open {
 		rec := c.Scope
 		rec.State = Blocked
 		rec.Reason = blockedScopeReason(l, how.leftBehind)
 		ch.Scope = &rec
+		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, ActionBlockedByLease, l, rec.Reason))
 	}
-	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(why), l, how.detail)}
 	if l.IsDelegation() {
 		return addDelegationEnd(ch, c, l)
 	}

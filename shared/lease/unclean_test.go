@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -44,6 +45,10 @@ func TestI6_UncleanEndsCloseTheScopeWhereThePolicySaysSo(t *testing.T) {
 				b.beats("b", 0)
 				blocked := tc.blocked && onEnd == lease.ReconcileAfter || tc.dirty && onEnd == lease.CleanAfter
 				require.Equal(t, blocked, b.c.Scope.State == lease.Blocked, string(onEnd))
+				hasLine := slices.ContainsFunc(b.audit, func(a lease.Audit) bool {
+					return a.Action == lease.ActionBlockedByLease && a.Lease == "L1"
+				})
+				require.Equal(t, blocked, hasLine, string(onEnd))
 				want := lease.Acquired
 				if blocked {
 					want = lease.Rejected
@@ -179,7 +184,8 @@ func TestFC27_EveryEndByOthersIsAuditedWithWhoAndWhy(t *testing.T) {
 		require.NotEmpty(t, a.Reason)
 		require.False(t, a.At.IsZero())
 	}
-	require.Equal(t, []string{"force-released", "lease-draining", "lease-force-released", "reopen-unreconciled", "session-replaced"}, actions)
+	want := []string{"force-released", "lease-draining", "lease-force-released", "scope-blocked-by-lease", "reopen-unreconciled", "session-replaced"}
+	require.Equal(t, want, actions)
 	require.Equal(t, e, b.audit[0].Epoch)
 	require.Equal(t, "person:op2", b.ended["L1"].EndedBy)
 	require.Equal(t, "stuck since noon", b.ended["L1"].EndDetail)
