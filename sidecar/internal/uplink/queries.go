@@ -8,6 +8,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -32,7 +33,7 @@ func (u *Uplink) sendQuery(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, e
 // Confirm implements keeper.Link.
 func (u *Uplink) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Confirm{Confirm: &pb.Confirm{
-		Session: c.Session, Nonce: c.Nonce, Lease: toRef(c.Lease), Effect: wire.ToEffect(c.Effect, u.cfg.Node),
+		Session: c.Session, Nonce: c.Nonce, Lease: codec.ToRef(c.Lease), Effect: wire.ToEffect(c.Effect, u.cfg.Node),
 	}}})
 	if err != nil {
 		return lease.Answer{}, fmt.Errorf("ask for a confirmation: %w", err)

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -134,7 +135,7 @@ func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, e
 // Do implements keeper.Link: it sends the command on every new stream, and
 // after every fault, until it is decided.
 func (u *Uplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, error) {
-	command, err := u.toCommand(cmd)
+	command, err := codec.ToCommand(cmd, u.cfg.Node)
 	if err != nil {
 		return lease.Answer{}, err
 	}
@@ -143,7 +144,7 @@ func (u *Uplink) Do(ctx context.Context, cmd node.Command) (lease.Answer, error)
 
 // Send implements keeper.Pipeline. Only the first attempt keeps its order.
 func (u *Uplink) Send(ctx context.Context, cmd node.Command, done func(lease.Answer, error)) {
-	command, err := u.toCommand(cmd)
+	command, err := codec.ToCommand(cmd, u.cfg.Node)
 	if err != nil {
 		go done(lease.Answer{}, err)
 		return

@@ -6,6 +6,8 @@
 //
 // # Guarantees
 //
+//   - A command and its response pass the encoders and decoders of the real sidecar and authority,
+//     which drop no field unnoticed (TestCommand_KeepsEveryFieldOnTheWire, TestAnswer_KeepsEveryFieldOnTheWire).
 //   - Leases and responses lose the fields that the wire does not carry
 //     (TestAWaiterIsNudgedAndFindsItsGrantInTheSet).
 //   - A connection speaks only for the session that was registered on it

@@ -2,10 +2,13 @@ package nodetest
 
 import (
 	"context"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -14,8 +17,15 @@ func (c *Conn) Confirm(ctx context.Context, q node.Confirmation) (lease.Answer, 
 	if err := c.checkSession(q.Session, q.Nonce); err != nil {
 		return lease.Answer{}, err
 	}
-	a, err := c.replica.Nodes.Confirm(ctx, c.caller, toRef(inmemory.Request{Session: q.Session, Nonce: q.Nonce}, q.Lease), q.Effect)
-	return roundTripAnswer(a, false, err)
+	ref := inmemory.Ref{
+		Request: inmemory.Request{Session: q.Session, Nonce: q.Nonce},
+		Scope:   q.Lease.Scope.String(), Lease: q.Lease.Lease, Epoch: epoch.Epoch(q.Lease.Epoch),
+	}
+	a, err := c.replica.Nodes.Confirm(ctx, c.caller, ref, q.Effect)
+	if err != nil {
+		return lease.Answer{}, toNodeError(err)
+	}
+	return wire.FromAnswer(wire.ToAnswer(a, false, time.Time{})) // it loses what the wire does not carry
 }
 
 // Waiting returns the queue position of a request.

@@ -62,3 +62,10 @@ func toQueuePosition(p inmemory.Place) node.Standing {
 	}
 	return out
 }
+
+func mapSlice[V, T any](all []V, f func(V) T) (out []T) {
+	for _, v := range all {
+		out = append(out, f(v))
+	}
+	return out
+}

@@ -1,9 +1,11 @@
-package uplink
+package codec
 
 import (
 	"cmp"
+	"fmt"
 	"time"
 
+	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -12,9 +14,27 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// toCommand rejects a command without a known action. Sent as anything else, it would make a change
+// EncodeCommand returns a command of the node nodeName as the wire carries it.
+func EncodeCommand(c node.Command, nodeName string) ([]byte, error) {
+	m, err := ToCommand(c, nodeName)
+	if err != nil {
+		return nil, err
+	}
+	return proto.Marshal(m)
+}
+
+// DecodeAnswer reads the response to a command.
+func DecodeAnswer(encoded []byte) (lease.Answer, error) {
+	var m pb.Answer
+	if err := proto.Unmarshal(encoded, &m); err != nil {
+		return lease.Answer{}, fmt.Errorf("decode response: %w", err)
+	}
+	return wire.FromAnswer(&m)
+}
+
+// ToCommand rejects a command without a known action. Sent as anything else, it would make a change
 // that nobody has requested.
-func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
+func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 	out := &pb.Command{CommandId: c.ID, Session: c.Session, Nonce: c.Nonce}
 	switch {
 	case c.Acquire != nil:
@@ -22,32 +42,32 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 	case c.Cancel != nil:
 		out.Action = &pb.Command_Cancel{Cancel: toCancel(*c.Cancel)}
 	case c.Claim != nil:
-		out.Action = &pb.Command_Claim{Claim: toRef(*c.Claim)}
+		out.Action = &pb.Command_Claim{Claim: ToRef(*c.Claim)}
 	case c.Reclaim != nil && c.Reclaim.Lost != nil:
 		out.Action = &pb.Command_ReclaimLostGrant{ReclaimLostGrant: toLostGrant(c.Reclaim.Lost)}
 	case c.Reclaim != nil:
-		out.Action = &pb.Command_Reclaim{Reclaim: toRef(c.Reclaim.LeaseRef)}
+		out.Action = &pb.Command_Reclaim{Reclaim: ToRef(c.Reclaim.LeaseRef)}
 	case c.Release != nil:
-		out.Action = &pb.Command_Release{Release: u.toRelease(*c.Release)}
+		out.Action = &pb.Command_Release{Release: toRelease(*c.Release, nodeName)}
 	case c.Cleaned != nil:
-		out.Action = &pb.Command_Cleaned{Cleaned: &pb.Cleaned{Release: u.toRelease(c.Cleaned.ReleaseCommand), Failed: c.Cleaned.Failed}}
+		out.Action = &pb.Command_Cleaned{Cleaned: &pb.Cleaned{Release: toRelease(c.Cleaned.ReleaseCommand, nodeName), Failed: c.Cleaned.Failed}}
 	case c.Account != nil:
 		out.Action = &pb.Command_Account{Account: &pb.Account{
-			Lease: toRef(c.Account.LeaseRef), UnknownEffects: int32(c.Account.Unknown), Left: wire.ToEffects(c.Account.Left, u.cfg.Node),
+			Lease: ToRef(c.Account.LeaseRef), UnknownEffects: int32(c.Account.Unknown), Left: wire.ToEffects(c.Account.Left, nodeName),
 		}}
 	case c.Result != nil:
-		out.Action = &pb.Command_Result{Result: &pb.LeaseResult{Lease: toRef(c.Result.LeaseRef), Ordinal: c.Result.Ordinal, ResetFailed: c.Result.ResetFailed}}
+		out.Action = &pb.Command_Result{Result: &pb.LeaseResult{Lease: ToRef(c.Result.LeaseRef), Ordinal: c.Result.Ordinal, ResetFailed: c.Result.ResetFailed}}
 	case c.Resolve != nil:
 		out.Action = &pb.Command_Resolve{Resolve: &pb.Resolve{
-			Lease: toRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
+			Lease: ToRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
 			Reopen: c.Resolve.Reopen, Seen: c.Resolve.Seen,
 		}}
 	case c.GiveBack != nil:
 		out.Action = &pb.Command_GiveBack{GiveBack: &pb.GiveBack{Scope: c.GiveBack.Scope.String(), Lineage: c.GiveBack.Lineage}}
 	case c.Drain != nil:
-		out.Action = &pb.Command_DrainDevice{DrainDevice: &pb.DrainDevice{Lease: toRef(c.Drain.LeaseRef), Reason: c.Drain.Reason}}
+		out.Action = &pb.Command_DrainDevice{DrainDevice: &pb.DrainDevice{Lease: ToRef(c.Drain.LeaseRef), Reason: c.Drain.Reason}}
 	case c.Convert != nil:
-		out.Action = &pb.Command_ConvertUse{ConvertUse: &pb.ConvertUse{Delegation: toRef(c.Convert.LeaseRef), Use: wire.ToUse(c.Convert.Use)}}
+		out.Action = &pb.Command_ConvertUse{ConvertUse: &pb.ConvertUse{Delegation: ToRef(c.Convert.LeaseRef), Use: wire.ToUse(c.Convert.Use)}}
 	case c.Report != nil:
 		out.Action = &pb.Command_ReportUses{ReportUses: toReportUses(c.Report.Uses)}
 	case c.Close:
@@ -58,10 +78,10 @@ func (u *Uplink) toCommand(c node.Command) (*pb.Command, error) {
 	return out, nil
 }
 
-func (u *Uplink) toRelease(r node.ReleaseCommand) *pb.Release {
+func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 	return &pb.Release{
-		Lease: toRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
-		Left: wire.ToEffects(r.Left, u.cfg.Node), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
+		Lease: ToRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
+		Left: wire.ToEffects(r.Left, nodeName), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
 		KeepFor: optionalDuration(r.KeepFor), Unfenced: r.Unfenced, Delegation: r.Delegation.LeaseID, DelegatedUses: uint32(r.Delegation.Uses),
 	}
 }
@@ -113,7 +133,8 @@ func toCancel(c node.CancelCommand) *pb.Cancel {
 	return out
 }
 
-func toRef(r node.LeaseRef) *pb.LeaseRef {
+// ToRef converts the name of a lease.
+func ToRef(r node.LeaseRef) *pb.LeaseRef {
 	return &pb.LeaseRef{Scope: r.Scope.String(), Lease: r.Lease, Epoch: r.Epoch}
 }
 

@@ -1,0 +1,152 @@
+package nodetest_test
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/proto"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+// unsentFields are the fields that the wire drops on purpose, by a part of their path.
+func unsentFields() map[string]string {
+	return map[string]string{
+		".Trace.":                      "the sidecar passes it on beside the command",
+		".Ending.NoWait.":              "it only tells the node when to send",
+		".Account.Quiescence.Partial.": "a node with a partial journal gives no account",
+		".Reclaim.LeaseRef.":           "a lost grant names itself",
+		".Left.Refused.":               "an effect with an unknown outcome was not refused",
+		".Left.Observed.":              "nobody has observed an unknown outcome",
+		".Left.Declared.":              "only the journal reads it",
+		".Left.Repeats.":               "only the journal reads it",
+
+		".Answer.Session.":       "only a registration has one, and that has its own message",
+		".Answer.Reservation.":   "only operators read it",
+		".Answer.Taken.":         "only operators read it",
+		".Answer.Lease.Ordinal.": "the node knows it from its request",
+		".Answer.More.Ordinal.":  "the node knows it from its request",
+	}
+}
+
+// renamedFields have another name in the authority, by the end of their path.
+func renamedFields() map[string]string {
+	return map[string]string{
+		".Command.ID.": "CommandID", ".Acquire.Request.": "ID", ".Cancel.Request.": "ID", ".Ask.Labels.": "Any",
+	}
+}
+
+func TestCommand_KeepsEveryFieldOnTheWire(t *testing.T) {
+	for field := range reflect.TypeFor[node.Command]().Fields() {
+		if field.Type.Kind() != reflect.Pointer && field.Name != "Close" {
+			continue
+		}
+		t.Run(field.Name, func(t *testing.T) {
+			requireFieldsArrive(t, func(f *filler) (any, any) {
+				cmd := fillCommand(f, field.Name)
+				return cmd, sendCommand(t, cmd)
+			})
+		})
+	}
+}
+
+func TestCommand_KeepsTheLeaseOfAPlainReclaim(t *testing.T) {
+	cmd := fillCommand(&filler{}, "Reclaim")
+	cmd.Reclaim.Lost = nil
+	got := listLeaves(sendCommand(t, cmd))
+	for _, sent := range listLeaves(cmd.Reclaim.LeaseRef) {
+		require.True(t, slices.ContainsFunc(got, sent.arrivesAs), sent.path)
+	}
+}
+
+func TestAnswer_KeepsEveryFieldOnTheWire(t *testing.T) {
+	requireFieldsArrive(t, func(f *filler) (any, any) {
+		var sent lease.Answer
+		f.fill(reflect.ValueOf(&sent).Elem())
+		encoded, err := proto.Marshal(wire.ToAnswer(sent, false, time.Time{}))
+		require.NoError(t, err)
+		got, err := codec.DecodeAnswer(encoded)
+		require.NoError(t, err)
+		return sent, got
+	})
+}
+
+func TestDecodeCommand_RejectsMalformedBytes(t *testing.T) {
+	for _, encoded := range [][]byte{nil, {0xff}} {
+		_, err := inmemory.DecodeCommand(encoded)
+		require.True(t, inmemory.Malformed(err), "%x: %v", encoded, err)
+	}
+}
+
+// fillCommand fills every field of a command, but no other action than the named one.
+func fillCommand(f *filler, action string) (cmd node.Command) {
+	for field, v := range reflect.ValueOf(&cmd).Elem().Fields() {
+		if field.Type.Kind() != reflect.Pointer || field.Name == action {
+			f.fill(v)
+		}
+	}
+	cmd.Close = action == "Close"
+	if !cmd.Close {
+		cmd.NothingLeftIn = 0
+	}
+	return cmd
+}
+
+func sendCommand(t *testing.T, cmd node.Command) inmemory.Command {
+	encoded, err := codec.EncodeCommand(cmd, "a")
+	require.NoError(t, err)
+	decoded, err := inmemory.DecodeCommand(encoded)
+	require.NoError(t, err)
+	return decoded
+}
+
+// requireFieldsArrive calls send once for each boolean, so that two of them cannot change places.
+func requireFieldsArrive(t *testing.T, send func(*filler) (sent, got any)) {
+	for trueBool := 1; ; trueBool++ {
+		f := &filler{trueBool: trueBool}
+		sent, got := send(f)
+		arrived := listLeaves(got)
+		for _, l := range listLeaves(sent) {
+			if l.path == ".Command.Close." { // it arrives as the type of the action
+				continue
+			}
+			hasArrived := slices.ContainsFunc(arrived, l.arrivesAs)
+			if why := l.whyUnsent(); why == "" {
+				require.True(t, hasArrived, "the wire drops %s: encode and decode it, or add it to unsentFields", l.path)
+			} else {
+				require.False(t, hasArrived, "%s arrives: remove it from unsentFields", l.path)
+			}
+		}
+		if trueBool >= f.bools {
+			return
+		}
+	}
+}
+
+func (l leaf) whyUnsent() string {
+	for part, why := range unsentFields() {
+		if strings.Contains(l.path, part) {
+			return why
+		}
+	}
+	return ""
+}
+
+// arrivesAs reports whether other has the name and the value of l.
+func (l leaf) arrivesAs(other leaf) bool {
+	name := l.name
+	for end, renamed := range renamedFields() {
+		if strings.HasSuffix(l.path, end) {
+			name = renamed
+		}
+	}
+	return other.name == name && other.value == l.value
+}
