@@ -13,9 +13,15 @@ const Unknown = "unknown"
 // can be searched for in the other: https://go.dev/ref/mod#pseudo-versions
 const shortRevision = 12
 
+// modulePath is the module of Forgeyard's own programs.
+const modulePath = "github.com/forgeyard/concurrency"
+
+// dirtySuffix ends the version of a build from a checkout with other changes.
+const dirtySuffix = "+dirty"
+
 // Info is the origin of a program.
 type Info struct {
-	Version  string // of the module, with "+dirty" after a build with other changes; or Unknown
+	Version  string // such as v0.4.0, with "+dirty" after a build with other changes; or Unknown
 	Revision string // first 12 digits; or Unknown
 	Modified bool   // the checkout differed from Revision
 }
@@ -26,13 +32,24 @@ var recorded = sync.OnceValue(func() Info {
 	if !ok {
 		return From(&debug.BuildInfo{})
 	}
-	return From(read)
+	return fromOwnBuild(read)
 })
 
-// Read returns the origin of the running program.
+// Read returns the origin of the running program. A program of Forgeyard has the version from the
+// list of releases. A program of another module has the version of that module.
 func Read() Info { return recorded() }
 
-// From returns the origin that a build recorded.
+// fromOwnBuild is From for the running program, the only one that the embedded list describes.
+func fromOwnBuild(b *debug.BuildInfo) Info {
+	i := From(b)
+	if b.Main.Path == modulePath {
+		i.Version = versionOfBuild(treeVersion(), i)
+	}
+	return i
+}
+
+// From returns the origin that the go command recorded in a build. Its version is a tag, a
+// pseudo-version or Unknown, and never comes from the list of releases.
 func From(b *debug.BuildInfo) Info {
 	i := Info{Version: b.Main.Version, Revision: Unknown}
 	if i.Version == "" || i.Version == "(devel)" {
@@ -68,12 +85,12 @@ func (i Info) String() string {
 	if i.Revision == Unknown || strings.Contains(i.Version, i.Revision) {
 		return i.Version
 	}
-	if i.Modified && !strings.HasSuffix(i.Version, "+dirty") {
+	if i.Modified && !strings.HasSuffix(i.Version, dirtySuffix) {
 		return i.Version + " (" + i.Revision + ", modified)"
 	}
 	return i.Version + " (" + i.Revision + ")"
 }
 
 // Software names a program and its build, as peers and users see it:
-// forgeyard-sidecar/v1.4.0 (37d9ffe31a2b).
+// forgeyard-sidecar/v1.4.0 (5c1e07a431b2).
 func Software(program string) string { return program + "/" + Read().String() }

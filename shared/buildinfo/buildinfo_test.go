@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 )
 
-const revision = "37d9ffe31a2b5d0e4c9f00112233445566778899"
+const revision = "5c1e07a431b25d0e4c9f00112233445566778899"
 
 func recorded(version string, settings ...string) *debug.BuildInfo {
 	b := &debug.BuildInfo{Main: debug.Module{Version: version}}
@@ -21,7 +21,7 @@ func recorded(version string, settings ...string) *debug.BuildInfo {
 
 func TestEachWayToBuildTellsWhatItKnows(t *testing.T) {
 	t.Parallel()
-	const pseudo = "v0.0.0-20261221044334-37d9ffe31a2b"
+	const pseudo = "v0.0.0-20261221044334-5c1e07a431b2"
 	for name, c := range map[string]struct {
 		build *debug.BuildInfo
 		want  buildinfo.Info
@@ -33,23 +33,23 @@ func TestEachWayToBuildTellsWhatItKnows(t *testing.T) {
 		},
 		"go install of a revision": {
 			recorded(pseudo),
-			buildinfo.Info{Version: pseudo, Revision: "37d9ffe31a2b"}, pseudo,
+			buildinfo.Info{Version: pseudo, Revision: "5c1e07a431b2"}, pseudo,
 		},
 		"go install of a revision after a tag": {
-			recorded("v1.4.1-0.20261221044334-37d9ffe31a2b"),
-			buildinfo.Info{Version: "v1.4.1-0.20261221044334-37d9ffe31a2b", Revision: "37d9ffe31a2b"}, "v1.4.1-0.20261221044334-37d9ffe31a2b",
+			recorded("v1.4.1-0.20261221044334-5c1e07a431b2"),
+			buildinfo.Info{Version: "v1.4.1-0.20261221044334-5c1e07a431b2", Revision: "5c1e07a431b2"}, "v1.4.1-0.20261221044334-5c1e07a431b2",
 		},
 		"checkout of a tag": {
 			recorded("v1.4.0", "vcs.revision", revision, "vcs.modified", "false"),
-			buildinfo.Info{Version: "v1.4.0", Revision: "37d9ffe31a2b"}, "v1.4.0 (37d9ffe31a2b)",
+			buildinfo.Info{Version: "v1.4.0", Revision: "5c1e07a431b2"}, "v1.4.0 (5c1e07a431b2)",
 		},
 		"changed checkout": {
 			recorded(pseudo+"+dirty", "vcs.revision", revision, "vcs.modified", "true"),
-			buildinfo.Info{Version: pseudo + "+dirty", Revision: "37d9ffe31a2b", Modified: true}, pseudo + "+dirty",
+			buildinfo.Info{Version: pseudo + "+dirty", Revision: "5c1e07a431b2", Modified: true}, pseudo + "+dirty",
 		},
 		"changed checkout without a version": {
 			recorded("(devel)", "vcs.revision", revision, "vcs.modified", "true"),
-			buildinfo.Info{Version: "unknown", Revision: "37d9ffe31a2b", Modified: true}, "unknown (37d9ffe31a2b, modified)",
+			buildinfo.Info{Version: "unknown", Revision: "5c1e07a431b2", Modified: true}, "unknown (5c1e07a431b2, modified)",
 		},
 		"prerelease whose last part is no revision": {
 			recorded("v1.4.0-rc1"),

@@ -4,7 +4,10 @@ import (
 	"fmt"
 	"strings"
 
+	"golang.org/x/mod/module"
 	"golang.org/x/mod/semver"
+
+	"github.com/forgeyard/concurrency/shared/buildinfo"
 )
 
 // firstRelease is the version that the programs of the first release announce.
@@ -42,7 +45,7 @@ func checkVersions(f *facts) verdict {
 		if !f.rules.Alive(s) {
 			continue
 		}
-		software := f.nodeOf(s).Software
+		software := buildinfo.WithRelease(f.nodeOf(s).Software) // an older replica may have stored it
 		why, advice, known := versionMismatch(software, this.Software)
 		if !known {
 			unknown++
@@ -69,6 +72,8 @@ func versionMismatch(program, authority string) (why, advice string, known bool)
 		return "the first release: it cannot report what it left after a failover", "Upgrade it.", true
 	case !semver.IsValid(theirs) || !semver.IsValid(ours):
 		return "", "", false
+	case module.IsPseudoVersion(theirs) != module.IsPseudoVersion(ours):
+		return "", "", false // a commit before 0.4 that is no release: v0.0.0 does not say how old it is
 	case semver.Compare(theirs, ours) > 0:
 		return "newer than " + authority, "Upgrade the authority first: it rejects what it does not know.", true
 	case hasReleaseBetween(theirs, ours):
@@ -77,7 +82,7 @@ func versionMismatch(program, authority string) (why, advice string, known bool)
 	return "", "", true
 }
 
-// parseSoftwareVersion cuts v1.4.0 out of "forgeyard-sidecar/v1.4.0 (37d9ffe31a2b)".
+// parseSoftwareVersion cuts v1.4.0 out of "forgeyard-sidecar/v1.4.0 (5c1e07a431b2)".
 func parseSoftwareVersion(software string) string {
 	_, version, _ := strings.Cut(software, "/")
 	version, _, _ = strings.Cut(version, " ")
@@ -98,6 +103,7 @@ func hasReleaseBetween(older, newer string) bool {
 // WithCommand adds a finding to r if the program that asks does not fit the authority. software
 // names the program and its build; empty: it does not say.
 func (r Report) WithCommand(software string) Report {
+	software = buildinfo.WithRelease(software)
 	for _, replica := range r.Replicas {
 		if why, advice, _ := versionMismatch(software, replica.Software); replica.This && why != "" {
 			return r.withFinding(versionsCheck, Finding{

@@ -231,7 +231,7 @@ func nodeFaults() []fault {
 		}},
 		{"the clock of a node", "clocks", Warning, "node node-a is 30s behind", func(b *bench) { b.storeHealthReport(nodehealth.Report{ClockAhead: new(-30 * time.Second)}) }},
 		{"a sidecar that is too new", "versions", Warning, "newer than forgeyard-authority/v1.4.0", func(b *bench) {
-			visit(b, store.Visit{Software: "forgeyard-sidecar/v1.5.0 (37d9ffe31a2b)"})
+			visit(b, store.Visit{Software: "forgeyard-sidecar/v1.5.0 (5c1e07a431b2)"})
 		}},
 		{"the certificate of a node", "certificates", Warning, "node node-a expires in 2 days", func(b *bench) {
 			const day = 24 * time.Hour

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -127,6 +128,7 @@ func otherPeers(all store.Replicas, this peer, young time.Duration) []peer {
 		if json.Unmarshal([]byte(r.Note), &p.replicaNote) != nil {
 			p.replicaNote = replicaNote{}
 		}
+		p.Software = buildinfo.WithRelease(p.Software)
 		if p.id != this.id && (p.Name != "" || all.Now.Sub(p.started) > young) {
 			peers = append(peers, p)
 		}

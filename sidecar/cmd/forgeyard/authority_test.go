@@ -128,7 +128,7 @@ func (scripted) ListLeases(_ context.Context, r *pb.ListLeasesRequest) (*pb.List
 func (scripted) ListNodes(context.Context, *pb.ListNodesRequest) (*pb.ListNodesResponse, error) {
 	return &pb.ListNodesResponse{Nodes: []*pb.Node{
 		{Name: "node-a", Tenants: []string{"acme"}, RegisteredAt: at(0), Ttl: durationpb.New(15 * time.Second), State: "revoked", Reason: "stolen", ChangedBy: "person:ann", ChangedAt: at(3), CertificateExpiresAt: at(50)},
-		{Name: "node-b", Tenants: []string{"acme", "globex"}, State: "admitted", CertificateExpiresAt: at(40), Connected: true, Via: "authority-1:7401", Alive: true, ExpiresIn: durationpb.New(12300 * time.Millisecond), Health: &pb.NodeHealth{Condition: "slow"}, Leases: 1, RegisteredAt: at(2), Ttl: durationpb.New(15 * time.Second), Software: "forgeyard-sidecar/v1.4.0 (37d9ffe31a2b)"},
+		{Name: "node-b", Tenants: []string{"acme", "globex"}, State: "admitted", CertificateExpiresAt: at(40), Connected: true, Via: "authority-1:7401", Alive: true, ExpiresIn: durationpb.New(12300 * time.Millisecond), Health: &pb.NodeHealth{Condition: "slow"}, Leases: 1, RegisteredAt: at(2), Ttl: durationpb.New(15 * time.Second), Software: "forgeyard-sidecar/v1.4.0 (5c1e07a431b2)"},
 	}}, nil
 }
 

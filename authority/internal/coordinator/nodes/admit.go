@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -18,7 +19,7 @@ var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
 
 // admitAndRecordVisit records the visit of a node. It returns why the node is refused, or "".
 func (c *Coordinator) admitAndRecordVisit(ctx context.Context, caller Caller, r Registration) (refusal string, err error) {
-	software := r.Software
+	software := buildinfo.WithRelease(r.Software)
 	if input.CheckOptionalName("software", software) != nil {
 		software = "unreadable" // only displayed, so no reason to reject the node
 	}

@@ -39,7 +39,12 @@ func findSupervisor() string {
 		return selfExe
 	}
 	build, err := gobuildinfo.ReadFile(small)
-	if err != nil || !isSameBuild(build, buildinfo.Read(), file.ModTime().Equal(own.ModTime())) {
+	ownBuild, hasOwnBuild := debug.ReadBuildInfo()
+	if err != nil || !hasOwnBuild {
+		return selfExe
+	}
+	// Not buildinfo.Read: many different builds have the version that it returns.
+	if !isSameBuild(build, buildinfo.From(ownBuild), file.ModTime().Equal(own.ModTime())) {
 		return selfExe
 	}
 	return small
@@ -53,8 +58,8 @@ func isTrusted(file, own fs.FileInfo) bool {
 }
 
 // isSameBuild reports whether a program is smallSupervisor, built from the same source as this
-// one. A build without a version, or of a modified checkout, does not name its source. Then both
-// files must also have the same modification time, which `make build` and the packages give them.
+// one. A build without git information, or of a modified checkout, does not name its source.
+// Then both files must also have the same modification time, which `make build` and the packages give them.
 func isSameBuild(small *debug.BuildInfo, own buildinfo.Info, sameTime bool) bool {
 	namesSource := own.Version != buildinfo.Unknown && !own.Modified
 	return path.Base(small.Path) == smallSupervisor && small.GoVersion == runtime.Version() &&
