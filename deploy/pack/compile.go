@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"time"
 )
 
 // target is a platform and the programs that run on it.
@@ -31,14 +30,9 @@ func targets() []target {
 // build is what was compiled for one target.
 type build struct {
 	target
-	dir     string // has the programs and nothing else
-	version string // of the module, or ""
-	at      time.Time
+	origin
+	dir string // has the programs and nothing else
 }
-
-// epoch is the time of files where the commit's is unknown. A zip file has no
-// earlier one.
-func epoch() time.Time { return time.Date(1980, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // compile builds the programs of t into dir.
 func compile(t target, dir string) (build, error) {
@@ -56,10 +50,10 @@ func compile(t target, dir string) (build, error) {
 	if err := cmd.Run(); err != nil {
 		return build{}, fmt.Errorf("compile: %w", err)
 	}
-	return identify(build{target: t, dir: dir, at: epoch()})
+	return identify(build{target: t, dir: dir})
 }
 
-// identify reads the version from a program, so that packages and programs agree.
+// identify reads the origin from a program and the list that it embeds, so that packages and programs agree.
 func identify(b build) (build, error) {
 	programs, err := filepath.Glob(filepath.Join(b.dir, "*"))
 	if err != nil || len(programs) == 0 {
@@ -69,15 +63,10 @@ func identify(b build) (build, error) {
 	if err != nil {
 		return b, fmt.Errorf("read version: %w", err)
 	}
-	if info.Main.Version != "(devel)" {
-		b.version = info.Main.Version
+	listed, err := readListedVersion(releaseList)
+	if err != nil {
+		return b, err
 	}
-	for _, s := range info.Settings {
-		if s.Key == "vcs.time" {
-			if b.at, err = time.Parse(time.RFC3339Nano, s.Value); err != nil {
-				return b, fmt.Errorf("read time of the commit: %w", err)
-			}
-		}
-	}
-	return b, nil
+	b.origin, err = originOf(listed, info)
+	return b, err
 }

@@ -63,7 +63,9 @@ func configure(image v1.Image, b build) (v1.Image, error) {
 		Volumes: map[string]struct{}{authorityData + "/store": {}, authorityData + "/memory": {}},
 		Labels: map[string]string{
 			"org.opencontainers.image.title": "forgeyard", "org.opencontainers.image.licenses": "Apache-2.0",
-			"org.opencontainers.image.source": "https://github.com/forgeyard/concurrency", "org.opencontainers.image.version": b.version,
+			"org.opencontainers.image.source": "https://github.com/forgeyard/concurrency",
+			// deploy/jobs/release checks these two.
+			"org.opencontainers.image.version": b.programVersion(), "org.opencontainers.image.revision": b.revision,
 		},
 	}
 	return mutate.ConfigFile(image, config)

@@ -33,17 +33,3 @@ func TestTheMainModuleCanBeInstalled(t *testing.T) {
 		t.Error(err)
 	}
 }
-
-func TestPackageVersionsSortLikeThoseOfTheModule(t *testing.T) {
-	for of, want := range map[string]string{
-		"v1.4.0": "v1.4.0",
-		"v0.0.0-20261221044334-37d9ffe31a2b+dirty": "v0.0.0-20261221044334.37d9ffe31a2b+dirty",
-		"v1.4.1-0.20261221044334-37d9ffe31a2b":     "v1.4.1-0.20261221044334.37d9ffe31a2b",
-		"v0.0.0-20261221044334-042209796585":       "v0.0.0-20261221044334.g042209796585",
-		"":                                         "0.0.0-unknown",
-	} {
-		if got := packageVersion(of); got != want {
-			t.Errorf("packageVersion(%q) = %q, want %q", of, got, want)
-		}
-	}
-}

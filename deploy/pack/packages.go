@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
-	"regexp"
-	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
 	_ "github.com/goreleaser/nfpm/v2/deb" // registers the format
@@ -31,7 +29,7 @@ func writePackages(b build, into string) error {
 
 func writePackage(b build, path, format, into string) error {
 	config, err := nfpm.ParseFileWithEnvMapping(path, func(name string) string {
-		return map[string]string{"BIN": b.dir, "ARCH": b.arch, "VERSION": packageVersion(b.version)}[name]
+		return map[string]string{"BIN": b.dir, "ARCH": b.arch, "VERSION": b.packageVersion()}[name]
 	})
 	if err != nil {
 		return err
@@ -56,20 +54,3 @@ func writePackage(b build, path, format, into string) error {
 		return packager.Package(info, w)
 	})
 }
-
-// packageVersion is the module's version without what package managers give another
-// meaning: a hyphen starts the package's own revision.
-func packageVersion(version string) string {
-	number, rest, found := strings.Cut(version, "-")
-	switch {
-	case version == "":
-		return "0.0.0-unknown"
-	case !found:
-		return version
-	}
-	return number + "-" + strings.ReplaceAll(numericCommit.ReplaceAllString(rest, "-g$1"), "-", ".")
-}
-
-// numericCommit is the id of a commit that would become a number with a leading zero. Semantic
-// Versioning 2.0.0 (item 9) forbids that, so the packages would get a version that dpkg refuses.
-var numericCommit = regexp.MustCompile(`-(0\d{11}\b)`)

@@ -16,7 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const versionLabel = "org.opencontainers.image.version"
+const (
+	versionLabel  = "org.opencontainers.image.version"
+	revisionLabel = "org.opencontainers.image.revision"
+)
 
 // withRepository serves shop.git with one commit on main, and makes the work folder its clone.
 func (p *project) withRepository() *front {
@@ -54,12 +57,13 @@ func (p *project) withBucket() *front {
 func (p *project) build(version string) {
 	p.t.Helper()
 	p.sh("rm -rf dist; mkdir dist")
+	labels := map[string]string{versionLabel: version, revisionLabel: strings.TrimSpace(p.sh("git rev-parse HEAD"))}
 	for arch, file := range map[string]string{"amd64": "forgeyard-image.tar", "arm64": "forgeyard-image-arm64.tar"} {
 		image, err := random.Image(1024, 1)
 		require.NoError(p.t, err)
 		config, err := image.ConfigFile()
 		require.NoError(p.t, err)
-		config.OS, config.Architecture, config.Config = "linux", arch, v1.Config{Labels: map[string]string{versionLabel: version}}
+		config.OS, config.Architecture, config.Config = "linux", arch, v1.Config{Labels: labels}
 		image, err = mutate.ConfigFile(image, config)
 		require.NoError(p.t, err)
 		require.NoError(p.t, tarball.WriteToFile(filepath.Join(p.work, "dist", file), name.MustParseReference("forgeyard:latest"), image))
@@ -109,8 +113,10 @@ func TestOwnReleaseIsPublishedOnce(t *testing.T) {
 	git := p.fronts["git"]
 	p.build("v1.0.0")
 	require.Contains(t, p.launch(0, "release v1.0.0").ends(1), "HEAD does not have the tag v1.0.0")
-	p.sh("git tag v1.0.0; git tag v1.1.0")
+	p.sh("git commit -q --allow-empty -m second; git tag v1.0.0; git tag v1.1.0")
 	require.Contains(t, p.launch(0, "release v1.1.0").ends(1), `dist has the version "v1.0.0"`)
+	require.Contains(t, p.launch(0, "release v1.0.0").ends(1), "not from HEAD")
+	p.build("v1.0.0")
 
 	// The bucket refuses a file. The release has no tag, and other files cannot take its version.
 	p.fronts["files"].refuse("/SHA256SUMS")
@@ -187,12 +193,17 @@ func TestOwnReleaseOfThePackages(t *testing.T) {
 	config, err := image.ConfigFile()
 	require.NoError(t, err)
 	version := config.Config.Labels[versionLabel]
-	if version == "" || strings.HasSuffix(version, "+dirty") {
-		t.Skipf("the packages have the version %q: build them in a clean clone", version)
+	revision := config.Config.Labels[revisionLabel]
+	if revision == "" || strings.HasSuffix(version, "+dirty") {
+		t.Skipf("the packages have the version %q and the revision %q: build them in a clean clone", version, revision)
 	}
+	source, err := filepath.Abs("../../..")
+	require.NoError(t, err)
 	p := newRelease(t)
 	require.NoError(t, os.Symlink(dist, filepath.Join(p.work, "dist")))
-	p.sh("git tag " + version)
+	p.sh(fmt.Sprintf(`git config --global safe.directory '*'
+		for repository in . ../shop.git; do git -C $repository fetch -q --no-tags --depth 1 %[1]q %[2]s:refs/heads/built; done
+		git reset -q --soft built; git tag %[3]s`, source, revision, version))
 	t.Log(p.launch(0, "release "+version).ends(0))
 	p.released(version)
 }

@@ -6,6 +6,7 @@ import (
 	"os/exec"
 	"os/user"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"strconv"
 	"strings"
@@ -53,6 +54,8 @@ func TestDebianPackagesServe(t *testing.T) {
 	s.protectedRequest(got)
 	build := strings.TrimPrefix(s.command(s.sidecar, "/usr/bin/forgeyard-sidecar", "--version"), "forgeyard-sidecar version ")
 	require.Contains(t, s.command(root(), "/usr/bin/forgeyard", "concurrency", "nodes"), strings.TrimSpace(build))
+	number := regexp.MustCompile(`^\d+\.\d+\.\d+`).FindString(run(t, "dpkg-deb", "--field", packages[0], "Version"))
+	require.Regexp(t, `^forgeyard-sidecar/v`+regexp.QuoteMeta(number)+`\b`, build, "package and program have one version")
 
 	s.checkRemoval(asked)
 }
@@ -83,7 +86,7 @@ func TestDebianPackagesPassLintian(t *testing.T) {
 	if _, err := exec.LookPath("lintian"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("needs lintian, which `deploy/deps install packages` installs")
 	}
-	// The version of an untagged commit can make a file name too long.
+	// The commit in the version can make a file name too long.
 	run(t, "lintian", append([]string{"--no-cfg", "--fail-on", "error,warning", "--suppress-tags", "package-has-long-file-name"}, packages...)...)
 }
 
