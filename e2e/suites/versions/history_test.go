@@ -14,12 +14,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// former is the commit of the version before this one.
-const former = "37d9ffe2e55b9ecaaec43c33b2cbf55657d207eb"
-
 // errNoHistory is returned when this copy of the sources does not have the commit, and
 // cannot get it.
-var errNoHistory = errors.New("this copy of the sources lacks the version before")
+var errNoHistory = errors.New("this copy of the sources lacks the commit of a release")
 
 // findCommit makes sure that the repository at root has the commit, and fetches it for a
 // shallow clone.

@@ -6,13 +6,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The new sidecar is killed with a request in its log. The old one cannot read that log, and would
-// send the request again. It starts after the new one has stopped in order, and knows the key.
+// The new sidecar is killed with a request in its log. That of the first release cannot read that log,
+// and would send the request again. It starts after the new one has stopped in order, and knows the key.
 func TestTheOldSidecarRefusesAJournalThatWasLeftWithALog(t *testing.T) {
 	t.Parallel()
 	const script = `curl -sS -o /dev/null -w 'status %{http_code} replayed:%header{idempotent-replayed}\n' \
 		-X PUT -H "Idempotency-Key: $KEY" -d plan "$FORGEYARD_URL_PLANS/plans/$KEY"`
-	m := installed(t, "")
+	m := installed(t, firstRelease(t), "")
 	node := m.nodes[0]
 	put := func(key string) string {
 		j := m.by(m.old).starts(node, prod, "KEY="+key+"; "+script, "--wait", "5m")

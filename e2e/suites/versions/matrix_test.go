@@ -47,7 +47,11 @@ type pair struct {
 
 func TestEveryPairOfVersionsTellsTheWholeStory(t *testing.T) {
 	t.Parallel()
-	old, new := versions(t)
+	withBothReleases(t, testEveryPairOfVersionsTellsTheWholeStory)
+}
+
+func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
+	old, new := versions(t, from)
 	for _, authority := range []version{old, new} {
 		t.Run(authority.name+" authority", func(t *testing.T) {
 			t.Parallel()
@@ -203,18 +207,18 @@ func (p *pair) checkViews(node *cluster.Sidecar) {
 	holder.ends(0)
 }
 
-// decidesByTenant names what the version before does not know. An old authority would ignore it,
+// decidesByTenant names what the first release does not know. Its authority would ignore it,
 // and revoke the node of another tenant, or reopen a scope without the reports of all nodes.
 func (p *pair) decidesByTenant(node *cluster.Sidecar) {
 	p.t.Helper()
-	if p.command.name == "old" {
+	if p.command.isFirstRelease {
 		return
 	}
 	for want, command := range map[string][]string{
 		"not found": {"nodes", "revoke", node.Node, "--tenant", "globex", "--reason", "stolen"},
 		"not":       {"resolve", p.scope("prod"), "--without", node.Node, "--reason", "it burned", "--reopen", "all is well"},
 	} {
-		if p.server.name == "old" {
+		if p.server.isFirstRelease {
 			want = "upgrade the authority"
 		}
 		out, err := p.does(append([]string{"concurrency"}, command...)...)
@@ -235,19 +239,19 @@ func (p *pair) runsOnce(node *cluster.Sidecar) {
 	}
 }
 
-// isKilled: the version before did not record what a killed run had begun. It takes a new
-// command and a new sidecar to close the scope. A new command says so.
+// isKilled: the first release did not record what a killed run had begun. It takes a later
+// command and a later sidecar to close the scope. A later command says so.
 func (p *pair) isKilled(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := "acme/release-channel:" + p.name + "-killed"
 	killed := p.starts(node, scope, "echo started; read go")
-	if p.command.name == "new" && p.sidecar.name == "old" {
+	if !p.command.isFirstRelease && p.sidecar.isFirstRelease {
 		require.Contains(p.t, killed.says("forgeyard: "), "Upgrade the sidecar")
 	}
 	killed.says("started")
 	require.NoError(p.t, killed.cmd.Process.Kill())
 	code := 0
-	if p.command.name == "new" && p.sidecar.name == "new" {
+	if !p.command.isFirstRelease && !p.sidecar.isFirstRelease {
 		code = 118
 	}
 	p.starts(node, scope, "true", "--wait", "1m").ends(code)

@@ -100,8 +100,8 @@ func (j *job) goesOn(line string) {
 	require.NoError(j.t, err)
 }
 
-// ends waits for the end of the run, and returns what it said last.
-func (j *job) ends(code int) string {
+// wait waits for the end of the run, and returns its exit code and what it said last.
+func (j *job) wait() (code int, said string) {
 	j.t.Helper()
 	var heard []string
 	for j.out.Scan() {
@@ -109,7 +109,13 @@ func (j *job) ends(code int) string {
 	}
 	require.NoError(j.t, j.out.Err())
 	_ = j.cmd.Wait() // the code says it
-	said := strings.Join(heard, "\n")
-	require.Equal(j.t, code, j.cmd.ProcessState.ExitCode(), said)
+	return j.cmd.ProcessState.ExitCode(), strings.Join(heard, "\n")
+}
+
+// ends is wait for a run that must exit with this code.
+func (j *job) ends(want int) string {
+	j.t.Helper()
+	code, said := j.wait()
+	require.Equal(j.t, want, code, said)
 	return said
 }

@@ -15,12 +15,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// becomesSite replaces the first replica by the new program, with a name.
-func (m *machine) becomesSite(name string) {
+// becomesSite replaces the first replica by the program of a version, with a name.
+func (m *machine) becomesSite(name string, v version) {
 	m.t.Helper()
 	a := m.replicas[0]
 	require.NoError(m.t, a.Stop())
-	m.installs("forgeyard-authority", m.new)
+	m.installs("forgeyard-authority", v)
 	require.NoError(m.t, a.Reconfigure("site", a.SiteSection(name)))
 	require.NoError(m.t, a.Restart(m.t.Context()))
 }
@@ -51,16 +51,16 @@ func (m *machine) joins(east *machine) {
 	m.by(m.new).insists("sites", "join", "east", address, code)
 }
 
-// The version before knows no sites, and would grant every scope.
+// The first release knows no sites, and would grant every scope.
 func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	t.Parallel()
-	east, west := installed(t, pgtest.Database(t)), installed(t, "")
+	east, west := installed(t, firstRelease(t), pgtest.Database(t)), installed(t, firstRelease(t), "")
 	old := east.replicas[1]
 	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: patient()})
 	require.NoError(t, err)
 	t.Cleanup(func() { onOld.Kill() })
-	east.becomesSite("east")
-	west.becomesSite("west")
+	east.becomesSite("east", east.new)
+	west.becomesSite("west", west.new)
 
 	address, code := west.introduction()
 	east.by(east.old).starts(onOld, prod, "true", "--wait", "1m").ends(0)
@@ -87,12 +87,16 @@ func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	require.ErrorContains(t, west.replicas[0].Restart(t.Context()), "use a newer program")
 }
 
-// Sidecars and jobs of the version before are at both sites, from before these were any.
+// Sidecars and jobs of an old release are at both sites, from before these were any.
 func TestOldSidecarsWorkThroughAHandover(t *testing.T) {
 	t.Parallel()
-	east, west := installed(t, "").works(), installed(t, "")
-	east.becomesSite("east")
-	west.becomesSite("west")
+	withBothReleases(t, testOldSidecarsWorkThroughAHandover)
+}
+
+func testOldSidecarsWorkThroughAHandover(t *testing.T, from release) {
+	east, west := installed(t, from, "").works(), installed(t, from, "")
+	east.becomesSite("east", east.new)
+	west.becomesSite("west", west.new)
 	west.joins(east.machine)
 	east.goesOn("at a site")
 	require.Contains(t, west.by(west.old).starts(west.nodes[0], prod, "true", "--wait", "1m").ends(117), "belongs to site east")
@@ -110,4 +114,27 @@ func TestOldSidecarsWorkThroughAHandover(t *testing.T) {
 	require.Greater(t, heir.says("epoch "), east.epoch, "both have 18 digits")
 	heir.ends(0)
 	promise.Kept(t, provider.Judge(append(east.provider.Log(), west.provider.Log()...), true))
+}
+
+// Sites are upgraded one after the other.
+func TestHandover_WorksBetweenAnUpgradedSiteAndAnOldOne(t *testing.T) {
+	t.Parallel()
+	east, west := installed(t, previousRelease(t), ""), installed(t, previousRelease(t), "")
+	east.becomesSite("east", east.new)
+	west.becomesSite("west", west.old)
+	west.joins(east)
+
+	var last uint64
+	for _, move := range []struct {
+		from, to *machine
+		name     string
+	}{{east, west, "west"}, {west, east, "east"}} {
+		move.from.by(east.new).insists("handover", "acme/*", "--to", move.name, "--reason", "it is closer")
+		j := move.to.by(east.old).starts(move.to.nodes[0], prod, writeOnce, "--wait", "1m")
+		epoch := readEpoch(j)
+		j.ends(0)
+		require.Greater(t, epoch, last)
+		last = epoch
+		move.from.by(east.old).starts(move.from.nodes[0], prod, "true", "--wait", "1m").ends(exitRefused)
+	}
 }

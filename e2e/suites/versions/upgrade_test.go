@@ -1,6 +1,7 @@
 package versions_test
 
 import (
+	"database/sql"
 	"fmt"
 	"io"
 	"net"
@@ -8,17 +9,16 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite" // the driver named "sqlite"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/promise"
 	"github.com/forgeyard/concurrency/e2e/provider"
-	"github.com/forgeyard/concurrency/e2e/relay"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -31,6 +31,7 @@ type machine struct {
 	replicas []*cluster.Authority
 	nodes    []*cluster.Sidecar
 	provider *provider.Provider
+	plansURL string // of the provider
 }
 
 func (m *machine) installs(program string, v version) {
@@ -43,18 +44,21 @@ func (m *machine) installs(program string, v version) {
 // by is a person or a job with the command of one version.
 func (m *machine) by(v version) user { return user{t: m.t, command: v, authority: m.replicas[0]} }
 
-// installed is a site of the old version: one authority on the embedded store, or two on Postgres, and
+// installed is a site of an old release: one authority on the embedded store, or two on Postgres, and
 // two nodes.
-func installed(t *testing.T, postgres string) *machine {
+func installed(t *testing.T, from release, postgres string) *machine {
 	t.Helper()
 	m := &machine{t: t, provider: provider.New()}
-	m.old, m.new = versions(t)
+	m.old, m.new = versions(t, from)
 	dir := shortdir.NewForLogs(t)
 	m.opts = cluster.Options{Bin: filepath.Join(dir, "bin"), Dir: dir}
 	require.NoError(t, os.Mkdir(m.opts.Bin, 0o700))
 	m.installs("forgeyard-authority", m.old)
 	m.installs("forgeyard-sidecar", m.old)
 	rules := []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}}
+	if !from.isFirst {
+		rules = append(rules, map[string]any{"match": "acme/custom:delegated-*", "why": "scenarios", "on_unclean_end": "free", "delegate": "1m"})
+	}
 	timing := map[string]any{"max_ttl": patient().TTL.String()} // nobody is granted anything for so long after a restore
 	serving := cluster.Serving{PostgresURL: postgres, Timing: timing, Policy: map[string]any{"version": 1, "rules": rules}}
 	var addresses []string
@@ -67,15 +71,21 @@ func installed(t *testing.T, postgres string) *machine {
 	}
 	srv := httptest.NewServer(m.provider)
 	t.Cleanup(srv.Close)
-	for _, node := range []string{"node-a", "node-b"} {
-		s, err := cluster.StartSidecar(t.Context(), m.opts, m.replicas[0], cluster.SidecarConfig{
-			Node: node, Session: patient(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}, Addresses: addresses,
-		})
-		require.NoError(t, err)
-		t.Cleanup(func() { s.Kill() })
-		m.nodes = append(m.nodes, s)
-	}
+	m.plansURL = srv.URL
+	m.addNode("node-a", addresses...)
+	m.addNode("node-b", addresses...)
 	return m
+}
+
+// addNode starts the installed sidecar, for the replicas with these addresses.
+func (m *machine) addNode(name string, addresses ...string) {
+	m.t.Helper()
+	s, err := cluster.StartSidecar(m.t.Context(), m.opts, m.replicas[0], cluster.SidecarConfig{
+		Node: name, Session: patient(), Providers: []cluster.Provider{{Name: "plans", URL: m.plansURL}}, Addresses: addresses,
+	})
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { s.Kill() })
+	m.nodes = append(m.nodes, s)
 }
 
 // patient is the session of production, which outlives restarts.
@@ -160,7 +170,11 @@ func stopWhole(s *cluster.Sidecar) error {
 // Then the sidecars are replaced, and everything is put back.
 func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 	t.Parallel()
-	s := installed(t, pgtest.Database(t)).works()
+	withBothReleases(t, testReplicasAreUpgradedOneByOneAndBack)
+}
+
+func testReplicasAreUpgradedOneByOneAndBack(t *testing.T, from release) {
+	s := installed(t, from, pgtest.Database(t)).works()
 	rolls := func(v version) {
 		s.installs("forgeyard-authority", v)
 		for _, a := range s.replicas {
@@ -181,11 +195,15 @@ func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 	s.ends()
 }
 
-// The embedded store migrates when the new authority starts. The old one refuses the file, and
-// leaves it as it is. Its own backup ends the leases.
+// The embedded store migrates when the new authority starts. The old one refuses a migrated file,
+// and leaves it as it is. Its own backup ends the leases.
 func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	t.Parallel()
-	s := installed(t, "").works()
+	withBothReleases(t, testTheEmbeddedStoreIsUpgradedAndRestored)
+}
+
+func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
+	s := installed(t, from, "").works()
 	a := s.replicas[0]
 	store, backup := filepath.Join(s.opts.Dir, "authority", "store"), filepath.Join(s.opts.Dir, "backup")
 	require.NoError(t, a.Stop())
@@ -201,11 +219,17 @@ func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	s.goesOn("with old sidecars again")
 
 	require.NoError(t, a.Stop())
+	wasMigrated := embeddedSchema(t, store) > embeddedSchema(t, backup)
 	s.installs("forgeyard-authority", s.old)
-	require.ErrorContains(t, a.Restart(t.Context()), "use a newer program")
+	if wasMigrated || from.isFirst {
+		require.ErrorContains(t, a.Restart(t.Context()), "use a newer program")
+	} else {
+		require.NoError(t, a.Restart(t.Context()))
+		require.NoError(t, a.Stop())
+	}
 	s.installs("forgeyard-authority", s.new)
 	require.NoError(t, a.Restart(t.Context()))
-	s.goesOn("after the old authority has refused the file")
+	s.goesOn("after the old authority has opened the file")
 
 	require.NoError(t, a.Stop())
 	require.NoError(t, os.RemoveAll(store))
@@ -216,13 +240,29 @@ func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 	require.Greater(t, s.next.says("epoch "), s.epoch, "both have 18 digits")
 }
 
+// embeddedSchema returns the schema of the embedded store in dir. It opens a copy, to change nothing.
+func embeddedSchema(t *testing.T, dir string) (schema int) {
+	t.Helper()
+	copied := t.TempDir()
+	require.NoError(t, os.CopyFS(copied, os.DirFS(dir)))
+	db, err := sql.Open("sqlite", filepath.Join(copied, "authority.db"))
+	require.NoError(t, err)
+	defer db.Close()
+	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT max(version_id) FROM goose_db_version`).Scan(&schema))
+	return schema
+}
+
 // A sidecar with ten jobs is replaced by the new one, and back. Each job has one try for each call,
 // and fails if it gets TERM.
 func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 	t.Parallel()
+	withBothReleases(t, testTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain)
+}
+
+func testTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T, from release) {
 	const script = `trap 'exit 9' TERM; echo "epoch $FORGEYARD_EPOCH"; while read plan; do
 		curl -fsS -X PUT -d "$plan" "$FORGEYARD_URL_PLANS/plans/$$" || exit 8; echo "written $FORGEYARD_EPOCH"; done`
-	m := installed(t, "")
+	m := installed(t, from, "")
 	node, epochs := m.nodes[0], map[*job]string{}
 	for i := range 10 {
 		j := m.by(m.old).starts(node, fmt.Sprint(prod, "-", i), script)
@@ -253,37 +293,4 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 		require.Empty(t, j.ends(0))
 	}
 	promise.Kept(t, provider.Judge(m.provider.Log(), true))
-}
-
-// The old replica cannot check in, so the failover is a data loss, as it was before.
-func TestAFailoverInTheMiddleOfAnUpgradeMakesNoSecondOwner(t *testing.T) {
-	t.Parallel()
-	primary, err := pgtest.New(t.Context(), pgtest.Options{})
-	require.NoError(t, err)
-	t.Cleanup(primary.Stop)
-	address := func(db *pgtest.Server) string { return net.JoinHostPort("127.0.0.1", strconv.Itoa(db.Port)) }
-	way, err := relay.New(address(primary))
-	require.NoError(t, err)
-	t.Cleanup(way.Close)
-	m := installed(t, "postgres://postgres@"+way.Addr+"/postgres?sslmode=disable")
-	m.installs("forgeyard-authority", m.new)
-	require.NoError(t, m.replicas[0].Stop())
-	require.NoError(t, m.replicas[0].Restart(t.Context()))
-	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: primary})
-	require.NoError(t, err)
-	t.Cleanup(standby.Stop)
-	standby.Kill() // it follows no more
-	s := m.works()
-
-	primary.Kill()
-	require.NoError(t, standby.Start(t.Context()))
-	require.NoError(t, standby.Promote(t.Context()))
-	way.Target(address(standby))
-	way.Cut()
-	s.holder.ends(115)
-	require.Greater(t, s.next.says("epoch "), s.epoch, "both have 18 digits")
-	s.next.goesOn("after the failover")
-	require.NoError(t, s.next.in.Close())
-	s.next.ends(0)
-	promise.Kept(t, provider.Judge(s.provider.Log(), true))
 }

@@ -1,0 +1,290 @@
+package versions_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/promise"
+	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/pgtest"
+)
+
+// The scripts of the jobs. None retries a call, and each fails if it gets TERM.
+const (
+	printEpoch = `trap 'exit 9' TERM; echo "epoch $FORGEYARD_EPOCH"; `
+	writePlan  = `curl -fsS -X PUT -d plan "$FORGEYARD_URL_PLANS/plans/$$"`
+	writeOnce  = printEpoch + writePlan
+	writeLater = printEpoch + `read go; ` + writePlan
+	// writeUntil is a format for the path of the file that ends the job.
+	writeUntil = printEpoch + `until [ -e %q ]; do ` + writePlan + `; sleep 0.5; done`
+)
+
+// Two replicas on Postgres and three sidecars are replaced one by one, as docs/operate/upgrade.md says.
+// On each node a job writes all the time, and two others wait for its scope. Keeps and delegations
+// are made before each step and used after it.
+func TestRollingUpgrade_LosesNoJob(t *testing.T) {
+	t.Parallel()
+	from := previousRelease(t)
+	u := newRollingUpgrade(t, from)
+	defer func() {
+		t.Logf("rolling upgrade from %s: %d of %d jobs lost", from.version, u.started-u.succeeded, u.started)
+	}()
+	u.startQueues()
+	useOldestRecords := u.makeRecords()
+
+	u.installs("forgeyard-authority", u.new)
+	u.step(func() { u.restartReplica(0) })
+	u.makeRecords()() // each replica reads what the other has stored
+	u.requireOldNodesShown(from)
+	u.step(func() { u.restartReplica(1) })
+
+	u.installs("forgeyard-sidecar", u.new)
+	for _, node := range u.nodes {
+		u.step(func() {
+			require.NoError(t, node.Stop())
+			require.NoError(t, node.Restart(t.Context()))
+		})
+	}
+	u.awaitWrites(time.Now().Add(patient().UncertainAfter)) // by then a job that did not attach again has lost its hold
+
+	useOldestRecords()
+	u.finishQueues()
+	promise.Kept(t, provider.Judge(u.provider.Log(), true))
+	require.Equal(t, u.started, u.succeeded)
+}
+
+// rollingUpgrade is an installation with its jobs. A job is lost unless it ends as without an upgrade.
+type rollingUpgrade struct {
+	*machine
+	queues             []queue
+	stopFile           string // ends the holders of the queues
+	scopes             int    // how many names newScope has made
+	started, succeeded int
+}
+
+// queue is a scope with a holder and its waiters, in their order.
+type queue struct {
+	scope   string
+	holder  *job
+	epoch   uint64
+	waiters []*job
+}
+
+func newRollingUpgrade(t *testing.T, from release) *rollingUpgrade {
+	t.Helper()
+	m := installed(t, from, pgtest.Database(t))
+	// The other nodes move to the second replica when the first one stops. This one comes back, so
+	// that both versions serve nodes at the same time.
+	m.addNode("node-c", m.replicas[0].Nodes)
+	return &rollingUpgrade{machine: m, stopFile: filepath.Join(m.opts.Dir, "stop")}
+}
+
+// step replaces one process, and checks that all jobs and records are as before.
+func (u *rollingUpgrade) step(replace func()) {
+	u.t.Helper()
+	useRecords := u.makeRecords()
+	replace()
+	u.awaitWrites(time.Now())
+	for _, q := range u.queues {
+		u.by(u.new).waits(q.scope, len(q.waiters))
+	}
+	useRecords()
+}
+
+func (u *rollingUpgrade) restartReplica(i int) {
+	u.t.Helper()
+	require.NoError(u.t, u.replicas[i].Stop())
+	require.NoError(u.t, u.replicas[i].Restart(u.t.Context())) // after `migrate`
+}
+
+// requireOldNodesShown: the new replica names the release of a node that reports only a commit.
+func (u *rollingUpgrade) requireOldNodesShown(from release) {
+	u.t.Helper()
+	require.Contains(u.t, u.by(u.new).must("nodes"), "forgeyard-sidecar/v"+from.version+" (")
+	report, _ := u.by(u.new).does("doctor") // its exit code says that there are warnings
+	require.Contains(u.t, report, "forgeyard-authority/v"+from.version+" (")
+	require.NotContains(u.t, report, "more than one release older")
+}
+
+func (u *rollingUpgrade) newScope(kind string) string {
+	u.scopes++
+	return fmt.Sprintf("acme/custom:%s-%03d", kind, u.scopes)
+}
+
+func (u *rollingUpgrade) start(command version, node *cluster.Sidecar, scope, script string, flags ...string) *job {
+	u.t.Helper()
+	u.started++
+	return u.by(command).starts(node, scope, script, flags...)
+}
+
+// finish waits for the end of a job, and counts it.
+func (u *rollingUpgrade) finish(j *job) {
+	u.t.Helper()
+	u.finishWith(j, 0)
+}
+
+func (u *rollingUpgrade) finishWith(j *job, want int) (output string) {
+	u.t.Helper()
+	code, output := j.wait()
+	if assert.Equal(u.t, want, code, "%s\n%s", j.cmd, output) {
+		u.succeeded++
+	}
+	return output
+}
+
+// run runs a job that writes once, and returns its epoch.
+func (u *rollingUpgrade) run(command version, node *cluster.Sidecar, scope string, flags ...string) uint64 {
+	u.t.Helper()
+	j := u.start(command, node, scope, writeOnce, flags...)
+	epoch := readEpoch(j)
+	u.finish(j)
+	return epoch
+}
+
+func readEpoch(j *job) uint64 {
+	j.t.Helper()
+	epoch, err := strconv.ParseUint(j.says("epoch "), 10, 64)
+	require.NoError(j.t, err)
+	return epoch
+}
+
+// startQueues starts a holder on each node, and its waiters on the others. One more holder has
+// begun as the use of a delegation.
+func (u *rollingUpgrade) startQueues() {
+	u.t.Helper()
+	for i := range u.nodes {
+		u.startQueue(u.newScope("queue"), i)
+	}
+	delegated, _ := u.delegateScope(u.nodes[0])
+	u.startQueue(delegated, 0)
+}
+
+func (u *rollingUpgrade) startQueue(scope string, node int) {
+	u.t.Helper()
+	q := queue{scope: scope, holder: u.start(u.old, u.nodes[node], scope, fmt.Sprintf(writeUntil, u.stopFile))}
+	q.epoch = readEpoch(q.holder)
+	for place := 1; place < len(u.nodes); place++ {
+		other := u.nodes[(node+place)%len(u.nodes)]
+		q.waiters = append(q.waiters, u.start(u.old, other, scope, writeOnce, "--wait", "10m"))
+		u.by(u.old).waits(scope, place)
+	}
+	u.queues = append(u.queues, q)
+}
+
+// awaitWrites returns when each holder has written again, and not before the given time.
+func (u *rollingUpgrade) awaitWrites(notBefore time.Time) {
+	u.t.Helper()
+	poll.Until(waitTimeout, 100*time.Millisecond, func() bool { return !time.Now().Before(notBefore) })
+	earlier := len(u.provider.Log())
+	for _, q := range u.queues {
+		hasWritten := poll.Until(waitTimeout, 100*time.Millisecond, func() bool {
+			for _, e := range u.provider.Log()[earlier:] {
+				if e.Scope == q.scope && e.Token == q.epoch {
+					return true
+				}
+			}
+			return false
+		})
+		if !hasWritten {
+			u.finishQueues() // prints why, and counts the jobs that were not harmed
+			require.FailNow(u.t, "the holder of "+q.scope+" writes no more")
+		}
+	}
+}
+
+// finishQueues ends the holders, and checks that the waiters run in their order.
+func (u *rollingUpgrade) finishQueues() {
+	u.t.Helper()
+	require.NoError(u.t, os.WriteFile(u.stopFile, nil, 0o600))
+	for _, q := range u.queues {
+		u.finish(q.holder)
+		last := q.epoch
+		for _, waiter := range q.waiters {
+			epoch := readEpoch(waiter)
+			assert.Greater(u.t, epoch, last, q.scope)
+			last = epoch
+			u.finish(waiter)
+		}
+	}
+}
+
+// makeRecords stores each kind of lease through the first node and through the last one. The function
+// that it returns uses them from the other of the two.
+func (u *rollingUpgrade) makeRecords() (use func()) {
+	u.t.Helper()
+	first, last := u.nodes[0], u.nodes[len(u.nodes)-1]
+	uses := []func(){
+		u.makeKeep(first, last), u.makeKeep(last, first),
+		u.makeGivenBackLease(first, last), u.makeGivenBackLease(last, first),
+		u.makeDelegation(first, last), u.makeDelegation(last, first),
+	}
+	return func() {
+		u.t.Helper()
+		for _, use := range uses {
+			use()
+		}
+	}
+}
+
+// makeKeep keeps a scope for a pipeline. Nobody else gets it, and the next job of the pipeline does.
+func (u *rollingUpgrade) makeKeep(node, other *cluster.Sidecar) (use func()) {
+	u.t.Helper()
+	scope := u.newScope("kept")
+	plan := u.run(u.old, node, scope, "--lineage", scope, "--keep-for", "1h")
+	return func() {
+		u.t.Helper()
+		u.by(u.new).starts(other, scope, "true").ends(exitBusy)
+		require.Greater(u.t, u.run(u.new, other, scope, "--lineage", scope, "--if-kept"), plan)
+	}
+}
+
+// makeGivenBackLease gives a scope back while its job runs. The job does its work, and then
+// reports that it could not keep the scope.
+func (u *rollingUpgrade) makeGivenBackLease(node, other *cluster.Sidecar) (use func()) {
+	u.t.Helper()
+	scope := u.newScope("given-back")
+	j := u.start(u.old, node, scope, writeLater, "--lineage", scope, "--keep-for", "1h")
+	epoch := readEpoch(j)
+	u.by(u.old).must("give-back", "--socket", other.Socket, "--scope", scope, "--lineage", scope)
+	return func() {
+		u.t.Helper()
+		j.goesOn("")
+		require.Contains(u.t, u.finishWith(j, exitRefused), "is not kept")
+		require.Greater(u.t, u.run(u.new, other, scope, "--wait", "30s"), epoch)
+	}
+}
+
+// makeDelegation leaves a scope delegated to a node. That node uses it, and then another one recalls it.
+func (u *rollingUpgrade) makeDelegation(node, other *cluster.Sidecar) (use func()) {
+	u.t.Helper()
+	scope, before := u.delegateScope(node)
+	return func() {
+		u.t.Helper()
+		after := u.run(u.new, node, scope, "--wait", "30s")
+		require.Greater(u.t, after, before)
+		require.Greater(u.t, u.run(u.new, other, scope, "--wait", "30s"), after)
+	}
+}
+
+// delegateScope runs jobs on a new scope until it is delegated. It also returns the last epoch.
+func (u *rollingUpgrade) delegateScope(node *cluster.Sidecar) (scope string, epoch uint64) {
+	u.t.Helper()
+	scope = u.newScope("delegated")
+	u.run(u.old, node, scope)
+	isDelegated := poll.Until(waitTimeout, time.Millisecond, func() bool {
+		epoch = u.run(u.old, node, scope, "--wait", "30s")
+		return strings.Contains(u.by(u.old).must("explain", scope), "is delegated to node "+node.Node)
+	})
+	require.True(u.t, isDelegated, scope)
+	return scope, epoch
+}
