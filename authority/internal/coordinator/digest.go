@@ -24,7 +24,7 @@ func Digest(verb string, request any) Digests {
 	return Digests{verb: verb, current: hashRequest(verb, request)}
 }
 
-// WithFormer also accepts the digest of the request in the form that release 37d9ffe hashed.
+// WithFormer also accepts the digest of the request in the form that release 0.1 hashed.
 func (d Digests) WithFormer(request any) Digests {
 	d.former = new(hashRequest(d.verb, request))
 	return d
@@ -38,14 +38,14 @@ func hashRequest(verb string, request any) [sha256.Size]byte {
 	return sha256.Sum256(append([]byte("forgeyard-command-v1\x00"+verb+"\x00"), text...))
 }
 
-// FormerFinding is a Finding as release 37d9ffe hashed it.
+// FormerFinding is a Finding as release 0.1 hashed it.
 type FormerFinding struct {
 	Resolutions []lease.Resolution
 	Reopen      bool
 	Seen        string
 }
 
-// ToFormerFinding reports false if f uses a newer field: release 37d9ffe cannot have stored it.
+// ToFormerFinding reports false if f uses a newer field: release 0.1 cannot have stored it.
 func ToFormerFinding(f Finding) (FormerFinding, bool) {
 	return FormerFinding{f.Resolutions, f.Reopen, f.Seen}, len(f.Without) == 0 && f.Reason == ""
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Release d0140f9 wrote the files, with every field set. Do not change them. A renamed field is lost
+// Release 0.2 wrote the files, with every field set. Do not change them. A renamed field is lost
 // in the round trip, and a new one appears unless it is tagged omitzero.
 func TestReleasedJSONSurvivesARoundTrip(t *testing.T) {
 	t.Parallel()

@@ -214,7 +214,7 @@ func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 	require.Equal(t, "node: n1\n", string(kept))
 }
 
-// A replica of the released version 37d9ffe works beside this one: it does not count.
+// A replica of release 0.1 works beside this one: it does not count.
 func TestAReplicaOfTheReleasedVersionEnlistsAndRenews(t *testing.T) {
 	t.Parallel()
 	r := newRestorable(t)

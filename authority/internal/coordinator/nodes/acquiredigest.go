@@ -5,7 +5,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// formerGiveUp is a GiveUp as release 37d9ffe hashed it.
+// formerGiveUp is a GiveUp as release 0.1 hashed it.
 type formerGiveUp struct {
 	Ref
 	Why        lease.EndReason
@@ -21,7 +21,7 @@ func (r Acquisition) digests() coordinator.Digests {
 	}
 	former := make([]formerGiveUp, len(r.GivesUp))
 	for i, g := range r.GivesUp {
-		if g.KeepFor != 0 { // release 37d9ffe cannot have stored this request
+		if g.KeepFor != 0 { // release 0.1 cannot have stored this request
 			return sum
 		}
 		former[i] = formerGiveUp{g.Ref, g.Why, g.Quiescence, g.Succeeded, g.HandOnTo}

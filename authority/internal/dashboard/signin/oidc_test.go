@@ -179,7 +179,7 @@ func TestSignInReturnsToItsPageIfThatFitsIntoTheCookie(t *testing.T) {
 
 func TestCookiesBetweenReleasesCarryNoUnverifiedAddress(t *testing.T) {
 	b := setup(t)
-	var old struct { // the ticket of d0140f9
+	var old struct { // the ticket of release 0.2
 		Token   []byte    `json:"t,omitempty"`
 		Name    string    `json:"n,omitempty"`
 		Groups  []string  `json:"g,omitempty"`
