@@ -225,6 +225,7 @@ func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
 		require.ErrorContains(t, a.Restart(t.Context()), "use a newer program")
 	} else {
 		require.NoError(t, a.Restart(t.Context()))
+		s.goesOn("with the old authority on an unchanged schema")
 		require.NoError(t, a.Stop())
 	}
 	s.installs("forgeyard-authority", s.new)
