@@ -89,6 +89,25 @@ func (j *Judge) checkNotFrozen(g *Grant, began time.Duration) {
 	}
 }
 
+// NoteRefusal notes the freeze or drain that a response of the authority names. A node does not decode it.
+func (j *Judge) NoteRefusal(a *lease.Answer) {
+	if isRefusedByClosure(a) && a.Reservation != nil {
+		j.refusedBy[a.Detail] = *a.Reservation
+	}
+}
+
+// CheckRefusal is CheckNotLifted for a response as a node has it.
+func (j *Judge) CheckRefusal(s scope.Scope, a *lease.Answer, sentAt time.Duration) {
+	if by, ok := j.refusedBy[a.Detail]; ok && isRefusedByClosure(a) {
+		j.notes.Count(story.RefusalJudged)
+		j.CheckNotLifted(s, by, sentAt)
+	}
+}
+
+func isRefusedByClosure(a *lease.Answer) bool {
+	return a.Reason == lease.ScopeFrozen || a.Reason == lease.ScopeDrained
+}
+
 // CheckNotLifted judges the refusal of a request by a freeze or drain: that was not lifted before the
 // request was sent.
 func (j *Judge) CheckNotLifted(s scope.Scope, by reservation.Reservation, sentAt time.Duration) {

@@ -33,6 +33,7 @@ type Judge struct {
 	requests     map[string]request // by lease
 	partner      *Judge             // of the other site
 	closures     []*Closure
+	refusedBy    map[string]reservation.Reservation // by the detail of the response
 	executions   []execution
 	losses
 }
@@ -104,6 +105,7 @@ func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.P
 		Verdict: verdict, notes: notes, policy: policy, losses: losses{takenOverAt: map[string]time.Duration{}},
 		Clock:  func() time.Time { return agenda.Date(notes.Agenda.Now()) },
 		grants: map[token]*Grant{}, uses: map[token]*Grant{}, scopes: map[scope.Scope]*ledger{}, requests: map[string]request{},
+		refusedBy: map[string]reservation.Reservation{},
 	}
 }
 
@@ -152,6 +154,7 @@ func (j *Judge) Committed(c memory.Commit) {
 		}
 	}
 	j.trackReservations(c.Promises, func() { j.grantedAll(&c) })
+	j.noteReclaims(c.Audit)
 }
 
 func (j *Judge) grantedAll(c *memory.Commit) {

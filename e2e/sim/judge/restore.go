@@ -52,6 +52,16 @@ func isReclaimed(lines []lease.Audit, l lease.Lease) bool {
 	return slices.ContainsFunc(lines, func(a lease.Audit) bool { return a.Action == "lease-reclaimed" && a.Lease == l.ID })
 }
 
+// noteReclaims ends the exemption of a data loss for the leases that are live again. What their releases
+// say has to hold.
+func (j *Judge) noteReclaims(lines []lease.Audit) {
+	for _, a := range lines {
+		if g := j.grants[token{a.Lease, a.Epoch}]; g != nil && a.Action == "lease-reclaimed" {
+			g.result = bothSites
+		}
+	}
+}
+
 // checkReclaim judges a grant that the database had lost, and has again. No history may have a successor of it.
 func (j *Judge) checkReclaim(g *Grant) {
 	j.notes.Say("%s is stored again", g)

@@ -175,8 +175,8 @@ func (w *watch) noteRefusal(request *node.AcquireCommand, a *lease.Answer, sentA
 	case lease.ScopeDrained:
 		w.notes.Count(story.DrainRejected)
 	}
-	if a.Closed() && a.Reservation != nil && len(request.Asks) == 1 {
-		w.judge.CheckNotLifted(request.Asks[0].Scope, *a.Reservation, sentAt)
+	if len(request.Asks) == 1 {
+		w.judge.CheckRefusal(request.Asks[0].Scope, a, sentAt)
 	}
 }
 

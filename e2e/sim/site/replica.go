@@ -42,7 +42,7 @@ func (s *Site) startReplica(number int, files *disk) {
 	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, disk: files}
 	r.Replica = must(inmemory.New(inmemory.Config{
 		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Devices: s.devices, Outside: &files.outside,
-		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.checkDefects,
+		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.judgeOutcome,
 		Site: s.Judge.Site, Link: link{r}, Domains: files.domains, Recovers: number >= s.old, Lossless: s.lossless,
 	}))
 	s.replicas[number] = r
@@ -84,8 +84,9 @@ func (r *Replica) passOn(m inmemory.Moved) {
 	}
 }
 
-func (r *Replica) checkDefects(o inmemory.Outcome) {
+func (r *Replica) judgeOutcome(o inmemory.Outcome) {
 	for i := range o.Results {
+		r.site.Judge.NoteRefusal(&o.Results[i].Answer)
 		if defect := o.Results[i].Defect; defect != nil {
 			r.site.Judge.Break("defect", "the rules refuse a change of their own: %v", defect)
 		}

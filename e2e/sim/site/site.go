@@ -63,6 +63,11 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 		s.startReplica(i, &disk{domains: &inmemory.DomainMemory{}})
 	}
 	s.Person = newOperator(s, as)
+	if s.old >= len(s.replicas) {
+		notes.Count(story.OnlyOlderReplicas)
+	} else if s.old > 0 {
+		notes.Count(story.SomeOlderReplicas)
+	}
 	return s
 }
 

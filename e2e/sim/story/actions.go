@@ -36,6 +36,7 @@ const (
 	FreezeRejected   = "freeze rejected"
 	FreezeOverridden = "freeze overridden"
 	DrainRejected    = "drain rejected"
+	RefusalJudged    = "refusal judged" // against the freezes and drains that were lifted
 	Lifted           = "lifted"
 	ReservationUsed  = "reservation used"
 	KeyExecuted      = "key executed"
@@ -67,7 +68,7 @@ func actionVerbs() []Verb {
 // Actions lists the names under which the actions of users, and their results, are counted.
 func Actions() []string {
 	return append(Names(actionVerbs()),
-		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, Lifted, ReservationUsed,
+		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, RefusalJudged, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, DeviceChosen,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)

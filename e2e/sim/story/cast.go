@@ -14,7 +14,7 @@ type (
 		OnCall   time.Duration // between the person's visits to closed scopes; zero: 30s
 		Hasty    bool          // the person first tries to reopen a scope without checking its effects
 		Site     bool          // it has its name as site.name, and can Join
-		Old      int           // so many replicas are of the release before: they admit nobody, and recover from no failover
+		Old      int           // so many replicas are of an older release: they admit nobody, and recover from no failover
 		Lossless bool          // store.failover declares that no failover loses a commit
 		// The quotas of the tenant; zero: none.
 		MaxLeases, MaxWaiting int

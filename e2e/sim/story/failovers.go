@@ -36,10 +36,17 @@ const (
 	LostGrantReclaimed = "lost grant reclaimed"
 )
 
+// Authorities with replicas of an older release.
+const (
+	SomeOlderReplicas = "some older replicas"
+	OnlyOlderReplicas = "only older replicas"
+)
+
 // FailoverFaults lists these verbs.
 func FailoverFaults() []Verb { return []Verb{Failover{}, ReplaceReplica{}, CutOffReplica{}} }
 
 // Failovers lists the names under which they and their results are counted.
 func Failovers() []string {
-	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed, LostGrantReclaimed)
+	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed, LostGrantReclaimed,
+		SomeOlderReplicas, OnlyOlderReplicas)
 }
