@@ -5,17 +5,20 @@
 //
 // The mutants are texts, laid over the sources with `go test -overlay`; the
 // tree itself is never changed. A text that does not occur exactly once fails
-// the check, so that a mutant cannot rot away unseen.
+// TestMutantText_OccursExactlyOnce, which builds nothing. Each package is
+// compiled once, with a switch for every mutant.
 //
-// Each mutant also has a story or a seed of e2e/sim that finds it, or a reason why none does
+// Each mutant also has a story of e2e/sim that finds it, or a reason why none does
 // (findings_test.go). core_test.go has the switches of the node core.
 // Every simulation runs. Of the other tests, those for one guard of each file run, and all with LONG=1.
 //
 // sites_test.go has the rules of sites. Without each, a transcript or a search of e2e/sitemodel must
 // break a promise. All of them run in the short form.
 //
-// features_test.go has the guards where two features meet. All of them run in the short form, and drawn
-// histories alone must find the main ones.
+// features_test.go has the guards where two features meet. All of them run in the short form.
+//
+// drawn_test.go has the guards that drawn histories alone must find. Seeds play until the first
+// violation, within a bound, so a change of the generator breaks no test here.
 //
 // recovery_test.go has the guards of admissions and recoveries. Most name the judge that must find them.
 //

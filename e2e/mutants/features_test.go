@@ -3,8 +3,6 @@ package mutants_test
 import (
 	"slices"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 )
 
 // acknowledgedGuards keep what a job or an operator was told.
@@ -41,44 +39,12 @@ func acknowledgedGuards() []mutant {
 	}
 }
 
-// drawnGuards names the guards whose absence a drawn history must show.
-func drawnGuards() []struct{ guard, tests string } {
-	return []struct{ guard, tests string }{
-		{"S14: a site notices what another one has heard of it", siteSeed(12)},
-		{"only proven nesting shares a lease (FC-33)", seed(601)},
-		{"a shared lease has the ordinal of its request (FC-38)", seed(601)},
-		{"S16: a handover before the join carries state", siteSeed(55)},
-		{"S16: an owner that has missed another one yields first", siteSeed(16)},
-		{"S16: a join drops nothing", siteSeed(75)},
-		{"S16: a takeover imports the copy", siteSeed(105)},
-		{"S16: a freeze that the other site never knew stays", siteSeed(6)},
-		{"S7: a handover grants what a holder asks for", siteSeed(86)},
-		{"an operation under way passes a quota", seed(639)},
-		{"a job that runs at a give-back keeps nothing", seed(619)},
-	}
+// featureGuards are the guards where two features meet.
+func featureGuards() []mutant {
+	return slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules(), reclaimRules(),
+		clockStepRules(), deviceRules(), delegationRules())
 }
 
 func TestEveryMutantWhereFeaturesMeetIsKilled(t *testing.T) {
-	list := slices.Concat(departureRules(), arrivalRules(), deadlockGuards(), acknowledgedGuards(), recoveryRules(), reclaimRules(), clockStepRules(), deviceRules(), delegationRules())
-	known := slices.Concat(list, core(), snapshotRules())
-	var drawn []mutant
-	for _, d := range drawnGuards() {
-		i := slices.IndexFunc(known, func(m mutant) bool { return m.guard == d.guard })
-		require.GreaterOrEqual(t, i, 0, "no mutant is named %q", d.guard)
-		m := known[i]
-		m.tests = d.tests
-		drawn = append(drawn, m)
-	}
-	p, passed := build(t, slices.Concat(list, drawn)), map[string]bool{}
-	for _, m := range list {
-		if !passed[m.tests] {
-			out, err := p.run(t, mutant{tests: m.tests})
-			require.NoError(t, err, "without any mutant %s must pass:\n%s", m.tests, out)
-			passed[m.tests] = true
-		}
-		t.Run("test/"+m.guard, func(t *testing.T) { p.kill(t, m) })
-	}
-	for _, m := range drawn {
-		t.Run("simulation/"+m.guard, func(t *testing.T) { p.kill(t, m) })
-	}
+	build(t, featureGuards()).killAll(t, featureGuards())
 }

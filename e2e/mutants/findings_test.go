@@ -1,6 +1,6 @@
 package mutants_test
 
-// simulations names the story or the seed that finds a mutant of all.
+// simulations names the story that finds a mutant of all.
 func simulations() []struct{ guard, tests string } {
 	return []struct{ guard, tests string }{
 		{"I1: a held scope is busy", story("delay-crash-restore")},
@@ -11,24 +11,24 @@ func simulations() []struct{ guard, tests string } {
 		{"served time: a restart continues the count", story("restarts-and-dead-holder")},
 		{"a freeze ends on time during the pause of a start", story("freeze-ends-after-a-start")},
 		{"I2: a grant raises the epoch", story("delay-crash-restore")},
-		{"I2: a new generation outdoes every old epoch", seed(30)},
+		{"I2: a new generation outdoes every old epoch", storyBreaks("restore-forgets-an-epoch", "I2")},
 		{"I2: a raise goes above the witness (FC-97)", story("restore-twice")},
 		{"I5: the lock delay is waited (DESIGN 4.6)", story("slow-clock-and-frozen-sidecar")},
 		{"I5: the command of a paused run is killed", story("paused-run-is-killed")},
 		{"I6: an unclean end closes the scope", story("frozen-sidecar-with-hook")},
 		{"I6: unknown effects make an end unclean", story("killed-command-and-crash")},
 		{"I6: a blocked scope admits nobody who wants to work", story("frozen-sidecar-with-hook")},
-		{"I6: reopening needs every effect resolved", seed(21)},
+		{"I6: reopening needs every effect resolved", storyBreaks("hasty-reopening-over-an-unknown-effect", "I6")},
 		{"a device that nobody gave back is reset first (FC-82)", story("frozen-sidecar-with-hook")},
-		{"an account is no reset (FC-82)", seed(119)},
+		{"an account is no reset (FC-82)", storyBreaks("account-of-a-device-is-no-reset", "FC-82")},
 		{"a reset hides nobody whom the store forgot (FC-98)", story("reset-from-before-a-restore")},
-		{"I6: a reset settles nothing that a neighbour left", seed(28)},
+		{"I6: a reset settles nothing that a neighbour left", storyBreaks("reset-of-a-neighbouring-slot", "FC-82")},
 		{"I6: a node's word does not undo a cut of history", story("restore-and-account")},
-		{"a hard reservation bounds what is granted before it", seed(23)},
-		{"what is reserved is kept for its owner (FC-80)", seed(19)},
+		{"a hard reservation bounds what is granted before it", storyBreaks("job-before-a-hard-reservation", "FC-80")},
+		{"what is reserved is kept for its owner (FC-80)", storyBreaks("job-during-a-reservation", "FC-80")},
 		{"a reservation outlives a grant that nothing ran under", story("reservation-outlives-a-grant")},
-		{"FC-92: a live grant that a set has overtaken is claimed", seed(152)},
-		{"resume needs the same boot (FC-99)", seed(95)},
+		{"FC-92: a live grant that a set has overtaken is claimed", storyBreaks("live-grant-overtaken-by-a-set", "I5")},
+		{"resume needs the same boot (FC-99)", storyBreaks("clone-during-a-reset", "I5")},
 		{"resume needs the same locked file (FC-99)", story("copied-directory")},
 		{"a live node's second instance waits (FC-06)", story("copied-directory")},
 		{"a time pause lets no time decide (FC-24)", story("store-clock-jumps-ahead")},
@@ -38,16 +38,16 @@ func simulations() []struct{ guard, tests string } {
 		{"the pause after a cut ends only when it was waited out (FC-98)", story("restore-step-and-start")},
 		{"I2: a start notices a generation that was issued again", story("restore-twice-and-start")},
 		{"I2: a running replica notices a generation that was issued again", story("restore-twice-past-a-frozen-replica")},
-		{"a deadline further ahead than possible has passed (FC-24)", seed(30)},
-		{"a drain waits for the holder's silence (FC-90)", seed(1)},
+		{"a deadline further ahead than possible has passed (FC-24)", storyBreaks("store-clock-steps-back-an-hour", "I9")},
+		{"a drain waits for the holder's silence (FC-90)", storyBreaks("forced-release-during-a-reset", "I5")},
 		{"a cut drains what the store still has", story("restore-revives-a-lease")},
 		{"a cut closes reconciling scopes", story("restore-and-account")},
 		{"a forgotten grant is remembered (FC-108)", story("restore-forgets-a-scope")},
 		{"Uncertain admits no new effect (I4)", story("delay-crash-restore")},
 		{"Releasing admits nothing (FC-103)", story("delay-crash-restore")},
-		{"a loss is not applied while a command works (FC-90)", seed(18)},
+		{"a loss is not applied while a command works (FC-90)", storyBreaks("forced-release-under-a-paused-command", "I5")},
 		{"a killed run keeps its scope until its supervisors have ended (FC-104)", story("restart-under-a-paused-run")},
-		{"I8: no gate of a set opens before the others", seed(2)},
+		{"I8: no gate of a set opens before the others", story("set-of-scopes-with-claims")},
 		{"search: a heartbeat ahead of the applied set extends nothing (FC-91)", story("late-sets")},
 		{"search: what left the set is lost (FC-90)", story("hook-after-a-lost-lease")},
 		{"search: no duration counts for more than was given (DESIGN 4.4)", story("delay-crash-restore")},
@@ -55,7 +55,7 @@ func simulations() []struct{ guard, tests string } {
 		{"search: a grant over an expired lease ends it (FC-100)", story("cut-off")},
 		{"search: a call that runs ends at the hard deadline (DESIGN 4.7)", story("sleeping-machine")},
 		{"search: a held scope is busy", story("delay-crash-restore")},
-		{"search: a drain waits for the holder's silence (FC-90)", seed(1)},
+		{"search: a drain waits for the holder's silence (FC-90)", storyBreaks("forced-release-during-a-reset", "I5")},
 		{"search: a time pause lets no time decide (FC-101)", story("store-clock-jumps-ahead")},
 		{"search: after a restored dump nobody is granted at once (FC-98)", story("restore-and-lower-max-ttl")},
 		{"search: an unclean end closes the scope (I6)", story("frozen-sidecar-with-hook")},
@@ -75,7 +75,7 @@ const (
 
 const (
 	nestedInNode  = "one node decides this alone, and its own test needs no history"
-	inDrawnGuards = "drawnGuards has its seed"
+	inDrawnGuards = "drawn_test.go has its story and its seeds"
 	noSignIn      = "no simulated operator signs in"
 	noRetries     = "no simulated job retries a call of its sidecar by a command id"
 )

@@ -1,10 +1,6 @@
 package mutants_test
 
-import (
-	"testing"
-
-	"github.com/stretchr/testify/require"
-)
+import "testing"
 
 // graceGuards let a paused command outlast its hard deadline (DESIGN 4.9).
 func graceGuards() []mutant {
@@ -26,13 +22,5 @@ func graceGuards() []mutant {
 }
 
 func TestEveryMutantOfTheGraceIsKilled(t *testing.T) {
-	p, passed := build(t, graceGuards()), map[string]bool{}
-	for _, m := range graceGuards() {
-		if !passed[m.tests] {
-			out, err := p.run(t, mutant{tests: m.tests})
-			require.NoError(t, err, "without any mutant %s must pass:\n%s", m.tests, out)
-			passed[m.tests] = true
-		}
-		t.Run(m.guard, func(t *testing.T) { p.kill(t, m) })
-	}
+	build(t, graceGuards()).killAll(t, graceGuards())
 }

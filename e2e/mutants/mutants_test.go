@@ -3,9 +3,8 @@ package mutants_test
 import (
 	"cmp"
 	"os"
-	"os/exec"
-	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -18,8 +17,7 @@ import (
 func TestEveryMutantIsKilled(t *testing.T) {
 	p := build(t, append(all(), core()...))
 	for _, tests := range []string{rules, epochs, reservations, ownership, gate, node, stories} {
-		out, err := p.run(t, mutant{tests: tests})
-		require.NoError(t, err, "without any mutant %s must pass:\n%s", tests, out)
+		t.Run("unchanged/"+tests, func(t *testing.T) { p.pass(t, tests) })
 	}
 	seen := map[string]bool{}
 	for _, m := range all() {
@@ -33,29 +31,54 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	}
 }
 
-// programs are the compiled tests of packages, with a switch for each mutant.
-type programs struct{ root, dir string }
-
-func build(t *testing.T, list []mutant) programs {
-	root, err := filepath.Abs("../..")
+// TestMutantText_OccursExactlyOnce builds nothing, so it suits a quick check.
+func TestMutantText_OccursExactlyOnce(t *testing.T) {
+	_, err := mutants.Switches(root, t.TempDir(), listGuards(t))
 	require.NoError(t, err)
-	var guards []mutants.Guard
-	var packages []string
-	for _, m := range list {
-		guards = append(guards, mutants.Guard{Name: m.guard, File: m.file, Old: m.old, New: m.new})
-		packages = append(packages, strings.Fields(m.tests)[0])
-	}
-	p := programs{root, t.TempDir()}
-	overlay, err := mutants.Switches(root, p.dir, guards)
-	require.NoError(t, err)
-	args := append([]string{"-C", root, "test", "-c", "-vet=off", "-ldflags=-s", "-overlay", overlay, "-o", p.dir}, packages...)
-	out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return p
 }
 
-// kill runs the tests of a mutant, which must fail.
-func (p programs) kill(t *testing.T, m mutant) {
+// everyMutant has a guard once for each test that must find it.
+func everyMutant() []mutant {
+	return slices.Concat(all(), core(), featureGuards(), graceGuards(), siteRules(), furtherSiteRules(), snapshotRules())
+}
+
+// listGuards returns each guard once.
+func listGuards(t *testing.T) (guards []mutants.Guard) {
+	byName := map[string]mutants.Guard{}
+	for _, m := range everyMutant() {
+		g := mutants.Guard{Name: m.guard, File: m.file, Old: m.old, New: m.new}
+		if known, ok := byName[g.Name]; ok {
+			require.Equal(t, known, g, "two mutants have one name")
+			continue
+		}
+		byName[g.Name] = g
+		guards = append(guards, g)
+	}
+	return guards
+}
+
+// killAll checks that the tests of each mutant pass with its guard, and fail without it.
+func (p programs) killAll(t *testing.T, list []mutant) {
+	seen := map[string]bool{}
+	for _, m := range list {
+		tests, _, _ := strings.Cut(m.tests, breaks)
+		if !seen[tests] {
+			t.Run("unchanged/"+tests, func(t *testing.T) { p.pass(t, tests) })
+		}
+		seen[tests] = true
+		t.Run("test/"+m.guard, func(t *testing.T) { p.kill(t, m) })
+	}
+}
+
+// pass runs tests with every guard in place.
+func (p programs) pass(t *testing.T, tests string) {
+	t.Parallel()
+	out, err := p.run(t, mutant{tests: tests})
+	require.NoError(t, err, "without any mutant %s must pass:\n%s", tests, out)
+}
+
+// kill runs the tests of a mutant, which must fail. It returns their output.
+func (p programs) kill(t *testing.T, m mutant) (out string) {
 	t.Parallel()
 	out, err := p.run(t, m)
 	require.Error(t, err, "survived: %s without %q", m.file, m.old)
@@ -70,22 +93,7 @@ func (p programs) kill(t *testing.T, m mutant) {
 		require.Contains(t, out, breaks+verdict+":")
 	}
 	t.Logf("without %q: killed by %s%s", m.guard, killers(out), whatBreaks.FindString(out))
-}
-
-func (p programs) run(t *testing.T, m mutant) (string, error) {
-	tests, _, _ := strings.Cut(m.tests, breaks)
-	words := strings.Fields(strings.Replace(tests, " -run=", " -test.run=", 1))
-	pkg, args := words[0], append(words[1:], "-test.failfast", "-test.timeout=20m")
-	if pkg == rules || pkg == epochs || pkg == reservations { // property tests: nobody reads their example
-		args = append(args, "-rapid.nofailfile", "-rapid.shrinktime=0")
-	}
-	cmd := exec.CommandContext(t.Context(), filepath.Join(p.dir, filepath.Base(pkg)+".test"), args...)
-	cmd.Dir, cmd.Env = filepath.Join(p.root, pkg), append(os.Environ(), mutants.Without+"="+m.guard)
-	if pkg == sitemodel { // its long form slows the holders of every site, which hides a pause that is too short
-		cmd.Env = append(cmd.Env, "LONG=")
-	}
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	return out
 }
 
 var whatBreaks = regexp.MustCompile(` (seed \d+|the story) breaks \w+`)

@@ -1,7 +1,6 @@
 package mutants_test
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 
@@ -12,7 +11,6 @@ const (
 	simulator = "./e2e/sim"
 	stories   = simulator + " -run=TestStories/^"
 	breaks    = " breaks "
-	lastSeed  = 10_000
 )
 
 // story names a file of e2e/sim/testdata.
@@ -20,16 +18,6 @@ func story(name string) string { return stories + name + "$" }
 
 // storyBreaks is story for a mutant that this judge must find. Another verdict does not kill it.
 func storyBreaks(name, verdict string) string { return story(name) + breaks + verdict }
-
-// seed begins with the one that found the mutant last. A change of the world may move it.
-func seed(n int) string {
-	return fmt.Sprintf("%s -run=TestSeeds -shrink=false -from=%d -seeds=%d", simulator, n, lastSeed+1-n)
-}
-
-// siteSeed is seed for the histories of two sites.
-func siteSeed(n int) string {
-	return fmt.Sprintf("%s -run=TestSiteSeeds -shrink=false -from=%d -site-seeds=%d", simulator, n, lastSeed+1-n)
-}
 
 // simulated lists the mutants of the core, and those of all that a simulation finds.
 func simulated() []mutant {

@@ -90,10 +90,10 @@ func TestSitesBreakAPromiseWithoutEachRule(t *testing.T) {
 	list := slices.Concat(siteRules(), furtherSiteRules(), snapshotRules())
 	require.Len(t, siteRules(), 18)
 	p := build(t, list)
-	out, err := p.run(t, mutant{tests: transcripts})
-	require.NoError(t, err, "without any mutant the transcripts must pass:\n%s", out)
+	t.Run("unchanged", func(t *testing.T) { p.pass(t, transcripts) })
 	for _, m := range list {
 		t.Run(m.guard, func(t *testing.T) {
+			t.Parallel()
 			out, err := p.run(t, m)
 			require.Error(t, err, "survived: %s without %q", m.file, m.old)
 			broken := brokenGuarantee.FindStringSubmatch(out)

@@ -2,7 +2,6 @@ package mutants_test
 
 import (
 	"os"
-	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,8 +13,6 @@ import (
 // TestTheGuardsOfTheTortureSuiteCanBeRemoved finds each text once. The long form builds the
 // programs without it, too.
 func TestTheGuardsOfTheTortureSuiteCanBeRemoved(t *testing.T) {
-	root, err := filepath.Abs("../..")
-	require.NoError(t, err)
 	require.Len(t, mutants.Torture(), 6)
 	for _, g := range mutants.Torture() {
 		t.Run(g.Name, func(t *testing.T) {

@@ -4,7 +4,7 @@
 //
 // # Guarantees
 //
-//   - The same story gives the same history (TestTheSameSeedGivesTheSameHistory).
-//   - No drawn history breaks a promise, and each fault occurs (TestSeeds; with two sites TestSiteSeeds).
+//   - The same story gives the same history, on any number of cores (TestTheSameSeedGivesTheSameHistory).
+//   - No drawn history breaks a promise, and each fault and action occurs (TestSeeds; with two sites TestSiteSeeds).
 //   - What once broke a promise keeps it now (TestStories).
 package sim

@@ -2,68 +2,28 @@ package sim_test
 
 import (
 	"flag"
-	"fmt"
 	"os"
 	"path/filepath"
 	"runtime/debug"
-	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/sim"
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
-	"github.com/forgeyard/concurrency/e2e/sim/draw"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-var (
-	from     = flag.Uint64("from", 1, "first seed")
-	seeds    = flag.Uint64("seeds", usualSeeds, "number of seeds")
-	lasting  = flag.Duration("for", 0, "play seeds for this long instead")
-	failures = flag.Int("failures", 1, "stop after this many seeds that break a promise")
-	shrink   = flag.Bool("shrink", true, "print the short story of such a seed")
-	messages = flag.Bool("messages", false, "print every message of a story")
-)
+var messages = flag.Bool("messages", false, "print every message of a story")
 
-// usualSeeds are enough for every fault to occur.
-const usualSeeds = 780
-
-func TestSeeds(t *testing.T) {
-	defer debug.SetGCPercent(debug.SetGCPercent(1000)) // little survives a history
-	tally := sim.Tally{Rows: slices.Concat(story.Names(story.Faults()), story.Failovers(), story.Actions())}
-	began, seed, broken := time.Now(), *from, 0
-	for ; broken < *failures && (*lasting == 0 && seed < *from+*seeds || time.Since(began) < *lasting); seed++ {
-		h := sim.Play(draw.Story(seed), agenda.Nothing)
-		if tally.Add(h); h.Verdict.Broken() {
-			broken++
-			report(t, seed, draw.Story(seed), h)
-		} else if h.Length < draw.Length || h.Nodes < draw.Nodes || h.Grants < draw.Grants || h.Calls < draw.Calls {
-			t.Fatalf("seed %d is too small: %s, %d nodes, %d grants, %d calls", seed, h.Length, h.Nodes, h.Grants, h.Calls)
-		}
-	}
-	t.Logf("seeds %d to %d in %s, %d with a violation\n%s", *from, seed-1, time.Since(began).Round(time.Second), broken, &tally)
-	if tally.Histories >= usualSeeds {
-		require.Empty(t, tally.Missing(), "faults that never occurred")
-	}
-}
-
-func report(t *testing.T, seed uint64, s story.Story, h sim.History) {
-	t.Errorf("seed %d breaks %s", seed, h.Verdict)
-	if *shrink {
-		fmt.Println(sim.Explain(s))
-	}
-}
-
-func TestTheSameSeedGivesTheSameHistory(t *testing.T) {
-	for seed := *from; seed <= *from+*seeds/20; seed++ {
-		require.Equal(t, sim.Play(draw.Story(seed), agenda.Messages), sim.Play(draw.Story(seed), agenda.Messages), "seed %d", seed)
-	}
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(1000) // little survives a history
+	m.Run()
 }
 
 func TestStories(t *testing.T) {
+	t.Parallel()
 	files, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
@@ -73,6 +33,7 @@ func TestStories(t *testing.T) {
 	}
 	for _, file := range files {
 		t.Run(strings.TrimSuffix(filepath.Base(file), ".txt"), func(t *testing.T) {
+			t.Parallel()
 			text, err := os.ReadFile(file)
 			require.NoError(t, err)
 			h := sim.Play(parse(t, string(text)), detail)

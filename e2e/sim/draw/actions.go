@@ -8,10 +8,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// firstWithActions is the first seed whose story has ordinals, freezes, keys, nested jobs and quotas.
-// Package mutants relies on the histories of lower seeds.
-const firstWithActions = 600
-
 // action draws what users do about the time at which a job starts.
 type action func(beside job)
 

@@ -8,9 +8,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// The first seeds whose stories can have a delegated scope.
-const firstWithDelegation, firstSitesWithDelegation = 731, 151
-
 const delegatedScope = "custom:object"
 
 // useDelegation adds a scope that may be delegated, and loops of short jobs on it. Each loop begins shortly
@@ -24,6 +21,9 @@ func (a *author) useDelegation() {
 	for i, fault := range someOf(a, min(len(faults), 4), faults) {
 		at := fault.At - time.Second - a.UpTo(4*time.Second)
 		loop := a.addLoop(at, "loop"+strconv.Itoa(i))
+		if a.OneIn(2) {
+			a.deployAroundLoop(at, loop)
+		}
 		for k := range a.IntN(3) {
 			a.add(at+time.Second+a.UpTo(3*time.Second), a.drawLoopDisturbance(loop, "rival"+strconv.Itoa(i)+strconv.Itoa(k)))
 		}
@@ -41,6 +41,20 @@ func (a *author) addLoop(at time.Duration, name string) story.Run {
 		a.add(at+a.UpTo(4*time.Second), story.Run{Job: name + "-inner", On: loop.On, Scopes: loop.Scopes, Inside: name, Calls: 2})
 	}
 	return loop
+}
+
+// deployAroundLoop draws a build before a loop, and older builds on the same node while the loop has
+// the delegation. Only the authority knows that they are outdated.
+func (a *author) deployAroundLoop(at time.Duration, loop story.Run) {
+	newer := story.Run{Job: loop.Job + "-newer", On: loop.On, Scopes: loop.Scopes, Wait: 5 * time.Second, Calls: 1}
+	newer.Ordinal = 2 + int(at/time.Second)
+	a.add(max(at-time.Second, a.begin), newer)
+
+	for i := range 3 { // one of them is likely to come between two uses
+		older := newer
+		older.Job, older.Ordinal, older.Wait = loop.Job+"-older"+strconv.Itoa(i), newer.Ordinal-1, 0
+		a.add(at+time.Second+a.UpTo(4*time.Second), older)
+	}
 }
 
 func (a *author) drawLoopDisturbance(loop story.Run, name string) story.Verb {

@@ -6,9 +6,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// The first seeds whose stories can have an inventory.
-const firstWithDevices, firstSitesWithDevices = 701, 140
-
 // useDevices adds three devices of two models. It changes most jobs so that they ask for any of them or
 // name one, and turns some decisions of operators to them.
 func (a *author) useDevices() {

@@ -20,13 +20,11 @@ const (
 // busy is the time in which jobs start and faults strike.
 const busy = Length - 20*time.Second
 
-// firstReordered is the first seed whose story changes priorities. Package mutants relies on the
-// histories of lower seeds.
-const firstReordered = 300
-
 // author writes one story.
 type author struct {
 	agenda.Dice
+	seed        uint64
+	kind        string // of story: one site or two
 	lines       story.Story
 	authorities []story.Authority
 	nodes       []story.Node
@@ -35,44 +33,48 @@ type author struct {
 	begin, busy time.Duration // jobs start between these
 }
 
+func newAuthor(kind string, seed uint64, begin, busy time.Duration) *author {
+	return &author{Dice: agenda.NewDice(kind, seed), seed: seed, kind: kind, begin: begin, busy: busy}
+}
+
 // Story returns the story of a seed.
 func Story(seed uint64) story.Story {
-	a := &author{Dice: agenda.NewDice("story", seed), busy: busy}
+	a := newAuthor("story", seed, 0, busy)
 	a.cast()
 	a.load()
 	a.disturb()
-	if seed >= firstReordered {
-		a.reorder()
-	}
-	if seed >= firstWithQueueRules {
-		a.queueRules()
-	}
-	if seed >= firstWithPipelines {
-		a.pipelines()
-	}
-	if seed >= firstWithActions {
-		a.useActions()
-	}
-	if seed >= firstWithFailovers {
-		a.failovers(seed)
-	} else {
-		a.useOldReplicas()
-	}
-	if seed >= firstWithGrace {
-		a.useGrace()
-	}
-	if seed >= firstWithDevices && a.OneIn(3) {
-		a.useDevices()
-	}
-	if seed >= firstWithDelegation && seed%2 == 1 {
-		a.useDelegation()
-	}
-	if seed >= firstWithLostGrants && seed%5 == 0 {
-		a.loseGrants()
-	}
+	a.drawJobFeatures()
+	a.drawAuthorityFeatures()
 	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
+}
+
+// drawJobFeatures changes the jobs that were drawn, and adds what users do beside them.
+func (a *author) drawJobFeatures() {
+	a.drawFeature("priorities", 100, a.reorder)
+	a.drawFeature("queue rules", 60, a.queueRules)
+	a.drawFeature("pipelines", 100, a.pipelines)
+	a.drawFeature("actions", 100, a.useActions)
+	a.drawFeature("grace", 70, a.useGrace)
+}
+
+// drawAuthorityFeatures draws what the authorities offer, their releases, and their failovers.
+func (a *author) drawAuthorityFeatures() {
+	a.drawFeature("failovers", 100, a.failovers)
+	a.drawFeature("devices", 33, a.useDevices)
+	a.drawFeature("delegation", 50, a.useDelegation)
+	a.drawFeature("lost grants", 25, a.loseGrants)
+	a.drawFeature("older replicas", 15, a.useOlderReplicas)
+}
+
+// drawFeature calls draw in so many of a hundred stories. Each feature has dice of its own, so that a
+// change to one leaves most choices of the others as they were.
+func (a *author) drawFeature(name string, percent int, draw func()) {
+	a.Dice = agenda.NewDice(a.kind+" "+name, a.seed)
+	if a.IntN(100) < percent {
+		draw()
+	}
 }
 
 func (a *author) add(at time.Duration, v story.Verb) {

@@ -3,20 +3,12 @@ package draw
 import (
 	"time"
 
-	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// The first seeds whose replicas recover from a failover. Lower ones have replicas of the release before,
-// and package mutants relies on their histories.
-const (
-	firstWithFailovers     = 650
-	firstSiteWithFailovers = 100
-)
-
-// useOldReplicas makes all replicas those of the release before.
-func (a *author) useOldReplicas() {
-	a.changeAuthorities(func(s *story.Authority) { s.Old = s.Replicas })
+// useOlderReplicas makes one replica of each authority, or all, those of a release without recovery.
+func (a *author) useOlderReplicas() {
+	a.changeAuthorities(func(s *story.Authority) { s.Old = oneOf(a, 1, s.Replicas) })
 }
 
 func (a *author) changeAuthorities(change func(*story.Authority)) {
@@ -28,11 +20,10 @@ func (a *author) changeAuthorities(change func(*story.Authority)) {
 	}
 }
 
-// failovers draws failovers around jobs, with what makes a recovery hard. It has dice of its own.
-func (a *author) failovers(seed uint64) {
-	a.Dice = agenda.NewDice("failovers", seed)
+// failovers draws failovers around jobs, with what makes a recovery hard.
+func (a *author) failovers() {
 	lossless := a.OneIn(5)
-	a.changeAuthorities(func(s *story.Authority) { s.Old, s.Lossless = rarely(a, 12, 1), lossless })
+	a.changeAuthorities(func(s *story.Authority) { s.Lossless = lossless })
 	for range a.IntN(4) {
 		t := a.target()
 		f := story.Failover{Authority: t.authority.Name, For: a.UpTo(oneOf(a, time.Second, 5*time.Second, 20*time.Second)), Kills: rarely(a, 8, a.span())}
@@ -47,9 +38,6 @@ func (a *author) failovers(seed uint64) {
 	}
 }
 
-// firstWithLostGrants is the first seed that loseGrants adds to.
-const firstWithLostGrants = 750
-
 // loseGrants draws a short failover that takes a replica along, and loses the grants of jobs that outlast it.
 func (a *author) loseGrants() {
 	t := a.target()
@@ -58,10 +46,33 @@ func (a *author) loseGrants() {
 	at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
 	a.add(at, f)
 	for _, s := range someOf(a, 2, a.scopes) {
-		j := a.extraJob(at+a.UpTo(f.Lag), s.Name)
-		j.Calls, j.Each = 10+a.IntN(10), 4*time.Second // a recovery waits for ten sweeps
-		a.addJob(j)
+		a.addJob(a.jobOutlastingRecovery(at+a.UpTo(f.Lag), s.Name))
 	}
+	a.deployTwoBuilds("environment:stored", max(at-time.Second, a.begin), t.job.On)
+	a.deployTwoBuilds("environment:lost", at+a.UpTo(f.Lag/2), t.job.On)
+}
+
+// jobOutlastingRecovery returns a job that still works when a recovery has given up, after ten sweeps.
+func (a *author) jobOutlastingRecovery(at time.Duration, scope string) job {
+	j := a.extraJob(at, scope)
+	j.Calls, j.Each = 10+a.IntN(10), 4*time.Second
+	return j
+}
+
+// deployTwoBuilds draws a build that outlasts a recovery, and an older build that comes after it. The
+// reclaimed lease has to keep the older one out. The scope has no other jobs, so it is granted at once.
+func (a *author) deployTwoBuilds(scope string, at time.Duration, node string) {
+	a.add(0, story.Scope{Name: scope})
+	newer := a.jobOutlastingRecovery(at, scope)
+	newer.On, newer.Ordinal = node, 2
+	a.addJob(newer)
+
+	older := a.extraJob(at+time.Second+a.span(), scope)
+	older.Ordinal, older.Patient = 1, true
+	if a.OneIn(2) { // otherwise it waits in the queue
+		older.Needs, older.Pause = newer.Job, a.span()
+	}
+	a.addJob(older)
 }
 
 func (a *author) replicaFault(of story.Authority) story.Verb {

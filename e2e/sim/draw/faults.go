@@ -35,7 +35,7 @@ func (a *author) disturb() {
 func (a *author) reorder() {
 	for range a.IntN(8) {
 		j := oneOf(a, a.jobs...)
-		a.add(min(j.at+a.UpTo(3*time.Second), busy), story.Prioritize{Scope: oneOf(a, j.Scopes...), Priority: oneOf(a, 0, 0, 1, 63)})
+		a.add(min(j.at+a.UpTo(3*time.Second), a.busy), story.Prioritize{Scope: oneOf(a, j.Scopes...), Priority: oneOf(a, 0, 0, 1, 63)})
 	}
 }
 
@@ -44,7 +44,7 @@ func (a *author) target() target {
 	at := j.at + oneOf(a, -a.UpTo(time.Second), a.UpTo(100*time.Millisecond), a.UpTo(j.takes()), a.UpTo(j.takes()), j.takes())
 	n := a.nodes[slices.IndexFunc(a.nodes, func(n story.Node) bool { return n.Name == j.On })]
 	site := slices.IndexFunc(a.authorities, func(s story.Authority) bool { return s.Name == n.Authority })
-	return target{at: min(max(at, 0), busy), job: j, authority: a.authorities[site]}
+	return target{at: min(max(at, 0), a.busy), job: j, authority: a.authorities[site]}
 }
 
 // fault fills in a verb of that kind.

@@ -6,10 +6,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// The first seeds whose nodes have a grace, with one site and with two. Package mutants relies on the
-// histories of lower seeds.
-const firstWithGrace, firstSitesWithGrace = 650, 120
-
 // useGrace gives most nodes a grace and more jobs a command, and cuts some of these off or ends their leases.
 func (a *author) useGrace() {
 	for i, line := range a.lines {

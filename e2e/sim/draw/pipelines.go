@@ -5,10 +5,6 @@ import (
 	"time"
 )
 
-// firstWithPipelines is the first seed whose story has pipelines. Package mutants relies on the
-// histories of lower seeds.
-const firstWithPipelines = 550
-
 // pipelines draws pipelines of two or three jobs beside the other jobs. Some keeps run out before
 // the next job comes.
 func (a *author) pipelines() {

@@ -7,9 +7,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// firstWithQueueRules is the first seed whose story has the mode latest and the policy pass_for.
-const firstWithQueueRules = 450
-
 // queueRules changes the scopes and jobs that were drawn: sets can be passed, more jobs ask for
 // sets, and some replace those that wait.
 func (a *author) queueRules() {

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
@@ -28,7 +27,7 @@ type siteAuthor struct {
 
 // Sites returns the story of two sites for a seed. These seeds have nothing to do with those of Story.
 func Sites(seed uint64) story.Story {
-	a := siteAuthor{author: &author{Dice: agenda.NewDice("sites", seed), begin: settled, busy: settled + SiteLength - 20*time.Second}}
+	a := siteAuthor{author: newAuthor("sites", seed, settled, settled+SiteLength-20*time.Second)}
 	a.cast()
 	a.divide()
 	for len(a.jobs) < siteJobs {
@@ -45,27 +44,12 @@ func Sites(seed uint64) story.Story {
 			at += a.UpTo(oneOf(a.author, 50*time.Millisecond, 2*time.Second, 15*time.Second))
 		}
 	}
-	a.pipelines()
-	a.useActions()
-	if seed >= firstSitesWithGrace {
-		a.useGrace()
-	}
+	a.drawJobFeatures()
+	a.drawFeature("calm handover", 25, func() { a.handoverDuringJob(settled) }) // a fault excuses a deadlock
 	a.lines = a.lines.Until(settled + SiteLength)
 	a.add(settled+SiteLength, story.WayBack{Domain: "*"})
-	if a.OneIn(5) {
-		a.workAlone()
-	}
-	if seed >= firstSiteWithFailovers {
-		a.failovers(seed)
-	} else {
-		a.useOldReplicas()
-	}
-	if seed >= firstSitesWithDevices && a.OneIn(3) {
-		a.useDevices()
-	}
-	if seed >= firstSitesWithDelegation && seed%2 == 1 {
-		a.useDelegation()
-	}
+	a.drawFeature("work alone", 25, a.workAlone)
+	a.drawAuthorityFeatures()
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }
