@@ -44,7 +44,7 @@ func (s *txState) submitDeviceRequest(f lease.Facts, w waitqueue.Waiter, r Submi
 		s.missingQueues = append(s.missingQueues, queue)
 	}
 	s.queues.changed.drop(w.ID)
-	return *cmp.Or(noWait, new(noWaitRefusal(w, a)))
+	return *cmp.Or(noWait, new(noWaitRefusal(w, s.preferPause(f, w, a))))
 }
 
 // grantFreeDevices gives the free devices to their waiters, unless nothing has changed since the last time.

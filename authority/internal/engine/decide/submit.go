@@ -116,7 +116,7 @@ func (s *txState) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) 
 		if s.isBlockedOnlyByReset(f, w, a) { // it opens by itself, and counts as busy
 			a.Reason, a.Detail = lease.NoReason, "it is reset first: "+a.Detail
 		}
-		return noWaitRefusal(w, a)
+		return noWaitRefusal(w, s.preferPause(f, w, a))
 	}
 	s.enqueueWaiter(f, w)
 	return a
@@ -207,6 +207,8 @@ func mergeGrants(each []lease.Answer) lease.Answer {
 func noWaitRefusal(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 	switch {
 	case a.Closed():
+		a.Code = lease.Rejected
+	case w.Mode == lease.ModeRejectNew && a.Reason != lease.NoReason: // a pause, and no other request, is in the way
 		a.Code = lease.Rejected
 	case w.Mode == lease.ModeRejectNew:
 		a.Code, a.Reason = lease.Rejected, lease.GroupBusy
