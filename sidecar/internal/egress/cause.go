@@ -27,7 +27,7 @@ func Cause(err error) string {
 	case errors.Is(err, net.ErrClosed):
 		return "cut"
 	case errors.As(err, &dns):
-		return causeUnresolved
+		return "name not resolved"
 	case errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF):
 		return "closed by the provider"
 	case errors.As(err, &op) && errors.As(op.Err, &errno):

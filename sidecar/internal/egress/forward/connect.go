@@ -97,5 +97,5 @@ func (w destination) dialRefusal(err error) *gate.Refusal {
 		return refused
 	}
 	cause := egress.Cause(err)
-	return &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: "nothing was sent to provider " + w.provider + " at " + w.address + ": " + cause + egress.Advice(cause)}
+	return &gate.Refusal{Code: gate.CodeProviderUnreachable, Detail: "nothing was sent to provider " + w.provider + " at " + w.address + ": " + cause + egress.Advice(err)}
 }

@@ -21,6 +21,7 @@ func (s *mutation) forwardGRPC(w http.ResponseWriter, req *http.Request) effect.
 	client, conn, err := s.call.upstream.dialGRPC(req.Context(), s.life.Permit)
 	if err != nil {
 		errors.As(err, &s.refused) // the hold may have been lost during the dial
+		s.dialErr = err
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}
 	}
 	defer client.Close()

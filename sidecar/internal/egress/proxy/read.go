@@ -119,6 +119,5 @@ func (p *Proxy) describeReadError(err error) string {
 	if timeout, ok := errors.AsType[net.Error](err); ok && !dial && timeout.Timeout() {
 		return fmt.Sprintf(" within %s (proxy.call_limit)", p.cfg.CallLimit)
 	}
-	why := egress.Cause(err)
-	return ": " + why + egress.Advice(why)
+	return ": " + egress.Cause(err) + egress.Advice(err)
 }

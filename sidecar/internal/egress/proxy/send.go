@@ -39,6 +39,7 @@ type mutation struct {
 	tunnel      halfCloser // the caller's connection, which ends when the outcome is recorded
 	guard       *egress.GuardedConn
 	refused     *gate.Refusal // the third check's
+	dialErr     error         // why no connection to the provider was made
 	state       effect.State
 	attempt     effect.Attempt
 }
@@ -162,6 +163,7 @@ func (s *mutation) guardConn(conn *fencedConn) {
 func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
 	l, err := s.call.upstream.getConn(s.ctx, s.life.Permit.Key(), s.call.op.Safety)
 	if err != nil {
+		s.dialErr = err
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}
 	}
 	s.pooled = l
@@ -202,7 +204,7 @@ func (p *Proxy) writeSendFailure(w http.ResponseWriter, r *http.Request, s *muta
 	why := &gate.Refusal{Term: s.life.Permit.Term(), Code: gate.CodeOutcomeUnknown,
 		Detail: "the request was sent and got no response (" + s.attempt.Cause + "); check the service before you retry" + s.unknownOutcomeAdvice()}
 	if s.attempt.Sent == effect.NotSent {
-		why.Code, why.Detail = gate.CodeProviderUnreachable, "nothing was sent to "+s.call.upstream.provider.describe()+": "+s.attempt.Cause+egress.Advice(s.attempt.Cause)
+		why.Code, why.Detail = gate.CodeProviderUnreachable, "nothing was sent to "+s.call.upstream.provider.describe()+": "+s.attempt.Cause+egress.Advice(s.dialErr)
 		if s.refused != nil {
 			why = s.refused
 		}
