@@ -61,7 +61,7 @@ func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) 
 func toRefusalError(err error) error {
 	for _, detail := range status.Convert(err).Details() {
 		if e, ok := detail.(*pb.HoldEvent); ok {
-			return &RefusedError{Reason: e.GetReason(), Detail: e.GetDetail(), Scope: e.GetScope()}
+			return &RefusedError{Reason: e.GetReason(), Detail: e.GetDetail(), Scope: e.GetScope(), Cause: e.GetCause()}
 		}
 	}
 	return toClientError(err)

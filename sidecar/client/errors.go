@@ -3,7 +3,6 @@ package client
 import (
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -15,8 +14,21 @@ import (
 )
 
 // ErrUnreachable is returned when the sidecar did not respond, or when the authority
-// did not respond to the sidecar.
+// did not respond to the sidecar. If the authority has said why it serves no sidecar, the error
+// of Acquire also has a method Cause() string, which returns that reason.
 var ErrUnreachable = errors.New("client: sidecar or authority unreachable")
+
+// unservedError is an ErrUnreachable for which the authority has given a reason.
+type unservedError struct {
+	error
+	cause string
+}
+
+// Cause returns the authority's reason.
+func (e *unservedError) Cause() string { return e.cause }
+
+// Unwrap returns the error that wraps ErrUnreachable.
+func (e *unservedError) Unwrap() error { return e.error }
 
 // BusyError is returned when the scope is held already. Its field Holder describes
 // the holder.
@@ -26,6 +38,7 @@ type BusyError struct {
 	Waited  bool // the request has waited for as long as it was to
 	Message string
 	Request string // the id that `forgeyard explain` takes; empty: there is none
+	Cause   string // as in RefusedError. A scope that has a holder can be frozen too, for example
 }
 
 // Error implements error.
@@ -55,11 +68,15 @@ type RefusedError struct {
 
 	// RetryAfter is above 0 when a quota or a rate has refused the request: asking earlier is useless.
 	RetryAfter time.Duration
+
+	// Cause is the authority's own word, a value of lease.Reason: frozen, site-waits, switchover, ...
+	// It is "busy" if the only obstacle is that others use the scope, and empty if it is unknown.
+	Cause string
 }
 
 // Error implements error.
 func (e *RefusedError) Error() string {
-	if strings.HasPrefix(e.Detail, e.Reason+": ") { // in the authority's own words
+	if e.detailNamesReason() {
 		return plaintext.Visible(e.Detail)
 	}
 	return plaintext.Visible(e.Reason + ": " + e.Detail)
@@ -86,6 +103,7 @@ type LostError struct {
 	Reason    string
 	Detail    string
 	Successor *lease.Summary // nil when no other holder is known
+	Cause     string         // a value of lease.EndReason if the authority has ended the lease: force-released, max-hold, ...
 }
 
 // Error implements error.

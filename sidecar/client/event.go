@@ -1,9 +1,9 @@
 package client
 
 import (
+	"cmp"
 	"time"
 
-	"cmp"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -20,6 +20,7 @@ type Event struct {
 	State       ownership.State
 	Reason      ownership.Reason
 	Detail      string
+	Cause       string           // as in RefusedError or LostError, once the hold has ended
 	Successor   *lease.Summary   // the current holder, if it is another one
 	UncertainAt boottime.Instant // without a renewal, no new effect starts from then on; zero: unknown
 	KillAt      boottime.Instant // without a renewal, the command gets TERM
@@ -56,6 +57,7 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()), EndsWhy: m.GetEndsWhy(), Place: queuePositionFromProto(m),
 		RetryAfter: m.GetRetryAfter().AsDuration(),
 	}
+	e.Cause = causeOfEvent(m)
 	if m.GetDeadlineIn() != nil {
 		e.KillAt = earlierOfReadings(now.Add(m.GetKillIn().AsDuration()), m.GetKillAtBoottime())
 		e.Deadline = earlierOfReadings(now.Add(m.GetDeadlineIn().AsDuration()), m.GetDeadlineAtBoottime())

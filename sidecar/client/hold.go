@@ -100,13 +100,14 @@ func (h *Hold) endHold(reason ownership.Reason, detail string, successor *lease.
 	h.markEnded()
 	h.mu.Lock()
 	released, s, e := h.released, h.scope, h.last.GetEpoch()
+	cause := h.event.Cause
 	h.mu.Unlock()
 	if released {
 		h.cancelContext(nil)
 		return
 	}
 	defer h.cancel() // nothing is waited for any more
-	h.cancelContext(&LostError{Scope: s.String(), Epoch: e, Reason: string(reason), Detail: detail, Successor: successor})
+	h.cancelContext(&LostError{Scope: s.String(), Epoch: e, Reason: string(reason), Detail: detail, Successor: successor, Cause: cause})
 }
 
 func (h *Hold) markEnded() { h.doneOnce.Do(func() { close(h.done) }) }
@@ -127,7 +128,7 @@ func (h *Hold) cancelIfLostOrSuperseded(e Event) {
 
 func (h *Hold) newLostError(e Event) *LostError {
 	p := Part{hold: h, scope: e.Scope}
-	return &LostError{Scope: e.Scope.String(), Epoch: uint64(p.Token()), Reason: string(e.Reason), Detail: e.Detail, Successor: e.Successor}
+	return &LostError{Scope: e.Scope.String(), Epoch: uint64(p.Token()), Reason: string(e.Reason), Detail: e.Detail, Successor: e.Successor, Cause: e.Cause}
 }
 
 // LostBeforeRelease returns a *LostError if a scope was lost before Release, or else nil. It also
@@ -149,13 +150,17 @@ func (h *Hold) acquireError() error {
 	case h.err != nil:
 		return h.err
 	case h.event.Reason == ownership.AuthorityUnreachable:
-		return fmt.Errorf("%w: %s", ErrUnreachable, h.event.Detail)
+		err := fmt.Errorf("%w: %s", ErrUnreachable, h.event.Detail)
+		if h.event.Cause != "" {
+			return &unservedError{err, h.event.Cause}
+		}
+		return err
 	case h.event.Successor != nil && (h.event.Reason == ownership.Refused || h.event.Reason == ownership.WaitTimeout):
 		return &BusyError{Scope: h.event.Successor.Scope.String(), Holder: *h.event.Successor, Waited: h.event.Reason == ownership.WaitTimeout, Message: h.event.Detail,
-			Request: h.event.Place.Request}
+			Request: h.event.Place.Request, Cause: h.event.Cause}
 	}
 	refusal := &RefusedError{Reason: string(h.event.Reason), Detail: h.event.Detail, Scope: h.scope.String(), Holder: h.event.Successor, Request: h.event.Place.Request,
-		RetryAfter: h.event.RetryAfter}
+		RetryAfter: h.event.RetryAfter, Cause: h.event.Cause}
 	return refusal.withSite(h.last.GetSite())
 }
 

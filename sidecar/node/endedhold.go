@@ -33,6 +33,7 @@ type EndedTerm struct {
 	State     ownership.State  `json:"state"`
 	Reason    ownership.Reason `json:"reason"`
 	Detail    string           `json:"detail,omitempty"`
+	Cause     string           `json:"cause,omitempty"`
 	Successor *lease.Summary   `json:"successor,omitempty"`
 }
 
@@ -58,7 +59,7 @@ func (n *holds) toEndedHold(h *hold) EndedHold {
 	for _, t := range append([]ownership.Term{last.Term}, last.More...) {
 		e.Terms = append(e.Terms, EndedTerm{
 			Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
-			State: t.State, Reason: t.Reason, Detail: t.Detail, Successor: t.Successor,
+			State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor,
 		})
 	}
 	return e
@@ -96,7 +97,7 @@ func (e *EndedHold) toNotice() Notice {
 		key, _ := ownership.ParseKey(t.Key) // it was written by Secret
 		terms[i] = ownership.Term{
 			Key: key, Scope: t.Scope, Holder: t.Holder, UID: e.UID, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
-			State: t.State, Reason: t.Reason, Detail: t.Detail, Successor: t.Successor,
+			State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor,
 		}
 	}
 	return Notice{Term: terms[0], More: terms[1:], Final: true, Sent: true}

@@ -10,9 +10,6 @@ import (
 // The authority refuses a request for what its lineage holds as a self-deadlock. This file lets a request
 // wait instead, where this node knows that the other hold does not wait for it.
 
-// busyPrefix begins the reason of a request that cannot wait. Callers look for it.
-const busyPrefix = "the scope is busy: "
-
 // waitForOwnLineage reports whether r cannot be sent now, because of its lineage on this node. It marks
 // r if that has to be sent as an heir, which the authority queues behind its own lineage.
 func (n *sharing) waitForOwnLineage(r *request) bool {
@@ -34,7 +31,7 @@ func (n *sharing) waitForOwnLineage(r *request) bool {
 		case r.Wait > 0:
 			r.asHeir = true
 		default:
-			n.requests.failRequest(r, ownership.Refused, busyPrefix+"another job with the same lineage holds it", n.summarizeHold(peer))
+			n.requests.failAsBusy(r, "another job with the same lineage holds it", n.summarizeHold(peer))
 			return true
 		}
 		return false
@@ -61,7 +58,7 @@ func (n *sharing) awaitRelease(r *request, ending *hold) {
 	case r.Wait > 0:
 		n.turns.waitForHold(r, ending, why)
 	default:
-		n.requests.failRequest(r, ownership.Refused, busyPrefix+why, n.summarizeHold(ending))
+		n.requests.failAsBusy(r, why, n.summarizeHold(ending))
 	}
 }
 

@@ -92,6 +92,9 @@ func (n *losses) onLeaseEnded(h *hold, e *Ended) {
 		n.heartbeat.sendSoon()
 	}
 	h.term.Successor = e.Successor
+	if h.stage.isHeld() { // one that is being released keeps its reason too
+		h.term.Cause = string(e.Lease.EndReason)
+	}
 	n.markLost(h, lapsed, why, detail)
 }
 
@@ -101,12 +104,13 @@ func (n *losses) onLeaseEnded(h *hold, e *Ended) {
 func (n *losses) onUnusedGrantEnded(h *hold, e *Ended) {
 	n.claims.discardGrant(h)
 	n.queue.markDequeued(h.request)
-	if end := e.Lease.EndReason; end == lease.Moved || end == lease.Unconfirmed || end == lease.HistoryWasCut { // the response names the site, or why to wait
+	end := e.Lease.EndReason
+	if end == lease.Moved || end == lease.Unconfirmed || end == lease.HistoryWasCut { // the response names the site, or why to wait
 		n.requests.retryAfter(h.request, minRetryDelay)
 		return
 	}
 	if why, detail := describeLeaseEnd(&e.Lease); why != ownership.Expired {
-		n.requests.failRequest(h.request, why, detail, e.Successor)
+		n.requests.failWithCause(h.request, lease.Reason(end), why, detail, e.Successor)
 	} else {
 		n.retryOrFailUnclaimed(h.request, detail, e.Successor)
 	}

@@ -3,7 +3,6 @@ package node
 import (
 	"cmp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -48,6 +47,7 @@ func (n *queue) handleQueued(r *request, c *AcquireCommand, a *lease.Answer) {
 		return
 	}
 	r.queueState, r.pollInterval, r.FormerRequest = queued, firstQueuePoll, r.id
+	r.waitCause = a.Reason
 	n.requests.markBusy(r, a.Holder, a.Detail, &ownership.Place{Request: r.id})
 	n.turns.onRequestQueued(r)
 	if others := len(n.requests.byID) - 1; others > 0 { // many are served sooner than that
@@ -122,20 +122,13 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 		n.requests.failForOtherSite(r, s.Site, s.Detail)
 	case s.State == waitqueue.Left:
 		n.markDequeued(r)
-		n.requests.failRequest(r, toHoldReason(s.Reason), string(s.Reason)+": "+s.Detail, nil)
+		n.requests.failWithCause(r, s.Reason, toHoldReason(s.Reason), string(s.Reason)+": "+s.Detail, nil)
 	case s.Parked != "" && !r.Patient && !r.Heir && !r.isParkedBehindPeer(s) && !waitqueue.ReopensAutomatically(s.parkReason()): // closed while it waited
-		n.requests.failRequest(r, toHoldReason(s.parkReason()), s.Parked, nil)
+		n.requests.failWithCause(r, s.parkReason(), toHoldReason(s.parkReason()), s.Parked, nil)
 	case s.Parked == "" && isWaitingForDomain(r.sent[0].term.Place): // only a poll reports that
 	default:
 		n.notifyParked(r, s.Parked, s.ParkedFor)
 	}
-}
-
-// parkReason returns the reason that a refusal would have. An authority of the version before has it
-// only in the text, before the first colon.
-func (s *Standing) parkReason() lease.Reason {
-	why, _, _ := strings.Cut(s.Parked, ":")
-	return cmp.Or(s.ParkedFor, lease.Reason(why))
 }
 
 // notifyParked tells a caller why time and releases alone will not end its wait.

@@ -6,11 +6,16 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // maxRetryJitter is the most that is added to the time to retry after a quota or a rate.
 const maxRetryJitter = 10 * time.Second
+
+// scopeIsBusy begins the detail of a request that was refused only because others use the scope.
+// `forgeyard run` of 0.3 skips a run by this text, so no other detail may begin with it.
+const scopeIsBusy = "the scope is busy"
 
 // handleDeclined handles a response that neither grants a request nor queues it.
 func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
@@ -21,7 +26,7 @@ func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
 	}
 	switch malformed, final := errors.AsType[*MalformedError](err); {
 	case final:
-		n.failRequest(r, cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
+		n.failWithCause(r, lease.Reason(malformed.Reason), cmp.Or(malformed.Reason, ownership.Refused), malformed.Detail, nil)
 	case err != nil || isSessionFailure(a.Reason): // until the session is back, or the wait times out
 		n.retryAfter(r, minRetryDelay+n.randomJitter(maxRetryDelay))
 	case a.Reason == lease.OtherSite:
@@ -34,14 +39,32 @@ func (n *requests) handleDeclined(r *request, a *lease.Answer, err error) {
 	case a.Code == lease.Busy && r.Wait > 0: // by an authority without queues. Jitter spreads its waiters (FC-41)
 		pace := min(max(a.RetryAfter, minRetryDelay), maxRetryDelay)
 		n.retryAfter(r, pace/2+n.randomJitter(pace))
+		r.waitCause = a.Reason
 		n.markBusy(r, a.Holder, a.Detail, nil)
-	case a.Code == lease.Busy && a.Holder == nil: // others go first, for example: it is a matter of time
-		n.failRequest(r, ownership.WaitTimeout, "the scope is busy"+reasonSuffix(a.Detail), nil)
 	case a.Code == lease.Busy:
-		n.failRequest(r, ownership.Refused, "the scope is busy"+reasonSuffix(a.Detail), a.Holder)
+		n.failWithoutWait(r, a)
 	default:
-		n.failRequest(r, toHoldReason(a.Reason), string(a.Reason)+": "+a.Detail, a.Holder)
+		n.failWithCause(r, a.Reason, toHoldReason(a.Reason), string(a.Reason)+": "+a.Detail, a.Holder)
 	}
+}
+
+// failWithoutWait ends a request that could be granted later, but does not wait.
+func (n *requests) failWithoutWait(r *request, a *lease.Answer) {
+	cause := cmp.Or(a.Reason, refusal.Busy)
+	detail := string(cause) + ": " + a.Detail
+	if cause == refusal.Busy || cause == lease.Recalling {
+		detail = scopeIsBusy + reasonSuffix(a.Detail)
+	}
+	why := ownership.Refused
+	if a.Holder == nil { // others go first, for example: it is a matter of time
+		why = ownership.WaitTimeout
+	}
+	n.failWithCause(r, cause, why, detail, a.Holder)
+}
+
+// failAsBusy ends a request that does not wait, because another hold of this node uses the scope.
+func (n *requests) failAsBusy(r *request, detail string, holder *lease.Summary) {
+	n.failWithCause(r, refusal.Busy, ownership.Refused, scopeIsBusy+reasonSuffix(detail), holder)
 }
 
 // handleRateLimited handles a rejection by a quota or a rate limit. The request is retried after
@@ -53,8 +76,9 @@ func (n *requests) handleRateLimited(r *request, a *lease.Answer) {
 	for _, h := range r.holds {
 		h.term.RetryAt = n.fromNow(a.RetryAfter)
 	}
+	r.waitCause = a.Reason
 	if a.RetryAfter >= left {
-		n.failRequest(r, ownership.WaitTimeout, detail+"; retry in "+a.RetryAfter.String(), nil)
+		n.failWithCause(r, a.Reason, ownership.WaitTimeout, detail+"; retry in "+a.RetryAfter.String(), nil)
 		return
 	}
 	spread := min(max(n.now.Boot.Sub(r.startedAt)/2, minRetryDelay), maxRetryJitter)
@@ -71,22 +95,42 @@ func (n *requests) onWaitTimeout(r *request) {
 	case r.hasAnyGrant():
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority granted the scope and did not confirm the claim in time"+reasonSuffix(n.session.siteWaitReason), nil)
 	case n.session.siteWaitReason != "": // not busy: a replica without its database says the same
-		n.failRequest(r, ownership.AuthorityUnreachable, n.session.siteWaitReason, nil)
+		n.failWithCause(r, lease.SiteWaits, ownership.AuthorityUnreachable, n.session.siteWaitReason, nil)
 	case noResponse && n.session.detail != "":
 		n.failRequest(r, ownership.AuthorityUnreachable, noConnection+n.session.detail, nil)
 	case noResponse && n.session.connected && r.holds[0].term.RetryAt != 0:
-		n.failRequest(r, ownership.WaitTimeout, r.holds[0].term.Detail, nil)
+		n.failWithCause(r, r.waitCause, ownership.WaitTimeout, r.holds[0].term.Detail, nil)
 	case noResponse:
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority did not respond in time; check `forgeyard sidecar status`", nil)
 	case !n.session.connected:
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority does not respond, so the state of the scope is unknown; check `forgeyard sidecar status`", holder)
 	case isWaitingForDomain(r.holds[0].term.Place):
-		n.failRequest(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait: "+r.holds[0].term.Place.Parked, nil)
+		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the scope stayed busy for the whole wait: "+r.holds[0].term.Place.Parked, nil)
 	case holder == nil: // a pause after a restore, for example
-		n.failRequest(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait"+reasonSuffix(r.holds[0].term.Detail), nil)
+		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the scope stayed busy for the whole wait"+reasonSuffix(r.holds[0].term.Detail), nil)
 	default:
-		n.failRequest(r, ownership.WaitTimeout, "the scope stayed busy for the whole wait", holder)
+		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the scope stayed busy for the whole wait", holder)
 	}
+}
+
+// timeoutCause returns what the request was last known to wait for.
+func (r *request) timeoutCause() lease.Reason {
+	t := &r.holds[0].term
+	switch {
+	case t.Place != nil && t.Place.ParkedFor != lease.NoReason:
+		return t.Place.ParkedFor
+	case t.Successor != nil:
+		return refusal.Busy
+	}
+	return cmp.Or(r.waitCause, refusal.Busy)
+}
+
+// failWithCause is failRequest for a request whose caller also gets the authority's reason.
+func (n *requests) failWithCause(r *request, cause lease.Reason, why ownership.Reason, detail string, holder *lease.Summary) {
+	for _, h := range r.holds {
+		h.term.Cause = string(cause)
+	}
+	n.failRequest(r, why, detail, holder)
 }
 
 // failRequest ends a request without ownership, and releases what it was granted.

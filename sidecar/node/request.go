@@ -25,6 +25,7 @@ type request struct {
 	missedTurn   bool             // its caller has left a grant unclaimed (FC-15)
 	hasRecalled  bool             // it has waited for a delegation to go back
 	pausedFor    boottime.Instant // the period of uncertainty for which its caller has paused its work
+	waitCause    lease.Reason     // why the authority did not grant it, as it said last
 	attempt
 }
 

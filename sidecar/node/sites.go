@@ -53,5 +53,5 @@ func (n *requests) failForOtherSite(r *request, site, detail string) {
 	for _, h := range r.holds {
 		h.term.Site = site
 	}
-	n.failRequest(r, ownership.OtherSite, detail, nil)
+	n.failWithCause(r, lease.OtherSite, ownership.OtherSite, detail, nil)
 }

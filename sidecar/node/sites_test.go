@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -136,4 +137,28 @@ func TestASiteThatStopsAnsweringIsNotSaidToWait(t *testing.T) {
 	b.step(node.ConnectFailed{Why: "connection refused"})
 	b.advance(b.cfg.Budget.TTL)
 	require.Equal(t, "not confirmed by the authority before the hard deadline", b.told[key].Detail)
+}
+
+func TestWaitTimeout_KeepsTheAuthoritysReason(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key := ownership.Key{1}
+	prod, err := scope.Parse("acme/environment:prod")
+	require.NoError(t, err)
+	b.step(node.Start{Keys: []ownership.Key{key}, Request: node.Request{Ask: node.Ask{Scope: prod}, Wait: time.Second, Binding: node.Binding{Stream: true}}})
+	queued := b.reply(b.next(acquires), lease.Queued, nil)
+	queued.Answer.Reason = lease.Switchover
+	b.step(queued)
+	b.advance(time.Second)
+	require.Equal(t, ownership.WaitTimeout, b.told[key].Reason)
+	require.Equal(t, "switchover", b.told[key].Cause)
+}
+
+func TestLoss_KeepsTheAuthoritysReason(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, l := b.own()
+	b.force(l)
+	require.Equal(t, ownership.Revoked, b.told[key].Reason)
+	require.Equal(t, "force-released", b.told[key].Cause)
 }

@@ -36,14 +36,14 @@ func (n *turns) awaitTurn(r *request, occupant *hold) {
 	case occupant.stage.isClosed():
 		n.waitForHold(r, occupant, why)
 	case r.Mode == lease.ModeRejectNew:
-		n.requests.failRequest(r, ownership.Reason(lease.GroupBusy), busyPrefix+why, by)
+		n.requests.failWithCause(r, lease.GroupBusy, ownership.GroupBusy, scopeIsBusy+reasonSuffix(why), by)
 	case r.Mode == lease.ModeCancelPrevious:
-		n.requests.failRequest(r, ownership.Reason(lease.NotSupersedable),
+		n.requests.failWithCause(r, lease.NotSupersedable, ownership.NotSupersedable,
 			"mode cancel-previous: "+by.Holder.String()+" shares the same lease and cannot be replaced; use --mode queue to wait for it", by)
 	case r.Wait <= 0:
-		n.requests.failRequest(r, ownership.Refused, busyPrefix+why, by)
+		n.requests.failAsBusy(r, why, by)
 	case n.waitsForRequest(occupant, r, holdSet{}):
-		n.requests.failRequest(r, ownership.Reason(lease.Deadlock),
+		n.requests.failWithCause(r, lease.Deadlock, ownership.Deadlock,
 			"a run inside "+by.Holder.String()+" waits for what the run around this one holds; ask for both scopes in one run", by)
 	default:
 		n.waitForHold(r, occupant, why)

@@ -43,9 +43,9 @@ const (
 	CacheDamaged         Reason = "cache-damaged"         // reserved
 	Restarted            Reason = "restarted"             // the sidecar restarted, and has not confirmed the lease since or no longer knows it
 	CallerGone           Reason = "caller-gone"           // the process or connection that owned the hold ended
-	Refused              Reason = "refused"               // the scope is busy or closed, or the request is not allowed. The detail says which
+	Refused              Reason = "refused"               // the scope is busy or closed, or the request is not allowed. `cause` says which
 	Blocked              Reason = "blocked"               // the scope is blocked until it is reconciled, or is quarantined
-	WaitTimeout          Reason = "wait-timeout"          // the scope stayed busy, or a quota stayed full, for the whole wait
+	WaitTimeout          Reason = "wait-timeout"          // the scope was not granted within the wait. `cause` says why
 	ReleasedByCaller     Reason = "released"              // the holder released the lease
 
 	// Why a request is not granted, in the authority's words.
@@ -119,6 +119,9 @@ type Term struct {
 	State   State
 	Reason  Reason
 	Detail  string // for users
+	// Cause is the authority's own word, which Reason only classifies: the lease.Reason of a request
+	// that was not granted, or the lease.EndReason of a lost hold. Empty: it gave none.
+	Cause string
 	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool
 	// Cleaning: nothing runs under the hold any more but the reset hook.

@@ -45,12 +45,17 @@ _Message = dict[str, Any]
 
 
 class Error(Exception):
-    """Base class of all errors. reason is one word for programs, such as wait-timeout or revoked."""
+    """Base class of all errors. reason is one word for programs, such as wait-timeout or revoked.
 
-    def __init__(self, message: str, reason: str = "") -> None:
+    cause is the authority's own word, such as busy, frozen, site-waits or force-released. It is empty
+    if the authority gave none, or the sidecar is older than 0.4.
+    """
+
+    def __init__(self, message: str, reason: str = "", cause: str = "") -> None:
         # Other users have chosen parts of the text. They must not control a terminal or forge a log line.
         super().__init__("".join(c if c.isprintable() else ascii(c)[1:-1] for c in message))
         self.reason = reason
+        self.cause = cause
         self._raised_in_main_thread = False
 
 
@@ -111,12 +116,13 @@ def _describe_holder(summary: _Message) -> str:
 def _build_refusal(scope: str, event: _Message) -> Error:
     """Return the error for the last event of a request that was not granted."""
     reason, detail = event.get("reason", ""), event.get("detail", "")
+    cause = event.get("cause", "")
     advice = f"See `forgeyard explain {event.get('request', scope)}`"
     if reason == "authority-unreachable":
-        return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason)
+        return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason, cause)
     if "holder" in event and reason in ("refused", "wait-timeout"):
-        return BusyError(f"{scope} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason)
-    return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason)
+        return BusyError(f"{scope} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason, cause)
+    return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
 
 
 class _Sidecar:
@@ -185,8 +191,9 @@ class _Sidecar:
         message = problem.get("message", response.reason)
         if response.status >= 499:  # 499: a sidecar that stops has cancelled the call
             raise self.build_unreachable_error(message)
-        reason = (problem.get("details") or [{}])[0].get("reason", "refused")
-        raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason)
+        event = (problem.get("details") or [{}])[0]
+        reason, cause = event.get("reason", "refused"), event.get("cause", "")
+        raise (_UnknownHoldError if response.status == 404 else RefusedError)(message, reason, cause)
 
 
 class Hold:
@@ -371,7 +378,7 @@ class Hold:
             text += f" ({event['detail']})"
         if "holder" in event:
             text += f"; it is held by {_describe_holder(event['holder'])}"
-        return LostError(text, reason)
+        return LostError(text, reason, event.get("cause", ""))
 
     def _end(self, error: Error) -> None:
         with self._changed:

@@ -73,3 +73,28 @@ func TestAKeptCronJobRunsOnceAndPrintsNothing(t *testing.T) {
 		require.Equal(t, run.reason, p.status().Reason)
 	}
 }
+
+func TestSkipIfBusy_FailsWhileTheAuthorityGrantsNothing(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	for _, cause := range []lease.Reason{lease.SiteWaits, lease.Handover, lease.Switchover, lease.HistoryCut, "of-a-later-release"} {
+		s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Busy, Reason: cause, Detail: "nothing is granted"})
+		p := startRun(t, s.Socket, skipQuietly, "true")
+		code, line := p.end()
+		require.Equal(t, cli.ExitWaitTimeout, code, cause)
+		require.Contains(t, line, string(cause)+": nothing is granted")
+		require.NotContains(t, line, "the scope is busy", "a run of 0.3 would skip")
+		require.Equal(t, string(cause), p.status().Cause)
+	}
+}
+
+func TestAcquire_ReportsTheCauseOfARefusal(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Rejected, Reason: lease.ScopeFrozen, Detail: "the holidays"})
+	out, _ := newSteps(t, s).step(0, `cd `+t.TempDir()+`; export GITHUB_ENV=env GITHUB_OUTPUT=output
+		"$FY" acquire --scope $S --for 1h --format github --status-file status || grep -h cause output status`)
+	require.Len(t, out, 2)
+	require.Equal(t, "cause=frozen", out[0])
+	require.Contains(t, out[1], `"cause": "frozen"`)
+}

@@ -55,7 +55,9 @@ func (e *election) acquireHold(ctx context.Context, l *leadership) (ownership.Ke
 		Ask: node.Ask{Scope: e.scope}, Holder: l.holder(), UID: l.process.uid, Binding: l.binding(), Manner: node.Manner{Mode: lease.ModeRejectNew},
 	})
 	if refused, ok := errors.AsType[*keeper.RefusedError](err); ok {
-		return ownership.Key{}, e.newStandbyRefusal(fmt.Sprintf("%s is not granted (%s): %s", e.scope, refused.Term.Reason, refused.Term.Detail))
+		standby := e.newStandbyRefusal(fmt.Sprintf("%s is not granted (%s): %s", e.scope, refused.Term.Reason, refused.Term.Detail))
+		standby.Term.Cause = refused.Term.Cause
+		return ownership.Key{}, standby
 	}
 	if err != nil {
 		return ownership.Key{}, e.newStandbyRefusal(fmt.Sprintf("acquire %s: %v", e.scope, err))

@@ -83,6 +83,7 @@ func (v *service) FinishEffect(ctx context.Context, r *pb.FinishEffectRequest) (
 // refusalToEvent converts a rejection by the gate to the last event of a request.
 func refusalToEvent(r *gate.Refusal) *pb.HoldEvent {
 	out := &pb.HoldEvent{Lease: r.Term.Lease, Epoch: uint64(r.Term.Epoch), State: string(r.Term.State), Reason: string(r.Code), Detail: r.Detail}
+	out.Cause = r.Term.Cause
 	if !r.Term.Scope.IsZero() {
 		out.Scope = r.Term.Scope.String()
 	}

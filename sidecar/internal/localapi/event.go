@@ -37,7 +37,7 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		Scope: t.Scope.String(), Lease: t.Lease, Epoch: uint64(t.Epoch), State: string(t.State), Reason: string(t.Reason),
 		Detail: t.Detail, Holder: wire.ToSummary(t.Successor), Owner: wire.ToHolder(t.Holder), UnknownEffects: int32(unknown),
 		Final: t.State == ownership.Lost || t.State == ownership.Unowned, Settling: t.Settling, Cleaning: t.Cleaning,
-		Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
+		Cause: t.Cause, Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
 	}
 	if now.Before(t.RetryAt) {
 		e.RetryAfter = remainingDuration(t.RetryAt, now)

@@ -40,7 +40,7 @@ func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.Give
 		return nil, toStatus(err)
 	}
 	if a.Reason == lease.OtherSite {
-		return nil, statusWithEvent(a.Detail, &pb.HoldEvent{Scope: s.String(), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site})
+		return nil, statusWithEvent(a.Detail, &pb.HoldEvent{Scope: s.String(), Reason: string(a.Reason), Cause: string(a.Reason), Detail: a.Detail, Site: a.Site})
 	}
 	return &pb.GiveBackResponse{GivenBack: a.Code == lease.Done}, nil
 }

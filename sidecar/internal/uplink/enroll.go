@@ -87,9 +87,6 @@ func (e *callError) Unwrap() error { return e.cause }
 // connectionCause finds the cause in gRPC's text about a connection that was never ready.
 var connectionCause = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while dialing: )?(.*)"`)
 
-// olderTokenRefusal is all that an authority without join rules says about a token.
-const olderTokenRefusal = "store: join token unknown, spent or expired"
-
 // explainEnrolFailure says why an enrolment failed, and adds the next step where the authority names none.
 func explainEnrolFailure(st *status.Status, token string) string {
 	text := st.Message()
@@ -99,9 +96,9 @@ func explainEnrolFailure(st *status.Status, token string) string {
 			text = strings.ReplaceAll(cause[1], `\"`, `"`)
 		}
 		return fmt.Sprintf("no response within %s (%s); check that the authority runs, and authority.people_address and authority.ca_file", issueTimeout, text)
-	case text == olderTokenRefusal && strings.Count(token, ".") == 2:
+	case isOlderTokenRefusal(st) && strings.Count(token, ".") == 2:
 		return "this authority is too old for identity tokens; upgrade it, or write a join token into join_token_file"
-	case text == olderTokenRefusal:
+	case isOlderTokenRefusal(st):
 		return strings.TrimPrefix(text, "store: ") + "; write a new one into join_token_file"
 	}
 	return text

@@ -504,6 +504,9 @@ type HoldEvent struct {
 	// Releasing, with everything settled: the reset hook of the scope runs before
 	// it is given back. Release has returned by then.
 	Cleaning bool `protobuf:"varint,24,opt,name=cleaning,proto3" json:"cleaning,omitempty"`
+	// The authority's own word for why it did not grant the request, or has ended the lease: busy,
+	// frozen, site-waits, force-released, ... Empty if it gave none, or the sidecar is older than 0.4.
+	Cause string `protobuf:"bytes,25,opt,name=cause,proto3" json:"cause,omitempty"`
 	// While it waits in the authority's queue:
 	Request  string   `protobuf:"bytes,30,opt,name=request,proto3" json:"request,omitempty"`    // its name there: what a holder hands the scope on to
 	Position int32    `protobuf:"varint,31,opt,name=position,proto3" json:"position,omitempty"` // 1 is next; 0: not known
@@ -732,6 +735,13 @@ func (x *HoldEvent) GetCleaning() bool {
 		return x.Cleaning
 	}
 	return false
+}
+
+func (x *HoldEvent) GetCause() string {
+	if x != nil {
+		return x.Cause
+	}
+	return ""
 }
 
 func (x *HoldEvent) GetRequest() string {
@@ -2767,7 +2777,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\x86\x10\n" +
+	"\x11_expected_version\"\x9c\x10\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2795,7 +2805,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\apurpose\x18\x15 \x01(\tR\apurpose\x12\x1a\n" +
 	"\bsettling\x18\x16 \x01(\bR\bsettling\x12P\n" +
 	"\taddresses\x18\x17 \x03(\v22.forgeyard.concurrency.v1.HoldEvent.AddressesEntryR\taddresses\x12\x1a\n" +
-	"\bcleaning\x18\x18 \x01(\bR\bcleaning\x12\x18\n" +
+	"\bcleaning\x18\x18 \x01(\bR\bcleaning\x12\x14\n" +
+	"\x05cause\x18\x19 \x01(\tR\x05cause\x12\x18\n" +
 	"\arequest\x18\x1e \x01(\tR\arequest\x12\x1a\n" +
 	"\bposition\x18\x1f \x01(\x05R\bposition\x125\n" +
 	"\x05ahead\x18  \x03(\v2\x1f.forgeyard.concurrency.v1.AheadR\x05ahead\x12\x16\n" +

@@ -25,6 +25,7 @@ const (
 	HeaderKey     = idempotency.Header
 	HeaderEffect  = "Forgeyard-Effect"  // on responses: the effect's id
 	HeaderRefusal = "Forgeyard-Refusal" // on our refusals: the code
+	HeaderCause   = "Forgeyard-Cause"   // on our refusals: the authority's reason, if it gave one
 
 	// HeaderOwnership is on a provider's response that came when the hold was not
 	// owned any more: the code that a new call would be refused with.

@@ -34,6 +34,7 @@ type problem struct {
 	Lease  string  `json:"lease,omitempty"`
 	State  string  `json:"state,omitempty"`
 	Reason string  `json:"reason,omitempty"`
+	Cause  string  `json:"cause,omitempty"`
 	Effect string  `json:"effect,omitempty"`
 	Holder *holder `json:"holder,omitempty"`
 }
@@ -49,7 +50,7 @@ func toProblem(r *gate.Refusal) problem {
 	t := r.Term
 	p := problem{
 		Type: "https://forgeyard.dev/problems/" + string(r.Code), Title: cmp.Or(r.Title, refusalTitle(r.Code)), Status: r.Code.Status(),
-		Detail: r.Detail, Code: string(r.Code), Lease: t.Lease, State: string(t.State), Reason: string(t.Reason), Effect: r.Effect,
+		Detail: r.Detail, Code: string(r.Code), Lease: t.Lease, State: string(t.State), Reason: string(t.Reason), Cause: t.Cause, Effect: r.Effect,
 	}
 	if !t.Scope.IsZero() {
 		p.Scope, p.Epoch = t.Scope.String(), t.Epoch.String()
@@ -117,6 +118,9 @@ func (p *Proxy) writeRefusal(w http.ResponseWriter, r *http.Request, why *gate.R
 	h := w.Header()
 	h.Set("Content-Type", kind)
 	h.Set(HeaderRefusal, string(why.Code))
+	if why.Term.Cause != "" {
+		h.Set(HeaderCause, why.Term.Cause)
+	}
 	if why.Effect != "" {
 		h.Set(HeaderEffect, why.Effect)
 	}

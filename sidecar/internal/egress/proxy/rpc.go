@@ -63,6 +63,9 @@ func (p *Proxy) drainGRPCRetryBody(w http.ResponseWriter, r *http.Request) {
 func setGRPCRefusal(h http.Header, prefix string, why *gate.Refusal) {
 	setGRPCStatus(h, prefix, rpcFailedPrecondition, plaintext.Visible(why.Detail))
 	h.Set(prefix+HeaderRefusal, string(why.Code))
+	if why.Term.Cause != "" {
+		h.Set(prefix+HeaderCause, why.Term.Cause)
+	}
 	if why.Effect != "" {
 		h.Set(prefix+HeaderEffect, why.Effect)
 	}

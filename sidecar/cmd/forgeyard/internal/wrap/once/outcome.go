@@ -3,7 +3,6 @@
 package once
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"strings"
@@ -105,16 +104,6 @@ func (o *onceRun) retryAdvice(e *client.Execution) string {
 		return "That attempt ran while this one waited. To run it again, repeat this command"
 	}
 	return "To run it again, add --retry-failed"
-}
-
-// storedExitCode returns the exit code of the command that failed, or 1. Records of the
-// version before have it only in their text, which an operator may have written.
-func storedExitCode(r idempotency.Record) int {
-	code := r.ExitCode
-	if code == 0 {
-		_, _ = fmt.Sscanf(r.Ref, wrap.ExitCodePrefix+"%d", &code)
-	}
-	return cmp.Or(code, 1)
 }
 
 func describeOutcome(r idempotency.Record) string {

@@ -81,7 +81,8 @@ func (f *acquireFlags) addFlags(set *pflag.FlagSet) {
 	f.runFlags.addFlags(ofRun)
 	new(runFlags).addCommandFlags(ofCommand)
 	ofRun.VisitAll(func(flag *pflag.Flag) {
-		if ofCommand.Lookup(flag.Name) == nil && !slices.Contains([]string{"skip-if-busy", "busy-exit-code", "hand-on-to"}, flag.Name) {
+		needsCommand := ofCommand.Lookup(flag.Name) != nil && flag.Name != "status-file"
+		if !needsCommand && !slices.Contains([]string{"skip-if-busy", "busy-exit-code", "hand-on-to"}, flag.Name) {
 			set.AddFlag(flag)
 		}
 	})
@@ -156,13 +157,14 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 		steps.earlier = nil
 	}
 	if steps.hold, err = r.acquireAtSiteOfEarlierSteps(ctx, at, signals, steps.before); err != nil {
+		f.out.writeCauseOutput(a, causeOf(err))
 		return r.finishRefused(err)
 	}
 	if err := f.leaveToSteps(ctx, r, at.Client, steps); err != nil {
 		r.releaseHold(ctx, steps.hold, signals)
 		return acquireFailedError(r, err)
 	}
-	return nil
+	return r.finishWithStatus(0, "acquired", "")
 }
 
 // stepHolds is what the following steps work under.
@@ -208,9 +210,9 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 
 // acquireFailedError is the result of the command when it holds nothing for the following steps.
 func acquireFailedError(r *scopeRun, err error) error {
-	code := cli.ExitRefused
+	detail := fmt.Sprintf("%s was not acquired: %s", r.request, wrap.DescribeUnreachable(r.app.Socket, err))
 	if errors.Is(err, client.ErrUnreachable) {
-		code = cli.ExitUnreachable
+		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", detail)
 	}
-	return &cli.ExitError{Code: code, Text: fmt.Sprintf("%s was not acquired: %s", r.request, wrap.DescribeUnreachable(r.app.Socket, err))}
+	return r.finishWithStatus(cli.ExitRefused, string(ownership.Refused), detail)
 }

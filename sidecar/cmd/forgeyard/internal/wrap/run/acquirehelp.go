@@ -22,7 +22,7 @@ const acquireExamples = `  In a shell script with set -e:
 
 const acquireHelpEnd = `Formats:
   shell    export lines for eval. After a failure, a line that makes eval fail too
-  github   appends to the file $GITHUB_ENV
+  github   appends to the file $GITHUB_ENV. After a refusal, sets the output cause
   dotenv   NAME=value lines, for a dotenv report of GitLab
   json     one object, as with -o json
 

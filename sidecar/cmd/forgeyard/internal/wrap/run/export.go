@@ -8,12 +8,14 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/url"
 	"os"
 	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -30,6 +32,9 @@ const (
 
 // githubFile names the file from which GitHub Actions takes variables for the following steps.
 const githubFile = "GITHUB_ENV"
+
+// githubOutputFile names the file from which it takes the outputs of a step.
+const githubOutputFile = "GITHUB_OUTPUT"
 
 // exportFlags says how `forgeyard acquire` hands its variables on.
 type exportFlags struct {
@@ -159,9 +164,23 @@ func (f *exportFlags) appendToGitHubEnv(a *cli.App, lines string, parts []client
 			}
 		}
 	}
-	file, err := os.OpenFile(a.Env(githubFile, ""), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
+	return appendToGitHubFile(a, githubFile, lines)
+}
+
+// writeCauseOutput makes the cause of a refusal an output of the step.
+func (f *exportFlags) writeCauseOutput(a *cli.App, cause lease.Reason) {
+	if f.effectiveFormat(a) != githubFormat || a.Env(githubOutputFile, "") == "" {
+		return
+	}
+	if err := appendToGitHubFile(a, githubOutputFile, "cause="+url.PathEscape(string(cause))+"\n"); err != nil {
+		a.Say("%v", err)
+	}
+}
+
+func appendToGitHubFile(a *cli.App, variable, lines string) error {
+	file, err := os.OpenFile(a.Env(variable, ""), os.O_WRONLY|os.O_APPEND|os.O_CREATE, 0o600)
 	if err != nil {
-		return fmt.Errorf("%s: %w", githubFile, err)
+		return fmt.Errorf("%s: %w", variable, err)
 	}
 	_, err = file.WriteString(lines)
 	return errors.Join(err, file.Close())

@@ -82,4 +82,5 @@ Exit codes:
 With 113 to 118 and 130, the last line on standard error starts with "forgeyard:".
 A run that --skip-if-busy skips prints nothing, and has the reason "skipped".
 --status-file contains scope, lease, epoch and reason as JSON. The reason is "waiting" or
-"running" until there is an exit code, and "ended" when the exit code is the command's.`
+"running" until there is an exit code, and "ended" when the exit code is the command's.
+Its cause is the authority's own reason, such as "frozen" or "site-waits".`

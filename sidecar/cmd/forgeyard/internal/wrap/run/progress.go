@@ -150,7 +150,7 @@ func (p *waitProgress) formatHeldDuration() string {
 func describeWaitReason(e client.Event, a scopeRequest) string {
 	switch {
 	case e.Place.Parked != "":
-		return a.String() + " cannot be granted yet: " + reasonToPhrase.Replace(e.Place.Parked)
+		return a.String() + " cannot be granted yet: " + detailAsPhrase(e.Place.Parked)
 	case e.Successor != nil:
 		return (&client.BusyError{Scope: e.Successor.Scope.String(), Holder: *e.Successor}).Error()
 	case e.Detail != "" && len(a.selectors) > 0: // it names them

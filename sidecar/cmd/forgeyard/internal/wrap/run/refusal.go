@@ -4,22 +4,28 @@ package run
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
-	"strings"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// reasonToPhrase turns why a scope is closed into a phrase: "frozen by person:ann". The authority
-// puts a colon after the reason, for programs.
-var reasonToPhrase = strings.NewReplacer("frozen: by ", "frozen by ", "drained: by ", "drained by ",
-	"reserved: for ", "reserved for ", string(lease.ReservationNotDue)+": ", "")
-
-// foreignTenant begins the authority's refusal of a scope whose tenant this node may not
-// use. The rest names those that it may.
-const foreignTenant = string(lease.ForeignTenant) + ": "
+// causeOf returns the authority's reason for a request that was not granted, if it gave one.
+func causeOf(err error) lease.Reason {
+	if busy, ok := errors.AsType[*client.BusyError](err); ok {
+		return lease.Reason(busy.Cause)
+	}
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
+		return lease.Reason(refused.Cause)
+	}
+	var unserved interface{ Cause() string }
+	if errors.As(err, &unserved) {
+		return lease.Reason(unserved.Cause())
+	}
+	return lease.NoReason
+}
 
 // formatHolderOrigin says where the holder comes from, if that is known.
 func formatHolderOrigin(h *lease.Summary) string {
@@ -36,10 +42,10 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 		return err.Detail
 	case err.Reason == string(ownership.OtherSite):
 		return err.Detail
-	case strings.HasPrefix(err.Detail, foreignTenant): // `explain` would not find the scope
-		return fmt.Sprintf("%s was not granted: %s", a, strings.TrimPrefix(err.Detail, foreignTenant))
+	case err.Cause == string(lease.ForeignTenant): // `explain` would not find the scope
+		return fmt.Sprintf("%s was not granted: %s", a, detailAsPhrase(err.Detail))
 	case err.Reason != string(ownership.Blocked):
-		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, reasonToPhrase.Replace(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, detailAsPhrase(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
 	case len(a.scopes) != 1: // the response does not say which of them is closed
 		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, err.Detail, cmp.Or(err.Request, err.Scope))
 	}

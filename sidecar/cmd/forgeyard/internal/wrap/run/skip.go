@@ -5,13 +5,13 @@ package run
 import (
 	"errors"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/pflag"
 
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // skipFlags holds --skip-if-busy and --busy-exit-code.
@@ -58,16 +58,10 @@ func (r *scopeRun) finishSkipped(why error) error {
 	return &cli.ExitError{Code: code}
 }
 
-// scopeIsBusy begins the sidecar's text for a scope that is open and in use.
-const scopeIsBusy = "the scope is busy"
-
 // isPlainBusyError reports whether a request that does not wait was refused only because others use the
-// scope. The type of the error does not tell: any refusal may name a holder, and a full quota has
-// the same reason as a queue.
+// scope. The type of the error does not tell: any refusal may name a holder, and a site that grants
+// nothing has the same reason as a queue.
 func isPlainBusyError(err error) bool {
-	if busy, ok := errors.AsType[*client.BusyError](err); ok {
-		return strings.HasPrefix(busy.Message, scopeIsBusy)
-	}
-	refused, ok := errors.AsType[*client.RefusedError](err)
-	return ok && (refused.Reason == string(ownership.GroupBusy) || strings.HasPrefix(refused.Detail, scopeIsBusy))
+	cause := causeOf(err)
+	return cause == refusal.Busy || cause == lease.GroupBusy || cause == lease.Recalling
 }

@@ -28,7 +28,8 @@ type Status struct {
 	Request         string      `json:"request,omitempty"` // its id at the authority: what a scope is handed on to, and what `explain` takes
 	ExitCode        *int        `json:"exit_code,omitempty"`
 	CommandExitCode *int        `json:"command_exit_code,omitempty"`
-	Reason          string      `json:"reason"` // waiting, running, ended, or why not
+	Reason          string      `json:"reason"`          // waiting, running, ended, or why not
+	Cause           string      `json:"cause,omitempty"` // the authority's own word for why it did not grant, or has ended, the lease
 	Detail          string      `json:"detail,omitempty"`
 	Site            string      `json:"site,omitempty"` // with the reason other-site: the one that owns the scope
 	Unknown         int         `json:"unknown_effects"`
@@ -95,6 +96,7 @@ func (r *scopeRun) writeStatusFile() error {
 func (r *scopeRun) finishRefused(err error) error {
 	var busy *client.BusyError
 	var refused *client.RefusedError
+	r.status.Cause = string(causeOf(err))
 	if errors.As(err, &refused) {
 		r.status.Request = refused.Request
 	}
@@ -128,7 +130,7 @@ func (r *scopeRun) finishWaitTimeout(err error, scope string) error {
 	text := err.Error()
 	var refused *client.RefusedError
 	if errors.As(err, &refused) {
-		text = scope + " was not granted: " + reasonToPhrase.Replace(refused.Detail)
+		text = scope + " was not granted: " + detailAsPhrase(refused.Detail)
 	}
 	return r.finishWithStatus(cli.ExitWaitTimeout, "wait-timeout", fmt.Sprintf("%s. Wait longer (--wait), or see `forgeyard explain %s`", text, cmp.Or(r.status.Request, scope)))
 }
@@ -151,6 +153,7 @@ func (r *scopeRun) finishNotStarted(err error) error {
 // finishSuperseded ends a run that a newer one has replaced. fate is what became of its command.
 func (r *scopeRun) finishSuperseded(s *client.SupersededError, fate string) error {
 	r.status.Holder = lease.HolderOf(s.By).String()
+	r.status.Cause = string(lease.Superseded)
 	return r.finishWithStatus(cli.ExitSuperseded, string(ownership.Superseded), fmt.Sprintf("%s was superseded by %s%s", s.Scope, r.status.Holder, fate))
 }
 
@@ -158,6 +161,7 @@ func (r *scopeRun) finishSuperseded(s *client.SupersededError, fate string) erro
 func (r *scopeRun) finishLost(err error) error {
 	var lost *client.LostError
 	if errors.As(err, &lost) {
+		r.status.Cause = lost.Cause
 		if s := lost.Successor; s != nil {
 			r.status.Holder = s.Holder.String()
 		}

@@ -1,0 +1,15 @@
+package node
+
+import (
+	"cmp"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// parkReason returns the reason that a refusal would have. An authority of 0.1 has it only in the
+// text, before the first colon.
+func (s *Standing) parkReason() lease.Reason {
+	why, _, _ := strings.Cut(s.Parked, ":")
+	return cmp.Or(s.ParkedFor, lease.Reason(why))
+}
