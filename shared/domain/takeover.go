@@ -140,11 +140,11 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 		}
 		if o.Scopes && r.Unseen != 0 {
 			r.Unseen = 0
-			e.addEvent(Opened, r.Pattern, o.By, "scopes: %s", o.Seen)
+			e.addEvent(Opened, r.Pattern, o.By, "scopes: %s", o.Seen) // webhooks of 0.3 look for this prefix
 		}
 		if o.Keys && r.UnseenKeys {
 			r.UnseenKeys = false
-			e.addEvent(Opened, r.Pattern, o.By, "idempotency keys: %s", o.Seen)
+			e.addEvent(KeysOpened, r.Pattern, o.By, "idempotency keys: %s", o.Seen)
 		}
 		e.putRow(r)
 	}

@@ -52,9 +52,7 @@ func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
 // reasonWithoutActor drops "frozen by NAME" and the like from the start of a reason, because the row says that.
 func reasonWithoutActor(a lease.Audit) string {
 	for _, start := range []string{"frozen by ", "drained by ", "reserved for "} {
-		if rest, ok := strings.CutPrefix(a.Reason, start+a.Actor+" "); ok {
-			return rest
-		}
+		a.Reason = strings.TrimPrefix(a.Reason, start+a.Actor+" ")
 	}
 	return a.Reason
 }
@@ -107,6 +105,10 @@ func allAuditTopics() []auditTopic {
 			{lease.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
 		}},
 		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a call in"}, {"idempotency-resolved", "set the outcome of"}}},
+		{"blocked", [][2]string{
+			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
+			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {"scope-quarantined", "quarantined"},
+		}},
 		{"reopened", [][2]string{{"scope-reopened", "reopened"}, {"reconcile-claimed", "began to reconcile"}}},
 		{"freeze and override", [][2]string{
 			{"freeze-made", "froze"}, {"freeze-prolonged", "extended the freeze of"}, {"freeze-released", "lifted the freeze of"},
@@ -133,6 +135,7 @@ func siteActionPhrases() [][2]string {
 		{string(domain.Made), "made the domain"}, {string(domain.Confirmed), "was confirmed as the owner of"},
 		{string(domain.GivenUp), "got no response about"}, {string(domain.Gained), "gained"},
 		{string(domain.Lost), "lost"}, {string(domain.Tied), "met a second owner of"},
+		{string(domain.KeysOpened), "opened, after its takeover, the idempotency keys of"},
 		{string(domain.Opened), "opened, after its takeover,"}, {string(domain.StandbyNamed), "named a standby of"},
 		{string(domain.StandbyDismissed), "dismissed the standby of"}, {string(domain.StandbyLetGo), "removed the standby of"},
 		{string(domain.HandoverBegun), "began to hand over"}, {string(domain.HandoverCancelled), "cancelled the handover of"},

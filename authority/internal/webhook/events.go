@@ -57,7 +57,7 @@ func classifyLine(line lease.Audit) string {
 	case lease.ForceRequested, lease.ForceUnreconciledRequested:
 		return eventApprovalNeeded
 	}
-	opensDomain := line.Action == string(domain.Opened) && strings.HasPrefix(line.Reason, "scopes: ") // the other line is about its keys
+	opensDomain := line.Action == string(domain.Opened) && !isOlderLineAboutKeys(line)
 	if opensDomain || slices.Contains(reopenActions(), line.Action) {
 		return eventReopened
 	}
@@ -72,14 +72,16 @@ func classifyLine(line lease.Audit) string {
 
 // readEvent returns the event of a line, or nil if the endpoint wants none.
 func (s *Sender) readEvent(ctx context.Context, to Endpoint, line store.AuditLine) (*event, error) {
-	if reason, ok := strings.CutPrefix(line.Reason, "domain *: "); ok && line.Scope == "" { // it belongs to no tenant
-		line.Scope, line.Reason = string(domain.Rest), reason
+	isAboutDomain := line.Action == string(domain.TakenOver) || line.Action == string(domain.Opened)
+	if isAboutDomain && line.Scope == "" { // this domain belongs to no tenant, so only the reason names it
+		line.Scope = string(domain.Rest)
+		line.Reason = strings.TrimPrefix(line.Reason, "domain *: ")
 	}
 	ev := &event{kind: classifyLine(line.Audit), line: line}
 	if ev.kind == "" || !to.wantsEvent(ev.kind) || !to.overlapsPattern(line.Scope) {
 		return nil, nil
 	}
-	if line.Action == string(domain.TakenOver) || line.Action == string(domain.Opened) {
+	if isAboutDomain {
 		return ev, nil
 	}
 	var err error
@@ -107,30 +109,35 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 	return found[0], nil
 }
 
-// hasBlockedScope reports whether a line is the end of a lease that has blocked its scope. The log
-// has no line for that. But the reason of the scope names the lease, and the line that reopens the
-// scope repeats the reason. The scope is read first, so a concurrent reopening is seen in one of them.
+// hasBlockedScope reports whether a line is the end of a lease that has blocked its scope. Then the next
+// line about that lease says so. The event is still sent for the line of the end, as a replica of 0.3
+// sends it: all replicas share one cursor, which can stop between the two lines.
 func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
-	l, err := s.readLease(ctx, ev)
-	if err != nil || l.IsKeep() || ev.line.Action != leaseEndPrefix+string(l.EndReason) || !ev.line.At.Equal(l.EndedAt.Truncate(time.Microsecond)) {
+	end := ev.line
+	blocks := store.AuditFilter{Actions: []string{lease.ActionBlockedByLease}, Since: end.At, Until: end.At.Add(time.Microsecond)}
+	later, err := s.readLaterLines(ctx, end, blocks)
+	if err != nil {
 		return false, err
 	}
-	view, err := s.core.Store.Scope(ctx, ev.scope)
-	if err != nil || strings.Contains(view.Record.Reason, l.ID) {
-		return err == nil, err
+	isBlock := func(line store.AuditLine) bool {
+		return line.Action == lease.ActionBlockedByLease && line.Lease == end.Lease
 	}
-	later, err := s.readLaterLines(ctx, ev.line)
-	return slices.ContainsFunc(later, func(line store.AuditLine) bool {
-		return slices.Contains(reopenActions(), line.Action) && strings.Contains(line.Reason, l.ID)
-	}), err
+	at := slices.IndexFunc(later, isBlock)
+	if at < 0 {
+		return s.hasBlockedScopeWithoutLine(ctx, ev)
+	}
+	// Other lines about the lease, such as the start of its drain, come earlier.
+	before, err := s.core.Store.FindAudit(ctx, store.AuditFilter{On: &end.Scope}, new(later[at].Key()), 1)
+	return len(before) == 1 && before[0].Action == end.Action && before[0].At.Equal(end.At), err
 }
 
-// readLaterLines returns lines of the same scope that include its reopenings after first. A search
-// by action can read the whole history of the scope, so it is only for a webhook that is far behind.
-func (s *Sender) readLaterLines(ctx context.Context, first store.AuditLine) ([]store.AuditLine, error) {
-	recent, err := s.core.Store.FindAudit(ctx, store.AuditFilter{On: &first.Scope}, nil, recentScopeLines)
+// readLaterLines returns lines of the same scope that include those after first which f selects. A
+// search by action can read the whole history of the scope, so it is only for a webhook that is far behind.
+func (s *Sender) readLaterLines(ctx context.Context, first store.AuditLine, f store.AuditFilter) ([]store.AuditLine, error) {
+	f.On = &first.Scope
+	recent, err := s.core.Store.FindAudit(ctx, store.AuditFilter{On: f.On}, nil, recentScopeLines)
 	if err != nil || len(recent) < recentScopeLines || recent[len(recent)-1].Seq <= first.Seq {
 		return recent, err
 	}
-	return s.core.Store.FindAudit(ctx, store.AuditFilter{On: &first.Scope, Actions: reopenActions(), Since: first.At}, nil, linesPerRound)
+	return s.core.Store.FindAudit(ctx, f, nil, linesPerRound)
 }

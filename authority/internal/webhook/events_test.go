@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -83,6 +85,7 @@ func TestATakeoverBlocksItsDomain(t *testing.T) {
 			return lease.Audit{At: time.Now(), Actor: "person:ada", Action: string(action), Scope: pattern, Reason: reason}
 		}
 		f.writeLines(line(domain.TakenOver, "globex/*", "fire"), line(domain.TakenOver, "acme/*", "fire"), line(domain.TakenOver, "", "domain *: fire"),
+			line(domain.KeysOpened, "acme/*", "idempotency keys: checked"), line(domain.Opened, "", "domain *: idempotency keys: checked"),
 			line(domain.Opened, "acme/*", "idempotency keys: checked"), line(domain.Opened, "acme/*", "scopes: checked"))
 		got := deliverAll[message](f)
 		require.Equal(t, []string{"blocked acme/*", "blocked *", "reopened acme/*"}, listEvents(got))
@@ -171,5 +174,36 @@ func TestALineThatARecoveryWritesAgainKeepsItsID(t *testing.T) {
 		got := deliverAll[message](f)
 		require.Equal(t, got[0].ID, got[1].ID)
 		require.NotEqual(t, got[0].ID, got[2].ID)
+	})
+}
+
+func TestBlockedEvent_DoesNotDependOnTheReasonOfTheScope(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		at := time.Now().Truncate(time.Microsecond)
+		line := func(action string) lease.Audit {
+			return lease.Audit{At: at, Actor: lease.Authority, Action: action, Scope: prod, Lease: "L1", Reason: "any words"}
+		}
+		f.writeLines(line("lease-draining"), line("lease-max-hold"), line(lease.ActionBlockedByLease))
+		got := deliverAll[message](f)
+		require.Len(t, got, 1)
+		require.Equal(t, "lease-max-hold", got[0].Action, "the line for which a replica of 0.3 sends it")
+	})
+}
+
+// withoutBlockLines is the audit log as a replica of 0.3 writes it.
+type withoutBlockLines struct{ store.Store }
+
+func (s withoutBlockLines) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
+	lines, err := s.Store.FindAudit(ctx, f, after, limit)
+	return slices.DeleteFunc(lines, func(l store.AuditLine) bool { return l.Action == lease.ActionBlockedByLease }), err
+}
+
+func TestBlockedEvent_IsSentForALeaseThatAnOlderReplicaEnded(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		f.sender.core.Store = withoutBlockLines{f.sender.core.Store}
+		f.endLease(f.node.Hold(prod, "gone with nothing unknown"), lease.CallerGone, 0)
+		f.forceRelease(f.blockScope(prod), true)
+		f.blockScope(staging)
+		require.Equal(t, []string{"blocked " + prod, "reopened " + prod, "blocked " + staging}, listEvents(deliverAll[message](f)))
 	})
 }
