@@ -20,7 +20,7 @@ func checkSingleOwner(f *facts) verdict {
 		}
 	}
 	for _, r := range f.Scopes {
-		if hasContradictoryRecords(r) {
+		if f.hasContradictoryRecords(r) {
 			v.addFinding(Critical, "%s is quarantined, because its records contradict each other: %s.", r.Scope, r.Reason).withScope(r.Scope).
 				setAdvice("Stop the source of the second history, then reconcile the scope.", evidenceCommand(r.Scope))
 		}
@@ -54,12 +54,6 @@ func checkConcurrentLeases(f *facts, v *verdict, s scope.Scope, leases []lease.L
 		v.addFinding(Warning, "%s has a capacity of %d, and %s are held.", s, slots, formatCount(units, "unit")).withScope(s).
 			setAdvice("If the capacity was lowered, wait until holders have released.", explainCommand(s))
 	}
-}
-
-// hasContradictoryRecords distinguishes the two causes of a quarantine. The other one is a failed
-// reset hook.
-func hasContradictoryRecords(r lease.Record) bool {
-	return r.State == lease.Quarantined && r.Forgotten && !strings.HasPrefix(r.Reason, "the reset hook ")
 }
 
 func checkEpochs(f *facts) verdict {
@@ -107,7 +101,7 @@ func checkUnreconciled(f *facts) verdict {
 		if since.IsZero() {
 			since = r.ForgottenAt
 		}
-		if r.State == lease.Open || hasContradictoryRecords(r) || isBeingReset(f, r, since) || f.rules.Elsewhere(r.Scope) != nil {
+		if r.State == lease.Open || f.hasContradictoryRecords(r) || isBeingReset(f, r, since) || f.rules.Elsewhere(r.Scope) != nil {
 			continue
 		}
 		state := strings.TrimSuffix(string(r.State), "-for-reconciliation")

@@ -45,6 +45,8 @@ type facts struct {
 	recordsErr error
 	surveyed   int // leases, waiters and sessions that were read
 
+	quarantinedBy map[scope.Scope]string // the actor in the audit log, where it was found
+
 	regressedEpochs []store.Epochs // of all pages so far
 	epochsRead      int            // in this run
 	epochsErr       error

@@ -89,6 +89,11 @@ func ownershipFaults() []fault {
 			b.Core.SettleAll(b.t.Context(), []scope.Scope{twoInOneSlot(b).Scope})
 			b.sql(`UPDATE lease SET state = 'ended' WHERE state = 'draining'`)
 		}},
+		{"a quarantine whose reason reads like a failed reset", "two-owners", Critical, "records contradict each other", func(b *bench) {
+			b.Core.SettleAll(b.t.Context(), []scope.Scope{twoInOneSlot(b).Scope})
+			b.sql(`UPDATE lease SET state = 'ended' WHERE state = 'draining'`)
+			b.sql(`UPDATE scope SET reason = 'the reset hook is innocent' WHERE state = 'quarantined'`)
+		}},
 		{"over capacity", "two-owners", Warning, "capacity of 2, and 3 units are held", func(b *bench) {
 			for range 3 {
 				b.node.Hold(fleet, "a")

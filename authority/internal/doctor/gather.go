@@ -39,6 +39,7 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	echo.Go(func() { this.Deaf, f.echoErr = d.probeNotifications(ctx, len(others) == 0) })
 	if d.readRecords(ctx, f); f.recordsErr == nil {
 		d.readEpochs(ctx, f)
+		d.readQuarantines(ctx, f)
 		d.inspectNodeHolds(ctx, f, &this.replicaNote)
 	}
 	d.readSites(ctx, &f.sites)

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"go.uber.org/zap"
@@ -30,27 +29,6 @@ type Luggage struct {
 	Closings []reservation.Reservation `json:"closings,omitempty"`
 	// Ordinals are by scope. One that is not listed stays as the new site has it.
 	Ordinals map[string]uint64 `json:"ordinals,omitempty"`
-}
-
-// needsCopyNote ends the reason of a handover whose state does not fit into a Luggage. It is no field
-// of its own, because a replica of an older release at either site would drop that.
-const needsCopyNote = " (with keys or ordinals that older releases cannot carry)"
-
-func needsCopy(d domain.Entry) bool {
-	return d.Unfetched && strings.HasSuffix(d.Last.Why, needsCopyNote)
-}
-
-// addNeedsCopyNote adds the note to a change that commits the handover of p, if that is needed.
-func (s *Service) addNeedsCopyNote(ctx context.Context, m *domain.Map, ch domain.Change, p domain.Pattern) error {
-	i := slices.IndexFunc(ch.State.Rows, func(r domain.Row) bool { return r.Pattern == p && r.Unfetched })
-	if i < 0 {
-		return nil
-	}
-	found, err := collectObstacles(ctx, m, p, s.keptKeyObstacles, s.handoverStateSizeObstacles)
-	if len(found) > 0 {
-		ch.State.Rows[i].Last.Why += needsCopyNote
-	}
-	return err
 }
 
 // attachHandoverState adds the handover state of each domain that the asker gains by an answer.

@@ -83,7 +83,11 @@ func (c *Coordinator) completeClosure(ctx context.Context, closure *Closure, lat
 	rec := closure.Record
 	p := c.cfg.Policies.Find(rec.Scope).Policy
 	closure.deriveFields(p, latest)
-	if site := c.siteState(rec); site.Unseen { // no hook is woken for it
+	site, err := c.readSiteState(ctx, rec)
+	if err != nil {
+		return err
+	}
+	if site.Unseen { // no hook is woken for it
 		closure.Cause, closure.Since = CauseOther, site.MovedAt
 	}
 	if closure.Present.ID != "" || len(latest) < closureLeases || p.Slots() == 1 || rec.Forgotten {

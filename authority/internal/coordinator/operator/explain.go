@@ -90,7 +90,10 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	found := c.cfg.Policies.Find(x.Scope)
 	x.Policy, x.PolicyFrom = found.Policy, found.Source
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
-	x.Cleaners, x.Site, x.LostData = c.core.Cleaners(x.Scope), c.siteState(view.Record), view.Record.Forgotten
+	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten
+	if x.Site, err = c.readSiteState(ctx, view.Record); err != nil {
+		return Explanation{}, err
+	}
 	if view.Record.State != lease.Open && view.Record.State != "" {
 		x.State = string(view.Record.State)
 	}

@@ -25,11 +25,11 @@ func (c *Coordinator) Evidence(ctx context.Context, p access.Person, text string
 	if err != nil {
 		return coordinator.Left{}, err
 	}
-	if site := c.siteState(view.Record); site.Elsewhere != "" {
+	if other := c.core.Facts(c.StoreNow()).Elsewhere(view.Record.Scope); other != nil {
 		if left.Holder == nil && len(left.Unsettled) == 0 {
 			return coordinator.Left{}, c.core.CheckOwnedHere(view.Record.Scope)
 		}
-		left.Record.Reason = site.Elsewhere + ", and this is what was left here"
+		left.Record.Reason = other.Detail + ", and this is what was left here"
 	}
 	return ViewOf(p).redactLeft(left), nil
 }

@@ -106,7 +106,11 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 	if err != nil {
 		return cmd, refusal, err
 	}
-	unseen := c.siteState(view.Record).Unseen
+	site, err := c.readSiteState(ctx, view.Record)
+	if err != nil {
+		return cmd, refusal, err
+	}
+	unseen := site.Unseen
 	if unseen && one.Epoch == 0 { // no list has it, so the user has seen no epoch
 		one.Epoch = view.Record.Epoch
 	}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -22,21 +23,27 @@ type SiteState struct {
 // isWorthReporting reports whether there is something to report even of a scope that was never used here.
 func (s SiteState) isWorthReporting() bool { return s.Unseen || s.Waits != "" || s.Handover != "" }
 
-// siteState takes a record of Core.Scope.
-func (c *Coordinator) siteState(rec lease.Record) SiteState {
+// readSiteState takes a record of Core.Scope. It reads the store only for a scope of a domain that
+// has not been opened since its takeover.
+func (c *Coordinator) readSiteState(ctx context.Context, rec lease.Record) (SiteState, error) {
 	f := c.core.Facts(c.StoreNow())
 	d := f.Domains.Of(rec.Scope.String())
 	if d == nil {
-		return SiteState{}
+		return SiteState{}, nil
 	}
 	s := SiteState{Domain: d.Pattern, MovedAt: d.Last.At}
 	if other := f.Elsewhere(rec.Scope); other != nil {
 		s.Elsewhere = other.Detail
-		return s
+		return s, nil
 	}
+	s.Waits, s.Handover = f.Domains.Waits(*d), d.Handover.To
 	seen := f.Seen(c.cfg.Policies.Find(rec.Scope).Policy, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open})
-	s.Waits, s.Handover, s.Unseen = f.Domains.Waits(*d), d.Handover.To, seen.State != lease.Open && seen.Reason == rec.Reason
-	return s
+	if seen.State == lease.Open {
+		return s, nil
+	}
+	stored, err := c.cfg.Store.Scope(ctx, rec.Scope)
+	s.Unseen = stored.Record.State == lease.Open || stored.Record.State == "" // else its row has a cause of its own
+	return s, err
 }
 
 // adviseSiteState says why the site grants nothing in the domain of the scope.

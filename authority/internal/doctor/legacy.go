@@ -1,0 +1,13 @@
+package doctor
+
+import (
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// reasonNamesResetHook is for a quarantine that is older than the retention of the audit log. The row
+// of a scope, which is that of 0.3, has the cause only in its text.
+func reasonNamesResetHook(r lease.Record) bool {
+	return strings.HasPrefix(r.Reason, "the reset hook ")
+}
