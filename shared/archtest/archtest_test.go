@@ -50,6 +50,11 @@ func broken() map[string][]string {
 		"state":        {"variable counter", "variable Table", "variable touched", "variable taken"},
 		"names":        {"shared/common"},
 		"docs":         {"shared/common: has no doc.go", "sidecar/gate: has no doc.go"},
+		"prose": {
+			"prose.go:14: strings.HasPrefix", "prose.go:15: strings.Contains", "prose.go:16: busy.MatchString", "prose.go:17: compares",
+			"prose.go:19: compares", "prose.go:20: strconv.Atoi", "prose.go:21: switches",
+		},
+		"shared-folders": {"shared/common: is in a new folder"},
 		"citations": {
 			"cited.go:3: cites", "cited.go:4: cites", "cited.go:5: cites", "cited.go:6: cites", "cited.go:8: cites FC-99", "cited.go:9: cites FC-98",
 			"cited.go:9: cites Trap 7", "cited.go:10: cites the design without a number", "config.yaml:2: cites", "docs/internals/design.md:14: cites FC-97",
@@ -71,7 +76,7 @@ func TestEachRuleFindsWhatBreaksIt(t *testing.T) {
 			for _, place := range want[rule.Name] {
 				require.Contains(t, found, place)
 			}
-			for _, innocent := range []string{"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13"} {
+			for _, innocent := range []string{"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13", "prose.go:24", "prose.go:25", "legacy.go"} {
 				require.NotContains(t, found, innocent)
 			}
 		})

@@ -22,6 +22,8 @@ func Rules() []Rule {
 		{"init", "what runs before main cannot be passed its dependencies", checkNoInitFuncs},
 		{"state", "package variables that change are shared by everybody who did not ask", checkNoMutableGlobals},
 		{"names", "a package is named for what it holds", checkPackageNames},
+		{"prose", "a text for users changes; a decision reads a typed field, and only a legacy.go parses the texts of older releases", checkNoProseMatching},
+		{"shared-folders", "each folder of shared is public for ever; new code belongs in one that exists, or in an internal one", checkNoNewSharedFolder},
 		{"docs", "each package says what it guarantees", checkPackageDocs},
 		{"citations", "a comment that cites a rule sends its reader there", checkCitations},
 		{"size", "the tail of long files and functions is where nobody reads", checkFileAndFunctionSizes},
