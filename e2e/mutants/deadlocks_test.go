@@ -33,7 +33,7 @@ func deadlockGuards() []mutant {
 		{"no request passes a rate", quota + "excess.go", "s.rule, now) > 0 {", "s.rule, now) < 0 {", pipelines},
 		{"only a node that may acquire a scope gives it back", nodes + "keep.go", "; denied != nil {", "; denied != nil && false {", pipelines},
 		{"a job that runs at a give-back keeps nothing", "shared/lease/keep.go", `case was.GivenBackBy() != "":`, "case false:", pipelines},
-		{"a job that waits at a give-back keeps nothing", "shared/lease/acquire.go", " EndedBy: r.GivenBackBy,", "", pipelines},
+		{"a job that waits at a give-back keeps nothing", "shared/lease/acquire.go", `if r.GivenBackBy != "" {`, "if false {", pipelines},
 		{"I9: a request that is sent again keeps its position", decide + "position.go", "w.PlacedAt = w.EnqueuedAt.Add(-credit)", "", positions},
 		{"I9: a claimed wait stays within the aging bound", decide + "position.go", "time.Duration(r.MaxPriority-w.Priority)*s.decider.Aging", "lease.MaxWait", positions},
 		{"I9: only a job's own request proves its wait", decide + "position.go", "return sameJob && ", "return (sameJob || true) && ", positions},

@@ -272,7 +272,10 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 		ID: r.LeaseID, Scope: rec.Scope, Slots: preferKeptSlots(p, kept, slots), Exclusive: r.needsWholeScope(p),
 		Holder: r.Holder, Origin: r.Origin, Session: s.ID, Node: s.Node, Epoch: e, Purpose: r.Purpose,
 		State: Granted, AcquiredAt: f.Now, ClaimBy: f.Now.Add(p.ClaimTimeout), Confirm: p.ConfirmEach,
-		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable, EndedBy: r.GivenBackBy,
+		Lineage: r.Lineage, Ordinal: r.Ordinal, Supersedable: r.Supersedable,
+	}
+	if r.GivenBackBy != "" {
+		l.setMark(markGivenBack, r.GivenBackBy)
 	}
 	if r.canSkipClaim(p) {
 		l.State = Live

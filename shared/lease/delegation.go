@@ -32,16 +32,19 @@ const (
 // IsDelegation reports whether l lets its node grant the scope.
 func (l Lease) IsDelegation() bool { return l.Holder.Kind == HolderDelegation }
 
-// IsRecalled reports whether l is a delegation under which no use may begin. The mark is stored as that of
-// GivenBackBy is.
-func (l Lease) IsRecalled() bool { return l.IsDelegation() && l.EndedBy != "" }
+// IsRecalled reports whether l is a delegation under which no use may begin. A reclaimed delegation
+// counts as recalled, because the failover may have lost a recall.
+func (l Lease) IsRecalled() bool {
+	if !l.IsDelegation() {
+		return false
+	}
+	return l.EndReason != "" || l.hasMark(markRecalled) || l.hasMark(markReclaimed)
+}
 
 // FirstEpoch returns the epoch of the first use of a delegation, and the epoch of any other lease.
 func (l Lease) FirstEpoch() epoch.Epoch {
-	if l.IsDelegation() {
-		if first, err := epoch.Parse(l.Holder.ID); err == nil {
-			return first
-		}
+	if first, ok := parseDelegationHolder(l.Holder); ok {
+		return first
 	}
 	return l.Epoch
 }
@@ -111,7 +114,8 @@ func (f Facts) grantDelegation(p Policy, c Case, s Session, r DelegationRequest)
 		return Change{}, false
 	}
 	d := &ch.Leases[0]
-	d.Holder, d.Epoch, ch.Scope.Epoch = Holder{Kind: HolderDelegation, ID: first.String()}, last, last
+	d.Holder = newDelegationHolder(first)
+	d.Epoch, ch.Scope.Epoch = last, last
 	ch.Audit = append(ch.Audit, f.newAuditLine("node "+s.Node, "scope-delegated", *d, fmt.Sprintf("epochs %d to %d", first, last-1)))
 	return ch, true
 }
@@ -122,7 +126,7 @@ func (f Facts) Recall(c Case, why string) Change {
 		if l.IsDelegation() && !l.IsRecalled() {
 			s := c.Sessions[l.Session]
 			s.SetVersion++
-			l.EndedBy = Authority
+			l.setMark(markRecalled, Authority)
 			return Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{f.newAuditLine(Authority, "delegation-recalled", l, why)}}
 		}
 	}

@@ -58,6 +58,11 @@
 //   - Only its pipeline gets what a keep holds, and a request that demands a keep is refused after
 //     every end of it (TestNobodyElseGetsAKeptSlotAndTheNextJobAlwaysDoes,
 //     TestAJobThatDemandsAKeepIsRefusedAfterEveryEndOfIt).
+//   - A rule changes only the fields of a lease that the stores update, and preserves marks that it
+//     does not know (TestValidate_RejectsAChangeThatNoStoreWrites,
+//     TestRules_PreserveTheMarksOfALaterRelease).
+//   - A lease means the same to a replica of release 0.3, whichever of the two has written it
+//     (TestRules_WriteEachMarkForRelease03Too, TestLease_MeansWhatRelease03HasWritten).
 //
 // # Time
 //

@@ -127,7 +127,7 @@ func (f Facts) forceReleaseDrainingLease(p Policy, c Case, l Lease, s Session, r
 	if !ok {
 		return ch, a
 	}
-	l.EndReason, l.EndedBy, l.EndDetail = r.endReason(), r.Actor, joinDetail(l.EndDetail, r.Reason)
+	l.setEnd(r.endReason(), r.Actor, joinDetail(l.EndDetail, r.Reason))
 	return ch.merge(Change{Leases: []Lease{l}}), f.drainingAnswer(p, l, s, a.Epoch)
 }
 

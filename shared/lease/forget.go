@@ -37,7 +37,9 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 // it cannot be reclaimed: one that is to reopen the scope, or one whose effects count as confirmed.
 func (f Facts) forgetLease(p Policy, c Case, l Lease, why string) Change {
 	if f.Failover && l.Purpose == Work && !l.Confirm && !l.isSessionless() && l.State != Ended && !l.IsEnding() {
-		return f.startDrain(l, c.Sessions[l.Session], HistoryWasCut, ByFailover, why)
+		ch := f.startDrain(l, c.Sessions[l.Session], HistoryWasCut, ByFailover, why)
+		ch.Leases[0].setMark(markReclaimable, "")
+		return ch
 	}
 	return f.endOrDrainLease(p, c, l, HistoryWasCut, why)
 }
@@ -46,7 +48,7 @@ func (f Facts) forgetLease(p Policy, c Case, l Lease, why string) Change {
 func (f Facts) endOrDrainLease(p Policy, c Case, l Lease, why EndReason, detail string) Change {
 	switch {
 	case l.IsReclaimable():
-		l.EndReason, l.EndedBy, l.EndDetail = why, Authority, detail
+		l.setEnd(why, Authority, detail)
 		return Change{Leases: []Lease{l}}
 	case l.State == Draining, l.State == Ended:
 		return Change{}

@@ -45,12 +45,17 @@ func (l Lease) IsKeep() bool { return l.Holder.Kind == HolderPipeline }
 func (l Lease) KeptFor(lineage string) bool { return l.IsKeep() && PartOf(lineage, l.Lineage) }
 
 // GivenBackBy names who has given the scope back while the job of l had it, or is empty. The release
-// of such a lease makes no keep. It is stored as EndedBy, which every store and version preserves.
+// of such a lease makes no keep. A reclaimed lease counts as given back, because the failover may have
+// lost a give-back, and so does a recalled delegation.
 func (l Lease) GivenBackBy() string {
 	if l.EndReason != "" {
 		return ""
 	}
-	return l.EndedBy
+	if l.hasMark(markReclaimed) {
+		return "a failover"
+	}
+	marks := l.CurrentMarks()
+	return cmp.Or(marks[markGivenBack], marks[markRecalled])
 }
 
 // isSessionless reports whether no sidecar acts under l. Such a lease ends when its time is up.
@@ -159,7 +164,7 @@ func GiveBack(f Facts, p Policy, c Case, r GiveBackRequest) (Change, Answer) {
 			ch = ch.merge(f.endKeep(p, c, l, GivenBack, "node "+s.Node, "the pipeline does not go on"))
 			a.Code, a.Detail = Done, ""
 		case l.State != Draining:
-			l.EndedBy = "node " + s.Node
+			l.setMark(markGivenBack, "node "+s.Node)
 			ch = ch.merge(Change{Leases: []Lease{l}})
 		}
 	}

@@ -8,7 +8,7 @@ const ByFailover = "failover"
 
 // IsReclaimable reports whether Reclaim can make l live again.
 func (l Lease) IsReclaimable() bool {
-	return l.State == Draining && l.EndReason == HistoryWasCut && l.EndedBy == ByFailover
+	return l.State == Draining && l.EndReason == HistoryWasCut && l.hasMark(markReclaimable)
 }
 
 // IsEnding reports whether l drains, and cannot become live again.
@@ -35,14 +35,18 @@ func Reclaim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 	return ch, lostAnswer(c, r)
 }
 
-// givenBackByFailover is the GivenBackBy of a reclaimed lease.
-const givenBackByFailover = "a failover"
-
-func (l Lease) isReclaimed() bool { return l.State == Live && l.EndedBy == givenBackByFailover }
+// isNewlyReclaimed reports whether a rule has just reclaimed l. No older release has written such a
+// lease, so only the mark itself counts.
+func (l Lease) isNewlyReclaimed() bool {
+	_, marked := l.Marks[markReclaimed]
+	return marked && l.State == Live
+}
 
 func (f Facts) makeLiveAgain(l Lease, s Session) (Change, Answer) {
 	s.SetVersion++
-	l.State, l.EndReason, l.EndedBy, l.EndDetail = Live, "", givenBackByFailover, ""
+	l.State = Live
+	l.setEnd("", "", "")
+	l.setMark(markReclaimed, "")
 	l.DrainUntil, l.DrainVersion = time.Time{}, SetVersion{}
 	line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, l.Holder.String()+" has held it without a gap; repeat a force release or a revocation that the failover has lost")
 	return Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}}, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}

@@ -148,7 +148,7 @@ type Lease struct {
 
 	EndedAt   time.Time `json:"ended_at"`
 	EndReason EndReason `json:"end_reason"`
-	EndedBy   string    `json:"ended_by"`   // operator or component; without EndReason see GivenBackBy
+	EndedBy   string    `json:"ended_by"`   // who has ended it; ignore it without EndReason
 	EndDetail string    `json:"end_detail"` // an operator's reason, or "the outcome of 2 of its effects is unknown"
 	Unknown   int       `json:"unknown"`    // effects with an unknown outcome
 	// Unsettled: it ended uncleanly and nobody has reported yet what it left behind.
@@ -166,6 +166,9 @@ type Lease struct {
 	Supersedable   bool      `json:"supersedable,omitempty"`
 	SupersededBy   string    `json:"superseded_by,omitempty"` // "kind id" of the newer holder: HolderOf reads it
 	SupersedeUntil time.Time `json:"supersede_until"`
+
+	// Marks are further facts. Read them with CurrentMarks, or with a method such as IsRecalled.
+	Marks Marks `json:"marks,omitempty"`
 
 	// Labels are those of a device in the inventory. Only responses to its node have them.
 	Labels device.Labels `json:"labels,omitempty"`

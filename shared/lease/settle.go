@@ -107,8 +107,10 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	if l.State == Granted {
 		ch.Promises = f.restoreConsumedReservation(c, l)
 	}
-	l.State, l.EndReason, l.EndedAt = Ended, why, f.Now
-	l.EndedBy, l.EndDetail, l.Unknown, l.Accounted = how.by, how.detail, how.unknown, how.accounted || l.IsKeep()
+	l.State, l.EndedAt = Ended, f.Now
+	l.setEnd(why, how.by, how.detail)
+	l.Unknown = how.unknown
+	l.Accounted = how.accounted || l.IsKeep()
 	l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter
 	ch.Leases = []Lease{l}
 	if s.ID != "" {
@@ -150,7 +152,7 @@ func (f Facts) startDrain(l Lease, s Session, why EndReason, by, detail string) 
 	}
 	l.State = Draining
 	l.DrainUntil, l.DrainVersion = s.ExpiresAt, s.Version(f.Generation)
-	l.EndReason, l.EndedBy, l.EndDetail = why, by, detail
+	l.setEnd(why, by, detail)
 	ch.Leases = []Lease{l}
 	ch.Audit = []Audit{f.newAuditLine(by, "lease-draining", l, joinDetail(string(why), detail))}
 	return ch

@@ -54,6 +54,7 @@ func (b *bench) applyChange(ch lease.Change, a lease.Answer) lease.Answer {
 	b.c = after
 	b.audit = append(b.audit, ch.Audit...)
 	for _, l := range ch.Leases {
+		require.Equal(b.t, l.CurrentMarks(), l.Marks, "a rule has changed EndedBy, and not the marks")
 		if l.State == lease.Ended {
 			b.ended[l.ID] = l
 		}

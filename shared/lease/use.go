@@ -45,7 +45,10 @@ func Convert(f Facts, p Policy, c Case, r Ref, u Use) (Change, Answer) {
 		return ch, Answer{Code: Busy, Detail: "nothing is converted while nothing is granted"}
 	}
 	l := d
-	l.ID, l.Epoch, l.Holder, l.Origin, l.Lineage, l.EndedBy = u.Lease, u.Epoch, u.Holder, u.Origin, u.Lineage, ""
+	l.ID, l.Epoch = u.Lease, u.Epoch
+	l.Holder, l.Origin = u.Holder, u.Origin
+	l.Lineage = u.Lineage
+	l.clearMarks() // they are those of the delegation
 	l.AcquiredAt = f.Stamp().Add(-max(min(u.Held, f.Now.Sub(d.AcquiredAt)), 0).Truncate(time.Microsecond))
 	ended := f.endLease(p, c, d, s, Converted, endDetails{by: "node " + s.Node, detail: "to lease " + l.ID + " of " + l.Holder.String(), accounted: true, clean: true})
 	ended.Leases = append(ended.Leases, l)

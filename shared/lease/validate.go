@@ -86,7 +86,7 @@ func (c Case) admitsLostGrant(l Lease) bool {
 	contradicts := func(other Lease) bool {
 		return other.Epoch == l.Epoch || other.Epoch > l.Epoch && l.conflictsWith(other)
 	}
-	return l.isReclaimed() && l.Purpose == Work && !l.Confirm && c.Scope.State != Quarantined && !slices.ContainsFunc(c.Leases, contradicts)
+	return l.isNewlyReclaimed() && l.Purpose == Work && !l.Confirm && c.Scope.State != Quarantined && !slices.ContainsFunc(c.Leases, contradicts)
 }
 
 func validateLeaseTransition(c Case, is Record, old Lease, known bool, l Lease) error {
@@ -106,6 +106,9 @@ func validateLeaseTransition(c Case, is Record, old Lease, known bool, l Lease) 
 	if l.Epoch != old.Epoch || l.Session != old.Session || l.Node != old.Node || l.Scope != old.Scope || l.Holder != old.Holder {
 		return fmt.Errorf("lease: %s: identity changed", l.ID)
 	}
+	if field := findChangedFixedField(&old, &l); field != "" {
+		return fmt.Errorf("lease: %s: %s changed, but the stores write it only with the grant", l.ID, field)
+	}
 	if stateRank(l.State) >= stateRank(Draining) && l.EndReason == "" {
 		return fmt.Errorf("lease: %s: %s without a reason", l.ID, l.State)
 	}
@@ -113,6 +116,36 @@ func validateLeaseTransition(c Case, is Record, old Lease, known bool, l Lease) 
 		return fmt.Errorf("lease: %s: state goes back from %s to %s", l.ID, old.State, l.State)
 	}
 	return nil
+}
+
+// findChangedFixedField names a field besides the identity that only a grant may set and that differs,
+// or returns "". The SQL stores do not update these columns, so they would drop the change.
+func findChangedFixedField(old, l *Lease) string {
+	switch {
+	case !slices.Equal(l.Slots, old.Slots):
+		return "Slots"
+	case l.Exclusive != old.Exclusive:
+		return "Exclusive"
+	case l.Origin != old.Origin:
+		return "Origin"
+	case l.Purpose != old.Purpose:
+		return "Purpose"
+	case !l.AcquiredAt.Equal(old.AcquiredAt):
+		return "AcquiredAt"
+	case !l.ClaimBy.Equal(old.ClaimBy):
+		return "ClaimBy"
+	case l.Confirm != old.Confirm:
+		return "Confirm"
+	case l.Lineage != old.Lineage:
+		return "Lineage"
+	case l.Ordinal != old.Ordinal:
+		return "Ordinal"
+	case l.Supersedable != old.Supersedable:
+		return "Supersedable"
+	case l.Labels != old.Labels:
+		return "Labels"
+	}
+	return ""
 }
 
 // validateSetVersion requires a new set version of a session that gains a lease, loses

@@ -40,7 +40,8 @@ func FromKeyRecord(m *pb.IdempotencyRecord) (idempotency.Record, error) {
 		BegunAt: FromTime(m.GetBegunAt()), EndedAt: FromTime(m.GetEndedAt()), KeepUntil: FromTime(m.GetKeepUntil()),
 	}
 	if m.GetLateAt() != nil {
-		r.Late = &idempotency.Late{Outcome: idempotency.Outcome{State: idempotency.State(m.GetLateState()), Ref: m.GetLateRef()}, At: FromTime(m.GetLateAt())}
+		outcome := idempotency.Outcome{State: idempotency.State(m.GetLateState()), Ref: m.GetLateRef(), ExitCode: int(m.GetLateExitCode())}
+		r.Late = &idempotency.Late{Outcome: outcome, At: FromTime(m.GetLateAt())}
 	}
 	if m.GetResolvedAt() != nil {
 		r.Resolution = &idempotency.Resolution{By: m.GetResolvedBy(), Seen: m.GetSeen(), At: FromTime(m.GetResolvedAt()), Rerun: m.GetRerun()}
@@ -65,6 +66,7 @@ func ToKeyRecord(r *idempotency.Record) *pb.IdempotencyRecord {
 	}
 	if l := r.Late; l != nil {
 		out.LateState, out.LateRef, out.LateAt = string(l.State), l.Ref, ToTime(l.At)
+		out.LateExitCode = int32(l.ExitCode)
 	}
 	if s := r.Resolution; s != nil {
 		out.ResolvedBy, out.Seen, out.ResolvedAt, out.Rerun = s.By, s.Seen, ToTime(s.At), s.Rerun

@@ -46,11 +46,11 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		Id: l.ID, Scope: l.Scope.String(), Holder: ToHolder(l.Holder), Session: l.Session, Node: l.Node,
 		Epoch: uint64(l.Epoch), Purpose: string(l.Purpose), State: string(l.State),
 		AcquiredAt: ToTime(l.AcquiredAt), ClaimBy: ToTime(l.ClaimBy), MaxUntil: ToTime(l.MaxUntil), EndedAt: ToTime(l.EndedAt),
-		EndReason: string(l.EndReason), EndedBy: endedBy(l), EndDetail: l.EndDetail,
+		EndReason: string(l.EndReason), EndedBy: toLegacyEndedBy(&l), EndDetail: l.EndDetail,
 		UnknownEffects: int32(l.Unknown), Exclusive: l.Exclusive,
 		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
 		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
-		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable),
+		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable), Marks: convertMarks[string](l.CurrentMarks()),
 	}
 	if l.Labels != "" {
 		out.Labels = maps.Collect(l.Labels.All())
@@ -63,6 +63,18 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 	}
 	if !l.SupersedeUntil.IsZero() && !now.IsZero() {
 		out.SupersedeRemaining = durationpb.New(max(l.SupersedeUntil.Sub(now), 0))
+	}
+	return out
+}
+
+// convertMarks copies marks between a lease and its message. Without any it returns nil.
+func convertMarks[To, From ~string](marks map[From]string) map[To]string {
+	if len(marks) == 0 {
+		return nil
+	}
+	out := make(map[To]string, len(marks))
+	for name, value := range marks {
+		out[To(name)] = value
 	}
 	return out
 }
@@ -142,12 +154,4 @@ func sanitizeText(text string) string {
 		cut--
 	}
 	return text[:cut] + "..."
-}
-
-// endedBy leaves out the give-back of a lease that runs on. A node has to see the recall of a delegation.
-func endedBy(l lease.Lease) string {
-	if l.GivenBackBy() != "" && !l.IsRecalled() {
-		return ""
-	}
-	return l.EndedBy
 }

@@ -104,6 +104,7 @@ func (w Witness) CheckIn(c Config, r store.Roster) (after store.Roster, changed 
 	if in.Problem != "" {
 		in.Commits = nil
 	}
+	in.Lost = in.Lost.mapLeases(omitLegacyMarks)
 	text, err := json.Marshal(in)
 	if err != nil {
 		return r, nil, fmt.Errorf("encode the check-in: %w", err)
@@ -190,6 +191,9 @@ func earliestRenewal(r store.Roster) (at time.Time) {
 func decodeCheckIn(text string) (in checkIn, err error) {
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.DisallowUnknownFields()
-	err = decoder.Decode(&in)
-	return in, err
+	if err := decoder.Decode(&in); err != nil {
+		return checkIn{}, err
+	}
+	in.Lost = in.Lost.mapLeases(restoreLegacyMarks)
+	return in, nil
 }

@@ -6,6 +6,7 @@
 //	log.go          what one replica has committed and told
 //	checkin.go      what it tells a recovery, and when the recovery is complete
 //	replay.go       the transaction that writes the lost commits; digest.go and nodes.go serve it
+//	legacy.go       what replicas of the release before need in digests and check-ins
 //
 // # Guarantees
 //

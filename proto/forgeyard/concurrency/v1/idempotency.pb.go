@@ -112,7 +112,8 @@ type IdempotencyRecord struct {
 	Rerun      bool                   `protobuf:"varint,16,opt,name=rerun,proto3" json:"rerun,omitempty"` // True if nothing was done, so that a repeat may execute the request.
 	// A digest that is the same for equal requests with different keys, as sha256:...
 	SemanticOperationId string `protobuf:"bytes,17,opt,name=semantic_operation_id,json=semanticOperationId,proto3" json:"semantic_operation_id,omitempty"`
-	ExitCode            int32  `protobuf:"varint,18,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // The exit code of a command that has failed, or 0.
+	ExitCode            int32  `protobuf:"varint,18,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`               // The exit code of a command that has failed, or 0.
+	LateExitCode        int32  `protobuf:"varint,19,opt,name=late_exit_code,json=lateExitCode,proto3" json:"late_exit_code,omitempty"` // The exit code in the report of late_state, or 0.
 	unknownFields       protoimpl.UnknownFields
 	sizeCache           protoimpl.SizeCache
 }
@@ -273,6 +274,13 @@ func (x *IdempotencyRecord) GetExitCode() int32 {
 	return 0
 }
 
+func (x *IdempotencyRecord) GetLateExitCode() int32 {
+	if x != nil {
+		return x.LateExitCode
+	}
+	return 0
+}
+
 // IdempotencyAnswer says what became of a question about a key.
 type IdempotencyAnswer struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
@@ -361,7 +369,7 @@ const file_forgeyard_concurrency_v1_idempotency_proto_rawDesc = "" +
 	"\x06tenant\x18\x01 \x01(\tR\x06tenant\x12\x1c\n" +
 	"\toperation\x18\x02 \x01(\tR\toperation\x12\x18\n" +
 	"\asubject\x18\x03 \x01(\tR\asubject\x12\x10\n" +
-	"\x03key\x18\x04 \x01(\tR\x03key\"\xb0\x05\n" +
+	"\x03key\x18\x04 \x01(\tR\x03key\"\xd6\x05\n" +
 	"\x11IdempotencyRecord\x12<\n" +
 	"\x04name\x18\x01 \x01(\v2(.forgeyard.concurrency.v1.IdempotencyKeyR\x04name\x12\x16\n" +
 	"\x06digest\x18\x02 \x01(\tR\x06digest\x12\x14\n" +
@@ -385,7 +393,8 @@ const file_forgeyard_concurrency_v1_idempotency_proto_rawDesc = "" +
 	"resolvedAt\x12\x14\n" +
 	"\x05rerun\x18\x10 \x01(\bR\x05rerun\x122\n" +
 	"\x15semantic_operation_id\x18\x11 \x01(\tR\x13semanticOperationId\x12\x1b\n" +
-	"\texit_code\x18\x12 \x01(\x05R\bexitCode\"\xb1\x01\n" +
+	"\texit_code\x18\x12 \x01(\x05R\bexitCode\x12$\n" +
+	"\x0elate_exit_code\x18\x13 \x01(\x05R\flateExitCode\"\xb1\x01\n" +
 	"\x11IdempotencyAnswer\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x16\n" +

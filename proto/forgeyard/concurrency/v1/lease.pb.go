@@ -222,8 +222,10 @@ type Lease struct {
 	Origin             *Origin                `protobuf:"bytes,26,opt,name=origin,proto3" json:"origin,omitempty"`                                                     // The page of the job and the person who started it, if the job has told them.
 	ClaimBy            *timestamppb.Timestamp `protobuf:"bytes,27,opt,name=claim_by,json=claimBy,proto3" json:"claim_by,omitempty"`                                    // a grant that nobody has taken by then goes back
 	// True if a newer request can replace it. An older authority leaves it out.
-	Supersedable  *bool             `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
-	Labels        map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
+	Supersedable *bool             `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
+	Labels       map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
+	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
+	Marks         map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -457,6 +459,13 @@ func (x *Lease) GetSupersedable() bool {
 func (x *Lease) GetLabels() map[string]string {
 	if x != nil {
 		return x.Labels
+	}
+	return nil
+}
+
+func (x *Lease) GetMarks() map[string]string {
+	if x != nil {
+		return x.Marks
 	}
 	return nil
 }
@@ -1737,7 +1746,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xde\t\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xda\n" +
+	"\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -1771,8 +1781,13 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x06origin\x18\x1a \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x125\n" +
 	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\x12'\n" +
 	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01\x12C\n" +
-	"\x06labels\x18\x1d \x03(\v2+.forgeyard.concurrency.v1.Lease.LabelsEntryR\x06labels\x1a9\n" +
+	"\x06labels\x18\x1d \x03(\v2+.forgeyard.concurrency.v1.Lease.LabelsEntryR\x06labels\x12@\n" +
+	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
+	"\n" +
+	"MarksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
 	"\r_supersedable\"\x9d\x03\n" +
@@ -1921,7 +1936,7 @@ func file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
 var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Holder)(nil),                // 0: forgeyard.concurrency.v1.Holder
 	(*Origin)(nil),                // 1: forgeyard.concurrency.v1.Origin
@@ -1939,66 +1954,68 @@ var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Closure)(nil),               // 13: forgeyard.concurrency.v1.Closure
 	(*ReportedEffect)(nil),        // 14: forgeyard.concurrency.v1.ReportedEffect
 	nil,                           // 15: forgeyard.concurrency.v1.Lease.LabelsEntry
-	(*timestamppb.Timestamp)(nil), // 16: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 17: google.protobuf.Duration
-	(*Reservation)(nil),           // 18: forgeyard.concurrency.v1.Reservation
-	(*Taker)(nil),                 // 19: forgeyard.concurrency.v1.Taker
+	nil,                           // 16: forgeyard.concurrency.v1.Lease.MarksEntry
+	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
+	(*Reservation)(nil),           // 19: forgeyard.concurrency.v1.Reservation
+	(*Taker)(nil),                 // 20: forgeyard.concurrency.v1.Taker
 }
 var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 0: forgeyard.concurrency.v1.Lease.holder:type_name -> forgeyard.concurrency.v1.Holder
-	16, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
-	16, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
-	17, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
-	16, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
-	17, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
+	17, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
+	17, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
+	18, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
+	17, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
+	18, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
 	0,  // 6: forgeyard.concurrency.v1.Lease.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	1,  // 7: forgeyard.concurrency.v1.Lease.origin:type_name -> forgeyard.concurrency.v1.Origin
-	16, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
+	17, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
 	15, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
-	0,  // 10: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	16, // 11: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	17, // 12: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
-	1,  // 13: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	16, // 14: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
-	3,  // 15: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
-	2,  // 16: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	4,  // 17: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	17, // 18: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	17, // 19: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
-	3,  // 20: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	18, // 21: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	19, // 22: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	17, // 23: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
-	16, // 24: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	17, // 25: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
-	0,  // 26: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
-	7,  // 27: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	4,  // 28: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	17, // 29: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
-	1,  // 30: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
-	0,  // 31: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	16, // 32: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
-	1,  // 33: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	16, // 34: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	16, // 35: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	12, // 36: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	3,  // 37: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 38: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	14, // 39: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	13, // 40: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	16, // 41: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	3,  // 42: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 43: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	9,  // 44: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	9,  // 45: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	16, // 46: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	10, // 47: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	16, // 48: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	49, // [49:49] is the sub-list for method output_type
-	49, // [49:49] is the sub-list for method input_type
-	49, // [49:49] is the sub-list for extension type_name
-	49, // [49:49] is the sub-list for extension extendee
-	0,  // [0:49] is the sub-list for field type_name
+	16, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
+	0,  // 11: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
+	17, // 12: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	18, // 13: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	1,  // 14: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
+	17, // 15: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	3,  // 16: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
+	2,  // 17: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	4,  // 18: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
+	18, // 19: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	18, // 20: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	3,  // 21: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
+	19, // 22: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	20, // 23: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	18, // 24: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
+	17, // 25: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	18, // 26: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	0,  // 27: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
+	7,  // 28: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	4,  // 29: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
+	18, // 30: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	1,  // 31: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
+	0,  // 32: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
+	17, // 33: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	1,  // 34: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
+	17, // 35: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	17, // 36: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	12, // 37: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	3,  // 38: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 39: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	14, // 40: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	13, // 41: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	17, // 42: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	3,  // 43: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 44: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	9,  // 45: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	9,  // 46: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	17, // 47: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	10, // 48: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	17, // 49: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	50, // [50:50] is the sub-list for method output_type
+	50, // [50:50] is the sub-list for method input_type
+	50, // [50:50] is the sub-list for extension type_name
+	50, // [50:50] is the sub-list for extension extendee
+	0,  // [0:50] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
@@ -2014,7 +2031,7 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_lease_proto_rawDesc), len(file_forgeyard_concurrency_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   16,
+			NumMessages:   17,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

@@ -7,6 +7,7 @@ records:
       exit_code: 0
       keep_until: null
       late_at: "2026-01-02T15:09:05Z"
+      late_exit_code: 0
       late_ref: web-42
       late_state: succeeded
       name:

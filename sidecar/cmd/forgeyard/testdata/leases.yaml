@@ -18,6 +18,7 @@ leases:
         id: 01JF8Z6M000000000000000001
         labels: {}
         lineage: ""
+        marks: {}
         max_remaining: null
         max_until: null
         node: node-b

@@ -1,0 +1,110 @@
+package recovery
+
+import (
+	"encoding/json"
+	"maps"
+	"os"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+func givenBackLease(t *testing.T, marks lease.Marks) lease.Lease {
+	s, err := scope.Parse("acme/environment:prod")
+	require.NoError(t, err)
+	return lease.Lease{ID: "L1", Scope: s, State: lease.Live, EndedBy: "node a", Marks: marks}
+}
+
+func TestDigestScope_EqualsThatOfRelease03(t *testing.T) {
+	t.Parallel()
+	const released digest = 4032674893540959323
+	for _, marks := range []lease.Marks{nil, {"given-back": "node a"}, {"reclaimed": ""}, {"later": "x"}} {
+		held := []lease.Lease{givenBackLease(t, marks)}
+		require.Equal(t, released, digestScope(lease.Record{Epoch: 7, State: lease.Open}, held), marks)
+	}
+}
+
+// checkInWith returns the check-in of a replica that has the lease in a lost commit, and as a claim.
+func checkInWith(t *testing.T, l lease.Lease) string {
+	log := &Log{}
+	commit := &Commit{Changes: store.Changes{Leases: []lease.Lease{l}}}
+	log.Begin(commit)
+	log.Acknowledge(commit, 1, 0)
+	log.Begin(commit)
+	log.Abandon(0)
+	roster := store.Roster{Replicas: []store.ReplicaRow{{ID: "R1", Membership: store.Member}}}
+
+	_, changed, err := Witness{Peers: &Peers{}, Log: log}.CheckIn(Config{Replica: "R1"}, roster)
+	require.NoError(t, err)
+	require.Len(t, changed, 1)
+	require.Equal(t, l, commit.Changes.Leases[0], "the log keeps its lease")
+	return changed[0].CheckIn
+}
+
+func requireLeaseInCheckIn(t *testing.T, text string, want lease.Lease) {
+	in, err := decodeCheckIn(text)
+	require.NoError(t, err)
+	require.Equal(t, []lease.Lease{want}, in.Claims)
+	require.Len(t, in.Commits, 1)
+	require.Equal(t, []lease.Lease{want}, in.Commits[0].Changes.Leases)
+}
+
+func TestCheckIn_HasNoMarksThatRelease03WouldReject(t *testing.T) {
+	t.Parallel()
+	current := lease.Marks{"given-back": "node a"}
+	for name, marks := range map[string]lease.Marks{"current": current, "outdated": {"reclaimed": ""}, "missing": nil} {
+		text := checkInWith(t, givenBackLease(t, marks))
+		require.NotContains(t, text, "marks", name)
+		requireLeaseInCheckIn(t, text, givenBackLease(t, current))
+	}
+}
+
+func TestCheckIn_KeepsTheMarksOfALaterRelease(t *testing.T) {
+	t.Parallel()
+	l := givenBackLease(t, lease.Marks{"given-back": "node a", "later": "x"})
+	requireLeaseInCheckIn(t, checkInWith(t, l), l)
+}
+
+// A replica of 0.3 rejects a check-in with any other field, and the failover becomes a data loss. So a new
+// field of a record must be left out in legacy.go. Do not change the file.
+func TestCheckIn_HasOnlyTheFieldsOfRelease03(t *testing.T) {
+	t.Parallel()
+	text, err := os.ReadFile("testdata/checkin-0.3.txt")
+	require.NoError(t, err)
+	want := strings.Fields(string(text))
+	want = append(want, "Claims.marks", "Commits.Changes.Leases.marks") // omitLegacyMarks
+
+	fields := map[string]bool{}
+	addJSONFields(fields, "", reflect.TypeFor[checkIn]())
+	require.ElementsMatch(t, want, slices.Collect(maps.Keys(fields)))
+}
+
+// addJSONFields adds the paths of the innermost fields that the JSON of a type can have.
+func addJSONFields(fields map[string]bool, path string, of reflect.Type) {
+	isText := of.Implements(reflect.TypeFor[interface{ MarshalText() ([]byte, error) }]()) || of.Implements(reflect.TypeFor[json.Marshaler]())
+	switch kind := of.Kind(); {
+	case isText:
+		fields[path] = true
+	case kind == reflect.Pointer, kind == reflect.Slice, kind == reflect.Map:
+		addJSONFields(fields, path, of.Elem())
+	case kind == reflect.Struct:
+		for field := range of.Fields() {
+			name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+			if name == "" && !field.Anonymous {
+				name = field.Name
+			}
+			if field.IsExported() && name != "-" {
+				addJSONFields(fields, strings.Trim(path+"."+name, "."), field.Type)
+			}
+		}
+	default:
+		fields[path] = true
+	}
+}
