@@ -1,6 +1,7 @@
 package memory
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -49,6 +50,7 @@ func cloneSession(s lease.Session) lease.Session {
 
 func cloneLease(l lease.Lease) lease.Lease {
 	l.Slots = slices.Clone(l.Slots)
+	l.Marks = maps.Clone(l.Marks)
 	return l
 }
 

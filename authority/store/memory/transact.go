@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -90,13 +91,23 @@ func (db *Database) notifyCommitted(changes store.Changes) {
 
 func (db *Database) saveChanges(c store.Changes) {
 	forEach(c.Scopes, db.putScope)
-	forEach(c.Sessions, db.sessions.put)
+	forEach(c.Sessions, db.putSession)
 	forEach(c.Leases, db.leases.put)
 	forEach(c.Evidence, db.putEvidence)
 	forEach(c.Promises, db.putReservation)
 	forEach(c.Waiters, db.putWaiter)
 	forEach(c.Keys, db.putKey)
 	db.audit.add(c.Audit...)
+}
+
+// putSession inserts a session, or updates the fields that the SQL stores update.
+func (db *Database) putSession(s lease.Session) {
+	if old := db.sessions.rows[s.ID]; old != nil {
+		s.Node, s.Tenants = old.Node, old.Tenants
+		s.BootID, s.LockFile = old.BootID, old.LockFile
+		s.TTL, s.Registered = old.TTL, old.Registered
+	}
+	db.sessions.put(s)
 }
 
 func forEach[V any](rows []V, put func(V)) {

@@ -4,13 +4,23 @@ import (
 	"context"
 	"fmt"
 	"strings"
+	"sync"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
 // lineColumns bounds the time: a row that was changed to 'infinity' must still be readable.
-const lineColumns = `seq, LEAST(GREATEST(at, '0001-01-02'), '9999-12-30') AS bounded, actor, action, scope, lease, node, epoch, reason`
+var lineColumns = sync.OnceValue(func() string {
+	return sqlread.Audit().Join(boundTime) + `, seq`
+})
+
+func boundTime(_ int, c sqlread.Column[sqlread.AuditRow]) string {
+	if c.Name == "at" {
+		return `LEAST(GREATEST(at, '0001-01-02'), '9999-12-30') AS bounded`
+	}
+	return c.Name
+}
 
 // byOperator is the predicate of the index audit_people.
 const byOperator = `(starts_with(actor, '` + store.PersonPrefix + `') OR action = '` + store.FreezeOverridden + `')`
@@ -89,7 +99,7 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 	default:
 		q.addCondition(fmt.Sprintf(`at <= %[1]s AND (at < %[1]s OR seq < %s)`, q.addArg(after.At), q.addArg(after.Seq)))
 	}
-	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns, q.where, order, limit), q.args...)
+	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns(), q.where, order, limit), q.args...)
 }
 
 // CountAudit implements store.Store.

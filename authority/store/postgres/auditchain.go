@@ -24,7 +24,7 @@ const auditWriters = `SELECT virtualtransaction FROM pg_locks WHERE locktype = '
 
 // AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
-	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, `SELECT `+lineColumns+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
+	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, `SELECT `+lineColumns()+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
 }
 
 // SettledAudit implements store.Store. Transactions commit their numbers out of order, and one

@@ -2,7 +2,7 @@ package postgres
 
 import (
 	"context"
-	"time"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 
@@ -16,63 +16,28 @@ import (
 // upsertEffects writes reported effects beside the lease row that they belong
 // to, which alone says what scope and node they are of. A row whose state is
 // less certain than the stored one changes nothing.
-const upsertEffects = `INSERT INTO effect AS e (id, lease, scope, node, epoch, provider, operation, safety, key, digest, state, certainty,
-	reason, status, started_at, settled_at, reported_at, outcome, seen, observed_by, observed_at)
-	SELECT t.id, l.id, l.scope, l.node, l.epoch, t.provider, t.operation, t.safety, t.key, t.digest, t.state, t.certainty,
-	t.reason, t.status, t.started_at, t.settled_at, clock_timestamp(), t.outcome, t.seen, t.observed_by, t.observed_at
-	FROM unnest($1::text[], $2::text[], $3::text[], $4::text[], $5::text[], $6::text[], $7::text[], $8::bytea[], $9::text[], $10::smallint[],
-	$11::text[], $12::integer[], $13::timestamptz[], $14::timestamptz[], $15::text[], $16::text[], $17::text[], $18::timestamptz[], $19::text[])
-	AS t(id, lease, node, provider, operation, safety, key, digest, state, certainty, reason, status, started_at, settled_at,
-	outcome, seen, observed_by, observed_at, scope)
-	JOIN lease l ON l.id = t.lease AND l.node = t.node AND l.scope = t.scope ORDER BY t.id
-	ON CONFLICT (id) DO UPDATE SET state = excluded.state, certainty = excluded.certainty, reason = excluded.reason,
-	status = excluded.status, settled_at = excluded.settled_at, reported_at = excluded.reported_at, outcome = excluded.outcome,
-	seen = excluded.seen, observed_by = excluded.observed_by, observed_at = excluded.observed_at
-	WHERE e.certainty < excluded.certainty AND e.lease = excluded.lease`
+var upsertEffects = sync.OnceValue(func() string {
+	return sqlread.Effects().Upsert(selectEffects()) + ` WHERE effect.certainty < excluded.certainty AND effect.lease = excluded.lease`
+})
 
-func effectArrays(es []lease.Evidence) []any {
-	of := func(f func(effect.Effect) string) []string {
-		return columnArray(es, func(e lease.Evidence) string { return f(e.Effect) })
+func selectEffects() string {
+	return `SELECT ` + sqlread.Effects().Join(effectValue) + ` FROM ` + effectWriter().unnestAs("t") + `
+	JOIN lease l ON l.id = t.lease AND l.node = t.node AND l.scope = t.scope ORDER BY t.id`
+}
+
+func effectValue(_ int, c sqlread.Column[sqlread.EffectRow]) string {
+	switch c.Name {
+	case "epoch":
+		return "l.epoch"
+	case "reported_at":
+		return "clock_timestamp()"
 	}
-	said := func(f func(lease.Observation) string) []string {
-		return columnArray(es, func(e lease.Evidence) string {
-			if e.Observation == nil {
-				return ""
-			}
-			return f(*e.Observation)
-		})
-	}
-	return []any{
-		of(func(e effect.Effect) string { return e.ID }),
-		of(func(e effect.Effect) string { return e.Lease }),
-		columnArray(es, func(e lease.Evidence) string { return e.Node }),
-		of(func(e effect.Effect) string { return e.Provider }),
-		of(func(e effect.Effect) string { return e.Operation }),
-		of(func(e effect.Effect) string { return string(e.Safety) }),
-		of(func(e effect.Effect) string { return e.Key }),
-		columnArray(es, func(e lease.Evidence) []byte { return e.Effect.Digest[:] }),
-		of(func(e effect.Effect) string { return string(e.State) }),
-		columnArray(es, func(e lease.Evidence) int16 { return int16(lease.Certainty(e.Effect.State)) }),
-		of(func(e effect.Effect) string { return e.Reason }),
-		columnArray(es, func(e lease.Evidence) int32 { return int32(e.Effect.Status) }),
-		columnArray(es, func(e lease.Evidence) *time.Time { return timeOrNull(e.Effect.StartedAt) }),
-		columnArray(es, func(e lease.Evidence) *time.Time { return timeOrNull(e.Effect.SettledAt) }),
-		said(func(o lease.Observation) string { return string(o.Outcome) }),
-		said(func(o lease.Observation) string { return o.Seen }),
-		said(func(o lease.Observation) string { return o.By }),
-		columnArray(es, func(e lease.Evidence) *time.Time {
-			if e.Observation == nil {
-				return nil
-			}
-			return timeOrNull(e.Observation.At)
-		}),
-		of(func(e effect.Effect) string { return e.Scope.String() }),
-	}
+	return "t." + c.Name
 }
 
 func queueEvidenceWrites(p *pgx.Batch, es []lease.Evidence) {
 	if len(es) > 0 {
-		p.Queue(upsertEffects, effectArrays(es)...)
+		p.Queue(upsertEffects(), effectWriter().arrays(es)...)
 	}
 }
 
@@ -83,7 +48,7 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, err := s.pool.Exec(ctx, upsertEffects, effectArrays(store.Reported(node, effects))...)
+	_, err := s.pool.Exec(ctx, upsertEffects(), effectWriter().arrays(store.Reported(node, effects))...)
 	return translateError(err)
 }
 

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/jackc/pgx/v5"
 
@@ -51,17 +52,13 @@ func readReservations(r pgx.BatchResults, l *snapshot, b store.Batch) error {
 	return err
 }
 
-// queueReservationWrites inserts reservations, or updates their mutable columns. One that has ended
-// is never changed, whatever the transaction has read.
+var upsertReservations = sync.OnceValue(func() string {
+	return sqlread.Reservations().Upsert(`SELECT * FROM `+reservationWriter().unnestAs("t")) + sqlread.ReservationIsUpdatable
+})
+
+// queueReservationWrites inserts reservations, or updates their mutable columns.
 func queueReservationWrites(p *pgx.Batch, rs []reservation.Reservation) {
-	for _, r := range rs { // few, and seldom: no arrays
-		p.Queue(`INSERT INTO reservation AS r (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
-			lease, ended_at, ended_by, end_detail, spares)
-			VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12, $13, $14, $15, $16, $17, $18)
-			ON CONFLICT (id) DO UPDATE SET expires_at = excluded.expires_at, state = excluded.state, lease = excluded.lease,
-			ended_at = excluded.ended_at, ended_by = excluded.ended_by, end_detail = excluded.end_detail
-			WHERE r.covers = excluded.covers AND r.state IN ('pending', 'active', 'consumed')`,
-			r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause), r.Units, r.Hard, r.StartsAt, timeOrNull(r.ExpiresAt),
-			string(r.State), r.Lease, timeOrNull(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
+	for i := range rs { // one by one, in their order: they are few
+		p.Queue(upsertReservations(), reservationWriter().arrays(rs[i:i+1])...)
 	}
 }

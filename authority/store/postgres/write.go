@@ -5,17 +5,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// statements write the rows that most transactions change. They call one function of the migration
-// 00022_revisions.sql for each table, with one row for each key (FC-96).
+// statements write the rows that most transactions change. They call one function of the migrations
+// for each table, with one row for each key (FC-96).
 type statements struct {
 	write string // under the locks of a load
 	// proved is a whole transaction. It writes only if prove has found everything as it was cached, and
@@ -26,8 +26,12 @@ type statements struct {
 }
 
 func newStatements() statements {
-	put, arguments := formatCalls(1, sqlFunction{"put_scopes", 10}, // first, because it tells the triggers that it has raised the revisions
-		sqlFunction{"put_sessions", 18}, sqlFunction{"put_leases", 33}, sqlFunction{"put_waiters", 17}, sqlFunction{"add_audit", 8})
+	put, arguments := formatCalls(1,
+		sqlFunction{"put_scopes", len(sqlread.Scopes().Columns)}, // first, because it tells the triggers that it has raised the revisions
+		sqlFunction{"put_sessions", len(sqlread.Sessions().Columns) + 1},
+		sqlFunction{"put_leases", len(sqlread.Leases().Columns)},
+		sqlFunction{"put_waiters", 17},
+		sqlFunction{"add_audit", len(sqlread.Audit().Columns)})
 	writeIf := func(proof sqlFunction) string {
 		prove, proving := formatCalls(arguments+1, proof)
 		return fmt.Sprintf(`SELECT commits, %s FROM prove_domains(%s, $%d) AS commits WHERE commits > 0`, put, prove, arguments+proving+1)
@@ -64,7 +68,13 @@ func (s *Store) queueWrites(p *pgx.Batch, b store.Batch, l store.Loaded, c store
 
 // writeArgs returns the arguments of statements.write.
 func writeArgs(l store.Loaded, c store.Changes) []any {
-	return slices.Concat(scopeRecordArrays(changedScopeRecords(l, c)), sessionArrays(l, c.Sessions), leaseArrays(c.Leases), waiterArrays(l, c.Waiters), auditArrays(c.Audit))
+	return slices.Concat(
+		scopeWriter().arrays(changedScopeRecords(l, c)),
+		sessionArrays(l, c.Sessions),
+		leaseArrays(c.Leases),
+		waiterArrays(l, c.Waiters),
+		auditWriter().arrays(c.Audit),
+	)
 }
 
 // changedScopeRecords returns the record of each scope that has changed, or whose leases or queue have.
@@ -132,106 +142,18 @@ func idsNotLoaded[V any](ids []string, loaded map[string]V) []string {
 
 func scopeKey(s scope.Scope) []byte { id := s.ID(); return id[:] }
 
-func scopeRecordArrays(recs []lease.Record) []any {
-	return []any{
-		columnArray(recs, func(r lease.Record) []byte { return scopeKey(r.Scope) }),
-		columnArray(recs, func(r lease.Record) string { return r.Scope.String() }),
-		columnArray(recs, func(r lease.Record) int64 { return int64(r.Epoch) }),
-		columnArray(recs, func(r lease.Record) string { return string(r.State) }),
-		columnArray(recs, func(r lease.Record) string { return r.Reason }),
-		columnArray(recs, func(r lease.Record) bool { return r.Forgotten }),
-		columnArray(recs, func(r lease.Record) int64 { return int64(r.Ordinal) }),
-		columnArray(recs, func(r lease.Record) int32 { return int32(r.Queued) }),
-		columnArray(recs, func(r lease.Record) *time.Time { return timeOrNull(r.DueAt) }),
-		columnArray(recs, func(r lease.Record) *time.Time { return timeOrNull(r.ForgottenAt) }),
-	}
-}
+// newSessionsArgument is the index of the argument of put_sessions that has the ids of the new sessions.
+// The columns that were added later follow it.
+const newSessionsArgument = 16
 
 func sessionArrays(l store.Loaded, changed []lease.Session) []any {
-	ss := orderEndedFirst(changed, func(s *lease.Session) bool { return s.End != lease.SessionOpen })
-	ids := columnArray(ss, func(s *lease.Session) string { return s.ID })
-	return []any{
-		ids,
-		columnArray(ss, func(s *lease.Session) string { return s.Node }),
-		columnArray(ss, func(s *lease.Session) string { return arrayLiteral(s.Tenants, quoteArrayElement) }),
-		columnArray(ss, func(s *lease.Session) string { return s.Nonce }),
-		columnArray(ss, func(s *lease.Session) string { return s.BootID }),
-		columnArray(ss, func(s *lease.Session) int64 { return int64(s.LockFile.Device) }),
-		columnArray(ss, func(s *lease.Session) int64 { return int64(s.LockFile.Inode) }),
-		columnArray(ss, func(s *lease.Session) time.Duration { return s.TTL }),
-		columnArray(ss, func(s *lease.Session) time.Time { return s.Registered }),
-		columnArray(ss, func(s *lease.Session) time.Time { return s.ExpiresAt }),
-		columnArray(ss, func(s *lease.Session) int64 { return int64(s.SetVersion) }),
-		columnArray(ss, func(s *lease.Session) int32 { return int32(s.Applied.Generation) }),
-		columnArray(ss, func(s *lease.Session) int64 { return int64(s.Applied.Version) }),
-		columnArray(ss, func(s *lease.Session) *time.Time { return timeOrNull(s.EndedAt) }),
-		columnArray(ss, func(s *lease.Session) string { return string(s.End) }),
-		columnArray(ss, func(s *lease.Session) time.Duration { return s.LockDelay }),
-		idsNotLoaded(ids, l.Sessions),
-		columnArray(ss, func(s *lease.Session) time.Duration { return s.Grace }),
-	}
+	ordered := orderEndedFirst(changed, func(s *lease.Session) bool { return s.End != lease.SessionOpen })
+	ids := columnArray(ordered, func(s *lease.Session) string { return s.ID })
+	return slices.Insert(sessionWriter().arraysOfPointers(ordered), newSessionsArgument, any(idsNotLoaded(ids, l.Sessions)))
 }
 
 func leaseArrays(changed []lease.Lease) []any {
-	ls := orderEndedFirst(changed, func(l *lease.Lease) bool { return l.State == lease.Ended })
-	return []any{
-		columnArray(ls, func(l *lease.Lease) string { return l.ID }),
-		columnArray(ls, func(l *lease.Lease) []byte { return scopeKey(l.Scope) }),
-		columnArray(ls, func(l *lease.Lease) string { return l.Scope.String() }),
-		columnArray(ls, func(l *lease.Lease) string { return arrayLiteral(l.Slots, strconv.Itoa) }),
-		columnArray(ls, func(l *lease.Lease) bool { return l.Exclusive }),
-		columnArray(ls, func(l *lease.Lease) string { return string(store.EncodeHolder(l.Holder).Kind) }),
-		columnArray(ls, func(l *lease.Lease) string { return store.EncodeHolder(l.Holder).ID }),
-		columnArray(ls, func(l *lease.Lease) string { return l.Session }),
-		columnArray(ls, func(l *lease.Lease) string { return l.Node }),
-		columnArray(ls, func(l *lease.Lease) int64 { return int64(l.Epoch) }),
-		columnArray(ls, func(l *lease.Lease) string { return string(l.Purpose) }),
-		columnArray(ls, func(l *lease.Lease) string { return string(l.State) }),
-		columnArray(ls, func(l *lease.Lease) time.Time { return l.AcquiredAt }),
-		columnArray(ls, func(l *lease.Lease) time.Time { return l.ClaimBy }),
-		columnArray(ls, func(l *lease.Lease) *time.Time { return timeOrNull(l.MaxUntil) }),
-		columnArray(ls, func(l *lease.Lease) *time.Time { return timeOrNull(l.DrainUntil) }),
-		columnArray(ls, func(l *lease.Lease) int32 { return int32(l.DrainVersion.Generation) }),
-		columnArray(ls, func(l *lease.Lease) int64 { return int64(l.DrainVersion.Version) }),
-		columnArray(ls, func(l *lease.Lease) *time.Time { return timeOrNull(l.EndedAt) }),
-		columnArray(ls, func(l *lease.Lease) string { return string(l.EndReason) }),
-		columnArray(ls, func(l *lease.Lease) string { return l.EndedBy }),
-		columnArray(ls, func(l *lease.Lease) string { return l.EndDetail }),
-		columnArray(ls, func(l *lease.Lease) int32 { return int32(l.Unknown) }),
-		columnArray(ls, func(l *lease.Lease) bool { return l.Unsettled }),
-		columnArray(ls, func(l *lease.Lease) bool { return l.Accounted }),
-		columnArray(ls, func(l *lease.Lease) bool { return l.Confirm }),
-		columnArray(ls, func(l *lease.Lease) string { return l.Lineage }),
-		columnArray(ls, func(l *lease.Lease) int64 { return int64(l.Ordinal) }),
-		columnArray(ls, func(l *lease.Lease) bool { return l.Supersedable }),
-		columnArray(ls, func(l *lease.Lease) string { return l.SupersededBy }),
-		columnArray(ls, func(l *lease.Lease) *time.Time { return timeOrNull(l.SupersedeUntil) }),
-		columnArray(ls, func(l *lease.Lease) string { return l.Origin.Link }),
-		columnArray(ls, func(l *lease.Lease) string { return l.Origin.By }),
-	}
-}
-
-// arrayLiteral writes {0,1}: an array of arrays would be flattened by unnest.
-func arrayLiteral[T any](values []T, text func(T) string) string {
-	return "{" + strings.Join(columnArray(values, text), ",") + "}"
-}
-
-// quoteArrayElement is an element of an array literal (PostgreSQL manual, 8.15.6).
-func quoteArrayElement(text string) string {
-	return `"` + strings.ReplaceAll(strings.ReplaceAll(text, `\`, `\\`), `"`, `\"`) + `"`
-}
-
-func auditArrays(as []lease.Audit) []any {
-	return []any{
-		columnArray(as, func(a lease.Audit) time.Time { return a.At }),
-		columnArray(as, func(a lease.Audit) string { return a.Actor }),
-		columnArray(as, func(a lease.Audit) string { return a.Action }),
-		columnArray(as, func(a lease.Audit) string { return a.Scope }),
-		columnArray(as, func(a lease.Audit) string { return a.Lease }),
-		columnArray(as, func(a lease.Audit) string { return a.Node }),
-		columnArray(as, func(a lease.Audit) int64 { return int64(a.Epoch) }),
-		columnArray(as, func(a lease.Audit) string { return a.Reason }),
-	}
+	return leaseWriter().arraysOfPointers(orderEndedFirst(changed, func(l *lease.Lease) bool { return l.State == lease.Ended }))
 }
 
 func queueResultWrites(p *pgx.Batch, cmds []store.Command, results map[int][]byte) {

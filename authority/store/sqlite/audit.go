@@ -9,7 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
 
-const lineColumns = `seq, ` + sqlread.AuditColumns
+const lineColumns = sqlread.AuditColumns + `, seq`
 
 // byOperator is the predicate of the index audit_people. SQLite uses a partial index for a query
 // that repeats its predicate (https://www.sqlite.org/partialindex.html).

@@ -2,6 +2,8 @@ package sqlite
 
 import (
 	"context"
+	"strconv"
+	"sync"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
@@ -13,26 +15,26 @@ import (
 // upsertEffect writes a reported effect beside the lease row that it belongs
 // to, which alone says what scope and node it is of. A row whose state is less
 // certain than the stored one changes nothing.
-const upsertEffect = `INSERT INTO effect (id, lease, scope, node, epoch, provider, operation, safety, key, digest, state, certainty,
-	reason, status, started_at, settled_at, reported_at, outcome, seen, observed_by, observed_at)
-	SELECT ?1, l.id, l.scope, l.node, l.epoch, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11, ?12, ?13, ?14, ?15, ?16, ?17, ?18, ?19
-	FROM lease l WHERE l.id = ?2 AND l.node = ?3 AND l.scope = ?20
-	ON CONFLICT (id) DO UPDATE SET state = excluded.state, certainty = excluded.certainty, reason = excluded.reason,
-	status = excluded.status, settled_at = excluded.settled_at, reported_at = excluded.reported_at, outcome = excluded.outcome,
-	seen = excluded.seen, observed_by = excluded.observed_by, observed_at = excluded.observed_at
-	WHERE effect.certainty < excluded.certainty AND effect.lease = excluded.lease`
+var upsertEffect = sync.OnceValue(func() string {
+	return sqlread.Effects().Upsert(selectEffect()) + ` WHERE effect.certainty < excluded.certainty AND effect.lease = excluded.lease`
+})
+
+// The parameters 2 to 4 are the columns lease, scope and node.
+func selectEffect() string {
+	return `SELECT ` + sqlread.Effects().Join(effectValue) + ` FROM lease l WHERE l.id = ?2 AND l.scope = ?3 AND l.node = ?4`
+}
+
+func effectValue(position int, c sqlread.Column[sqlread.EffectRow]) string {
+	if c.Name == "epoch" {
+		return "l.epoch"
+	}
+	return "?" + strconv.Itoa(position)
+}
 
 func (s *Store) putEvidence(ctx context.Context, tx writeTx, evidence []lease.Evidence) error {
 	for _, e := range evidence {
-		var o lease.Observation
-		if e.Observation != nil {
-			o = *e.Observation
-		}
-		_, err := tx.ExecContext(ctx, upsertEffect, e.Effect.ID, e.Effect.Lease, e.Node, e.Effect.Provider, e.Effect.Operation,
-			string(e.Effect.Safety), e.Effect.Key, e.Effect.Digest[:], string(e.Effect.State), lease.Certainty(e.Effect.State),
-			e.Effect.Reason, e.Effect.Status, toMicros(e.Effect.StartedAt), toMicros(e.Effect.SettledAt), toMicros(s.now()),
-			string(o.Outcome), o.Seen, o.By, toMicros(o.At), e.Effect.Scope.String())
-		if err != nil {
+		e.ReportedAt = s.now()
+		if _, err := tx.ExecContext(ctx, upsertEffect(), rowValues(sqlread.Effects(), &e)...); err != nil {
 			return translateError(err)
 		}
 	}

@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"sync"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
@@ -54,20 +55,13 @@ func (s *Store) loadReservations(ctx context.Context, tx querier, b store.Batch,
 	return nil
 }
 
-// putReservation inserts a reservation, or updates its mutable columns. One that has ended is never
-// changed.
-const putReservation = `INSERT INTO reservation (id, kind, tenant, scope_id, covers, owner, why, cause, units, hard, starts_at, expires_at, state,
-	lease, ended_at, ended_by, end_detail, spares)
-	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
-	ON CONFLICT (id) DO UPDATE SET expires_at = excluded.expires_at, state = excluded.state, lease = excluded.lease,
-	ended_at = excluded.ended_at, ended_by = excluded.ended_by, end_detail = excluded.end_detail
-	WHERE reservation.covers = excluded.covers AND reservation.state IN ('pending', 'active', 'consumed')`
+var putReservation = sync.OnceValue(func() string {
+	return upsertRow(sqlread.Reservations()) + sqlread.ReservationIsUpdatable
+})
 
 func putReservations(ctx context.Context, tx writeTx, reservations []reservation.Reservation) error {
 	for _, r := range reservations {
-		_, err := tx.ExecContext(ctx, putReservation, r.ID, string(r.Kind), r.Tenant(), store.ScopeKey(r), r.On, r.Owner, r.Why, string(r.Cause),
-			r.Units, r.Hard, toMicros(r.StartsAt), toMicros(r.ExpiresAt), string(r.State), r.Lease, toMicros(r.EndedAt), r.EndedBy, r.EndDetail, r.Except)
-		if err != nil {
+		if _, err := tx.ExecContext(ctx, putReservation(), rowValues(sqlread.Reservations(), &r)...); err != nil {
 			return translateError(err)
 		}
 	}

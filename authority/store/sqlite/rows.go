@@ -7,9 +7,8 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
-	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // toMicros converts a time for a column. The zero time becomes 0.
@@ -93,43 +92,52 @@ func columnAs[T any](src any) (T, error) {
 	return v, nil
 }
 
-func sessionValues(s lease.Session) []any {
-	return []any{
-		s.ID, s.Node, toJSON(s.Tenants), s.Nonce, s.BootID, int64(s.LockFile.Device), int64(s.LockFile.Inode), s.TTL.Microseconds(),
-		toMicros(s.Registered), toMicros(s.ExpiresAt), s.SetVersion, s.Applied.Generation, s.Applied.Version, toMicros(s.EndedAt), string(s.End),
-		s.LockDelay.Microseconds(), s.Grace.Microseconds(),
+// rowValues returns the values of all columns of a record, for the parameters of listParameters.
+func rowValues[R, W any](t sqlread.Table[R, W], record *R) []any {
+	row := t.ToRow(record)
+	values := make([]any, len(t.Columns))
+	for i, c := range t.Columns {
+		values[i] = toColumnValue(c.Field(&row))
 	}
+	return values
 }
 
-const putSession = `INSERT INTO session (id, node, tenants, nonce, boot_id, lock_device, lock_inode, ttl, registered_at,
-	expires_at, set_version, applied_generation, applied_version, ended_at, ended, lock_delay, grace)
-	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
-	ON CONFLICT (id) DO UPDATE SET nonce = excluded.nonce, expires_at = excluded.expires_at, set_version = excluded.set_version,
-	applied_generation = excluded.applied_generation, applied_version = excluded.applied_version,
-	ended_at = excluded.ended_at, ended = excluded.ended, lock_delay = excluded.lock_delay, grace = excluded.grace`
-
-func leaseValues(l lease.Lease) []any {
-	id, holder := l.Scope.ID(), store.EncodeHolder(l.Holder)
-	return []any{
-		l.ID, id[:], l.Scope.String(), toJSON(l.Slots), l.Exclusive, string(holder.Kind), holder.ID, l.Session, l.Node,
-		int64(l.Epoch), string(l.Purpose), string(l.State), toMicros(l.AcquiredAt), toMicros(l.ClaimBy), toMicros(l.MaxUntil),
-		toMicros(l.DrainUntil), l.DrainVersion.Generation, l.DrainVersion.Version, toMicros(l.EndedAt), string(l.EndReason),
-		l.EndedBy, l.EndDetail, l.Unknown, l.Unsettled, l.Accounted, l.Confirm,
-		l.Lineage, int64(l.Ordinal), l.Supersedable, l.SupersededBy, toMicros(l.SupersedeUntil), l.Origin.Link, l.Origin.By,
+// toColumnValue converts the field of a sqlread.Column.
+func toColumnValue(field any) any {
+	switch v := field.(type) {
+	case *string:
+		return *v
+	case *bool:
+		return *v
+	case *int:
+		return int64(*v)
+	case *int64:
+		return *v
+	case *uint64:
+		return *v
+	case *epoch.Generation:
+		return int64(*v)
+	case *time.Time:
+		return toMicros(*v)
+	case *time.Duration:
+		return v.Microseconds()
+	case *[]byte:
+		return *v
+	case *[]int, *[]string:
+		return toJSON(v)
 	}
+	panic(fmt.Sprintf("sqlite: a column has the unknown type %T", field))
 }
 
-const putLease = `INSERT INTO lease (id, scope_id, scope, slots, exclusive, holder_kind, holder_id, session, node, epoch, purpose,
-	state, acquired_at, claim_by, max_until, drain_until, drain_generation, drain_version, ended_at, end_reason, ended_by,
-	end_detail, unknown_effects, unsettled, accounted, confirm, lineage, ordinal, supersedable, superseded_by, supersede_until,
-	link, started_by)
-	VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?)
-	ON CONFLICT (id) DO UPDATE SET state = excluded.state, max_until = excluded.max_until, drain_until = excluded.drain_until,
-	drain_generation = excluded.drain_generation, drain_version = excluded.drain_version, ended_at = excluded.ended_at,
-	end_reason = excluded.end_reason, ended_by = excluded.ended_by, end_detail = excluded.end_detail,
-	unknown_effects = excluded.unknown_effects, unsettled = excluded.unsettled, accounted = excluded.accounted,
-	superseded_by = excluded.superseded_by, supersede_until = excluded.supersede_until
-	WHERE lease.scope_id = excluded.scope_id AND lease.session = excluded.session AND lease.epoch = excluded.epoch`
+// listParameters returns one parameter for each column.
+func listParameters[R, W any](t sqlread.Table[R, W]) string {
+	return t.Join(func(int, sqlread.Column[W]) string { return "?" })
+}
+
+// upsertRow returns sqlread.Table.Upsert for the values of one row.
+func upsertRow[R, W any](t sqlread.Table[R, W]) string {
+	return t.Upsert("VALUES (" + listParameters(t) + ")")
+}
 
 // collectRows scans every row and closes rows.
 func collectRows[T any](rows *sql.Rows, err error, scan sqlread.ScanFunc[T]) ([]T, error) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"sync"
 
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 )
@@ -21,7 +22,6 @@ const (
 	updateResult  = `UPDATE command SET result = ? WHERE principal = ? AND id = ?`
 	selectScope   = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id = ?`
 	insertScope   = `INSERT INTO scope (id, name, epoch, state, reason) VALUES (?, ?, 0, 'open', '')`
-	updateScope   = `UPDATE scope SET epoch = ?, state = ?, reason = ?, forgotten = ?, ordinal = ?, queued = ?, due_at = ?, forgotten_at = ? WHERE id = ?`
 	leasesOfScope = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.state <> 'ended' ORDER BY +l.epoch`
 	unsettledOf   = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.unsettled ORDER BY +l.epoch`
 	openEffectsOf = `SELECT ` + sqlread.EffectColumns + ` FROM effect e WHERE e.certainty < 2
@@ -31,17 +31,36 @@ const (
 	sessionByNode = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.node = ? AND s.ended = ''`
 	renewSession  = `UPDATE session SET expires_at = ?, applied_generation = ?, applied_version = ? WHERE id = ?`
 	selectStatus  = `SELECT id, incarnation, generation, domains FROM authority`
-
-	// Left to itself, SQLite would reuse the numbers of the last lines after they were deleted.
-	insertAudit = `INSERT INTO audit (seq, at, actor, action, scope, lease, node, epoch, reason) VALUES (
-		1 + max(coalesce((SELECT max(seq) FROM audit), 0), coalesce((SELECT through FROM audit_link ORDER BY number DESC LIMIT 1), 0)),
-		?, ?, ?, ?, ?, ?, ?, ?)`
 )
+
+// The statements that are built from the tables of package sqlread.
+var (
+	updateScope = sync.OnceValue(func() string {
+		return `UPDATE scope SET ` + sqlread.Scopes().Join(assignIfUpdated) + ` WHERE id = ?1`
+	})
+	putSession = sync.OnceValue(func() string { return upsertRow(sqlread.Sessions()) })
+	putLease   = sync.OnceValue(func() string {
+		return upsertRow(sqlread.Leases()) + ` WHERE lease.scope_id = excluded.scope_id AND lease.session = excluded.session AND lease.epoch = excluded.epoch`
+	})
+	// Left to itself, SQLite would reuse the numbers of the last lines after they were deleted.
+	insertAudit = sync.OnceValue(func() string {
+		return `INSERT INTO audit (seq, ` + sqlread.Audit().Names() + `) VALUES (
+		1 + max(coalesce((SELECT max(seq) FROM audit), 0), coalesce((SELECT through FROM audit_link ORDER BY number DESC LIMIT 1), 0)),
+		` + listParameters(sqlread.Audit()) + `)`
+	})
+)
+
+func assignIfUpdated(position int, c sqlread.Column[sqlread.ScopeRow]) string {
+	if !c.Has(sqlread.Updated) {
+		return ""
+	}
+	return fmt.Sprintf("%s = ?%d", c.Name, position)
+}
 
 func writerStatements() []string {
 	return []string{
-		insertCommand, selectCommand, updateResult, selectScope, insertScope, updateScope, leasesOfScope, unsettledOf, openEffectsOf,
-		sessionByID, sessionByNode, renewSession, insertAudit, selectStatus, putSession, putLease, reservationsOfScope, freezesOfTenant,
+		insertCommand, selectCommand, updateResult, selectScope, insertScope, updateScope(), leasesOfScope, unsettledOf, openEffectsOf,
+		sessionByID, sessionByNode, renewSession, insertAudit(), selectStatus, putSession(), putLease(), reservationsOfScope, freezesOfTenant,
 		queueHeads, overdueWaiters, waiterByID, leasesOfLineage, insertWaiter, insertPlace, updateWaiter, updatePlace, selectKey, putKey,
 	}
 }

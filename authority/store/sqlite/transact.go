@@ -198,10 +198,7 @@ func loadSessions(ctx context.Context, tx querier, b store.Batch, l store.Loaded
 
 func (s *Store) saveChanges(ctx context.Context, tx writeTx, b store.Batch, l store.Loaded, c store.Changes) error {
 	for _, rec := range c.Scopes {
-		id := rec.Scope.ID()
-		_, err := tx.ExecContext(ctx, updateScope, int64(rec.Epoch), string(rec.State), rec.Reason, rec.Forgotten,
-			int64(rec.Ordinal), rec.Queued, toMicros(rec.DueAt), toMicros(rec.ForgottenAt), id[:])
-		if err != nil {
+		if _, err := tx.ExecContext(ctx, updateScope(), rowValues(sqlread.Scopes(), &rec)...); err != nil {
 			return translateError(err)
 		}
 	}
@@ -242,7 +239,7 @@ func putSessions(ctx context.Context, tx writeTx, sessions []lease.Session) erro
 	sorted := slices.Clone(sessions)
 	slices.SortStableFunc(sorted, func(a, b lease.Session) int { return endedFirstRank(a) - endedFirstRank(b) })
 	for _, session := range sorted {
-		if _, err := tx.ExecContext(ctx, putSession, sessionValues(session)...); err != nil {
+		if _, err := tx.ExecContext(ctx, putSession(), rowValues(sqlread.Sessions(), &session)...); err != nil {
 			return translateError(err)
 		}
 	}
@@ -266,7 +263,7 @@ func putLeases(ctx context.Context, tx writeTx, leases []lease.Lease) error {
 			if (l.State == lease.Ended) != ended {
 				continue
 			}
-			done, err := tx.ExecContext(ctx, putLease, leaseValues(l)...)
+			done, err := tx.ExecContext(ctx, putLease(), rowValues(sqlread.Leases(), &l)...)
 			if err != nil {
 				return translateError(err)
 			}
@@ -280,9 +277,7 @@ func putLeases(ctx context.Context, tx writeTx, leases []lease.Lease) error {
 
 func putAudit(ctx context.Context, tx writeTx, lines []lease.Audit) error {
 	for _, a := range lines {
-		_, err := tx.ExecContext(ctx, insertAudit,
-			toMicros(a.At), a.Actor, a.Action, a.Scope, a.Lease, a.Node, int64(a.Epoch), a.Reason)
-		if err != nil {
+		if _, err := tx.ExecContext(ctx, insertAudit(), rowValues(sqlread.Audit(), &a)...); err != nil {
 			return translateError(err)
 		}
 	}

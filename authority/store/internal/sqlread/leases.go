@@ -1,6 +1,7 @@
 package sqlread
 
 import (
+	"encoding/json"
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -9,124 +10,101 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// SessionColumns are the columns that ScanSession reads, of the table session named s.
-const SessionColumns = `s.id, s.node, s.tenants, s.nonce, s.boot_id, s.lock_device, s.lock_inode, s.ttl, s.registered_at,
-	s.expires_at, s.set_version, s.applied_generation, s.applied_version, s.ended_at, s.ended, s.lock_delay, s.grace`
+// LeaseRow is a lease with the values that its row has in another form.
+type LeaseRow struct {
+	lease.Lease
+	scopeID        []byte
+	scope          string
+	holder         lease.Holder
+	epoch, ordinal int64
+	marks          string // a JSON object, or empty
+}
 
-// ScanSession reads SessionColumns.
-func ScanSession(r Row) (lease.Session, error) { return scanSession(new(rowBuffer[lease.Session]), r) }
+// Leases returns the table lease. lease.Validate rejects a change of a column that is not Updated.
+func Leases() Table[lease.Lease, LeaseRow] { return leaseTable }
 
-// NewSessionScanner returns ScanSession for the many rows of one query.
-func NewSessionScanner() ScanFunc[lease.Session] { return withOneBuffer(scanSession) }
+var leaseTable = Table[lease.Lease, LeaseRow]{
+	Name: "lease",
+	Columns: []Column[LeaseRow]{
+		{"id", Fixed, func(r *LeaseRow) any { return &r.ID }},
+		{"scope_id", Fixed | Derived, func(r *LeaseRow) any { return &r.scopeID }},
+		{"scope", Fixed, func(r *LeaseRow) any { return &r.scope }},
+		{"slots", Fixed, func(r *LeaseRow) any { return &r.Slots }},
+		{"exclusive", Fixed, func(r *LeaseRow) any { return &r.Exclusive }},
+		{"holder_kind", Fixed, func(r *LeaseRow) any { return (*string)(&r.holder.Kind) }},
+		{"holder_id", Fixed, func(r *LeaseRow) any { return &r.holder.ID }},
+		{"session", Fixed, func(r *LeaseRow) any { return &r.Session }},
+		{"node", Fixed, func(r *LeaseRow) any { return &r.Node }},
+		{"epoch", Fixed, func(r *LeaseRow) any { return &r.epoch }},
+		{"purpose", Fixed, func(r *LeaseRow) any { return (*string)(&r.Purpose) }},
+		{"state", Updated, func(r *LeaseRow) any { return (*string)(&r.State) }},
+		{"acquired_at", Fixed | Required, func(r *LeaseRow) any { return &r.AcquiredAt }},
+		{"claim_by", Fixed | Required, func(r *LeaseRow) any { return &r.ClaimBy }},
+		{"max_until", Updated, func(r *LeaseRow) any { return &r.MaxUntil }},
+		{"drain_until", Updated, func(r *LeaseRow) any { return &r.DrainUntil }},
+		{"drain_generation", Updated, func(r *LeaseRow) any { return &r.DrainVersion.Generation }},
+		{"drain_version", Updated, func(r *LeaseRow) any { return &r.DrainVersion.Version }},
+		{"ended_at", Updated, func(r *LeaseRow) any { return &r.EndedAt }},
+		{"end_reason", Updated, func(r *LeaseRow) any { return (*string)(&r.EndReason) }},
+		{"ended_by", Updated, func(r *LeaseRow) any { return &r.EndedBy }},
+		{"end_detail", Updated, func(r *LeaseRow) any { return &r.EndDetail }},
+		{"unknown_effects", Updated, func(r *LeaseRow) any { return &r.Unknown }},
+		{"unsettled", Updated, func(r *LeaseRow) any { return &r.Unsettled }},
+		{"accounted", Updated, func(r *LeaseRow) any { return &r.Accounted }},
+		{"confirm", Fixed, func(r *LeaseRow) any { return &r.Confirm }},
+		{"lineage", Fixed, func(r *LeaseRow) any { return &r.Lineage }},
+		{"ordinal", Fixed, func(r *LeaseRow) any { return &r.ordinal }},
+		{"supersedable", Fixed, func(r *LeaseRow) any { return &r.Supersedable }},
+		{"superseded_by", Updated, func(r *LeaseRow) any { return &r.SupersededBy }},
+		{"supersede_until", Updated, func(r *LeaseRow) any { return &r.SupersedeUntil }},
+		{"link", Fixed, func(r *LeaseRow) any { return &r.Origin.Link }},
+		{"started_by", Fixed, func(r *LeaseRow) any { return &r.Origin.By }},
+		{"marks", Updated, func(r *LeaseRow) any { return &r.marks }},
+	},
+	ToRow:   leaseToRow,
+	fromRow: leaseFromRow,
+}
 
-func scanSession(b *rowBuffer[lease.Session], r Row) (lease.Session, error) {
-	s := &b.record
-	var device, inode int64
-	err := b.decode(r, &s.ID, &s.Node, &s.Tenants, &s.Nonce, &s.BootID, &device, &inode, &s.TTL, &s.Registered,
-		&s.ExpiresAt, &s.SetVersion, &s.Applied.Generation, &s.Applied.Version, &s.EndedAt, &s.End, &s.LockDelay, &s.Grace)
-	s.LockFile = lease.LockFile{Device: uint64(device), Inode: uint64(inode)}
-	return *s, wrapWithRowKey("session", s.ID, err)
+func leaseToRow(l *lease.Lease) LeaseRow {
+	id := l.Scope.ID()
+	row := LeaseRow{
+		Lease: *l, scopeID: id[:], scope: l.Scope.String(), holder: store.EncodeHolder(l.Holder),
+		epoch: int64(l.Epoch), ordinal: int64(l.Ordinal),
+	}
+	if len(l.Marks) > 0 {
+		text, _ := json.Marshal(l.Marks) // a map of texts always encodes
+		row.marks = string(text)
+	}
+	return row
+}
+
+func leaseFromRow(r *LeaseRow) (_ lease.Lease, err error) {
+	r.Holder = store.DecodeHolder(r.holder, r.Purpose)
+	r.Epoch = epoch.Epoch(r.epoch)
+	r.Ordinal = uint64(r.ordinal)
+	if r.marks != "" {
+		if err := json.Unmarshal([]byte(r.marks), &r.Marks); err != nil {
+			return lease.Lease{}, fmt.Errorf("column marks: %w", err)
+		}
+	}
+	r.Scope, err = scope.Parse(r.scope)
+	return r.Lease, err
 }
 
 // LeaseColumns are the columns that ScanLease reads, of the table lease named l.
 const LeaseColumns = `l.id, l.scope, l.slots, l.exclusive, l.holder_kind, l.holder_id, l.session, l.node, l.epoch, l.purpose,
-	l.state, l.acquired_at, l.claim_by, l.max_until, l.drain_until, l.drain_generation, l.drain_version, l.ended_at,
-	l.end_reason, l.ended_by, l.end_detail, l.unknown_effects, l.unsettled, l.accounted, l.confirm,
-	l.lineage, l.ordinal, l.supersedable, l.superseded_by, l.supersede_until, l.link, l.started_by`
+	l.state, l.acquired_at, l.claim_by, l.max_until, l.drain_until, l.drain_generation, l.drain_version,
+	l.ended_at, l.end_reason, l.ended_by, l.end_detail, l.unknown_effects, l.unsettled, l.accounted, l.confirm,
+	l.lineage, l.ordinal, l.supersedable, l.superseded_by, l.supersede_until, l.link, l.started_by, l.marks`
 
 // ScanLease reads LeaseColumns.
-func ScanLease(r Row) (lease.Lease, error) { return scanLease(new(rowBuffer[lease.Lease]), r) }
+func ScanLease(r Row) (lease.Lease, error) { return leaseTable.scan(r) }
 
 // NewLeaseScanner returns ScanLease for the many rows of one query.
-func NewLeaseScanner() ScanFunc[lease.Lease] { return withOneBuffer(scanLease) }
-
-func scanLease(b *rowBuffer[lease.Lease], r Row) (lease.Lease, error) {
-	l := &b.record
-	var name string
-	var e, ordinal int64
-	err := b.decode(r, &l.ID, &name, &l.Slots, &l.Exclusive, &l.Holder.Kind, &l.Holder.ID, &l.Session, &l.Node, &e, &l.Purpose,
-		&l.State, &l.AcquiredAt, &l.ClaimBy, &l.MaxUntil, &l.DrainUntil, &l.DrainVersion.Generation, &l.DrainVersion.Version, &l.EndedAt,
-		&l.EndReason, &l.EndedBy, &l.EndDetail, &l.Unknown, &l.Unsettled, &l.Accounted, &l.Confirm,
-		&l.Lineage, &ordinal, &l.Supersedable, &l.SupersededBy, &l.SupersedeUntil, &l.Origin.Link, &l.Origin.By)
-	if err == nil {
-		l.Holder, l.Epoch, l.Ordinal = store.DecodeHolder(l.Holder, l.Purpose), epoch.Epoch(e), uint64(ordinal)
-		l.Scope, err = scope.Parse(name)
-	}
-	return *l, wrapWithRowKey("lease", l.ID, err)
-}
+func NewLeaseScanner() ScanFunc[lease.Lease] { return leaseTable.newScanner() }
 
 // ScanHeldCount reads a row of listsql.Dialect.HeldBySession.
 func ScanHeldCount(r Row) (c Count[string], err error) {
 	err = r.Decode(&c.key, &c.n)
 	return c, err
-}
-
-// RecordColumns are the columns that ScanRecord reads, of the table scope.
-const RecordColumns = `name, epoch, state, reason, forgotten, forgotten_at, ordinal, queued, due_at`
-
-// ScanRecord reads RecordColumns.
-func ScanRecord(r Row) (lease.Record, error) { return ScanRecordAnd(r) }
-
-// ScanRecordAnd reads RecordColumns, and the columns after them into more.
-func ScanRecordAnd(r Row, more ...any) (lease.Record, error) {
-	return scanRecord(new(rowBuffer[lease.Record]), r, more...)
-}
-
-// NewRecordScanner returns ScanRecord for the many rows of one query.
-func NewRecordScanner() ScanFunc[lease.Record] {
-	return withOneBuffer(func(b *rowBuffer[lease.Record], r Row) (lease.Record, error) { return scanRecord(b, r) })
-}
-
-func scanRecord(b *rowBuffer[lease.Record], r Row, more ...any) (_ lease.Record, err error) {
-	rec := &b.record
-	var name string
-	var e, ordinal int64
-	dest := []any{&name, &e, &rec.State, &rec.Reason, &rec.Forgotten, &rec.ForgottenAt, &ordinal, &rec.Queued, &rec.DueAt}
-	if err := b.decode(r, append(dest, more...)...); err != nil {
-		return lease.Record{}, err
-	}
-	if rec.Scope, err = scope.Parse(name); err != nil {
-		return lease.Record{}, fmt.Errorf("scope row: %w", err)
-	}
-	rec.Epoch, rec.Ordinal = epoch.Epoch(e), uint64(ordinal)
-	return *rec, nil
-}
-
-// ScanScope reads the name of a scope.
-func ScanScope(r Row) (scope.Scope, error) { return scanAndParse(r, scope.Parse) }
-
-// ScanEpochs reads the name of a scope, its stored epoch and the highest epoch of its leases.
-func ScanEpochs(r Row) (e store.Epochs, err error) {
-	var name string
-	if err = r.Decode(&name, &e.Stored, &e.Issued); err == nil {
-		e.Scope, err = scope.Parse(name)
-	}
-	return e, err
-}
-
-// EffectColumns are the columns that ScanEvidence reads, of the table effect named e.
-const EffectColumns = `e.id, e.lease, e.scope, e.node, e.epoch, e.provider, e.operation, e.safety, e.key, e.digest, e.state, e.reason,
-	e.status, e.started_at, e.settled_at, e.reported_at, e.outcome, e.seen, e.observed_by, e.observed_at`
-
-// ScanEvidence reads EffectColumns.
-func ScanEvidence(r Row) (e lease.Evidence, err error) {
-	var (
-		o      lease.Observation
-		name   string
-		number int64
-		digest []byte
-	)
-	err = r.Decode(&e.Effect.ID, &e.Effect.Lease, &name, &e.Node, &number, &e.Effect.Provider, &e.Effect.Operation, &e.Effect.Safety,
-		&e.Effect.Key, &digest, &e.Effect.State, &e.Effect.Reason, &e.Effect.Status, &e.Effect.StartedAt, &e.Effect.SettledAt, &e.ReportedAt,
-		&o.Outcome, &o.Seen, &o.By, &o.At)
-	if err != nil {
-		return lease.Evidence{}, err
-	}
-	copy(e.Effect.Digest[:], digest)
-	e.Effect.Epoch = epoch.Epoch(number)
-	if !o.At.IsZero() {
-		e.Observation = &o
-	}
-	e.Effect.Scope, err = scope.Parse(name)
-	return e, err
 }

@@ -3,7 +3,6 @@ package sqlread
 import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/refusal"
-	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -25,15 +24,4 @@ func ScanPosition(r Row) (c Count[store.InQueue], err error) {
 func ScanUse(r Row) (u store.Use, err error) {
 	err = r.Decode(&u.ID, &u.Waits, &u.Session, &u.Tenant)
 	return u, err
-}
-
-// ReservationColumns are the columns that ScanReservation reads, of the table reservation named r.
-const ReservationColumns = `r.id, r.kind, r.covers, r.owner, r.why, r.cause, r.units, r.hard, r.starts_at, r.expires_at, r.state,
-	r.lease, r.ended_at, r.ended_by, r.end_detail, r.spares`
-
-// ScanReservation reads ReservationColumns.
-func ScanReservation(row Row) (r reservation.Reservation, err error) {
-	err = row.Decode(&r.ID, &r.Kind, &r.On, &r.Owner, &r.Why, &r.Cause, &r.Units, &r.Hard, &r.StartsAt, &r.ExpiresAt, &r.State,
-		&r.Lease, &r.EndedAt, &r.EndedBy, &r.EndDetail, &r.Except)
-	return r, err
 }

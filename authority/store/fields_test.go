@@ -1,0 +1,330 @@
+package store_test
+
+import (
+	"maps"
+	"path/filepath"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/authority/store/postgres"
+	"github.com/forgeyard/concurrency/authority/store/sqlite"
+	"github.com/forgeyard/concurrency/authority/store/storetest"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/pgtest"
+	"github.com/forgeyard/concurrency/shared/refusal"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// These cases are not in package storetest: a store that was written for an earlier release lacks the
+// fields that came later, and must still pass that suite.
+func TestStores_KeepEveryField(t *testing.T) {
+	t.Parallel()
+	for name, open := range map[string]func(*testing.T) (store.Store, error){
+		"memory": openMemory, "sqlite": openSQLite, "postgres": openPostgres,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, err := open(t)
+			require.NoError(t, err)
+			t.Cleanup(func() { s.Close() })
+			_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+			require.NoError(t, err)
+			b := bench{t, s}
+			t.Run("scope", b.scopes().run)
+			t.Run("session", b.sessions().run)
+			t.Run("lease", b.leases().run)
+			t.Run("effect", b.effects().run)
+			t.Run("waiter", b.waiters().run)
+			t.Run("reservation", b.reservations().run)
+			t.Run("idempotency key", b.keys().run)
+			t.Run("audit line", b.auditLines().run)
+			t.Run("refusal", b.refusals().run)
+			t.Run("join token", b.joinTokens().run)
+		})
+	}
+}
+
+func openMemory(*testing.T) (store.Store, error) {
+	return memory.New(memory.Config{Now: time.Now}).Open(memory.Options{MaxTTL: storetest.MaxTTL}), nil
+}
+
+func openSQLite(t *testing.T) (store.Store, error) {
+	return sqlite.Open(t.Context(), sqlite.Config{
+		Path: filepath.Join(t.TempDir(), "authority.db"), MemoryPath: filepath.Join(t.TempDir(), "memory.json"),
+		Clock: clock.System(), MaxTTL: storetest.MaxTTL,
+	})
+}
+
+func openPostgres(t *testing.T) (store.Store, error) {
+	url := pgtest.Database(t)
+	require.NoError(t, postgres.Migrate(t.Context(), url))
+	return postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 4, MaxTTL: storetest.MaxTTL, MaxPause: time.Minute})
+}
+
+// storedRecord describes how a store writes and reads one kind of record.
+type storedRecord[T any] struct {
+	// prepare makes the filled records valid, and gives the second one the key of the first.
+	prepare    func(first, second *T)
+	write      func(T) error
+	read       func(T) (T, error)
+	insertOnly bool
+	notStored  reasons
+	notUpdated reasons
+}
+
+func (r storedRecord[T]) run(t *testing.T) {
+	byInsert, byUpdate := droppedFields{}, droppedFields{}
+	roundTrip := func(dropped droppedFields, sent T) {
+		require.NoError(t, r.write(sent))
+		got, err := r.read(sent)
+		require.NoError(t, err)
+		addDropped(dropped, sent, got)
+	}
+	for variant := range variants {
+		first, second := fillPair[T](variant)
+		r.prepare(&first, &second)
+		roundTrip(byInsert, first)
+		if r.insertOnly {
+			roundTrip(byInsert, second)
+		} else {
+			roundTrip(byUpdate, second)
+		}
+	}
+	byInsert.requireOnly(t, r.notStored, "insert")
+	if !r.insertOnly {
+		both := reasons{}
+		maps.Copy(both, r.notStored)
+		maps.Copy(both, r.notUpdated)
+		byUpdate.requireOnly(t, both, "update")
+	}
+}
+
+func withReason(why string, paths ...string) reasons {
+	r := reasons{}
+	for _, path := range paths {
+		r[path] = why
+	}
+	return r
+}
+
+type bench struct {
+	t     *testing.T
+	store store.Store
+}
+
+func (b bench) write(batch store.Batch, c store.Changes) error {
+	return b.store.Transact(b.t.Context(), batch, func(store.Loaded) (store.Changes, error) { return c, nil })
+}
+
+func (b bench) load(batch store.Batch) (loaded store.Loaded, err error) {
+	err = b.store.Transact(b.t.Context(), batch, func(l store.Loaded) (store.Changes, error) {
+		loaded = l
+		return store.Changes{}, nil
+	})
+	return loaded, err
+}
+
+func batchOf(s scope.Scope) store.Batch {
+	return store.Batch{Scopes: []scope.Scope{s}, Evidence: true, Calendar: true}
+}
+
+// onlyRow returns the zero value unless there is exactly one row.
+func onlyRow[T any](rows []T, err error) (row T, _ error) {
+	if len(rows) == 1 {
+		row = rows[0]
+	}
+	return row, err
+}
+
+func (b bench) scopes() storedRecord[lease.Record] {
+	return storedRecord[lease.Record]{
+		prepare: func(first, second *lease.Record) {
+			first.State, second.State = lease.Blocked, lease.Quarantined
+			second.Scope = first.Scope
+		},
+		write: func(r lease.Record) error { return b.write(batchOf(r.Scope), store.Changes{Scopes: []lease.Record{r}}) },
+		read: func(r lease.Record) (lease.Record, error) {
+			v, err := b.store.Scope(b.t.Context(), r.Scope)
+			return v.Record, err
+		},
+	}
+}
+
+func (b bench) sessions() storedRecord[lease.Session] {
+	return storedRecord[lease.Session]{
+		prepare: func(first, second *lease.Session) {
+			first.End, second.End = lease.SessionClosed, lease.SessionRevoked
+			second.ID = first.ID
+		},
+		write: func(s lease.Session) error {
+			return b.write(store.Batch{Sessions: []string{s.ID}}, store.Changes{Sessions: []lease.Session{s}})
+		},
+		read: func(s lease.Session) (lease.Session, error) {
+			l, err := b.load(store.Batch{Sessions: []string{s.ID}})
+			return l.Sessions[s.ID], err
+		},
+		notUpdated: withReason("set by the registration", "Node", "Tenants", "BootID", "LockFile", "TTL", "Registered"),
+	}
+}
+
+func (b bench) writeLease(l lease.Lease) error {
+	return b.write(batchOf(l.Scope), store.Changes{Leases: []lease.Lease{l}})
+}
+
+// leases updates every field whose change lease.Validate accepts.
+func (b bench) leases() storedRecord[lease.Lease] {
+	return storedRecord[lease.Lease]{
+		prepare: func(first, second *lease.Lease) {
+			prepareLeases(first, second)
+			second.ID = first.ID
+			was, is := listFields(first), listFields(second)
+			for _, path := range listRejectedChanges(*first, *second) {
+				is[path].Set(was[path])
+			}
+		},
+		write: b.writeLease,
+		read: func(l lease.Lease) (lease.Lease, error) {
+			stored, err := onlyRow(b.store.Leases(b.t.Context(), store.LeaseFilter{Scope: l.Scope, Limit: 2}))
+			stored.Labels = "" // the store in memory keeps them
+			return stored, err
+		},
+		notStored: reasons{"Labels": "each response takes them from the inventory"},
+	}
+}
+
+func prepareLeases(first, second *lease.Lease) {
+	first.State, second.State = lease.Live, lease.Draining
+	first.Purpose, second.Purpose = lease.Work, lease.Clean
+}
+
+func (b bench) effects() storedRecord[lease.Evidence] {
+	notUpdated := withReason("set when the effect starts",
+		"Effect.Provider", "Effect.Operation", "Effect.Safety", "Effect.Key", "Effect.Digest", "Effect.StartedAt")
+	notStored := maps.Clone(journalOnly)
+	notStored["ReportedAt"] = "the store takes it from its clock"
+	return storedRecord[lease.Evidence]{
+		prepare: func(first, second *lease.Evidence) {
+			was, is := &first.Effect, &second.Effect
+			was.State, is.State = effect.Unknown, effect.Reconciled
+			is.ID, is.Lease = was.ID, was.Lease
+			is.Scope, is.Epoch = was.Scope, was.Epoch
+			second.Node = first.Node
+			require.NoError(b.t, b.writeLease(lease.Lease{
+				ID: was.Lease, Scope: was.Scope, Epoch: was.Epoch, Node: first.Node, Purpose: lease.Work, State: lease.Live,
+			}))
+		},
+		write: func(e lease.Evidence) error {
+			return b.write(batchOf(e.Effect.Scope), store.Changes{Evidence: []lease.Evidence{e}})
+		},
+		read: func(e lease.Evidence) (lease.Evidence, error) {
+			return onlyRow(b.store.Effects(b.t.Context(), e.Effect.Scope, 2))
+		},
+		notStored:  notStored,
+		notUpdated: notUpdated,
+	}
+}
+
+var journalOnly = withReason("only the journal of its sidecar decides by it",
+	"Effect.Refused", "Effect.Declared", "Effect.Observed", "Effect.Repeats")
+
+func (b bench) waiters() storedRecord[waitqueue.Waiter] {
+	batch := func(w waitqueue.Waiter) store.Batch { return store.Batch{Scopes: w.Scopes(), Waiters: []string{w.ID}} }
+	return storedRecord[waitqueue.Waiter]{
+		prepare: func(first, second *waitqueue.Waiter) {
+			first.State, second.State = waitqueue.Waiting, waitqueue.Left
+			second.ID = first.ID
+			second.Asks[0].Scope = first.Asks[0].Scope
+		},
+		write: func(w waitqueue.Waiter) error {
+			return b.write(batch(w), store.Changes{Waiters: []waitqueue.Waiter{w}})
+		},
+		read: func(w waitqueue.Waiter) (waitqueue.Waiter, error) {
+			l, err := b.load(batch(w))
+			return l.Waiters[w.ID], err
+		},
+	}
+}
+
+func (b bench) reservations() storedRecord[reservation.Reservation] {
+	batch := func(r reservation.Reservation) store.Batch { return batchOf(must(scope.Parse(r.On))) }
+	return storedRecord[reservation.Reservation]{
+		prepare: func(first, second *reservation.Reservation) {
+			first.Kind, second.Kind = reservation.Units, reservation.Drain
+			first.State, second.State = reservation.Pending, reservation.Active
+			first.On = "acme/environment:" + first.On
+			second.ID, second.On = first.ID, first.On
+		},
+		write: func(r reservation.Reservation) error {
+			return b.write(batch(r), store.Changes{Promises: []reservation.Reservation{r}})
+		},
+		read: func(r reservation.Reservation) (reservation.Reservation, error) {
+			l, err := b.load(batch(r))
+			return onlyRow(l.Promises[batch(r).Scopes[0].ID()], err)
+		},
+		notUpdated: withReason("set when it is made", "Kind", "Except", "Owner", "Why", "Cause", "Units", "Hard", "StartsAt"),
+	}
+}
+
+func (b bench) keys() storedRecord[idempotency.Record] {
+	batch := func(r idempotency.Record) store.Batch { return store.Batch{Keys: []idempotency.Name{r.Name}} }
+	return storedRecord[idempotency.Record]{
+		prepare: func(first, second *idempotency.Record) {
+			first.State, second.State = idempotency.Unknown, idempotency.Succeeded
+			second.Name = first.Name
+		},
+		write: func(r idempotency.Record) error {
+			return b.write(batch(r), store.Changes{Keys: []idempotency.Record{r}})
+		},
+		read: func(r idempotency.Record) (idempotency.Record, error) {
+			l, err := b.load(batch(r))
+			return l.Keys[r.Name.ID()], err
+		},
+	}
+}
+
+func (b bench) auditLines() storedRecord[lease.Audit] {
+	return storedRecord[lease.Audit]{
+		prepare:    func(_, _ *lease.Audit) {},
+		write:      func(a lease.Audit) error { return b.write(store.Batch{}, store.Changes{Audit: []lease.Audit{a}}) },
+		read:       func(a lease.Audit) (lease.Audit, error) { return onlyRow(b.store.Audit(b.t.Context(), a.Scope, 2)) },
+		insertOnly: true,
+	}
+}
+
+func (b bench) refusals() storedRecord[refusal.Record] {
+	return storedRecord[refusal.Record]{
+		prepare: func(_, _ *refusal.Record) {},
+		write:   func(r refusal.Record) error { return b.store.PutRefusals(b.t.Context(), []refusal.Record{r}) },
+		read: func(r refusal.Record) (refusal.Record, error) {
+			stored, err := b.store.Refusal(b.t.Context(), r.ID())
+			if stored == nil {
+				return refusal.Record{}, err
+			}
+			return *stored, err
+		},
+		insertOnly: true,
+	}
+}
+
+func (b bench) joinTokens() storedRecord[store.JoinToken] {
+	return storedRecord[store.JoinToken]{
+		prepare: func(_, _ *store.JoinToken) {},
+		write:   func(token store.JoinToken) error { return b.store.PutJoinToken(b.t.Context(), token) },
+		read: func(token store.JoinToken) (store.JoinToken, error) {
+			all, err := b.store.JoinTokens(b.t.Context())
+			return onlyRow(slices.DeleteFunc(all, func(other store.JoinToken) bool { return other.Hash != token.Hash }), err)
+		},
+		insertOnly: true,
+		notStored:  reasons{"Uses": "the store takes it from UsesLeft", "MadeAt": "the store takes it from its clock"},
+	}
+}

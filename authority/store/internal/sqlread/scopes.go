@@ -1,0 +1,69 @@
+package sqlread
+
+import (
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// ScopeRow is the record of a scope with the values that its row has in another form.
+type ScopeRow struct {
+	lease.Record
+	id             []byte
+	name           string
+	epoch, ordinal int64
+}
+
+// Scopes returns the table scope.
+func Scopes() Table[lease.Record, ScopeRow] { return scopeTable }
+
+var scopeTable = Table[lease.Record, ScopeRow]{
+	Name: "scope",
+	Columns: []Column[ScopeRow]{
+		{"id", Fixed | Derived, func(r *ScopeRow) any { return &r.id }},
+		{"name", Fixed, func(r *ScopeRow) any { return &r.name }},
+		{"epoch", Updated, func(r *ScopeRow) any { return &r.epoch }},
+		{"state", Updated, func(r *ScopeRow) any { return (*string)(&r.State) }},
+		{"reason", Updated, func(r *ScopeRow) any { return &r.Reason }},
+		{"forgotten", Updated, func(r *ScopeRow) any { return &r.Forgotten }},
+		{"ordinal", Updated, func(r *ScopeRow) any { return &r.ordinal }},
+		{"queued", Updated, func(r *ScopeRow) any { return &r.Queued }},
+		{"due_at", Updated, func(r *ScopeRow) any { return &r.DueAt }},
+		{"forgotten_at", Updated, func(r *ScopeRow) any { return &r.ForgottenAt }},
+	},
+	ToRow: func(rec *lease.Record) ScopeRow {
+		id := rec.Scope.ID()
+		return ScopeRow{Record: *rec, id: id[:], name: rec.Scope.String(), epoch: int64(rec.Epoch), ordinal: int64(rec.Ordinal)}
+	},
+	fromRow: func(r *ScopeRow) (_ lease.Record, err error) {
+		r.Epoch = epoch.Epoch(r.epoch)
+		r.Ordinal = uint64(r.ordinal)
+		r.Scope, err = scope.Parse(r.name)
+		return r.Record, err
+	},
+}
+
+// RecordColumns are the columns that ScanRecord reads, of the table scope.
+const RecordColumns = `name, epoch, state, reason, forgotten, ordinal, queued, due_at, forgotten_at`
+
+// ScanRecord reads RecordColumns.
+func ScanRecord(r Row) (lease.Record, error) { return scopeTable.scan(r) }
+
+// ScanRecordAnd reads RecordColumns, and the columns after them into more.
+func ScanRecordAnd(r Row, more ...any) (lease.Record, error) { return scopeTable.scan(r, more...) }
+
+// NewRecordScanner returns ScanRecord for the many rows of one query.
+func NewRecordScanner() ScanFunc[lease.Record] { return scopeTable.newScanner() }
+
+// ScanScope reads the name of a scope.
+func ScanScope(r Row) (scope.Scope, error) { return scanAndParse(r, scope.Parse) }
+
+// ScanEpochs reads the name of a scope, its stored epoch and the highest epoch of its leases.
+func ScanEpochs(r Row) (e store.Epochs, err error) {
+	var name string
+	if err = r.Decode(&name, &e.Stored, &e.Issued); err == nil {
+		e.Scope, err = scope.Parse(name)
+	}
+	return e, err
+}
