@@ -20,10 +20,10 @@ func TestRefusalsAreTypedAndSayWhatToDo(t *testing.T) {
 	s.forgeyard("drain", "acme/device:board-2", "--cause", "maintenance", "--note", "new cable")
 	busy := board + ` is held by run:night on node node-a with epoch ` + epoch + `. Raise wait`
 	for want, a := range map[string]arguments{
-		`^BusyError refused: ` + busy:                              {"scope": board},
+		`^BusyError refused: ` + busy + `.*\[busy]`:                {"scope": board},
 		`^BusyError wait-timeout: ` + busy:                         {"scope": board, "wait": 0.2},
-		`^RefusedError refused: .*new cable.*explain`:              {"scope": "acme/device:board-2"},
-		`^RefusedError wait-timeout: .*board-2`:                    {"scope": "acme/device:board-2", "wait": 0.2, "patient": true},
+		`^RefusedError refused: .*new cable.*explain.*\[drained]`:  {"scope": "acme/device:board-2"},
+		`^RefusedError wait-timeout: .*board-2.*\[drained]`:        {"scope": "acme/device:board-2", "wait": 0.2, "patient": true},
 		`^RefusedError refused: scope.*"board"`:                    {"scope": "board"},
 		`^RefusedError refused: wait "-1s"`:                        {"scope": board, "wait": -1},
 		`^RefusedError refused: priority "64"`:                     {"scope": board, "priority": 64},

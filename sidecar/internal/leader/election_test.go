@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const (
@@ -238,4 +240,12 @@ func TestOtherProvidersAreFencedByTheLease(t *testing.T) {
 func (f *fixture) sendFromTest(r request) response {
 	r.URL, r.Roots, r.Fresh = "https://"+f.settings.Listen+r.URL, f.roots, true
 	return roundTrip(newTransport(r), r)
+}
+
+func TestElection_TellsAStandbyTheCause(t *testing.T) {
+	f := setup(t)
+	f.sidecar.Authority.Reject(f.scope, lease.Answer{Code: lease.Rejected, Reason: lease.SiteWaits, Detail: "west does not respond"})
+	refused := f.startController("a").renew()
+	f.requireRefusal(refused, 412, notLeader)
+	require.Equal(t, "site-waits", refused.Cause)
 }

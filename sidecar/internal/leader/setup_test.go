@@ -69,6 +69,7 @@ type request struct {
 type response struct {
 	Status                int
 	Proto, Body, Location string
+	Cause                 string
 }
 
 // runController sends the requests of its input. It keeps its connections, as client-go does.
@@ -108,7 +109,9 @@ func roundTrip(transport *http.Transport, r request) response {
 	}
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(resp.Body) // the test compares it
-	return response{Status: resp.StatusCode, Proto: resp.Proto, Body: string(body), Location: resp.Header.Get("Location")}
+	return response{
+		Status: resp.StatusCode, Proto: resp.Proto, Body: string(body), Location: resp.Header.Get("Location"), Cause: resp.Header.Get(proxy.HeaderCause),
+	}
 }
 
 // controller is a process of its own.

@@ -15,7 +15,8 @@ def say(text: str) -> None:
 
 
 def describe(error: Exception) -> str:
-    return f"{type(error).__name__} {getattr(error, 'reason', '')}: {error}"
+    text = f"{type(error).__name__} {getattr(error, 'reason', '')}: {error}"
+    return f"{text} [{error.cause}]" if isinstance(error, forgeyard.RefusedError) else text
 
 
 def run_command(held: forgeyard.Hold, command: str) -> None:
