@@ -37,6 +37,16 @@ func TestMutantText_OccursExactlyOnce(t *testing.T) {
 	require.NoError(t, err)
 }
 
+func TestPrograms_HaveDistinctNames(t *testing.T) {
+	packages := map[string]string{} // by program
+	for _, m := range everyMutant() {
+		pkg := strings.Fields(m.tests)[0]
+		program := programs{}.path(pkg)
+		require.Equal(t, cmp.Or(packages[program], pkg), pkg, "two packages have one program")
+		packages[program] = pkg
+	}
+}
+
 // everyMutant has a guard once for each test that must find it.
 func everyMutant() []mutant {
 	return slices.Concat(all(), core(), featureGuards(), graceGuards(), siteRules(), furtherSiteRules(), snapshotRules())
