@@ -23,7 +23,7 @@ func (f *filler) fill(v reflect.Value) {
 		*to, _ = scope.Parse(fmt.Sprint("acme/environment:name-", f.count))
 	case *time.Time:
 		*to = time.Unix(int64(f.count), 0).UTC()
-	case *lease.Lease: // the tests of the stores follow its other fields through the wire
+	case *lease.Lease: // authority/store/wirefields_test.go follows its other fields
 		f.fill(reflect.ValueOf(&to.ID).Elem())
 		f.fill(reflect.ValueOf(&to.Scope).Elem())
 		f.fill(reflect.ValueOf(&to.Ordinal).Elem())
