@@ -37,7 +37,8 @@ func TestRollingUpgrade_LosesNoJob(t *testing.T) {
 	from := previousRelease(t)
 	u := newRollingUpgrade(t, from)
 	defer func() {
-		t.Logf("rolling upgrade from %s: %d of %d jobs lost", from.version, u.started-u.succeeded, u.started)
+		unfinished := u.started - u.succeeded - u.lost // after a failure of the test
+		t.Logf("rolling upgrade from %s: %d of %d jobs lost, %d unfinished", from.version, u.lost, u.started, unfinished)
 	}()
 	u.startQueues()
 	useOldestRecords := u.makeRecords()
@@ -66,10 +67,11 @@ func TestRollingUpgrade_LosesNoJob(t *testing.T) {
 // rollingUpgrade is an installation with its jobs. A job is lost unless it ends as without an upgrade.
 type rollingUpgrade struct {
 	*machine
-	queues             []queue
-	stopFile           string // ends the holders of the queues
-	scopes             int    // how many names newScope has made
-	started, succeeded int
+	queues   []queue
+	stopFile string // ends the holders of the queues
+	scopes   int    // how many names newScope has made
+
+	started, succeeded, lost int // jobs
 }
 
 // queue is a scope with a holder and its waiters, in their order.
@@ -138,6 +140,8 @@ func (u *rollingUpgrade) finishWith(j *job, want int) (output string) {
 	code, output := j.wait()
 	if assert.Equal(u.t, want, code, "%s\n%s", j.cmd, output) {
 		u.succeeded++
+	} else {
+		u.lost++
 	}
 	return output
 }
