@@ -18,7 +18,6 @@ import (
 	"strings"
 	"sync"
 	"syscall"
-	"testing"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -38,7 +37,8 @@ type Server struct {
 	env    []string
 	port   io.Closer // keeps the port for this server
 	// sweep is held open for as long as the server may run.
-	sweep io.Closer
+	sweep    io.Closer
+	template *template
 }
 
 // logBuffer is written by a former server of the same directory while the next
@@ -104,7 +104,7 @@ func New(ctx context.Context, opts Options) (*Server, error) {
 		os.RemoveAll(dir)
 		return nil, err
 	}
-	s := &Server{Dir: dir, bin: bin, log: &logBuffer{}, env: opts.Env, sweep: sweep}
+	s := &Server{Dir: dir, bin: bin, log: &logBuffer{}, env: opts.Env, sweep: sweep, template: &template{}}
 	if err := s.initDataDir(ctx, opts); err != nil {
 		os.RemoveAll(dir)
 		return nil, fmt.Errorf("pgtest: %w", err)
@@ -328,53 +328,4 @@ func (s *Server) Stop() {
 	os.RemoveAll(s.Dir)
 	s.port.Close()
 	s.sweep.Close()
-}
-
-// quick is the server of this test process for tests, durable that for benchmarks. Tests
-// that kill a server make one of their own: only there does fsync decide anything.
-var (
-	quick = sync.OnceValues(func() (*Server, error) {
-		return New(context.Background(), Options{Settings: map[string]string{"fsync": "off"}})
-	})
-	durable = sync.OnceValues(func() (*Server, error) { return New(context.Background(), Options{}) })
-)
-
-// Database makes an empty database on the server of this test process and
-// returns its URL. It is dropped with the test.
-func Database(t testing.TB) string {
-	t.Helper()
-	shared := quick
-	if _, measured := t.(*testing.B); measured {
-		shared = durable
-	}
-	s, err := shared()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return s.Database(t)
-}
-
-// Database makes an empty database that is dropped with the test.
-func (s *Server) Database(t testing.TB) string {
-	t.Helper()
-	name := fmt.Sprintf("t%d_%d", os.Getpid(), time.Now().UnixNano())
-	exec := func(sql string) error {
-		ctx := context.Background()
-		conn, err := pgx.Connect(ctx, s.URL("postgres"))
-		if err != nil {
-			return err
-		}
-		defer conn.Close(ctx)
-		_, err = conn.Exec(ctx, sql)
-		return err
-	}
-	if err := exec("CREATE DATABASE " + name); err != nil {
-		t.Fatalf("pgtest: create database: %v", err)
-	}
-	t.Cleanup(func() {
-		if err := exec("DROP DATABASE " + name + " WITH (FORCE)"); err != nil {
-			t.Logf("pgtest: drop database: %v", err)
-		}
-	})
-	return s.URL(name)
 }

@@ -50,9 +50,7 @@ func inMemory(t *testing.T) (*memory.Database, *clocktest.Manual, replica) {
 }
 
 func migrated(t *testing.T) string {
-	url := pgtest.Database(t)
-	require.NoError(t, postgres.Migrate(t.Context(), url))
-	return url
+	return pgtest.Migrated(t, postgres.Migrate)
 }
 
 func onPostgres(t *testing.T, url, name string) replica {

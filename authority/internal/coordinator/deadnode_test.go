@@ -224,8 +224,7 @@ func stores(t *testing.T) map[string]func() store.Store {
 			return s
 		},
 		"postgres": func() store.Store {
-			url := pgtest.Database(t)
-			require.NoError(t, postgres.Migrate(t.Context(), url))
+			url := pgtest.Migrated(t, postgres.Migrate)
 			s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 8, MaxTTL: time.Minute + lockDelay})
 			require.NoError(t, err)
 			return s

@@ -29,9 +29,7 @@ func openPostgres(t testing.TB, url string) *postgres.Store {
 // newDatabase is an empty, migrated one.
 func newDatabase(t testing.TB) string {
 	t.Helper()
-	url := pgtest.Database(t)
-	require.NoError(t, postgres.Migrate(t.Context(), url))
-	return url
+	return pgtest.Migrated(t, postgres.Migrate)
 }
 
 // replicas are engines over one database.

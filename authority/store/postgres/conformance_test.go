@@ -52,9 +52,7 @@ func (r records) Waiting(t testing.TB) int64 {
 // newMigratedDatabase makes a fresh database with the schema.
 func newMigratedDatabase(t testing.TB) string {
 	t.Helper()
-	url := pgtest.Database(t)
-	require.NoError(t, postgres.Migrate(context.Background(), url))
-	return url
+	return pgtest.Migrated(t, postgres.Migrate)
 }
 
 func TestConformance(t *testing.T) {

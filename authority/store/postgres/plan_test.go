@@ -58,8 +58,7 @@ func (s step) compared() float64 {
 
 func connectToMigrated(t *testing.T) *pgx.Conn {
 	t.Helper()
-	url := pgtest.Database(t)
-	require.NoError(t, Migrate(t.Context(), url))
+	url := pgtest.Migrated(t, Migrate)
 	conn, err := pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close(context.Background()) })

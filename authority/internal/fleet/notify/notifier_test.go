@@ -102,8 +102,7 @@ func receive[T any](t *testing.T, c <-chan T) T {
 
 func migrated(t *testing.T) string {
 	t.Helper()
-	url := pgtest.Database(t)
-	require.NoError(t, postgres.Migrate(t.Context(), url))
+	url := pgtest.Migrated(t, postgres.Migrate)
 	return url
 }
 

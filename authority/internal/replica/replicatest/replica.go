@@ -41,7 +41,7 @@ func OnBothStores(t *testing.T, test func(*testing.T, Database)) {
 	})
 	t.Run("postgres", func(t *testing.T) {
 		t.Parallel()
-		test(t, Migrated(t, pgtest.Database(t)))
+		test(t, Database{"postgres", pgtest.Migrated(t, postgres.Migrate)})
 	})
 }
 
