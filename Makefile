@@ -35,6 +35,8 @@ ALONE   := $(if $(SHARED),deploy/jobs/heavy --alone)
 UNIT     = $$($(GO) list $(PKG) | grep -v '/e2e\(/\|$$\)')
 # So have the real clients, the searches and the simulator.
 E2E      = $$($(GO) list $(if $(filter ./...,$(PKG)),./e2e/...,$(PKG)) | grep -v '/e2e/\(suites/clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
+# A history runs one step at a time, so the simulator needs no race detector.
+SIM      = $(if $(filter ./... ./e2e/...,$(PKG)),./e2e/sim/...)
 DRIVER  := e2e/suites/dashboard/browser
 PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata
 
@@ -42,11 +44,15 @@ PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata
 help: ## List the targets
 	@awk 'BEGIN {FS = ":.*## "} /^[a-z0-9-]+:.*## / {printf "  %-13s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
-.PHONY: deps
-deps: ## Install what the tests and the demo need (only what is missing)
+.PHONY: deps deps-gate
+deps: deps-gate ## Install what the tests and the demo need (only what is missing)
 	@deploy/deps install
 	@deploy/clients ready
-	@$(MAKE) --silent $(DRIVER)/node_modules $(JSTOOLS)/node_modules
+	@$(MAKE) --silent $(DRIVER)/node_modules
+deps-gate:
+	@deploy/deps install e2e
+	@deploy/deps install lint
+	@$(MAKE) --silent $(JSTOOLS)/node_modules
 	@$(GO) mod download
 
 .PHONY: tofu
@@ -85,11 +91,11 @@ down: bin/demo ## End the stack of `make up` and remove its files
 
 .PHONY: test
 test: ## Run the tests of every package, against real Postgres too (RACE=-race, PKG=./shared/..., CI_FRESH=1)
-	@echo "The first run takes about 7 minutes on two cores. Later ones skip what has not changed."
+	@echo "The first run takes about 8 minutes on two cores. Later ones skip what has not changed."
 	@deploy/deps install test
 	@$(if $(CI_FRESH),$(GO) clean -testcache)
-	@CGO_ENABLED=$(if $(RACE),1,0) TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test --cached $(UNIT)
-	@$(if $(filter ./... ./e2e/...,$(PKG)),$(GO) test ./e2e/sim/...)
+	@CGO_ENABLED=$(if $(RACE),1,0) TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test --cached $(UNIT) $(if $(RACE),,$(SIM))
+	@$(if $(and $(RACE),$(SIM)),GO="$(GO)" .ci/test --cached $(SIM))
 
 .PHONY: sim
 sim: ## Play simulated histories on one core (FROM=1 SEEDS=780, or FOR=1h)
@@ -112,6 +118,10 @@ model-sites:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
 mutants:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
+
+.PHONY: mutant-texts
+mutant-texts: ## The quick part of `make mutants`: each guard that a mutant removes is still in the code
+	@GO="$(GO)" TEST_FLAGS="-run=^TestMutants_TextExistsOnce$$" .ci/test ./e2e/mutants
 
 .PHONY: lint
 lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard compiles for macOS
@@ -181,8 +191,15 @@ browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Ch
 .PHONY: e2e
 e2e: build bin/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
 	@deploy/deps install e2e
-	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=3 -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
+	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=$(if $(LONG),3,6) -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
 		.ci/test $(E2E)
+
+SAMPLE_SUITES = $(shell awk '/^[a-z]/ {print "./e2e/suites/" $$1}' .ci/sample | uniq)
+SAMPLE_TESTS  = $(shell awk '/^[a-z]/ {print $$2}' .ci/sample | paste -sd'|')
+.PHONY: e2e-sample
+e2e-sample: build bin/demo ## The part of `make e2e` that .ci/sample names: some tests of each suite
+	@deploy/deps install e2e
+	@FORGEYARD_BIN=$(BIN) GO="$(GO)" TEST_FLAGS='-p=3 -parallel=4 -timeout=20m -run=^($(SAMPLE_TESTS))$$' .ci/test $(SAMPLE_SUITES)
 
 .PHONY: e2e-harnesses
 e2e-harnesses: PKG = $(addsuffix ...,$(filter-out ./e2e/suites/ ./e2e/bench/,$(wildcard ./e2e/*/)))

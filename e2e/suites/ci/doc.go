@@ -1,3 +1,3 @@
-// Package ci tests the scripts in .ci on a small repository: a check is skipped only if its
-// inputs are the same as at its last success.
+// Package ci tests the scripts in .ci with a stand-in for make: each level has its steps, and a
+// failure fails the run. It also checks the gate's sample of the suites.
 package ci

@@ -1,0 +1,142 @@
+package ci_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
+)
+
+const root = "../../.."
+
+// fakeMake records its arguments, and fails for the target in BROKEN.
+const fakeMake = `#!/bin/sh
+echo "$*" >>"$CALLS"
+case " $* " in *" $BROKEN "*) exit 1 ;; esac
+`
+
+// result is what one call of .ci/run did.
+type result struct {
+	passed  bool
+	output  string
+	targets []string // given to make
+}
+
+// steps returns the names of the steps that have passed.
+func (r result) steps() []string {
+	var names []string
+	for _, match := range regexp.MustCompile(`(?m)^==> ok in .*: (.*)$`).FindAllStringSubmatch(r.output, -1) {
+		names = append(names, match[1])
+	}
+	return names
+}
+
+// runChecks calls .ci/run with the stand-in for make, and with the variables in env.
+func runChecks(t *testing.T, env string, steps ...string) result {
+	t.Helper()
+	dir := t.TempDir()
+	calls := filepath.Join(dir, "calls")
+	require.NoError(t, os.WriteFile(calls, nil, 0o600))
+	exectest.Write(t, filepath.Join(dir, "make"), []byte(fakeMake))
+
+	cmd := exec.CommandContext(t.Context(), root+"/.ci/run", steps...)
+	cmd.Env = append(os.Environ(), "PATH="+dir+":"+os.Getenv("PATH"), "GO=true", "CALLS="+calls)
+	cmd.Env = append(cmd.Env, "CI_LEVEL=", "CI_PART=", "BROKEN=nothing")
+	cmd.Env = append(cmd.Env, strings.Fields(env)...)
+	out, err := cmd.CombinedOutput()
+
+	text, readErr := os.ReadFile(calls)
+	require.NoError(t, readErr)
+	targets := slices.DeleteFunc(strings.Fields(string(text)), func(word string) bool {
+		return strings.HasPrefix(word, "-")
+	})
+	return result{passed: err == nil, output: string(out), targets: targets}
+}
+
+func TestRun_FailsIfAnyStepFails(t *testing.T) {
+	t.Parallel()
+	for level, targets := range map[string][]string{
+		"gate": {"verify", "build", "test", "lint", "api-check"},
+		"full": {"deps", "demo", "mutants", "bench-check"},
+	} {
+		r := runChecks(t, "CI_LEVEL="+level)
+		require.True(t, r.passed, r.output)
+		require.Contains(t, r.output, "==> all passed ("+level+")")
+
+		for _, target := range targets {
+			r := runChecks(t, "CI_LEVEL="+level+" BROKEN="+target)
+			require.False(t, r.passed, "%s with a broken %s", level, target)
+			require.Contains(t, r.output, "==> FAILED: "+target)
+		}
+	}
+}
+
+func TestRun_RunsOnlyTheNamedSteps(t *testing.T) {
+	t.Parallel()
+	r := runChecks(t, "", "lint", "demo")
+	require.True(t, r.passed, r.output)
+	require.ElementsMatch(t, []string{"deps", "build", "bin/demo", "lint", "demo"}, r.targets)
+}
+
+func TestRun_RejectsUnknownStepAndLevel(t *testing.T) {
+	t.Parallel()
+	r := runChecks(t, "CI_LEVEL=gate", "lint", "lnit")
+	require.False(t, r.passed)
+	require.Contains(t, r.output, "no step is named lnit")
+	require.Empty(t, r.targets)
+
+	r = runChecks(t, "CI_LEVEL=ful")
+	require.False(t, r.passed)
+	require.Contains(t, r.output, "Use gate, full or nightly")
+	require.Empty(t, r.targets)
+}
+
+func TestRun_PartsMakeUpTheirLevel(t *testing.T) {
+	t.Parallel()
+	whole := runChecks(t, "CI_LEVEL=nightly").steps()
+	var parts []string
+	for _, part := range []string{"1/3", "2/3", "3/3"} {
+		parts = append(parts, runChecks(t, "CI_LEVEL=nightly CI_PART="+part).steps()...)
+	}
+	eachPartPrepares := []string{"deps", "build", "deps", "build"}
+	require.ElementsMatch(t, append(whole, eachPartPrepares...), parts)
+
+	require.Contains(t, runChecks(t, "CI_PART=4/3").output, "CI_PART=4/3 is no part")
+}
+
+func TestRun_FullLevelHasEverySuite(t *testing.T) {
+	t.Parallel()
+	targets := runChecks(t, "CI_LEVEL=full").targets
+	for _, suite := range listSuites(t) {
+		hasOwnTarget := slices.Contains(targets, suite)
+		isPartOfE2E := slices.Contains(targets, "PKG=./e2e/suites/"+suite+"/...")
+		require.True(t, hasOwnTarget || isPartOfE2E, "no step runs the suite %s", suite)
+	}
+}
+
+// A check that no level runs would rot unseen.
+func TestRun_EveryCheckOfTheMakefileHasALevel(t *testing.T) {
+	t.Parallel()
+	notChecks := []string{"help", "install", "up", "down", "generate", "bench-record", "clean"}
+	partsOfOthers := []string{"lint-action", "browser", "bench-peers", "bench-scale"}
+	gate := runChecks(t, "CI_LEVEL=gate")
+	full := runChecks(t, "CI_LEVEL=full")
+	nightly := runChecks(t, "CI_LEVEL=nightly")
+	require.Subset(t, nightly.steps(), full.steps())
+
+	makefile, err := os.ReadFile(root + "/Makefile")
+	require.NoError(t, err)
+	documented := regexp.MustCompile(`(?m)^([a-z0-9-]+):.*## `).FindAllStringSubmatch(string(makefile), -1)
+	require.NotEmpty(t, documented)
+	known := slices.Concat(notChecks, partsOfOthers, gate.targets, nightly.targets)
+	for _, match := range documented {
+		require.Contains(t, known, match[1], "add a step for it to .ci/run")
+	}
+}
