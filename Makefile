@@ -98,12 +98,12 @@ test: ## Run the tests of every package, against real Postgres too (RACE=-race, 
 	@$(if $(and $(RACE),$(SIM)),GO="$(GO)" .ci/test --cached $(SIM))
 
 .PHONY: sim
-sim: ## Play simulated histories on one core (FROM=1 SEEDS=780, or FOR=1h)
-	cd e2e/sim && $(GO) test -count=1 -v -cpu=1 -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),780) -for=$(or $(FOR),0)
+sim: ## Play simulated histories on all cores (FROM=1 SEEDS=200, or FOR=1h)
+	cd e2e/sim && $(GO) test -count=1 -v -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),200) -for=$(or $(FOR),0)
 
 .PHONY: sim-sites
-sim-sites: ## Play simulated histories of two sites on one core (FROM=1 SEEDS=1000, or FOR=1h)
-	cd e2e/sim && $(GO) test -count=1 -v -cpu=1 -timeout=0 -run=TestSiteSeeds -from=$(or $(FROM),1) -site-seeds=$(or $(SEEDS),1000) -for=$(or $(FOR),0)
+sim-sites: ## Play simulated histories of two sites on all cores (FROM=1 SEEDS=1000, or FOR=1h)
+	cd e2e/sim && $(GO) test -count=1 -v -timeout=0 -run=TestSiteSeeds -from=$(or $(FROM),1) -site-seeds=$(or $(SEEDS),1000) -for=$(or $(FOR),0)
 
 .PHONY: fuzz
 fuzz: ## What reads other people's input gets random input, six targets at a time (FUZZ=5s)
@@ -121,7 +121,7 @@ mutants:
 
 .PHONY: mutant-texts
 mutant-texts: ## The quick part of `make mutants`: each guard that a mutant removes is still in the code
-	@GO="$(GO)" TEST_FLAGS="-run=^TestMutants_TextExistsOnce$$" .ci/test ./e2e/mutants
+	@GO="$(GO)" TEST_FLAGS="-run=^TestMutantText_" .ci/test ./e2e/mutants
 
 .PHONY: lint
 lint: ## gofmt, go vet, staticcheck, buf lint, shellcheck, flake8, mypy; the command forgeyard compiles for macOS

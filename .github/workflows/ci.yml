@@ -43,6 +43,7 @@ jobs:
         with:
           path: |
             ~/.cache/go-build
+            ~/.cache/forgeyard-releases
             /go/pkg/mod
           key: go-${{ hashFiles('**/go.sum') }}-${{ github.sha }}
           restore-keys: go-${{ hashFiles('**/go.sum') }}-
