@@ -52,11 +52,14 @@ func (n *sharing) findEndingHold(h *hold) *hold {
 
 func (n *sharing) awaitRelease(r *request, ending *hold) {
 	const why = "another run of the same operation is releasing it"
+	authorityIsSilent := !n.session.connected || n.hasPassed(n.trust.Deadline)
 	switch {
 	case ending.stage.isHeld():
 		n.turns.awaitTurn(r, ending)
 	case r.Wait > 0:
 		n.turns.waitForHold(r, ending, why)
+	case authorityIsSilent: // the release lasts as long as the outage, and a caller must not skip that as busy
+		n.requests.failRequest(r, ownership.AuthorityUnreachable, why+", and the authority does not respond; check `forgeyard sidecar status`", nil)
 	default:
 		n.requests.failAsBusy(r, why, n.summarizeHold(ending))
 	}

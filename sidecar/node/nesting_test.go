@@ -152,6 +152,24 @@ func TestFC33_AJobWithTheSameLineageWaitsInTheQueue(t *testing.T) {
 	require.True(t, b.told[second].Final, "it is not patient")
 }
 
+func TestAcquire_BehindAReleaseDuringAnOutageIsNotBusy(t *testing.T) {
+	t.Parallel()
+	for name, beginOutage := range map[string]func(*bench){
+		"no connection": func(b *bench) { b.step(node.Disconnected{}) },
+		"no response":   func(b *bench) { b.advance(b.cfg.Budget.TTL) },
+	} {
+		b := setup(t)
+		first, _ := b.hold(named("backup"))
+		b.step(node.Release{Hold: first})
+		require.Equal(t, "busy", b.told[b.ask(named("backup"), impatient)].Cause, name)
+
+		beginOutage(b)
+		refused := b.told[b.ask(named("backup"), impatient)]
+		require.Equal(t, ownership.AuthorityUnreachable, refused.Reason, name)
+		require.Empty(t, refused.Cause, name)
+	}
+}
+
 func TestFC33_NestedRequestsTakeTurns(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
