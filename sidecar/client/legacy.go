@@ -12,7 +12,11 @@ import (
 // causeOfEvent returns the cause of an event. A sidecar of 0.3 or earlier has that of a refusal only
 // in the detail, and an authority of 0.3 or earlier calls its own pauses group-busy.
 func causeOfEvent(m *pb.HoldEvent) string {
-	if m.GetReason() == string(ownership.GroupBusy) {
+	isGroupBusy := m.GetReason() == string(ownership.GroupBusy)
+	if isGroupBusy && m.GetHolder() != nil { // a pause names no holder, and a user has chosen this one's name
+		return string(lease.GroupBusy)
+	}
+	if isGroupBusy {
 		return string(causeOfBusyDetail(m.GetDetail(), lease.GroupBusy))
 	}
 	if m.GetCause() != "" || m.GetState() != string(ownership.Unowned) {

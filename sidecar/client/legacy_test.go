@@ -30,3 +30,12 @@ func TestCauseOfEvent_PrefersTheField(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, "recalling", causeOfEvent(&pb.HoldEvent{State: "unowned", Reason: "refused", Cause: "recalling", Detail: "the scope is busy"}))
 }
+
+func TestCauseOfEvent_IgnoresTheNameOfAHolder(t *testing.T) {
+	t.Parallel()
+	event := &pb.HoldEvent{
+		State: "unowned", Reason: "group-busy", Holder: &pb.Summary{},
+		Detail: "group-busy: run:it came back and left is running already",
+	}
+	require.Equal(t, "group-busy", causeOfEvent(event))
+}
