@@ -24,7 +24,6 @@ const (
 	Tied              Action = "domain-tied"
 	Defended          Action = "domain-defended" // against a claim from before its last move
 	Opened            Action = "domain-opened"
-	KeysOpened        Action = "domain-keys-opened"
 	StandbyNamed      Action = "standby-named"
 	StandbyDismissed  Action = "standby-dismissed" // at an operator's request
 	StandbyLetGo      Action = "standby-let-go"

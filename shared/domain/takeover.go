@@ -144,7 +144,7 @@ func (s State) Open(f Facts, o Opening) (Change, error) {
 		}
 		if o.Keys && r.UnseenKeys {
 			r.UnseenKeys = false
-			e.addEvent(KeysOpened, r.Pattern, o.By, "idempotency keys: %s", o.Seen)
+			e.addEvent(Opened, r.Pattern, o.By, "idempotency keys: %s", o.Seen) // see legacy.go of package webhook
 		}
 		e.putRow(r)
 	}

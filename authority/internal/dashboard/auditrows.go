@@ -135,7 +135,6 @@ func siteActionPhrases() [][2]string {
 		{string(domain.Made), "made the domain"}, {string(domain.Confirmed), "was confirmed as the owner of"},
 		{string(domain.GivenUp), "got no response about"}, {string(domain.Gained), "gained"},
 		{string(domain.Lost), "lost"}, {string(domain.Tied), "met a second owner of"},
-		{string(domain.KeysOpened), "opened, after its takeover, the idempotency keys of"},
 		{string(domain.Opened), "opened, after its takeover,"}, {string(domain.StandbyNamed), "named a standby of"},
 		{string(domain.StandbyDismissed), "dismissed the standby of"}, {string(domain.StandbyLetGo), "removed the standby of"},
 		{string(domain.HandoverBegun), "began to hand over"}, {string(domain.HandoverCancelled), "cancelled the handover of"},

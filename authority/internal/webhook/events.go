@@ -57,7 +57,7 @@ func classifyLine(line lease.Audit) string {
 	case lease.ForceRequested, lease.ForceUnreconciledRequested:
 		return eventApprovalNeeded
 	}
-	opensDomain := line.Action == string(domain.Opened) && !isOlderLineAboutKeys(line)
+	opensDomain := line.Action == string(domain.Opened) && !isLineAboutKeys(line)
 	if opensDomain || slices.Contains(reopenActions(), line.Action) {
 		return eventReopened
 	}

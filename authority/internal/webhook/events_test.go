@@ -85,7 +85,7 @@ func TestATakeoverBlocksItsDomain(t *testing.T) {
 			return lease.Audit{At: time.Now(), Actor: "person:ada", Action: string(action), Scope: pattern, Reason: reason}
 		}
 		f.writeLines(line(domain.TakenOver, "globex/*", "fire"), line(domain.TakenOver, "acme/*", "fire"), line(domain.TakenOver, "", "domain *: fire"),
-			line(domain.KeysOpened, "acme/*", "idempotency keys: checked"), line(domain.Opened, "", "domain *: idempotency keys: checked"),
+			line(domain.Opened, "", "domain *: idempotency keys: checked"),
 			line(domain.Opened, "acme/*", "idempotency keys: checked"), line(domain.Opened, "acme/*", "scopes: checked"))
 		got := deliverAll[message](f)
 		require.Equal(t, []string{"blocked acme/*", "blocked *", "reopened acme/*"}, listEvents(got))

@@ -10,9 +10,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// isOlderLineAboutKeys reports whether a replica of 0.3 or earlier has written a line for the
-// idempotency keys of a domain. It has the same action as the line for the scopes.
-func isOlderLineAboutKeys(line lease.Audit) bool {
+// isLineAboutKeys reports whether a line opens the idempotency keys of a domain, and not its scopes.
+// Both have had the same action since 0.2. Users' scripts filter by that action, so it cannot change.
+func isLineAboutKeys(line lease.Audit) bool {
 	return strings.HasPrefix(line.Reason, "idempotency keys: ")
 }
 
