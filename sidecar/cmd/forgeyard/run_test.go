@@ -137,6 +137,7 @@ func TestRunRefusesMalformedArguments(t *testing.T) {
 		"patient":        {[]string{"run", "--scope", prod, "--patient", "--", "true"}, "--patient: needs --wait"},
 		"heir":           {[]string{"run", "--scope", prod, "--heir", "--wait", "1m", "--", "true"}, "--heir: needs the --lineage"},
 		"successor":      {[]string{"run", "--scope", prod, "--hand-on-to", "run 8", "--", "true"}, `"run 8" for "--hand-on-to" flag: must be the id of a request that waits`},
+		"status folder":  {[]string{"run", "--scope", prod, "--status-file", "/", "--", "true"}, `--status-file "/": is a directory`},
 		"status file":    {[]string{"run", "--scope", prod, "--status-file", "/nowhere/s", "--", "true"}, `--status-file "/nowhere/s": must be a file that can be written`},
 		"unknown flag":   {[]string{"run", "--scop", prod, "--", "true"}, "--scop"},
 		"flag too early": {[]string{"run", "--scope", prod, "-l", "ls"}, "flags of the command itself come after its name"},

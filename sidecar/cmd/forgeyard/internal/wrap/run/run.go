@@ -78,6 +78,9 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	asked.options = append(asked.options, client.Origin(origin))
 	r := &scopeRun{app: a, flags: f, request: asked, args: args, clock: clock.System(), secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}}
 	r.status = Status{Scope: asked.firstName(), Reason: "waiting"}
+	if info, err := os.Lstat(f.statusFile); err == nil && info.IsDir() {
+		return nil, fmt.Errorf("--status-file %q: is a directory; name a file in it", f.statusFile)
+	}
 	if err := r.writeStatusFile(); err != nil {
 		return nil, fmt.Errorf("--status-file %q: must be a file that can be written: %w", f.statusFile, err)
 	}
