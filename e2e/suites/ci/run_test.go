@@ -78,6 +78,13 @@ func TestRun_FailsIfAnyStepFails(t *testing.T) {
 	}
 }
 
+func TestRun_OnlyTheGateStopsAtAFailure(t *testing.T) {
+	t.Parallel()
+	require.NotContains(t, runChecks(t, "CI_LEVEL=gate BROKEN=verify").steps(), "lint")
+	require.Contains(t, runChecks(t, "CI_LEVEL=full BROKEN=verify").steps(), "lint")
+	require.NotContains(t, runChecks(t, "CI_LEVEL=full BROKEN=build").steps(), "lint")
+}
+
 func TestRun_RunsOnlyTheNamedSteps(t *testing.T) {
 	t.Parallel()
 	r := runChecks(t, "", "lint", "demo")
