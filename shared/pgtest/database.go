@@ -3,8 +3,8 @@ package pgtest
 import (
 	"context"
 	"fmt"
+	"math/rand/v2"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -20,9 +20,6 @@ var (
 	})
 	durable = sync.OnceValues(func() (*Server, error) { return New(context.Background(), Options{}) })
 )
-
-// databases counts those that this process has created, and so names them.
-var databases atomic.Int64
 
 // migratedTemplate is the name of the database that Migrated copies.
 const migratedTemplate = "migrated"
@@ -91,7 +88,7 @@ func (s *Server) createTemplate(migrate func(context.Context, string) error) err
 // copyDatabase returns the URL of a copy that is dropped with the test.
 func (s *Server) copyDatabase(t testing.TB, original string) string {
 	t.Helper()
-	name := fmt.Sprintf("test_%d", databases.Add(1))
+	name := fmt.Sprintf("test_%x", rand.Uint64())
 	if err := s.exec("postgres", "CREATE DATABASE "+name+" TEMPLATE "+original); err != nil {
 		t.Fatalf("pgtest: create database: %v", err)
 	}
