@@ -91,7 +91,7 @@ down: bin/demo ## End the stack of `make up` and remove its files
 
 .PHONY: test
 test: ## Run the tests of every package, against real Postgres too (RACE=-race, PKG=./shared/..., CI_FRESH=1)
-	@echo "The first run takes about 8 minutes on two cores. Later ones skip what has not changed."
+	@echo "The first run takes over ten minutes on two cores. Later ones skip what has not changed."
 	@deploy/deps install test
 	@$(if $(CI_FRESH),$(GO) clean -testcache)
 	@CGO_ENABLED=$(if $(RACE),1,0) TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test --cached $(UNIT) $(if $(RACE),,$(SIM))
