@@ -46,9 +46,11 @@ func TestI6_AnUnseenScopeWaitsUntilTheDeadNodeIsRemoved(t *testing.T) {
 	require.Equal(t, lease.ScopeBlocked, n.try("environment:new"))
 	require.Empty(t, n.try("custom:free"))
 
-	x, err := east.People.Explain(t.Context(), admin(), "acme/environment:untouched")
+	x, err := east.People.Explain(t.Context(), admin(), "acme/environment:new")
 	require.NoError(t, err)
 	require.Contains(t, strings.Join(x.Advice, "\n"), "nodes remove dead")
+	_, err = east.People.Explain(t.Context(), admin(), "acme/environment:mistyped")
+	require.ErrorContains(t, err, "never used")
 
 	east.excuse("dead")
 	east.register(east.Replica, "later") // it never reports
@@ -62,8 +64,12 @@ func TestI10_AnUnseenScopeWaitsForNoNodeOfAnotherTenant(t *testing.T) {
 	t.Parallel()
 	east := newCompany(t, "east").sites["east"]
 	east.restoreBesideADeadNode()
-	_, err := east.People.Explain(t.Context(), admin(), "other/environment:new")
-	require.ErrorContains(t, err, "never used")
+	claim := func(name string) error {
+		_, _, err := east.People.Reconcile(t.Context(), admin(), inmemory.PersonClaim{CommandID: east.NewID(), Scope: name, Reason: "test"})
+		return err
+	}
+	require.NoError(t, claim("acme/environment:new"))
+	require.ErrorContains(t, claim("other/environment:new"), "never used")
 }
 
 func TestS7_AHandoverWaitsForTheNodesThatUnseenScopesWaitFor(t *testing.T) {

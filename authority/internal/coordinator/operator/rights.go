@@ -52,21 +52,37 @@ func (c *Coordinator) loadScopeWithRole(ctx context.Context, p access.Person, ro
 	if err != nil {
 		return store.ScopeView{}, err
 	}
-	site, err := c.readSiteState(ctx, view.Record)
+	isKnown, err := c.isKnownScope(ctx, view, role)
 	if err != nil {
 		return store.ScopeView{}, err
 	}
-	isUnused := view.Record.Epoch == 0 && len(view.Leases) == 0 && view.Record.Queued == 0 && view.Record.Ordinal == 0
-	if isUnused && !view.Record.Forgotten && !site.isWorthReporting() {
-		reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: s.String(), Ended: true, Limit: 1})
-		if err != nil {
-			return store.ScopeView{}, err
-		}
-		if len(reservations) == 0 {
-			return store.ScopeView{}, cmp.Or(c.core.CheckOwnedHere(s), notFound)
-		}
+	if !isKnown {
+		return store.ScopeView{}, cmp.Or(c.core.CheckOwnedHere(s), notFound)
 	}
 	return view, nil
+}
+
+// isKnownScope reports whether there is anything to show or to decide about the scope.
+func (c *Coordinator) isKnownScope(ctx context.Context, view store.ScopeView, role access.Role) (bool, error) {
+	rec := view.Record
+	wasGranted := rec.Epoch != 0 || len(view.Leases) > 0
+	if wasGranted || rec.Queued != 0 || rec.Ordinal != 0 {
+		return true, nil
+	}
+	site, err := c.readSiteState(ctx, rec)
+	if err != nil || site.isWorthReporting() {
+		return true, err
+	}
+	if rec.Forgotten {
+		// A data loss closes every unseen name, also a mistyped one. An operator can open any of them,
+		// but a reader finds only those that a job has asked for.
+		stored, err := c.cfg.Store.Scope(ctx, rec.Scope)
+		if err != nil || stored.Record.Forgotten || role != access.Read {
+			return true, err
+		}
+	}
+	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{On: rec.Scope.String(), Ended: true, Limit: 1})
+	return len(reservations) > 0, err
 }
 
 // scopeNotFoundError is the error for a scope that was never used or is hidden. Its words depend on
