@@ -75,7 +75,7 @@ func (n *Node) Renewal(key ownership.Key) (Notice, bool) {
 func (n *Node) Held(key ownership.Key) (Held, bool) {
 	if h := n.holds.byKey[key]; h != nil {
 		r := h.request
-		return Held{Term: n.holds.currentTerm(h), UID: r.UID, Binding: r.Binding, Lineage: r.Lineage, Job: r.Job, Link: r.Origin.Link, Survivors: n.survivors.describe(h)}, true
+		return Held{Term: n.holds.currentTerm(h), UID: r.UID, Binding: r.Binding, Lineage: r.Lineage, Job: r.Job, Link: r.Origin.Link, Survivors: n.survivors.nameRemainingProcesses(h)}, true
 	}
 	return Held{}, false
 }

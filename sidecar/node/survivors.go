@@ -12,9 +12,9 @@ import (
 // slowSearchInterval is the time between two searches for processes that were reported already.
 const slowSearchInterval = time.Second
 
-// survivors keeps an ended hold from its receipt until a search has found none of its processes. Neither
-// a timeout nor the word of a caller replaces that search. Processes that last are reported to the
-// authority, which then gives their scope to nobody (DESIGN 3, Session 7).
+// survivors delays the receipt of an ended hold until a search has found none of its processes. Neither
+// a timeout nor a report of the caller replaces that search. Processes that remain are reported to the
+// authority, which then grants their scope to nobody (DESIGN 3, Session 7).
 type survivors struct {
 	*Node
 	byHold    map[*hold]*holdProcesses // the holds whose processes were not seen to be gone
@@ -37,7 +37,7 @@ type holdProcesses struct {
 	reported bool             // the log has named the processes
 }
 
-// addTree replaces a tree with the same variable.
+// addTree tracks a tree for h. It replaces one with the same variable.
 func (n *survivors) addTree(h *hold, tree ProcessTree) {
 	if !n.cfg.SearchesProcesses {
 		return
@@ -49,7 +49,7 @@ func (n *survivors) addTree(h *hold, tree ProcessTree) {
 	p.trees = append(withoutTree(p.trees, tree.Variable), tree)
 }
 
-// removeTree keeps a hold whose processes are being watched: only a search ends that.
+// removeTree stops tracking a tree. A hold that is being watched stays in byHold, because only a search ends that.
 func (n *survivors) removeTree(h *hold, variable string) {
 	p := n.byHold[h]
 	if p == nil {
@@ -68,7 +68,8 @@ func withoutTree(trees []ProcessTree, variable string) []ProcessTree {
 // trackCommand follows the binding of a hold that its caller still has. The command of a former caller
 // stays tracked while the hold has work.
 func (n *survivors) trackCommand(h *hold) {
-	switch b := h.request.Binding; {
+	b := h.request.Binding
+	switch {
 	case !h.stage.isHeld():
 	case b.Supervised && b.PID != 0:
 		supervisor := Binding{PID: b.PID, StartTime: b.StartTime, Supervised: true, Spared: b.Spared, Work: b.Work}
@@ -136,13 +137,15 @@ func (n *survivors) toStored(h *hold) *StoredProcesses {
 	return nil
 }
 
-// restoreProcesses also looks for a reset hook, which the previous process may have started at any time
-// after the release.
+// restoreProcesses tracks the processes of h again after a restart. That includes a reset hook, which the
+// previous sidecar may have started at any time after the release.
 func (n *survivors) restoreProcesses(h *hold, c HoldRecord, isSameBoot bool) {
 	wasReleased := c.End == string(ownership.ReleasedByCaller)
-	switch stored := c.Processes; {
+	callerMayRun := isSameBoot && c.Binding.PID != 0 && !wasReleased
+	stored := c.Processes
+	switch {
 	case !n.cfg.SearchesProcesses:
-	case stored == nil && isSameBoot && c.Binding.PID != 0 && !wasReleased:
+	case stored == nil && callerMayRun:
 		n.trackCommand(h)
 	case stored != nil && stored.BootID == n.cfg.BootID && len(stored.Trees)+len(stored.Survivors) > 0:
 		n.byHold[h] = &holdProcesses{trees: stored.Trees, found: stored.Survivors}
@@ -191,14 +194,17 @@ func (n *survivors) onLeaseLost(h *hold) {
 	}
 }
 
-// startWatching leaves a command the time that it has between TERM and KILL, unless the lease can end before.
+// startWatching sets the time from which the processes of h are reported. That is after the kill grace, or
+// earlier if the lease can end before.
 func (n *survivors) startWatching(h *hold) {
 	p := n.byHold[h]
 	if p.reportAt != 0 {
 		return
 	}
-	p.reportAt = max(min(n.fromNow(n.cfg.Budget.KillGrace+time.Second), n.latestKillTime(h)), n.fromNow(probeInterval))
-	if len(p.found) > 0 { // before a restart
+	afterKillGrace := n.fromNow(n.cfg.Budget.KillGrace + time.Second)
+	due := min(afterKillGrace, n.latestKillTime(h))
+	p.reportAt = max(due, n.fromNow(probeInterval))
+	if len(p.found) > 0 { // they were found before a restart
 		p.reportAt = n.now.Boot
 	}
 	n.timers.set(h, searchWork, p.reportAt)
@@ -221,11 +227,13 @@ func (n *survivors) confirmNoneLeft(h *hold) bool {
 }
 
 func (n *survivors) startSearch(h *hold) {
-	if p := n.byHold[h]; !p.searching {
-		p.searching, p.isFinal = true, p.workEnded
-		n.timers.cancel(h, searchWork)
-		n.work.Search = append(n.work.Search, Search{Hold: h.term.Key, Trees: p.trees, Known: p.found})
+	p := n.byHold[h]
+	if p.searching {
+		return
 	}
+	p.searching, p.isFinal = true, p.workEnded
+	n.timers.cancel(h, searchWork)
+	n.work.Search = append(n.work.Search, Search{Hold: h.term.Key, Trees: p.trees, Known: p.found})
 }
 
 func (n *survivors) onSearched(h *hold, found []Survivor) {
@@ -234,7 +242,8 @@ func (n *survivors) onSearched(h *hold, found []Survivor) {
 		return
 	}
 	p.searching = false
-	if p.isHidden && h.activity != finished && h.request.Binding.Work != "" {
+	commandMayRun := h.activity != finished && h.request.Binding.Work != ""
+	if p.isHidden && commandMayRun {
 		found = append(slices.Clone(found), Survivor{})
 	}
 	if len(found) == 0 && p.isFinal {
@@ -304,8 +313,8 @@ func (n *survivors) handleReportReply(r *Reply) {
 	}
 }
 
-// describe names the processes that hold up the end of h, or is empty.
-func (n *survivors) describe(h *hold) string {
+// nameRemainingProcesses names the processes that delay the end of h. It returns "" if none was found.
+func (n *survivors) nameRemainingProcesses(h *hold) string {
 	if p := n.byHold[h]; p != nil {
 		return describeSurvivors(p.found)
 	}

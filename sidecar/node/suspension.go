@@ -41,7 +41,7 @@ func (h *hold) isSuspended() bool { return h.suspended }
 
 // processChain returns the process of b and its ancestors, the nearest first.
 func (b *Binding) processChain() []string {
-	return append([]string{b.processID()}, strings.Fields(b.Ancestors)...)
+	return append([]string{b.ProcessID()}, strings.Fields(b.Ancestors)...)
 }
 
 func (n *suspension) isActive() bool { return len(n.suspended) > 0 }

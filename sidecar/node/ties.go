@@ -27,7 +27,8 @@ type tieState struct {
 	lacksGrace  bool     // one of these cannot be suspended
 }
 
-func (b Binding) processID() string { return fmt.Sprintf("%d@%d", b.PID, b.StartTime) }
+// ProcessID names the process of b as Spared and Ancestors do.
+func (b Binding) ProcessID() string { return fmt.Sprintf("%d@%d", b.PID, b.StartTime) }
 
 // noteCallers keeps the ancestry of a new request, which its records store.
 func (n *ties) noteCallers(r *request) {
@@ -35,7 +36,7 @@ func (n *ties) noteCallers(r *request) {
 		return
 	}
 	for _, caller := range r.Callers {
-		r.callerChain = append(r.callerChain, caller.processID())
+		r.callerChain = append(r.callerChain, caller.ProcessID())
 	}
 }
 
@@ -46,7 +47,7 @@ func (n *ties) indexRequest(r *request) {
 	}
 	n.unindexRequest(r)
 	if process := r.process(); process.PID != 0 {
-		r.indexedAs = process.processID()
+		r.indexedAs = process.ProcessID()
 		addToSet(n.byProcess, r.indexedAs, r.holds[0])
 	}
 	if r.Job != "" && (r.isDetached() || r.Binding.Pausable) {
@@ -59,8 +60,8 @@ func (n *ties) unindexRequest(r *request) {
 	removeFromSet(n.byJob, r.Job.Root(), r.holds[0])
 }
 
-// tieRequest ties r to the requests around it, and to those of its job. It follows each change of a
-// binding, and the opening of the gates.
+// tieRequest ties r to the requests around it, and to those of its job. Call it after each change of a
+// binding, and when the gates open.
 func (n *ties) tieRequest(r *request) {
 	if n.cfg.Grace == 0 {
 		return
@@ -122,7 +123,7 @@ func (r *request) addTie(other *request) {
 	r.tied[other.holds[0]] = true
 }
 
-// forgetRequest follows the removal of the last hold of r.
+// forgetRequest unties r after its last hold is removed.
 func (n *ties) forgetRequest(r *request) {
 	n.unindexRequest(r)
 	for first := range r.tied {

@@ -80,7 +80,8 @@ func findSocketHolder(socket egress.SocketOwner, pids []int) (oldest process, fo
 	link := fmt.Sprintf("socket:[%d]", socket.Inode)
 	for _, pid := range pids {
 		candidate, err := observe.Identify(pid)
-		if err != nil || found && candidate.StartTime >= oldest.startTime || !hasDescriptor(pid, link) {
+		couldBeOldest := !found || candidate.StartTime < oldest.startTime
+		if err != nil || !couldBeOldest || !hasDescriptor(pid, link) {
 			continue
 		}
 		if candidate.State() == observe.Alive { // else the pid may have been reused

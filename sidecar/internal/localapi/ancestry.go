@@ -35,7 +35,7 @@ func (p Peer) listAncestry() []node.Binding {
 func formatAncestors(ancestry []node.Binding) string {
 	var ids []string
 	for _, process := range ancestry[min(1, len(ancestry)):] {
-		ids = append(ids, formatProcessID(process))
+		ids = append(ids, process.ProcessID())
 	}
 	return strings.Join(ids, " ")
 }

@@ -31,13 +31,11 @@ const (
 func withSupervision(b node.Binding) node.Binding {
 	var spared []string
 	for _, child := range Children(b.PID) {
-		spared = append(spared, formatProcessID(child))
+		spared = append(spared, child.ProcessID())
 	}
 	b.Supervised, b.Spared = true, strings.Join(spared, " ")
 	return b
 }
-
-func formatProcessID(b node.Binding) string { return fmt.Sprintf("%d@%d", b.PID, b.StartTime) }
 
 // listCommand returns the descendants of a supervising caller that are not gone, parents first, except for
 // its spared children and theirs. The caller is a subreaper, so processes that have left their group,
@@ -46,22 +44,8 @@ func formatProcessID(b node.Binding) string { return fmt.Sprintf("%d@%d", b.PID,
 func listCommand(caller node.Binding) ([]observe.Process, error) {
 	spared := strings.Fields(caller.Spared)
 	children, err := toProcess(caller).Children()
-	children = slices.DeleteFunc(children, func(p observe.Process) bool { return slices.Contains(spared, formatProcessID(toBinding(p))) })
-	return withDescendants(children), err
-}
-
-// withDescendants returns some processes and their descendants, each once.
-func withDescendants(roots []observe.Process) []observe.Process {
-	var all []observe.Process
-	seen := map[observe.Process]bool{}
-	for next := slices.Clone(roots); len(next) > 0; next = next[1:] {
-		if p := next[0]; !seen[p] {
-			seen[p] = true
-			children, _ := p.Children() // after an error, the parent stands for them
-			all, next = append(all, p), append(next, children...)
-		}
-	}
-	return all
+	isSpared := func(p observe.Process) bool { return slices.Contains(spared, toBinding(p).ProcessID()) }
+	return observe.WithDescendants(slices.DeleteFunc(children, isSpared)), err
 }
 
 // KillCommand kills the command of a supervising caller. The caller lives on, and can report the loss.
@@ -80,7 +64,8 @@ func killInRounds(caller node.Binding, afterRound func()) (killed int, err error
 	for round, empty := 0, 0; round < killRounds; round++ {
 		err = killOnce(caller, signalled)
 		afterRound()
-		if empty++; err != nil {
+		empty++
+		if err != nil {
 			empty = 0
 		}
 		if empty == 2 { // one round can miss a process while it changes its parent

@@ -31,12 +31,12 @@ func SearchProcesses(s node.Search) []node.Survivor {
 			orphans = append(orphans, p)
 		}
 	}
-	orphans = withDescendants(orphans)
+	orphans = observe.WithDescendants(orphans)
 	killOrphans(orphans)
 	return append(unknown, toSurvivors(append(supervised, orphans...))...)
 }
 
-// searchTree looks below the supervisor, and by the variable if that is gone.
+// searchTree lists the descendants of the supervisor. Without a supervisor it finds the processes by their variable.
 func searchTree(tree node.ProcessTree) (found []observe.Process, hasSupervisor bool, err error) {
 	if tree.Supervisor.PID != 0 {
 		found, err = listCommand(tree.Supervisor)

@@ -53,10 +53,11 @@ func (p Process) Children() ([]Process, error) {
 	pids, err := ChildPIDs(p.PID)
 	var children []Process
 	for _, pid := range pids {
-		switch stat, unreadable := ReadStat(pid); {
-		case unreadable != nil && probePID(pid) != Gone:
+		stat, readErr := ReadStat(pid)
+		switch {
+		case readErr != nil && probePID(pid) != Gone:
 			children = append(children, Process{PID: pid})
-		case unreadable == nil && stat.Parent == p.PID && !stat.hasExited(): // else the pid may name a stranger by now
+		case readErr == nil && stat.Parent == p.PID && !stat.hasExited(): // else the pid may name another process by now
 			children = append(children, stat.Process())
 		}
 	}
@@ -75,23 +76,41 @@ func (p Process) Children() ([]Process, error) {
 // keeps its parent meanwhile.
 func ScanDescendants(root int, except []int) []int {
 	byParent, _ := scanChildren() // the lists below still work
-	var out []int
-	seen := map[int]bool{root: true} // a pid that is reused during the scan can make a loop
-	for next := []int{root}; len(next) > 0; next = next[1:] {
-		children := byParent[next[0]]
+	tree := walkTrees([]int{root}, func(parent int) []int {
+		children := byParent[parent]
 		if hasChildLists() {
-			listed, _ := ChildPIDs(next[0]) // it may have ended, or be hidden itself
+			listed, _ := ChildPIDs(parent) // it may have ended, or be hidden itself
 			children = append(children, listed...)
 		}
 		slices.Sort(children)
-		for _, child := range children {
-			if !seen[child] && !slices.Contains(except, child) {
-				seen[child] = true
-				out, next = append(out, child), append(next, child)
-			}
+		return slices.DeleteFunc(children, func(child int) bool { return slices.Contains(except, child) })
+	})
+	return tree[1:]
+}
+
+// WithDescendants returns roots and their descendants that are not gone, parents first. Unlike
+// ScanDescendants it follows Children, so it can miss a process while a sibling is reaped.
+func WithDescendants(roots []Process) []Process {
+	return walkTrees(roots, func(parent Process) []Process {
+		children, _ := parent.Children() // after an error, the parent stands for them
+		return children
+	})
+}
+
+// walkTrees returns roots and everything below them, each once, parents first.
+func walkTrees[P comparable](roots []P, listChildren func(P) []P) []P {
+	var all []P
+	seen := map[P]bool{} // a pid that is reused during the walk can make a loop
+	for queue := slices.Clone(roots); len(queue) > 0; queue = queue[1:] {
+		p := queue[0]
+		if seen[p] {
+			continue
 		}
+		seen[p] = true
+		all = append(all, p)
+		queue = append(queue, listChildren(p)...)
 	}
-	return out
+	return all
 }
 
 // Ancestry returns p, its parent, and so on, as far as this process sees them.
@@ -118,7 +137,8 @@ func FindByVariable(entry string, notBefore uint64) ([]Process, error) {
 		if err != nil || pid == os.Getpid() || stat.StartTime < notBefore {
 			continue
 		}
-		if p := stat.Process(); slices.Contains(Environment(pid), entry) && p.State() == Alive {
+		p := stat.Process()
+		if slices.Contains(Environment(pid), entry) && p.State() == Alive {
 			found = append(found, p)
 		}
 	}

@@ -32,7 +32,7 @@ func Identify(pid int) (Process, error) {
 	return Process{PID: pid, StartTime: stat.StartTime}, err
 }
 
-// State does not block.
+// State returns what is known of p now. It does not wait for the process.
 func (p Process) State() State {
 	if p.PID <= 0 { // SO_PEERCRED gives 0 for a process outside this PID namespace
 		return Unknown
@@ -82,8 +82,9 @@ var ErrUnknown = errors.New("/proc does not show the process")
 
 // Kill sends SIGKILL, and does not wait. Errors: os.ErrProcessDone, ErrUnknown, unix.EPERM.
 func (p Process) Kill() error {
-	pidfd, noPidfd := unix.PidfdOpen(p.PID, 0) // first, so that the check below is about its process
-	if noPidfd == nil {
+	pidfd, err := unix.PidfdOpen(p.PID, 0) // first, so that the check below is about its process
+	hasPidfd := err == nil
+	if hasPidfd {
 		defer unix.Close(pidfd)
 	}
 	switch p.State() {
@@ -93,11 +94,10 @@ func (p Process) Kill() error {
 		return ErrUnknown
 	case Alive:
 	}
-	err := noPidfd
-	if err == nil {
+	if hasPidfd {
 		err = unix.PidfdSendSignal(pidfd, unix.SIGKILL, nil, 0)
 	}
-	if noPidfd != nil || err != nil && p.State() == Alive { // seccomp can deny either call
+	if !hasPidfd || err != nil && p.State() == Alive { // seccomp can deny either call
 		err = unix.Kill(p.PID, unix.SIGKILL)
 	}
 	if errors.Is(err, unix.ESRCH) {
@@ -106,7 +106,7 @@ func (p Process) Kill() error {
 	return err
 }
 
-// CanSignal reports whether this process has the right to signal the one with a pid, or none has that pid.
+// CanSignal reports whether this process may signal the one with a pid. It is true for a free pid.
 func CanSignal(pid int) bool { return !errors.Is(unix.Kill(pid, 0), unix.EPERM) }
 
 // soPeerPidfd is SO_PEERPIDFD (Linux 6.5), which gives a pidfd of exactly the process that has connected.

@@ -21,7 +21,7 @@ type Stat struct {
 	threads uint64
 }
 
-// The places of fields in proc_pid_stat(5), counted from the state.
+// The positions of fields in proc_pid_stat(5), counted from the state.
 const (
 	parentField    = 1
 	groupField     = 2
@@ -33,7 +33,7 @@ const (
 
 func procDir(pid int) string { return "/proc/" + strconv.Itoa(pid) }
 
-// ReadStat reads the process that has a pid now. An error does not say that there is none.
+// ReadStat reads the process that has a pid now. An error does not prove that the pid is free.
 func ReadStat(pid int) (Stat, error) { return readStatIn(procDir(pid), pid) }
 
 func readStatIn(dir string, id int) (Stat, error) {
@@ -69,19 +69,22 @@ func (s Stat) IsDead() bool { return s.state == "Z" || s.state == "X" }
 // exitingFlag is PF_EXITING of the kernel.
 const exitingFlag = 0x4
 
-// IsExiting is also true for a dead thread.
+// IsExiting reports whether a thread is exiting or dead.
 func (s Stat) IsExiting() bool { return s.IsDead() || s.flags&exitingFlag != 0 }
 
-// IsPaused is true for a parent in vfork, as in the cgroup freezer. It handles SIGSTOP only after its
-// child has called exec, which a stopped child never does.
+// IsPaused reports whether a thread is stopped, dead, or waiting in vfork. The cgroup freezer counts the last
+// case too: such a parent handles SIGSTOP only after its child has called exec, which a stopped child never does.
 func (s Stat) IsPaused() bool {
 	isStopped := s.state == "T" || s.state == "t"
-	return isStopped || s.IsDead() || s.state == "D" && s.isWaitingInVfork()
+	return isStopped || s.IsDead() || s.isWaitingInVfork()
 }
 
 // isWaitingInVfork returns false if the kernel does not say where the thread sleeps. The name of
 // the function depends on the kernel's version, and on what its compiler has inlined.
 func (s Stat) isWaitingInVfork() bool {
+	if s.state != "D" {
+		return false
+	}
 	wchan, _ := os.ReadFile(s.dir + "/wchan") // not readable for a process of another user
 	function, _, _ := strings.Cut(string(wchan), ".")
 	return slices.Contains([]string{"wait_for_vfork_done", "kernel_clone", "_do_fork"}, function)
@@ -95,7 +98,10 @@ func AllThreads(pid int, matches func(Stat) bool) bool {
 	}
 	for _, id := range threads {
 		stat, err := readStatIn(procDir(pid)+"/task/"+strconv.Itoa(id), id)
-		if err != nil && probePID(id) != Gone || err == nil && !matches(stat) {
+		if err != nil && probePID(id) == Gone {
+			continue
+		}
+		if err != nil || !matches(stat) {
 			return false
 		}
 	}
@@ -124,7 +130,7 @@ func NamespacePIDs(pid int) []int {
 	return parseIDs(strings.Fields(line))
 }
 
-// parseIDs leaves out the words that are no numbers.
+// parseIDs leaves out the words that are not numbers.
 func parseIDs(words []string) (ids []int) {
 	for _, word := range words {
 		if id, err := strconv.Atoi(word); err == nil {
