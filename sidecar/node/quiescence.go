@@ -13,8 +13,8 @@ import (
 const pauseGrace = time.Second
 
 // quiescence waits for the end of what no gate can stop: the work of a caller (Binding.Work), and a
-// reset hook. A paused process does not end its command, so the node has it killed. Where it knows the
-// processes, survivors has the last word.
+// reset hook. A paused process does not end its command, so the node has it killed. If the node knows the
+// processes, the release also waits for the search of survivors.
 type quiescence struct {
 	*Node
 	active map[*hold]lease.SetVersion // have ended and may still act; with the set that was applied before
@@ -94,11 +94,13 @@ func (n *quiescence) awaitWorkEnd(h *hold) {
 // its scope to others.
 func (n *quiescence) requestKill(h *hold) {
 	held, _ := n.Held(h.term.Key)
-	if !n.cfg.SearchesProcesses || held.Binding.Supervised && held.Binding.PID == 0 { // the second kill only reports its failure
+	isHidden := held.Binding.Supervised && held.Binding.PID == 0 // its kill can only report a failure
+	if !n.cfg.SearchesProcesses || isHidden {
 		n.work.Kill = append(n.work.Kill, held)
 	}
 	for _, tree := range n.survivors.listTrees(h) {
-		if held.Binding = tree.Supervisor; held.Binding.PID != 0 {
+		if tree.Supervisor.PID != 0 {
+			held.Binding = tree.Supervisor
 			n.work.Kill = append(n.work.Kill, held)
 		}
 	}

@@ -142,7 +142,8 @@ func (c *Runner) runHook(ctx context.Context, h Hook, t ownership.Term, out *tai
 		if err == nil {
 			err = cmd.Start()
 		}
-		if started <- err; err == nil {
+		started <- err
+		if err == nil {
 			ended <- cmd.Wait()
 		}
 	}()

@@ -14,7 +14,7 @@ import (
 // pages that describe them.
 type idSource struct {
 	system    string
-	marker    string // is set in each job
+	detectBy  string // a variable that this system sets in each job
 	variables []string
 }
 
@@ -36,7 +36,8 @@ func ID(p cli.Process) string {
 		for _, name := range source.variables {
 			values = append(values, p.Env(name, ""))
 		}
-		if p.Env(source.marker, "") != "" && strings.Join(values, "") != "" {
+		isThisSystem := p.Env(source.detectBy, "") != ""
+		if isThisSystem && strings.Join(values, "") != "" {
 			sum := sha256.Sum256([]byte(strings.Join(values, "\x00")))
 			return fmt.Sprintf("%s-%x", source.system, sum[:6])
 		}

@@ -124,7 +124,8 @@ func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 	if err != nil {
 		return nil, err
 	}
-	if isFirst := a.Env(wrap.AcquiredVariable, "") == ""; isFirst || r.job == "" {
+	isFirstAcquire := a.Env(wrap.AcquiredVariable, "") == ""
+	if isFirstAcquire || r.job == "" {
 		r.job = wrap.NewJob(a.Process)
 		r.request.options = append(r.request.options, client.Job(r.job))
 	}

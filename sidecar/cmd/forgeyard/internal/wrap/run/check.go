@@ -53,8 +53,9 @@ func (q checkRequest) acquireFirstBlocked(ctx context.Context) checkGrant {
 		g := checkGrant{run: q.newCheckRun(s)}
 		options := slices.Clip(g.run.request.options)
 		g.hold, g.err = q.sidecar.Acquire(ctx, s, append(options, client.CheckFor(q.asked.scopes[0], q.asked.options...))...)
-		if g.legacy = isUpgradeNeeded(g.err); g.legacy {
-			g.hold, g.err = acquireToCheckAsBefore(ctx, q.sidecar, s, options)
+		g.legacy = isUpgradeNeeded(g.err)
+		if g.legacy {
+			g.hold, g.err = acquireLegacyCheck(ctx, q.sidecar, s, options)
 		}
 		switch {
 		case g.hold != nil:
@@ -108,7 +109,8 @@ func (r *scopeRun) reconcileScope(ctx context.Context, at *sidecarConn, g checkG
 	if !r.killed { // else the end of this process tells the sidecar that the outcome is unknown
 		r.releaseHold(ctx, g.hold, signals)
 	}
-	if _, explained := errors.AsType[*checkError](err); err == nil || explained || errors.Is(err, errInterrupted) {
+	_, explained := errors.AsType[*checkError](err)
+	if err == nil || explained || errors.Is(err, errInterrupted) {
 		return err
 	}
 	return &checkError{scope: g.hold.Scope(), why: err.Error()}

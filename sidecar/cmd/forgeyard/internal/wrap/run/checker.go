@@ -16,7 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// checkRetryDelay follows a check that could not start, for a reason that may pass.
+// checkRetryDelay is the wait before the retry of a check that could not start for a temporary reason.
 const checkRetryDelay = 5 * time.Second
 
 // checker asks for the lease of --check when the job meets a block, and runs the check under it. The
@@ -30,7 +30,7 @@ type checker struct {
 	parked     string // why the request of the job is parked
 	askAgain   bool   // the job has met another block since the pending request was sent
 	passedLate bool   // a check has passed after the end of the wait
-	waitsFor   string // as it was printed last
+	waitsFor   string // the obstacle of the check that was printed last
 
 	// Of the pending request; nil if there is none.
 	cancel context.CancelFunc
@@ -52,9 +52,11 @@ func (r *scopeRun) acquireOrCheck(ctx context.Context, at *sidecarConn, signals 
 		case refused == nil || r.checker.job == nil:
 			return hold, err
 		case refused.Reason == string(ownership.Blocked):
-			if checkErr := r.checker.checkAll(ctx, signals); errors.Is(checkErr, errInterrupted) {
+			checkErr := r.checker.checkAll(ctx, signals)
+			if errors.Is(checkErr, errInterrupted) {
 				return nil, checkErr
-			} else if checkErr != nil {
+			}
+			if checkErr != nil {
 				return nil, err
 			}
 		case refused.Reason != string(ownership.WaitTimeout) || !r.checker.passedLate:
@@ -69,11 +71,11 @@ func (r *scopeRun) acquireOrCheck(ctx context.Context, at *sidecarConn, signals 
 
 func (c *checker) isWaitOver() bool { return c.job.clock.Boot().Sub(c.began) >= c.request.wait }
 
-// checkAll checks one blocked scope after the other. It returns nil if none is left, and has printed any
-// other error than errInterrupted.
+// checkAll checks one blocked scope after the other. It returns nil if none is left. It prints the
+// error that it returns, except for errInterrupted.
 func (c *checker) checkAll(ctx context.Context, signals <-chan os.Signal) error {
-	defer c.stop(ctx)
-	c.start(ctx, 0)
+	defer c.cancelRequest(ctx)
+	c.sendRequest(ctx, 0)
 	for c.result != nil {
 		select {
 		case <-signals:
@@ -98,7 +100,7 @@ func (c *checker) handleJobEvent(ctx context.Context, e client.Event) {
 	case c.result != nil:
 		c.askAgain = true
 	default:
-		c.start(ctx, 0)
+		c.sendRequest(ctx, 0)
 	}
 }
 
@@ -108,11 +110,12 @@ func (c *checker) isWorthChecking(parkedFor lease.Reason) bool {
 	return parkedFor == lease.ScopeBlocked || parkedFor == lease.HistoryCut && c.job.flags.patient
 }
 
-// start sends a request in the background, after a delay.
-func (c *checker) start(ctx context.Context, delay time.Duration) {
+// sendRequest asks for the lease of a check in the background, after a delay.
+func (c *checker) sendRequest(ctx context.Context, delay time.Duration) {
 	ctx, c.cancel = context.WithCancel(ctx)
 	c.events, c.result, c.askAgain = make(chan client.Event, 1), make(chan checkGrant, 1), false
-	request := checkRequest{job: c.job, asked: c.request.withRemainingWait(c.began, c.job.clock.Boot().Add(delay)), sidecar: c.at.Client, events: c.events}
+	sendAt := c.job.clock.Boot().Add(delay)
+	request := checkRequest{job: c.job, asked: c.request.withRemainingWait(c.began, sendAt), sidecar: c.at.Client, events: c.events}
 	go func(result chan<- checkGrant) {
 		if delay > 0 {
 			_ = clock.Wait(ctx, request.job.clock, delay) // the request fails too if ctx has ended
@@ -121,13 +124,14 @@ func (c *checker) start(ctx context.Context, delay time.Duration) {
 	}(c.result)
 }
 
-// stop ends the pending request, and releases what it was granted.
-func (c *checker) stop(ctx context.Context) {
+// cancelRequest ends the pending request, and releases what it was granted.
+func (c *checker) cancelRequest(ctx context.Context) {
 	if c.result == nil {
 		return
 	}
 	c.cancel()
-	if g := <-c.result; g.hold != nil {
+	g := <-c.result
+	if g.hold != nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.MinOutcomeTimeout)
 		defer cancel()
 		_, _ = g.hold.Release(ctx) // it ends with its stream at the latest
@@ -136,7 +140,7 @@ func (c *checker) stop(ctx context.Context) {
 }
 
 // handleResult runs the check if the pending request was granted, and sends the next request if one is due. It
-// has printed any other error than errInterrupted.
+// prints the error that it returns, except for errInterrupted.
 func (c *checker) handleResult(ctx context.Context, g checkGrant, signals <-chan os.Signal) error {
 	events := c.events
 	c.cancel()
@@ -153,11 +157,13 @@ func (c *checker) handleResult(ctx context.Context, g checkGrant, signals <-chan
 	if err != nil {
 		c.job.app.Say("%v", err)
 	}
+	hasPassed := g.hold != nil && err == nil
+	hasMissedBlock := g.hold == nil && c.askAgain
 	switch {
-	case err == nil && g.hold != nil, c.askAgain && g.hold == nil:
-		c.start(ctx, 0)
+	case hasPassed || hasMissedBlock:
+		c.sendRequest(ctx, 0)
 	case failed != nil && failed.temporary && c.job.flags.patient:
-		c.start(ctx, checkRetryDelay)
+		c.sendRequest(ctx, checkRetryDelay)
 	}
 	return err
 }

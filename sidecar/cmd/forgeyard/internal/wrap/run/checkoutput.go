@@ -75,9 +75,11 @@ func (o *checkOutput) parseLine() {
 	}
 }
 
-// parseKeyword finds the effect that a line ends with after an outcome, and the position of that word.
+// parseKeyword reads a line that ends with "OUTCOME ID". It returns the report of that effect, or nil, and the
+// position of OUTCOME.
 func (o *checkOutput) parseKeyword(line string, outcome effect.State) (report *effectReport, at int) {
-	if at = strings.LastIndex(line, string(outcome)); at < 0 {
+	at = strings.LastIndex(line, string(outcome))
+	if at < 0 {
 		return nil, at
 	}
 	return o.reports[strings.TrimSpace(line[at+len(outcome):])], at

@@ -15,9 +15,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
 
-// acquireToCheckAsBefore asks a sidecar or an authority of 0.3 or earlier, which knows nothing of the job. It
+// acquireLegacyCheck asks a sidecar or an authority of 0.3 or earlier, which knows nothing of the job. It
 // returns nil for an open scope.
-func acquireToCheckAsBefore(ctx context.Context, c *client.Client, s scope.Scope, options []client.Option) (*client.Hold, error) {
+func acquireLegacyCheck(ctx context.Context, c *client.Client, s scope.Scope, options []client.Option) (*client.Hold, error) {
 	if evidence, err := fetchEvidenceToCheck(ctx, c, s); evidence == nil {
 		return nil, err
 	}

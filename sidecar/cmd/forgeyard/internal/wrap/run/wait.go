@@ -35,7 +35,7 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 	}()
 	p := r.newProgress()
 	defer func() { p.finishOutput(err == nil) }()
-	defer r.checker.stop(ctx)
+	defer r.checker.cancelRequest(ctx)
 	interrupted := false
 	for {
 		select {
@@ -54,7 +54,8 @@ func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, sig
 			r.checker.printObstacle(e)
 		case g := <-r.checker.result:
 			p.finishOutput(false)
-			if errors.Is(r.checker.handleResult(ctx, g, signals), errInterrupted) {
+			checkErr := r.checker.handleResult(ctx, g, signals)
+			if errors.Is(checkErr, errInterrupted) {
 				interrupted = true
 				cancelWait()
 			}
