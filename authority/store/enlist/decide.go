@@ -73,11 +73,8 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	st, d := f.Standing, Decision{CutAt: f.CutAt, UnsureAt: f.UnsureAt}
 	st.Now = st.Now.UTC()
 	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
-	intact := announced || inc.Recovered == store.Recovered{Identity: st.Identity, Generation: st.Generation}
-	ahead := (inc.Witness != 0 && inc.Witness >= st.Generation) || max(inc.Used, c.former) > st.Generation
-	cut := f.Stored != st.Identity || ahead || inc.Recover != "" || c.older != ""
-	hasHistory := f.wasUsed() || c.older != "" || inc.Recover != ""
-	st.Cut = hasHistory && cut && (!intact || ahead || inc.Recover != "")
+	cut, isDataLoss := f.detectDataLoss(inc, c, announced)
+	st.Cut = isDataLoss
 	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
 	switch {
 	case st.Cut:
@@ -102,6 +99,20 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	d.Standing = st
 	d.Standing.ReclaimsIn = f.nextReclaimsIn(inc, st)
 	return d, nil
+}
+
+// detectDataLoss reports whether anything suggests a data loss, and whether it counts as one. A new database,
+// an announced switchover and a recovered failover suggest one too.
+func (f Found) detectDataLoss(inc store.Incarnation, c markerComparison, announced bool) (isSuspected, isDataLoss bool) {
+	isRequested, isOlderCopy := inc.Recover != "", c.older != ""
+	ahead := (inc.Witness != 0 && inc.Witness >= f.Generation) || max(inc.Used, c.former) > f.Generation
+	isCertain := ahead || isRequested
+	isSuspected = isCertain || isOlderCopy || f.Stored != f.Identity
+
+	intact := announced || inc.Recovered == store.Recovered{Identity: f.Identity, Generation: f.Generation}
+	isExplained := intact && !isCertain
+	hasHistory := f.wasUsed() || isOlderCopy || isRequested
+	return isSuspected, isSuspected && hasHistory && !isExplained
 }
 
 // nextReclaimsIn allows no reclaims during the pause after an earlier data loss that has allowed none. A node

@@ -8,20 +8,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// PutNodeDecision writes a decision again that a data loss has lost, with its original times and an audit line.
-// It fails with store.ErrConflict unless the row has the decision of before, or is still missing if before has no name.
+// PutNodeDecision restores a decision after a data loss, with its original times and an audit line. It fails
+// with store.ErrConflict if the row has changed since before was read. A before without a name means no row.
 func (s *Store) PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error {
 	return s.runWrite(ctx, "PutNodeDecision", func(c *call) error {
 		n, exists := c.findNode(after.Name, after.Tenants)
-		isNameTaken := c.nodes.rows[after.Name] != nil
+		needsTenantKey := !exists && c.nodes.rows[after.Name] != nil // another row has the name as its key
 		hasChanged := n.State != before.State || !n.ChangedAt.Equal(before.ChangedAt)
-		if hasChanged || !exists && isNameTaken && len(after.Tenants) == 0 {
+		if hasChanged || needsTenantKey && len(after.Tenants) == 0 {
 			return fmt.Errorf("%w: node %s has changed", store.ErrConflict, after.Name)
 		}
 		if !exists {
 			n.key, n.Name, n.Tenants = after.Name, after.Name, store.Ordered(after.Tenants)
 		}
-		if !exists && isNameTaken {
+		if needsTenantKey {
 			n.key = store.NodeKey(after.Name, after.Tenants)
 		}
 		n.State, n.Reason, n.ChangedBy = after.State, after.Reason, after.ChangedBy

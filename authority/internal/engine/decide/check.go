@@ -17,7 +17,7 @@ type Check struct {
 	Reports map[scope.Scope]Reports
 }
 
-// Reports is what the nodes had reported about a blocked scope before the transaction, which cannot read that.
+// Reports is what the nodes have reported about a blocked scope. It is read before the transaction, which cannot read it.
 type Reports struct {
 	MayCheck    bool
 	ForgottenAt time.Time // of the record that was read with them
@@ -25,7 +25,7 @@ type Reports struct {
 }
 
 // SubmitCheck grants the lease to reconcile a scope if blocks that a check may lift are the only obstacle of
-// the job. The request never queues, and its refusal is not recorded: that of the job is.
+// the job. The request never queues. Only the refusal of the job is recorded, not that of its check.
 func SubmitCheck(r Submission, check Check) Action {
 	r.Wait = 0
 	a := Submit(r)
@@ -83,7 +83,8 @@ func (c Check) findObstacle(f lease.Facts, checked jobScope, all []jobScope) *le
 		refusal, _ := f.Admit(checked.policy, checked.records, lease.AcquireRequest{Session: c.Job.Session, Purpose: lease.Reconcile})
 		return &refusal
 	}
-	if !allowsCheck(checked.policy) && checked.policy.OnUncleanEnd != lease.CleanAfter {
+	isResetInstead := checked.policy.OnUncleanEnd == lease.CleanAfter // checkMayLiftBlock says so
+	if !allowsCheck(checked.policy) && !isResetInstead {
 		return newCheckRefusal(lease.NotAllowed, policyForbidsCheck)
 	}
 	for _, j := range all {
@@ -102,7 +103,8 @@ func (c Check) findObstacle(f lease.Facts, checked jobScope, all []jobScope) *le
 func (c Check) isHeldAroundJob(j jobScope) bool {
 	return slices.ContainsFunc(j.records.Leases, func(l lease.Lease) bool {
 		isNested := l.Session == c.Job.Session && l.Lineage != c.Job.Lineage
-		return !l.IsKeep() && lease.PartOf(c.Job.Lineage, l.Lineage) && (isNested || c.Job.Heir)
+		isOfOperation := !l.IsKeep() && lease.PartOf(c.Job.Lineage, l.Lineage)
+		return isOfOperation && (isNested || c.Job.Heir)
 	})
 }
 
@@ -160,7 +162,8 @@ func newCheckRefusal(why lease.Reason, detail string) *lease.Answer {
 	return &lease.Answer{Code: lease.Rejected, Reason: why, Detail: detail}
 }
 
-// auditOverride returns the line for a check that runs during a freeze. If it fails, no grant to its job follows.
+// auditOverride returns the audit line for a check that overrides a freeze. The grant to the job cannot record
+// that, because none follows a failed check.
 func (c Check) auditOverride(f lease.Facts, j jobScope, l lease.Lease) []lease.Audit {
 	plain := c.Job.Request(j.ask)
 	plain.Override = ""
