@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// search is a part of the seeds of e2e/sim. It ends at the first violation.
-type search struct {
+// seedRange is a part of the seeds of e2e/sim. Its run ends at the first violation.
+type seedRange struct {
 	test  string
 	from  int
 	count int // zero: as many as `go test` plays
@@ -21,17 +21,17 @@ type search struct {
 const searchBound = 1000
 
 // defaultSeeds are the seeds with one site that every run of the tests plays.
-func defaultSeeds() search { return search{"TestSeeds", 1, 0} }
+func defaultSeeds() seedRange { return seedRange{"TestSeeds", 1, 0} }
 
 // seedsFrom begins with the seed that found the guard last. That only saves time: when a change of the
 // product or of package draw has moved it, a later seed finds the guard, and the test prints that one.
-func seedsFrom(seed int) search { return search{"TestSeeds", seed, searchBound} }
+func seedsFrom(seed int) seedRange { return seedRange{"TestSeeds", seed, searchBound} }
 
 // siteSeedsFrom is seedsFrom for the histories of two sites.
-func siteSeedsFrom(seed int) search { return search{"TestSiteSeeds", seed, searchBound} }
+func siteSeedsFrom(seed int) seedRange { return seedRange{"TestSiteSeeds", seed, searchBound} }
 
 // tests plays on one core, so that no seed after the first violation begins.
-func (s search) tests() string {
+func (s seedRange) tests() string {
 	tests := fmt.Sprintf("%s -run=^%s$ -test.cpu=1 -shrink=false -from=%d", simulator, s.test, s.from)
 	if s.count > 0 {
 		tests += fmt.Sprintf(" -seeds=%d -site-seeds=%[1]d", s.count)
@@ -41,7 +41,7 @@ func (s search) tests() string {
 
 type drawnGuard struct {
 	guard string
-	seeds search
+	seeds seedRange
 }
 
 // drawnGuards names the guards whose absence a drawn history must show.
@@ -119,7 +119,7 @@ func TestDrawnHistories_FindTheMainGuards(t *testing.T) {
 			seed, err := strconv.Atoi(found[1])
 			require.NoError(t, err)
 
-			out, err := p.run(t, mutant{tests: search{d.seeds.test, seed, 1}.tests()})
+			out, err := p.run(t, mutant{tests: seedRange{d.seeds.test, seed, 1}.tests()})
 			require.NoError(t, err, "with the guard, seed %d must pass:\n%s", seed, out)
 		})
 	}

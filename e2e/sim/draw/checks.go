@@ -16,8 +16,8 @@ func (a *author) useChecks() {
 			v.Check = !a.OneIn(4)
 			a.lines[i].Do = v
 		case story.Run:
-			isPlain := v.Key == "" && v.Inside == "" && v.After == "" && v.Pipeline == "" && len(v.Any) == 0 && !v.Bound && v.Acquire == 0
-			v.Check, v.Finds = isPlain && a.OneIn(3), a.OneIn(2)
+			v.Check = isPlainRun(v) && a.OneIn(3)
+			v.Finds = a.OneIn(2)
 			a.lines[i].Do = v
 		}
 	}
@@ -41,7 +41,15 @@ func (a *author) useChecks() {
 	}
 }
 
-// killHolder blocks the scope of a job, and sometimes closes it too.
+// isPlainRun reports whether v is a `forgeyard run` that names its scopes, and belongs to no other job.
+func isPlainRun(v story.Run) bool {
+	standsAlone := v.Inside == "" && v.After == "" && v.Pipeline == ""
+	namesScopes := v.Key == "" && len(v.Any) == 0
+	holdsByStream := !v.Bound && v.Acquire == 0
+	return standsAlone && namesScopes && holdsByStream
+}
+
+// killHolder blocks the scope of a job, and sometimes freezes or drains it too.
 func (a *author) killHolder(j job) {
 	var end story.Verb = story.ForceRelease{Scope: j.Scopes[0]} // it finds the job at either site
 	if len(a.authorities) == 1 && a.OneIn(2) {
@@ -54,7 +62,7 @@ func (a *author) killHolder(j job) {
 	}
 }
 
-// loseHolderInRestore draws a restore that takes the grant of a job, while its node is cut off.
+// loseHolderInRestore draws a restore that loses the grant of a job, while its node is cut off.
 func (a *author) loseHolderInRestore(j job, of story.Authority) {
 	a.add(max(j.at-time.Second, 0), story.Dump{Authority: of.Name})
 	a.add(j.at+time.Second, story.Partition{Node: j.On, For: time.Minute + a.span()})

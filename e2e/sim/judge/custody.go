@@ -3,7 +3,7 @@ package judge
 import "time"
 
 // Custodian is a replica with its disk. It outlives its processes, unless the disk is lost. A replica of an
-// older release is none.
+// older release has no Custodian.
 type Custodian struct{ _ byte } // so that two have different addresses
 
 // custody says who keeps a fact outside the database. A data loss suspends the fact, and it holds again at its
@@ -18,13 +18,14 @@ type custody struct {
 
 // holdsFor reports whether the fact binds a transaction that began at a time.
 func (c *custody) holdsFor(began time.Duration) bool {
-	return c.acknowledged && !c.isLost && c.storedAt < began && c.restoredAt < began
+	isInForce := c.acknowledged && !c.isLost
+	return isInForce && max(c.storedAt, c.restoredAt) < began
 }
 
 // Receipt has the facts of a transaction whose replica has yet to get the response.
 type Receipt []*custody
 
-// Acknowledge notes that the replica has got it.
+// Acknowledge notes that the replica has received the response, and keeps the facts from now on.
 func (r Receipt) Acknowledge(by *Custodian) {
 	for _, c := range r {
 		c.by, c.acknowledged = by, true
@@ -37,7 +38,7 @@ func (j *Judge) newCustody() *custody {
 	return c
 }
 
-// newDecision returns the custody of what a replica acknowledges now, and was asked for at a time.
+// newDecision returns the custody of a decision that was requested at sentAt, and that a replica acknowledges now.
 func (j *Judge) newDecision(by *Custodian, sentAt time.Duration) *custody {
 	c := j.newCustody()
 	c.by, c.acknowledged = by, true
@@ -45,7 +46,7 @@ func (j *Judge) newDecision(by *Custodian, sentAt time.Duration) *custody {
 	return c
 }
 
-// suspendFacts follows a data loss of this site.
+// suspendFacts marks the facts as lost that this site has stored since the copy of its database.
 func (j *Judge) suspendFacts(copiedAt time.Duration) {
 	for _, c := range j.custodies {
 		c.isLost = c.isLost || c.storedAt >= copiedAt

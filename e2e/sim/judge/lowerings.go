@@ -18,7 +18,7 @@ type lowering struct {
 	holds        durability
 }
 
-// judgeOrdinal follows the record of a scope in a transaction. A standby may have an older ordinal, so only
+// judgeOrdinal judges the record of a scope in a transaction. A standby may have an older ordinal, so only
 // a grant or a result is judged.
 func (j *Judge) judgeOrdinal(r lease.Record, c *memory.Commit) {
 	isGranted := slices.ContainsFunc(c.Granted, func(l lease.Lease) bool { return l.Scope == r.Scope && l.State != lease.Ended })
@@ -30,7 +30,7 @@ func (j *Judge) judgeOrdinal(r lease.Record, c *memory.Commit) {
 	}
 }
 
-// noteLowering follows a transaction that has lowered the ordinal of a scope.
+// noteLowering notes that a transaction has lowered the ordinal of a scope.
 func (j *Judge) noteLowering(r lease.Record) {
 	l := &lowering{to: r.Ordinal, at: j.now()}
 	own := j.ledger(r.Scope)
@@ -66,7 +66,7 @@ func (of *ledger) weakenLowerings(since time.Duration, to durability) {
 }
 
 // checkStillLowered judges the record of a scope that this site grants, or in which it records a result: its
-// ordinal is none that a lowering has taken back.
+// ordinal must not be one that a lowering has taken back.
 func (j *Judge) checkStillLowered(r lease.Record) {
 	for _, origin := range j.sites() {
 		for _, l := range origin.ledger(r.Scope).lowerings {
@@ -85,7 +85,8 @@ func (j *Judge) mayExceedLowering(r lease.Record, l *lowering) bool {
 		hasMissedIt := of != own && l.holds != bothSites
 		isSource := func(g *Grant) bool {
 			ordinal := max(g.lease.Ordinal, g.grantedOrdinal)
-			return !slices.Contains(l.takenBack, g) && (ordinal == r.Ordinal || hasMissedIt && ordinal != 0)
+			keepsOrdinal := hasMissedIt && ordinal != 0
+			return !slices.Contains(l.takenBack, g) && (ordinal == r.Ordinal || keepsOrdinal)
 		}
 		isOtherLowering := func(other *lowering) bool { return other.to == r.Ordinal && (of != own || other.at >= l.at) }
 		if slices.ContainsFunc(of.all, isSource) || slices.ContainsFunc(of.lowerings, isOtherLowering) {

@@ -48,17 +48,18 @@ func (j *Judge) AcknowledgeRevocation(node string, by *Custodian, sentAt time.Du
 // BeginReadmission notes that an operator has asked to admit a node again.
 func (j *Judge) BeginReadmission(node string) { delete(j.revocations, node) }
 
-// JudgeRestrictions judges the grants of a transaction, and follows what it forbids. Call it before Committed.
+// JudgeRestrictions judges the grants of a transaction, and notes what it forbids. Call it before Committed.
 // It returns the transaction without the leases that only stand for a block.
 func (j *Judge) JudgeRestrictions(c memory.Commit) (memory.Commit, Receipt) {
 	j.endRestrictions(&c)
 	for i := range c.Granted {
-		if l := &c.Granted[i]; l.State != lease.Ended && l.Session != "" {
+		l := &c.Granted[i]
+		if l.State != lease.Ended && l.Session != "" {
 			j.checkNotRevoked(l)
 			j.checkNotClosed(l, c.Audit)
 			j.checkNotOutdated(l, c.Audit)
 		}
-		if l := &c.Granted[i]; l.IsDelegation() {
+		if l.IsDelegation() {
 			j.grantBegan[token{l.ID, l.Epoch}] = j.TransactionBegan
 		}
 	}
@@ -84,11 +85,12 @@ func (j *Judge) checkNotRevoked(l *lease.Lease) {
 	}
 }
 
-// checkNotClosed lets a reset and a reconciliation pass a block.
+// checkNotClosed judges a grant against quarantines and blocks. A reset and a reconciliation may pass a block.
 func (j *Judge) checkNotClosed(l *lease.Lease, lines []lease.Audit) {
 	for _, c := range j.closings {
 		isQuarantine := c.lease == token{}
-		isExempt := isReclaimed(lines, *l) || !isQuarantine && l.Purpose != lease.Work
+		passesBlock := !isQuarantine && l.Purpose != lease.Work
+		isExempt := passesBlock || isReclaimed(lines, *l)
 		if c.scope != l.Scope || isExempt || !c.holdsFor(j.TransactionBegan) {
 			continue
 		}
@@ -102,7 +104,8 @@ func (j *Judge) checkNotClosed(l *lease.Lease, lines []lease.Audit) {
 
 func (j *Judge) checkNotOutdated(l *lease.Lease, lines []lease.Audit) {
 	isRollback := hasAuditLine(lines, lease.ActionOrdinalPassed, l.Scope)
-	if l.Ordinal == 0 || l.Purpose != lease.Work || isRollback || isReclaimed(lines, *l) {
+	isBuild := l.Ordinal != 0 && l.Purpose == lease.Work
+	if !isBuild || isRollback || isReclaimed(lines, *l) {
 		return
 	}
 	for _, o := range j.ordinals {
@@ -138,15 +141,16 @@ func (j *Judge) beginRestrictions(c *memory.Commit) (facts Receipt) {
 // endRestrictions drops what a transaction undoes. A reopening by the reports of the nodes undoes nothing.
 func (j *Judge) endRestrictions(c *memory.Commit) {
 	for i := range c.Leases {
-		if l := &c.Leases[i]; l.State == lease.Ended && !l.Unsettled {
+		l := &c.Leases[i]
+		if l.State == lease.Ended && !l.Unsettled {
 			j.closings = slices.DeleteFunc(j.closings, func(c closing) bool { return c.lease == token{l.ID, l.Epoch} })
 		}
 	}
 	for _, a := range c.Audit {
 		switch a.Action {
 		case "scope-reopened", "scope-cleaned", "reopen-unreconciled", "scope-moved":
-			isBlind := a.Actor == lease.Authority && a.Action == "scope-reopened"
-			j.closings = slices.DeleteFunc(j.closings, func(c closing) bool { return c.scope.String() == a.Scope && !isBlind })
+			isByReports := a.Actor == lease.Authority && a.Action == "scope-reopened"
+			j.closings = slices.DeleteFunc(j.closings, func(c closing) bool { return c.scope.String() == a.Scope && !isByReports })
 		case lease.ActionOrdinalLowered:
 			s, _ := scope.Parse(a.Scope)
 			for _, site := range j.sites() {
@@ -160,11 +164,13 @@ func (j *Judge) endRestrictions(c *memory.Commit) {
 // noteCopiedBlocks notes the leases that blocked a scope at the other site when this one made its last copy.
 func (j *Judge) noteCopiedBlocks(s scope.Scope, copiedAt time.Duration) {
 	for _, g := range j.partner.ledger(s).all {
-		j.copied[g] = g.ended && g.lease.Unsettled && j.restoredAt < g.endedAt && g.endedAt < copiedAt
+		blocksScope := g.ended && g.lease.Unsettled
+		isInCopy := j.restoredAt < g.endedAt && g.endedAt < copiedAt
+		j.copied[g] = blocksScope && isInCopy
 	}
 }
 
-// forgetCopiedBlocks follows a restore, which may have lost what a takeover has imported.
+// forgetCopiedBlocks excuses what a takeover has imported, because a restore may have lost it.
 func (j *Judge) forgetCopiedBlocks() {
 	for _, g := range j.overlooked {
 		g.excused = true

@@ -76,7 +76,8 @@ func (s *stream) send(n *node.Notice) {
 func (s *stream) end() {
 	if slices.Contains(s.streams, s) {
 		s.streams = without(s.streams, s)
-		if isDetached := s.job.isAcquire() && len(s.job.grants) > 0; !isDetached {
+		isDetached := s.job.isAcquire() && len(s.job.grants) > 0
+		if !isDetached {
 			s.step(node.Abandon{Hold: s.key})
 		}
 	}

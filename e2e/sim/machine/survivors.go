@@ -10,8 +10,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// reportTakes is how long a sidecar may take to find and report a survivor, beyond the kill grace.
-const reportTakes = 1500 * time.Millisecond
+// reportTimeout is how long a sidecar may take to find and report a survivor, beyond the kill grace.
+const reportTimeout = 1500 * time.Millisecond
 
 // survivor is a process of a command or a reset hook that no signal ends, such as one that sudo has started.
 type survivor struct {
@@ -46,7 +46,7 @@ func (s *survivor) stopJudging() {
 	s.judged = nil
 }
 
-// forgetSurvivors follows the loss of the only record of their holds.
+// forgetSurvivors stops judging the survivors, because the only record of their holds is lost.
 func (m *Machine) forgetSurvivors() {
 	for _, s := range m.survivors {
 		s.stopJudging()
@@ -79,8 +79,8 @@ func (p *process) leaveHookSurvivor(r *reset) {
 	p.leaveSurvivor(&survivor{of: "the reset hook on " + p.name, isIn: isIn}, []*judge.Grant{r.grant}, r.outlives, func() {})
 }
 
-// search answers as the kernel does. A command whose job is dead is being killed already.
-func (p *process) search(s node.Search) {
+// searchProcesses responds to a search as the kernel would. A command whose job is dead is being killed already.
+func (p *process) searchProcesses(s node.Search) {
 	var found []node.Survivor
 	for _, tree := range s.Trees {
 		if j := p.job(tree.Supervisor.PID); j != nil && j.command.under != nil {
@@ -143,7 +143,7 @@ func (w *watch) noteSurvivorContact(since time.Duration) {
 		if s.closedAt == 0 && !w.holdsLease(judged.Grant) {
 			s.closedAt = w.agenda.Now()
 		}
-		if s.closedAt != 0 && since >= s.closedAt+w.budget.KillGrace+reportTakes && !w.settings.NoResults {
+		if s.closedAt != 0 && since >= s.closedAt+w.budget.KillGrace+reportTimeout && !w.settings.NoResults {
 			judged.NoteContact()
 		}
 	})

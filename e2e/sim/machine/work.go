@@ -121,7 +121,7 @@ func (p *process) doProcesses(w *node.Work) {
 		}
 	}
 	for _, s := range w.Search {
-		p.search(s)
+		p.searchProcesses(s)
 	}
 	for _, probe := range w.Probe {
 		if !slices.ContainsFunc(probe.Processes, p.commandRuns) {

@@ -20,15 +20,15 @@ type custody struct {
 	registeringAfter, registeredAfter int
 }
 
-// custodianOf returns the same one for each process on a disk.
-func (d *disk) custodianOf() *judge.Custodian {
+// ensureCustodian returns the custodian that all processes on a disk share.
+func (d *disk) ensureCustodian() *judge.Custodian {
 	if d.custodian == nil {
 		d.custodian = &judge.Custodian{}
 	}
 	return d.custodian
 }
 
-// noteStep follows a step of a call of the database that has not failed.
+// noteStep notes the start of a transaction, and the start and end of a registration. The step has not failed.
 func (r *Replica) noteStep(p memory.Point) {
 	db, task := &r.site.database, r.site.agenda.Running()
 	switch {

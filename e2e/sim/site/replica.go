@@ -49,7 +49,7 @@ func (s *Site) startReplica(number int, files *disk) {
 	r := &Replica{site: s, actor: s.agenda.NewActor(), number: number, disk: files}
 	r.registeredAfter = -1
 	if number >= s.old {
-		r.custodian = files.custodianOf()
+		r.custodian = files.ensureCustodian()
 	}
 	r.Replica = must(inmemory.New(inmemory.Config{
 		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Devices: s.devices, Outside: &files.outside,

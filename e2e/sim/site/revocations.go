@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// revocation is what the person has decided about a node.
+// revocation is what the operator has decided about a node.
 type revocation struct {
 	until        time.Duration
 	readmitting  int           // calls in flight
