@@ -329,7 +329,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 		Explain:       up.Explain,
 		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term,
-		Providers: providers,
+		Providers: providers, NoGrace: s.cfg.Session.Grace == 0,
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

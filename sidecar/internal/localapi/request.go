@@ -57,9 +57,22 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if out.CheckFor, err = parseCheckedJob(r); err != nil {
 		return out, err
 	}
-	out.Job, out.Callers = ownership.Job(r.GetJob()), ancestryFromContext(ctx)
+	out.Job, out.Callers = ownership.Job(r.GetJob()), v.listCallers(ctx, peer, r)
 	out.Parent, err = v.findParentKey(ctx, r.GetParent())
 	return out, err
+}
+
+// listCallers returns node.Request.Callers. It reads the ancestors from /proc only if the node can use them:
+// to nest a request that has a lineage, or to tie requests for the grace.
+func (v *service) listCallers(ctx context.Context, peer Peer, r *pb.HoldRequest) []node.Binding {
+	mayHaveLineage := r.GetLineage() != "" || r.GetParent() != ""
+	switch {
+	case mayHaveLineage || !v.s.cfg.NoGrace:
+		return ancestryFromContext(ctx)
+	case peer.StartTime == 0:
+		return nil
+	}
+	return []node.Binding{{PID: peer.PID, StartTime: peer.StartTime}}
 }
 
 // parseScopes reads the scopes, the first of which stands for all.

@@ -103,6 +103,7 @@ type Config struct {
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
 	CountAdmitted func(lease string) (n int64, known bool)
 	Providers     []string // the names of the configured providers
+	NoGrace       bool     // the node has no grace, so it ties no requests by their ancestors
 }
 
 // Server serves the local API. Use New, then Serve.
