@@ -60,7 +60,7 @@ func New(cfg Config) (*Replica, error) {
 	e, core := replica.Assemble(replica.Config{
 		Policies: replica.NewPolicies(cfg.Policy, cfg.Timing), Retention: replica.DefaultRetention(),
 		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains, Recovers: cfg.Recovers, Lossless: cfg.Lossless,
-		RestrictionMarker: cfg.Restrictions.marker(),
+		RestrictionMarker: cfg.Restrictions.asEngineMarker(),
 		Core: coordinator.Config{
 			Store: r.store, Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},

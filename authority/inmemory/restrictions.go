@@ -30,8 +30,8 @@ func (l *restrictionLog) Replace(list func() []engine.RestrictionRecord) error {
 	return nil
 }
 
-// marker returns nil for a nil memory.
-func (m *RestrictionMemory) marker() engine.RestrictionMarker {
+// asEngineMarker returns nil for a nil memory.
+func (m *RestrictionMemory) asEngineMarker() engine.RestrictionMarker {
 	if m == nil {
 		return nil
 	}
