@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -58,6 +59,22 @@ func TestI6_AnUnseenScopeWaitsUntilTheDeadNodeIsRemoved(t *testing.T) {
 	east.up()
 	require.Empty(t, n.try("environment:new"))
 	require.Empty(t, n.try("environment:another"))
+}
+
+func TestReopen_OpensAnUnseenScopeOnlyWithoutItsSilentNodes(t *testing.T) {
+	t.Parallel()
+	east := newCompany(t, "east").sites["east"]
+	n := east.restoreBesideADeadNode()
+	require.Equal(t, lease.ScopeBlocked, n.try("environment:new"))
+	require.Equal(t, lease.Unresolved, east.reopen("acme/environment:new").Reason)
+	require.Equal(t, lease.NotBlocked, east.reopen("acme/custom:free").Reason)
+
+	_, err := east.People.Reopen(t.Context(), admin(), operator.Reopening{
+		CommandID: east.NewID(), Scopes: []operator.Checked{{Scope: "acme/environment:new"}}, Seen: "nothing runs", Without: []string{"dead"},
+	})
+	require.NoError(t, err)
+	require.Empty(t, n.try("environment:new"))
+	require.Equal(t, lease.ScopeBlocked, n.try("environment:another"))
 }
 
 func TestI10_AnUnseenScopeWaitsForNoNodeOfAnotherTenant(t *testing.T) {

@@ -114,7 +114,8 @@ func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r
 	if unseen && one.Epoch == 0 { // no list has it, so the user has seen no epoch
 		one.Epoch = view.Record.Epoch
 	}
-	if view.Record.Epoch == 0 && !unseen {
+	isClosedUnused := unseen || view.Record.Forgotten // by a takeover or a data loss
+	if view.Record.Epoch == 0 && !isClosedUnused {
 		return cmd, lease.Answer{Code: lease.Rejected, Reason: lease.NotBlocked, Detail: "the scope was never used"}, nil
 	}
 	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}
