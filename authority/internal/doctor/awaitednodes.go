@@ -26,11 +26,14 @@ func addAwaitedNodeFindings(f *facts, v *verdict) {
 	for _, w := range f.awaited {
 		found := v.addFinding(Warning, "Node %s has not reported since the database lost data. The scopes of %s wait for it, also new ones, unless their policy is free.",
 			w.Node, w.Tenants[0]).withNode(w.Session)
-		if f.rules.Alive(w.Session) {
+		remove := cliPrefix + "nodes remove " + w.Node + " --tenant " + w.Tenants[0] + ` --reason "gone, and its jobs left nothing"`
+		switch {
+		case w.Revoked:
+			found.setAdvice("It is revoked, so it cannot report. Check what its jobs did, and excuse it for all scopes. Its certificate stays refused.", remove)
+		case f.rules.Alive(w.Session):
 			found.setAdvice("Read the log of its sidecar. One of release 0.1 cannot report, so upgrade it.", "journalctl -u forgeyard-sidecar")
-			continue
+		default:
+			found.setAdvice("Start its sidecar. If the node is gone for good, check what its jobs did, and excuse it for all scopes.", remove)
 		}
-		found.setAdvice("Start its sidecar. If the node is gone for good, check what its jobs did, and excuse it for all scopes.",
-			cliPrefix+"nodes remove "+w.Node+" --tenant "+w.Tenants[0]+` --reason "gone, and its jobs left nothing"`)
 	}
 }
