@@ -22,7 +22,7 @@ func (e *ForeignStoreError) Error() string {
 	}
 	return fmt.Sprintf("the store is empty, but this replica has worked for authority %s, whose jobs may still run. "+
 		"Correct store.url or store.path, or restore a backup. For a new authority with new keys, delete the restore marker file. "+
-		"If the store is lost for good, stop all replicas and run:\n  forgeyard-authority recover --reason TEXT", e.Expected)
+		"If the store is lost for good, stop all replicas and run:\n  forgeyard-authority recover -c FILE --reason TEXT", e.Expected)
 }
 
 // Is implements errors.Is.

@@ -127,7 +127,7 @@ func warnIfTenantHasNoNode(a *cli.App, ctx context.Context, c pb.ConcurrencyServ
 
 func writeNodeRemovalLine(g *show.Grid, node, what string, leases int32, in *durationpb.Duration) {
 	if leases == 0 {
-		g.Line("%s is %s; it held nothing", node, what)
+		g.Line("%s is %s; it has no lease left to end", node, what)
 		return
 	}
 	g.Line("%s is %s; leases that end: %d, the last one in %s", node, what, leases, show.Span(in))

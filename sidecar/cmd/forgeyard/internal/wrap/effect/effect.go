@@ -126,7 +126,7 @@ func findHoldInEnv(a *cli.App, scope string) (key, acquired string, _ error) {
 	if scope = a.Env(prefix+"SCOPE", ""); wrap.AcquiredLeases(a.Process)[scope] != "" {
 		return "", scope, nil
 	}
-	return "", "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, or set FORGEYARD_HOLD_KEY to the key of a hold")
+	return "", "", errors.New("no scope is held: run this inside `forgeyard run --scope SCOPE`, with the variables of `forgeyard acquire`, or with FORGEYARD_HOLD_KEY set to the key of a hold")
 }
 
 // beginAndRunCommand makes the intent durable, runs the command, and records how it ended.

@@ -116,7 +116,8 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 		r.app.Say("the sidecar at %s does not respond, so nothing is released there", r.app.Socket)
 	case len(own) == 0 && r.succeeded:
 		return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
-			"--succeeded: nothing is acquired for %s on this machine, so no ordinal is recorded and no scope is kept. The lease has ended, or was released already", r.lineage)}
+			"--succeeded: nothing is acquired for %s by this job on this machine, so no ordinal is recorded and no scope is kept. "+
+				"The lease has ended, was released already, or belongs to another job", r.lineage)}
 	case len(own) == 0 && lost == nil:
 		r.app.Say("nothing is acquired for %s by this job on this machine", r.lineage)
 	}
