@@ -290,6 +290,7 @@ func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session,
 	}
 	a.Receipt = s.decider.sealReceipt(*a.Lease)
 	s.addListing(f, &ch, a.Lease)
+	addParallelMark(s.policyOf(sc), &ch, a.Lease)
 	return s.validateChange(sc, c, ch, a)
 }
 

@@ -139,7 +139,7 @@ func TestRejectNewRefusesWhileSomebodyRuns(t *testing.T) {
 func TestWhatTakesNoUnitRunsBesideEverybody(t *testing.T) {
 	t.Parallel()
 	w := newWorld()
-	group := w.scope("group", 1)
+	group := w.scopeOfKind(scope.WorkflowGroup, "group", 1)
 	w.joins("a")
 	w.waits("a", nil, group)
 	_, a := w.requests("a", 0, nil, waitqueue.Ask{Scope: group})

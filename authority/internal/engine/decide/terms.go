@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
@@ -23,7 +24,7 @@ func (s *txState) admitUnderTerms(f lease.Facts, c lease.Case, w waitqueue.Waite
 	if !ok {
 		return answer, false
 	}
-	if holder, found := findHolderOfUnits(p, c); found {
+	if holder, found := findHolderWithLimit(p, c, a); found {
 		return lease.Answer{Code: lease.Busy, Holder: f.Summarize(holder, c.Sessions[holder.Session]), Epoch: c.Scope.Epoch}, false
 	}
 	if why := s.findWithholdReason(a.Scope); why != "" {
@@ -33,18 +34,44 @@ func (s *txState) admitUnderTerms(f lease.Facts, c lease.Case, w waitqueue.Waite
 	return answer, true
 }
 
-// findHolderOfUnits returns a job that was granted units of a scope whose policy has none any more. It
-// relies on its limit, so no job starts beside it.
-func findHolderOfUnits(p lease.Policy, c lease.Case) (lease.Lease, bool) {
-	if p.Slots() > 0 {
+// markParallel is on a lease that has units although its policy lets other jobs run beside it.
+const markParallel lease.Mark = "parallel"
+
+// findHolderWithLimit returns a job that keeps a request without units from running beside it. That job was
+// granted its units under a policy with a limit, and relies on it.
+func findHolderWithLimit(p lease.Policy, c lease.Case, a waitqueue.Ask) (lease.Lease, bool) {
+	if p.Slots() > 0 && (a.Units > 0 || isParallelByRequest(p, a.Scope)) {
 		return lease.Lease{}, false
 	}
 	for _, l := range c.Leases {
-		if l.Purpose == lease.Work && l.Units() > 0 && !l.IsKeep() {
+		_, admitsOthers := l.Marks[markParallel]
+		worksWithUnits := l.Purpose == lease.Work && l.Units() > 0 && !l.IsKeep()
+		if worksWithUnits && !admitsOthers {
 			return l, true
 		}
 	}
 	return lease.Lease{}, false
+}
+
+// isParallelByRequest reports whether a request without units has chosen that by its own mode. In a workflow
+// group it can do so without any change of the policy.
+func isParallelByRequest(p lease.Policy, sc scope.Scope) bool {
+	return sc.Kind() == scope.WorkflowGroup && p.Mode != lease.ModeAllowParallel
+}
+
+// addParallelMark marks the grant to a job that has named another mode than the allow-parallel of its policy.
+func addParallelMark(p lease.Policy, ch *lease.Change, granted *lease.Lease) {
+	if p.Mode != lease.ModeAllowParallel || granted.Purpose != lease.Work || !granted.Exclusive {
+		return
+	}
+	marks := lease.Marks{markParallel: ""}
+	maps.Copy(marks, granted.Marks)
+	granted.Marks = marks
+	for i, l := range ch.Leases {
+		if l.ID == granted.ID {
+			ch.Leases[i].Marks = marks
+		}
+	}
 }
 
 // checkStillListed refuses new work on a device that is in use and has left the inventory. The job would get

@@ -80,9 +80,9 @@ func (s *story) record(text string) string {
 func (s *story) step(words []string) string {
 	verb, name, rest := words[0], words[1], words[2:]
 	switch verb {
-	case "scope": // scope NAME [units=N] [limit=N] [pass_for=..]
+	case "scope": // scope NAME [kind=..] [units=N] [limit=N] [pass_for=..]
 		units, _ := strconv.Atoi(option(rest, "units", "1"))
-		s.scopes[name] = s.world.scope(name, units)
+		s.scopes[name] = s.scopeOfKind(scope.Kind(option(rest, "kind", string(scope.Custom))), name, units)
 		p := s.policies[s.scopes[name]]
 		p.QueueLimit, _ = strconv.Atoi(option(rest, "limit", "0"))
 		p.PassFor, _ = time.ParseDuration(option(rest, "pass_for", "0s"))

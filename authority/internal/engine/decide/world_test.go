@@ -44,7 +44,11 @@ func newWorld() *world {
 
 // scope makes one with so many units.
 func (w *world) scope(name string, units int) scope.Scope {
-	s, err := scope.New("acme", scope.Custom, name)
+	return w.scopeOfKind(scope.Custom, name, units)
+}
+
+func (w *world) scopeOfKind(kind scope.Kind, name string, units int) scope.Scope {
+	s, err := scope.New("acme", kind, name)
 	if err != nil {
 		panic(err)
 	}
