@@ -264,7 +264,8 @@ func Reconcile(s scope.Scope, r lease.ReconcileRequest) Action {
 func Resolve(s scope.Scope, r lease.ResolveRequest) Action {
 	return Action{Verb: VerbResolve, Scope: s, Session: r.Session, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.Resolve(f, p, c, r)
+			ch, a := lease.Resolve(f, p, c, r)
+			return reportUnrecordedOrdinals(c, ch, a)
 		}}
 }
 
