@@ -7,6 +7,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/rulecheck"
 	"github.com/forgeyard/concurrency/shared/conffile"
@@ -22,6 +23,9 @@ func (c Config) CheckIneffective() error {
 	rulecheck.FindInPolicy(&p, c.Policy, c.Timing.MaxTTL)
 	rulecheck.FindInQuotas(&p, c.Quotas)
 	addProblems(&p, "", join.FindRulesWithoutOwner(c.Join))
+	for _, shared := range inventory.FindSharedSerials(c.Devices) {
+		p.Addf(shared.Path, "%s", shared.Text)
+	}
 	c.configuredRoles().findIneffective(&p, "")
 	var more roles
 	if err := conffile.Load(&more, conffile.Sources{Path: c.RolesFile, Ineffective: &p}); err == nil { // Validate reports the error

@@ -2,6 +2,7 @@ package inventory
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -47,4 +48,42 @@ func Parse(entries []Entry) (devices []*Device, problems []policy.Problem) {
 		devices = append(devices, &Device{Scope: s, Labels: labels, Nodes: e.Nodes})
 	}
 	return devices, problems
+}
+
+// serialLabel is the label that identifies a physical device.
+const serialLabel = "serial"
+
+// FindSharedSerials returns a problem for each entry that seems to be the device of an earlier one.
+func FindSharedSerials(entries []Entry) (problems []policy.Problem) {
+	bySerial := map[string][]Entry{}
+	for i, e := range entries {
+		serial := e.Labels[serialLabel]
+		if serial == "" {
+			continue
+		}
+		if at := slices.IndexFunc(bySerial[serial], e.mayShareNode); at >= 0 {
+			problems = append(problems, policy.Problem{
+				Path: fmt.Sprintf("devices[%d].labels", i),
+				Text: fmt.Sprintf("serial %q: %s has it too, so two jobs could get one device; remove one entry. If they are two devices, give them separate nodes, or rename the label",
+					serial, bySerial[serial][at].Scope),
+			})
+		}
+		bySerial[serial] = append(bySerial[serial], e)
+	}
+	return problems
+}
+
+// mayShareNode reports whether one node may reach both entries. Emulators on separate machines have equal serials.
+func (e Entry) mayShareNode(other Entry) bool {
+	if len(e.Nodes) == 0 || len(other.Nodes) == 0 {
+		return true
+	}
+	for _, ours := range e.Nodes {
+		for _, theirs := range other.Nodes {
+			if scope.Match(ours, theirs) || scope.Match(theirs, ours) {
+				return true
+			}
+		}
+	}
+	return false
 }
