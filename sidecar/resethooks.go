@@ -46,7 +46,7 @@ func (s *Sidecar) newResetHookRunner() (*resethook.Runner, error) {
 	}
 	return resethook.New(resethook.Config{
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: self.PID, StartTime: self.StartTime},
-		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.watchHoldDeadline,
+		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.watchHoldDeadline, FindFormerHook: s.findFormerHook,
 	}), nil
 }
 

@@ -59,6 +59,7 @@ type Sidecar struct {
 	forward       *forward.Forwarder
 	interception  *intercept.Authority // nil: no provider is intercepted
 	resetHooks    *resethook.Runner
+	former        formerTargets
 	once          *once.Attempts
 	woken         wakeRelay
 	signer        uplinkSigner
@@ -103,6 +104,9 @@ func (s *Sidecar) buildComponents() error {
 		return err
 	}
 	s.gate = gate.New(s.clock)
+	if s.former, err = s.loadFormerTargets(); err != nil {
+		return err
+	}
 	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
 		return err
 	}
@@ -129,6 +133,7 @@ func (s *Sidecar) buildComponents() error {
 	s.forward, err = forward.New(forward.Config{
 		Node: s.cfg.Node, Providers: slices.Concat(to.raw, s.buildPerHoldProviders(to.perHold), read), Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
+		CheckTarget: s.former.checkProvider,
 	})
 	return err
 }
@@ -197,6 +202,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	return proxy.New(proxy.Config{
 		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Signer: &s.signer, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
+		CheckTarget: s.former.checkProvider,
 	})
 }
 

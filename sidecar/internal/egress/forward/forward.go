@@ -44,6 +44,8 @@ type Config struct {
 	Dir        string             // private; for the sockets of unix providers
 
 	Listen func(network, address string) (net.Listener, error) // nil: net.Listen
+	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
+	CheckTarget func(t ownership.Term, provider string) error
 }
 
 // Forwarder gives each hold listeners of its own. Use New, then Serve.
@@ -185,6 +187,9 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 			continue
 		}
 		network, address, err := p.dialAddress(t)
+		if err == nil && p.Take == nil && f.cfg.CheckTarget != nil { // the proxy tells its callers why
+			err = f.cfg.CheckTarget(t, p.Name)
+		}
 		if err != nil {
 			f.logListenFailure(t, p.Name, err)
 			continue

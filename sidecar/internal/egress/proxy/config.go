@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Provider is one upstream.
@@ -109,6 +110,8 @@ type Config struct {
 	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string             // for bodies above 1 MiB; default the system's
+	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
+	CheckTarget func(t ownership.Term, provider string) error
 	// Free returns the free space in SpoolDir, in bytes. Tests inject faults here. Nil asks the
 	// kernel.
 	Free func(f *os.File) (int64, error)

@@ -73,7 +73,12 @@ func (f *FixedCall) SendUnfenced(w http.ResponseWriter) { f.p.forwardRead(w, f.r
 
 // SendUnderHold handles the request as if it had come to the base URL of the hold.
 func (f *FixedCall) SendUnderHold(w http.ResponseWriter, key ownership.Key) {
-	if f.call.key = key; f.call.op.Kind == route.Mutation {
+	f.call.key = key
+	if refused := f.p.checkProviderTarget(f.call); refused != nil {
+		f.Reject(w, refused)
+		return
+	}
+	if f.call.op.Kind == route.Mutation {
 		f.p.handleMutation(w, f.r, f.call)
 	} else {
 		f.p.handleRead(w, f.r, f.call)

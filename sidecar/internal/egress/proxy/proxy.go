@@ -231,6 +231,9 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	if refused := p.checkProviderScope(c); refused != nil {
 		return c, refused
 	}
+	if refused := p.checkProviderTarget(c); refused != nil {
+		return c, refused
+	}
 	c.rewriteWebDAVHeaders(r)
 	if refused := checkNoHoldKey(r, path, secret); refused != nil { // before the path is in an operation's name
 		return c, refused
@@ -264,6 +267,18 @@ func (p *Proxy) checkProviderScope(c call) *gate.Refusal {
 		return nil
 	}
 	return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q: is not for %s", provider.Name, t.Scope)}
+}
+
+// checkProviderTarget keeps a hold from reaching another server under a name that it knows.
+func (p *Proxy) checkProviderTarget(c call) *gate.Refusal {
+	if p.cfg.CheckTarget == nil {
+		return nil
+	}
+	t := p.cfg.Gate.Term(c.key)
+	if err := p.cfg.CheckTarget(t, c.upstream.provider.Name); err != nil {
+		return &gate.Refusal{Code: gate.CodeRouteDenied, Term: t, Detail: err.Error()}
+	}
+	return nil
 }
 
 // splitHoldPath takes the key and the provider off the path.

@@ -31,8 +31,13 @@ func (h Hook) Validate() error {
 	return nil
 }
 
-// findHook returns the first hook for a scope.
+// findHook returns the hook that a scope had at its grant, or else the first one that matches.
 func (c *Runner) findHook(s scope.Scope) (Hook, bool) {
+	if c.cfg.FindFormerHook != nil {
+		if former, found := c.cfg.FindFormerHook(s); found {
+			return former, true
+		}
+	}
 	i := slices.IndexFunc(c.cfg.Hooks, func(h Hook) bool { return h.Match.Matches(s) })
 	if i < 0 {
 		return Hook{}, false

@@ -35,6 +35,9 @@ type Config struct {
 	// ArmWatchdog has this process killed, and its hooks with it, if it is paused past the deadline
 	// of a hold (DESIGN 6.7). It may be nil.
 	ArmWatchdog func(ownership.Key) (stop func())
+	// FindFormerHook returns the hook that a held scope had at its grant, if Hooks has another or none. It
+	// may be nil.
+	FindFormerHook func(scope.Scope) (Hook, bool)
 }
 
 // Runner runs reset hooks. Use New.
