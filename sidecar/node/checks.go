@@ -1,10 +1,12 @@
 package node
 
 import (
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // maxCheckRetryDelay is the longest time between two attempts of a request with CheckFor.
@@ -34,4 +36,25 @@ func (n *requests) retryCheck(r *request, a *lease.Answer) {
 	}
 	n.retryAfter(r, delay)
 	n.markBusy(r, a.Holder, detail, nil)
+}
+
+// describeCheckedJob returns the job of a check without the scopes whose leases it would share, or nil if r
+// is no check. Those are no obstacle, and the authority cannot tell which requests are nested.
+func (n *requests) describeCheckedJob(r *request) *Request {
+	if r.CheckFor == nil {
+		return nil
+	}
+	job := &request{Request: *r.CheckFor}
+	job.UID, job.Callers = r.UID, r.Callers
+	n.sharing.enterParent(job)
+	asks := slices.DeleteFunc(job.scopeRequests(), func(a Ask) bool {
+		wanted := &hold{request: job, wanted: a, term: ownership.Term{Purpose: lease.Work}}
+		return a.Scope != r.Scope && n.sharing.findEnclosingHold(wanted) != nil
+	})
+	if len(asks) == 0 { // it does not name the scope of its check, which the authority rejects
+		return r.CheckFor
+	}
+	described := *r.CheckFor
+	described.Ask, described.More = asks[0], asks[1:]
+	return &described
 }

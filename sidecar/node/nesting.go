@@ -76,12 +76,21 @@ func (r *request) process() Binding {
 	return r.Callers[0]
 }
 
-// joinParent nests a new request in the hold whose key it presents, and in all that enclose that one.
-// Without a lineage of its own it gets a part of the parent's, which ends with part.
+// joinParent nests a new request in the hold whose key it presents. Without a lineage of its own it gets a
+// part of the parent's, which ends with part.
 func (n *sharing) joinParent(r *request, part string) {
+	parent := n.enterParent(r)
+	if parent != nil && r.Lineage == "" && parent.Lineage != "" {
+		r.Lineage = parent.Lineage + "/" + part[len(part)-10:]
+	}
+}
+
+// enterParent nests r in the hold whose key it presents, and in all that enclose that one. It returns the
+// request of that hold, or nil if the user of r has none with that key.
+func (n *sharing) enterParent(r *request) *request {
 	parent := n.holds.byKey[r.Parent]
 	if parent == nil || parent.request.UID != r.UID {
-		return
+		return nil
 	}
 	for _, key := range parent.request.enclosing {
 		if n.holds.byKey[key] != nil {
@@ -91,9 +100,7 @@ func (n *sharing) joinParent(r *request, part string) {
 	for _, h := range parent.request.holds {
 		r.enclosing = append(r.enclosing, h.term.Key)
 	}
-	if r.Lineage == "" && parent.request.Lineage != "" {
-		r.Lineage = parent.request.Lineage + "/" + part[len(part)-10:]
-	}
+	return parent.request
 }
 
 // nestIn records that r is inside outer, for the requests that will present a key of r.

@@ -292,3 +292,32 @@ func TestFC107_NestedRequestsThatWaitForEachOtherAreRefused(t *testing.T) {
 		require.Equal(t, ownership.Reason(lease.Deadlock), b.told[waits].Reason)
 	})
 }
+
+func TestCheck_LeavesOutTheScopesThatItsJobWouldShare(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		callers        []int
+		hasKey, shares bool
+	}{
+		"by a key":     {callers: []int{30}, hasKey: true, shares: true},
+		"a descendant": {callers: []int{20, 10}, shares: true},
+		"another job":  {callers: []int{30}},
+	} {
+		b := setup(t)
+		outer, _ := b.hold(named("p"), on("db"), calledBy(10), func(r *node.Request) { r.Purpose = lease.Work })
+		job := &node.Request{Ask: node.Ask{Scope: environment("db")}, More: []node.Ask{{Scope: environment("prod")}}}
+		job.Lineage = "p"
+		if c.hasKey {
+			job.Parent = outer
+		}
+		b.ask(calledBy(c.callers...), func(r *node.Request) { r.Purpose, r.CheckFor = lease.Reconcile, job })
+
+		sent := b.next(acquires).Command.Acquire.CheckFor
+		if c.shares {
+			require.Equal(t, environment("prod"), sent.Scope, name)
+			require.Empty(t, sent.More, name)
+		} else {
+			require.Equal(t, job, sent, name)
+		}
+	}
+}

@@ -107,6 +107,7 @@ func (n *requests) sendAcquire(r *request) {
 	c.Waited += n.now.Boot.Sub(r.startedAt)
 	c.Heir, c.MissedTurn = r.Heir || r.asHeir, r.missedTurn
 	c.Enclosed = r.Labels != "" && n.sharing.isInsideDeviceHold(r)
+	c.CheckFor = n.describeCheckedJob(r)
 	for _, h := range r.sent {
 		n.holds.assignLease(h, grant{lease: n.newID(), options: h.requestedOptions()})
 		c.Asks = append(c.Asks, LeaseAsk{Ask: h.wanted, Lease: h.lease})

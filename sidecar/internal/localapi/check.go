@@ -6,6 +6,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // parseCheckedJob reads check_for. It returns nil if that is absent.
@@ -27,7 +28,7 @@ func parseCheckedJob(check *pb.HoldRequest) (*node.Request, error) {
 	return job, nil
 }
 
-// parseJobRequest reads the fields by which the authority admits a request.
+// parseJobRequest reads the fields by which the authority admits a request, and those that nest it.
 func parseJobRequest(r *pb.HoldRequest) (*node.Request, error) {
 	if err := checkTextLengths(r); err != nil {
 		return nil, err
@@ -40,5 +41,13 @@ func parseJobRequest(r *pb.HoldRequest) (*node.Request, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &node.Request{Ask: scopes[0], More: scopes[1:], Purpose: lease.Purpose(r.GetPurpose()), Wait: r.GetWait().AsDuration(), Manner: options}, nil
+	job := &node.Request{Ask: scopes[0], More: scopes[1:], Purpose: lease.Purpose(r.GetPurpose()), Wait: r.GetWait().AsDuration(), Manner: options}
+	job.Job = ownership.Job(r.GetJob())
+	if r.GetParent() == "" {
+		return job, nil
+	}
+	if job.Parent, err = ownership.ParseKey(r.GetParent()); err != nil {
+		return nil, &inputError{"parent", "", "must be the key of a hold"}
+	}
+	return job, nil
 }

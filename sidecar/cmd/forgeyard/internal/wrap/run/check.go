@@ -49,10 +49,11 @@ type checkGrant struct {
 
 // acquireFirstBlocked blocks until the check may run for the first blocked scope of the job.
 func (q checkRequest) acquireFirstBlocked(ctx context.Context) checkGrant {
+	job := append(slices.Clip(q.asked.options), client.Parent(q.job.parent))
 	for _, s := range q.asked.scopes {
 		g := checkGrant{run: q.newCheckRun(s)}
 		options := slices.Clip(g.run.request.options)
-		g.hold, g.err = q.sidecar.Acquire(ctx, s, append(options, client.CheckFor(q.asked.scopes[0], q.asked.options...))...)
+		g.hold, g.err = q.sidecar.Acquire(ctx, s, append(options, client.CheckFor(q.asked.scopes[0], job...))...)
 		g.legacy = isUpgradeNeeded(g.err)
 		if g.legacy {
 			g.hold, g.err = acquireLegacyCheck(ctx, q.sidecar, s, options)
