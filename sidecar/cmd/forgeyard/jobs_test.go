@@ -63,6 +63,30 @@ func TestRelease_EndsOnlyTheLeasesOfItsJob(t *testing.T) {
 	}
 }
 
+func TestAcquires_ThatAppendToOneFileAreOneJob(t *testing.T) {
+	t.Parallel()
+	for _, output := range []string{"--format github", "--format dotenv >>vars", ">>vars"} {
+		s := sidecartest.Start(t, slow())
+		out, _ := newSteps(t, s).step(0, `cd `+t.TempDir()+`; export GITHUB_ENV=vars
+			for scope in $S `+billing+`; do "$FY" acquire --scope $scope --for 1h --lineage p `+output+`; done
+			set -a; . ./vars
+			"$FY" run --scope $S -- echo entered
+			"$FY" release`)
+		require.Equal(t, []string{"entered"}, out, output)
+		require.ElementsMatch(t, []string{prod, billing}, []string{released(t, s).Scope.String(), released(t, s).Scope.String()}, output)
+	}
+}
+
+func TestRelease_NamesALeaseWhoseVariablesWereOverwritten(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	_, said := newSteps(t, s).step(0, `cd `+t.TempDir()+`
+		for scope in $S `+billing+`; do "$FY" acquire --scope $scope --for 1h --lineage p >vars; done
+		. ./vars; "$FY" release`)
+	require.Equal(t, parse(t, billing), released(t, s).Scope)
+	require.Contains(t, said, prod+" stays with another job of p")
+}
+
 func TestRelease_ByALineageAloneEndsAtMostOneJob(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

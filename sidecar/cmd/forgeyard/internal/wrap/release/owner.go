@@ -35,6 +35,8 @@ func (r *releaseRun) selectOwnHolds(all []*pb.HoldEvent) ([]*pb.HoldEvent, error
 		}
 	}
 	if len(own) > 0 {
+		// One script may have acquired these too, and then overwritten their variables.
+		r.sayHoldsOfOtherJobs(slices.DeleteFunc(foreign, func(h *pb.HoldEvent) bool { return rootJobOf(h) != caller.Job.Root() }))
 		return own, nil
 	}
 	if wrap.HasJobIdentity(r.app.Process) {

@@ -126,7 +126,7 @@ func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 	}
 	isFirstAcquire := a.Env(wrap.AcquiredVariable, "") == ""
 	if isFirstAcquire || r.job == "" {
-		r.job = wrap.NewJob(a.Process)
+		r.job = f.out.chooseJob(a)
 		r.request.options = append(r.request.options, client.Job(r.job))
 	}
 	return r, wrap.CheckName(client.JobVariable, string(r.job))
