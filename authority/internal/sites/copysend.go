@@ -231,10 +231,11 @@ type liveState struct {
 	openKeys     []idempotency.Record // at most one more than maxOpenKeys
 	closed       []closedScope
 	moreClosed   bool
+	hasLostData  bool // at any time
 }
 
 func (s *Service) readLiveState(ctx context.Context, now time.Time) (l liveState, err error) {
-	l.now = now
+	l.now, l.hasLostData = now, !s.cache.Last().Standing.CutAt.IsZero()
 	if l.reservations, err = s.listLiveFreezesAndDrains(ctx, now); err == nil {
 		l.openKeys, err = s.listOpenKeys(ctx)
 	}
@@ -266,7 +267,9 @@ func (s *Service) listOpenKeys(ctx context.Context) ([]idempotency.Record, error
 
 // snapshotOf returns the snapshot of a domain. own is the copy with which this site has got it.
 func (l liveState) snapshotOf(m *domain.Map, p domain.Pattern, own domainCopy) snapshot {
-	out := snapshot{Closings: freezesAndDrainsIn(m, p, l.reservations), OpenKeys: keysIn(m, p, l.openKeys), Untracked: own.Version == ""}
+	out := snapshot{Closings: freezesAndDrainsIn(m, p, l.reservations), OpenKeys: keysIn(m, p, l.openKeys)}
+	// A data loss can take the copy along with its freezes. That they are missing then proves no lifting.
+	out.Untracked = own.Version == "" && !l.hasLostData
 	out.Closed, out.MoreClosed = closedScopesIn(m, p, l.closed), l.moreClosed
 	if own.isImported() {
 		alive := fingerprintsOf(out.Closings)
