@@ -164,9 +164,6 @@ func (a *authority) restore(how memory.Method) {
 	}
 	a.db.Restore(*a.dump, how)
 	a.restored = true
-	if len(a.leases(store.LeaseFilter{Ended: true})) == 0 { // I6 is not promised for a scope that the dump lacks (DESIGN 5.8)
-		a.accepted = a.issued
-	}
 }
 
 // failOverAlone adds a dead member to the dump, and fails over to it.
