@@ -7,6 +7,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/store"
 )
 
 // RestrictionKeeper is the part of an Engine that keeps what forbids through a data loss.
@@ -14,6 +15,8 @@ type RestrictionKeeper interface {
 	MaintainRestrictions(ctx context.Context) (hasMerged bool, _ error)
 	Restrictions() engine.RestrictionStatus
 	PlanImport(ctx context.Context, f restriction.Fact) (decide.Command, error)
+	SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error)
+	RevokeJoinToken(ctx context.Context, t store.JoinToken) error
 }
 
 // MaintainRestrictions lets the engine merge after a data loss. A replica that is late can bring a freeze or an

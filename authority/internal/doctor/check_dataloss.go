@@ -9,8 +9,8 @@ const dataLossShown = 24 * time.Hour
 func checkDataLoss(f *facts) verdict {
 	v := verdict{public: true, summary: "The database has lost no data within a day."}
 	if loss := f.rules.DataLoss; loss != nil && f.Now.Sub(loss.At).Abs() < dataLossShown {
-		const lost = "The database lost data at %s. Possibly lost: revocations, freezes, drains, blocks, quarantines and ordinals that only a replica knew " +
-			"which has not come back with its files. Reservations and revoked join tokens from after the copy are lost."
+		const lost = "The database lost data at %s. Possibly lost: revocations, uses of join tokens, freezes, drains, blocks, quarantines and ordinals that only a replica knew " +
+			"which has not come back with its files. Reservations and new join tokens from after the copy are lost."
 		v.addFinding(Warning, lost, loss.At.UTC().Format(time.RFC3339)).
 			setAdvice("Compare what the replicas have restored with what operators decided, and repeat what is missing.", cliPrefix+"audit --action restriction-restored")
 	}

@@ -39,6 +39,7 @@ type member struct {
 	hook   memory.Hook
 	// afterCommit runs once, between the response of the database and its arrival at the engine.
 	afterCommit func()
+	beforeSpend func() // runs before a join token is spent
 }
 
 // memberStore is the connection of a member.
@@ -49,11 +50,27 @@ type memberStore struct {
 
 func (s memberStore) TransactCounted(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (int64, error) {
 	number, err := s.Store.TransactCounted(ctx, b, decide)
-	if delay := s.member.afterCommit; delay != nil {
-		s.member.afterCommit = nil
+	s.member.delayResponse()
+	return number, err
+}
+
+func (s memberStore) DropJoinToken(ctx context.Context, hash [32]byte) error {
+	defer s.member.delayResponse()
+	return s.Store.DropJoinToken(ctx, hash)
+}
+
+func (s memberStore) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
+	if delay := s.member.beforeSpend; delay != nil {
 		delay()
 	}
-	return number, err
+	return s.Store.SpendJoinToken(ctx, hash)
+}
+
+func (m *member) delayResponse() {
+	if delay := m.afterCommit; delay != nil {
+		m.afterCommit = nil
+		delay()
+	}
 }
 
 func newCluster(t *testing.T) *cluster {

@@ -119,6 +119,10 @@ func (e *Engine) sealLog(r store.Roster) {
 
 // checkIn stores what this replica knows, and returns the roster with it. After an error it returns seen.
 func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, error) {
+	// No log has the changes of join tokens. The recovery waits for the check-in, and so for these too.
+	if _, err := e.mergeJoinTokens(ctx); err != nil {
+		return seen, fmt.Errorf("check in after a failover: %w", err)
+	}
 	m, after := e.members, seen
 	lostDomains := e.domains.Last().Domains != seen.Domains || e.domains.Stale(seen.Generation)
 	var unplanned error

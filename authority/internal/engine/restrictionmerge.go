@@ -160,8 +160,8 @@ func (e *Engine) writeChunk(chunk mergeChunk) error {
 	return err
 }
 
-// planMerge returns the actions for a fact. It writes a decision about a node at once, because no
-// transaction has the rows of nodes.
+// planMerge returns the actions for a fact. It writes one about a node or a join token at once, because no
+// transaction has their rows.
 func (e *Engine) planMerge(f restriction.Fact, keepsConflicting bool) ([]decide.Action, error) {
 	ctx, cancel := e.driver.txContext()
 	defer cancel()
@@ -176,6 +176,8 @@ func (e *Engine) planMerge(f restriction.Fact, keepsConflicting bool) ([]decide.
 		return nil, err
 	case f.Node != nil:
 		return e.mergeNode(ctx, *f.Node, stored.Nodes)
+	case f.JoinToken != nil:
+		return nil, e.mergeJoinToken(ctx, *f.JoinToken)
 	}
 	return []decide.Action{decide.Merge(f, stored)}, nil
 }
@@ -216,7 +218,7 @@ func (e *Engine) readStored(ctx context.Context, f restriction.Fact) (s restrict
 			}
 		}
 		return s, err
-	case restriction.OfOrdinal, restriction.Invalid:
+	case restriction.OfJoinToken, restriction.OfOrdinal, restriction.Invalid:
 	}
 	return s, err
 }

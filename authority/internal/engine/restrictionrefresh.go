@@ -60,7 +60,7 @@ func (k *restrictions) takeMergeNews() bool {
 type restrictionReading struct {
 	round, version uint64
 	rows           restriction.Rows
-	gone           []restriction.Fact // in force, and without a row: it was deleted as old, or never committed
+	gone           []restriction.Fact // in force, and without a row: it has expired, was deleted as old, or never committed
 }
 
 // refreshRestrictions lets a replica survive with the decisions of others. It also keeps it from merging what
@@ -93,7 +93,13 @@ func (e *Engine) readRestrictions(ctx context.Context) (r restrictionReading, er
 	if r.rows, err = e.listRowsInForce(ctx); err != nil {
 		return r, err
 	}
+	tokens, err := e.mergeJoinTokens(ctx) // an announced switchover can lose a revocation without a data loss
+	if err != nil {
+		return r, err
+	}
+	now := e.KeptUntil()
 	k.mu.Lock()
+	r.rows.JoinTokens = k.known.InferJoinTokens(tokens, now)
 	missing := k.known.ListMissing(r.rows)
 	k.mu.Unlock()
 	for range min(len(missing), maxRefreshLookups) {

@@ -34,6 +34,21 @@ func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinTo
 	return zeroOnError(t, err)
 }
 
+// LimitJoinToken lowers the uses that a token has left, after the database has lost some. It reports whether
+// the token had more.
+func (s *Store) LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, err error) {
+	err = s.runWrite(ctx, "LimitJoinToken", func(c *call) error {
+		t, _ := c.tokens.get(hash)
+		changed = t.UsesLeft > usesLeft
+		if changed {
+			t.UsesLeft = usesLeft
+			c.tokens.put(t)
+		}
+		return nil
+	})
+	return zeroOnError(changed, err)
+}
+
 // JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 	return runRead(ctx, s, "JoinTokens", func(db *Database) []store.JoinToken {

@@ -119,6 +119,20 @@ func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinTo
 	return t, err
 }
 
+// LimitJoinToken lowers the uses that a token has left, after the database has lost some. It reports whether
+// the token had more.
+func (s *Store) LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, err error) {
+	var rows int64
+	err = s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		done, err := tx.ExecContext(ctx, `UPDATE join_token SET uses_left = ?2 WHERE hash = ?1 AND uses_left > ?2`, hash[:], usesLeft)
+		if err == nil {
+			rows, err = done.RowsAffected()
+		}
+		return translateError(err)
+	})
+	return err == nil && rows > 0, err
+}
+
 // JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 	return queryRows(ctx, s.read, sqlread.ScanToken, `SELECT `+sqlread.TokenColumns+` FROM join_token ORDER BY made_at DESC, hash`)

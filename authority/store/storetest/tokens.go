@@ -17,6 +17,7 @@ func tokenCases() []Case {
 	return []Case{
 		{"join token/spent as often as allowed, by many at once", testJoinTokenUsesAreLimited},
 		{"join token/unknown or expired is refused", testBadJoinTokenIsRejected},
+		{"join token/a limit only lowers its uses", testJoinTokenLimitOnlyLowersUses},
 	}
 }
 
@@ -55,4 +56,32 @@ func testBadJoinTokenIsRejected(t *testing.T, b *Bench) {
 	require.ErrorIs(t, err, store.ErrTokenRefused)
 	_, err = b.Store.SpendJoinToken(t.Context(), sha256.Sum256([]byte("never made")))
 	require.ErrorIs(t, err, store.ErrTokenRefused)
+}
+
+// joinTokenLimiter is optional. Without it, a token that has uses left gets back those that a data loss has lost.
+type joinTokenLimiter interface {
+	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
+}
+
+func testJoinTokenLimitOnlyLowersUses(t *testing.T, b *Bench) {
+	db, ok := b.Store.(joinTokenLimiter)
+	if !ok {
+		t.Skip("the store has no LimitJoinToken")
+	}
+	hash := sha256.Sum256([]byte("secret"))
+	limit := func(usesLeft int) bool {
+		changed, err := db.LimitJoinToken(t.Context(), hash, usesLeft)
+		require.NoError(t, err)
+		return changed
+	}
+	require.False(t, limit(0), "it has no row")
+	require.NoError(t, b.Store.PutJoinToken(t.Context(), store.JoinToken{
+		Hash: hash, Tenants: []string{"acme"}, UsesLeft: 5, ExpiresAt: b.Start.Now.Add(time.Hour),
+	}))
+	require.True(t, limit(2))
+	require.False(t, limit(2))
+	require.False(t, limit(4))
+	spent, err := b.Store.SpendJoinToken(t.Context(), hash)
+	require.NoError(t, err)
+	require.Equal(t, []int{5, 1}, []int{spent.Uses, spent.UsesLeft})
 }

@@ -98,7 +98,7 @@ func (c *Coordinator) spendJoinToken(ctx context.Context, token, node string) (a
 	if err != nil {
 		return admission{}, err
 	}
-	spent, err := c.cfg.Store.SpendJoinToken(ctx, hash)
+	spent, err := c.cfg.Engine.SpendJoinToken(ctx, hash)
 	if errors.Is(err, store.ErrTokenRefused) {
 		err = refuseJoinToken()
 	}

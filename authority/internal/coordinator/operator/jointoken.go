@@ -94,7 +94,7 @@ func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fing
 		if t.Fingerprint() != fingerprint {
 			continue
 		}
-		if err := c.cfg.Store.DropJoinToken(ctx, t.Hash); err != nil {
+		if err := c.cfg.Engine.RevokeJoinToken(ctx, t); err != nil {
 			return err
 		}
 		return c.auditJoinToken(ctx, p, tokenRevoked, "token "+fingerprint)

@@ -1,12 +1,14 @@
 // Package restriction has the rules by which what forbids survives a data loss (DESIGN 5.8). A Fact is a
-// revocation, a freeze or drain, a block, a quarantine or an ordinal, or the undoing of one. Each replica
-// keeps a Set of them, also beside its restore marker, and merges it into a database that has lost data. A
-// takeover merges the closed scopes of the other site in the same way. It is pure: the engine does the I/O.
+// revocation, a use of a join token, a freeze or drain, a block, a quarantine or an ordinal, or the undoing of
+// one. Each replica keeps a Set of them, also beside its restore marker, and merges it into a database that has
+// lost data. A takeover merges the closed scopes of the other site in the same way. It is pure: the engine does
+// the I/O.
 //
-//	fact.go    the facts
-//	set.go     what one replica knows, and how it learns that
-//	merge.go   what a fact changes in a scope or a freeze
-//	node.go    the same for nodes
+//	fact.go       the facts
+//	set.go        what one replica knows, and how it learns that
+//	merge.go      what a fact changes in a scope or a freeze
+//	node.go       the same for nodes
+//	jointoken.go  the same for join tokens
 //
 // # Guarantees
 //

@@ -19,6 +19,7 @@ import (
 // never changes. Files keep its JSON: only add fields.
 type Fact struct {
 	Node       *Node                    `json:"node,omitempty"`
+	JoinToken  *JoinToken               `json:"join_token,omitempty"`
 	Closure    *reservation.Reservation `json:"closure,omitempty"` // a freeze or a drain
 	Ordinal    *Ordinal                 `json:"ordinal,omitempty"`
 	Quarantine *Quarantine              `json:"quarantine,omitempty"`
@@ -49,6 +50,7 @@ type Kind uint8
 const (
 	Invalid Kind = iota
 	OfNode
+	OfJoinToken
 	OfClosure
 	OfOrdinal
 	OfQuarantine
@@ -71,6 +73,8 @@ func (f Fact) key() key {
 	switch {
 	case f.Node != nil && f.Node.Name != "":
 		return key{kind: OfNode, name: store.NodeKey(f.Node.Name, f.Node.Tenants)}
+	case f.JoinToken != nil:
+		return newJoinTokenKey(f.JoinToken.Hash)
 	case f.Closure != nil && f.Closure.Kind == reservation.Freeze:
 		return key{kind: OfClosure, name: f.Closure.ID}
 	case f.Closure != nil:
@@ -96,7 +100,7 @@ func newScopeKey(kind Kind, s scope.Scope, name string, e epoch.Epoch) key {
 // Kind returns Invalid for a fact that is damaged, or of a later release.
 func (f Fact) Kind() Kind { return f.key().kind }
 
-// Scope returns the scope that a merge has to lock. It is zero for a node and for a freeze.
+// Scope returns the scope that a merge has to lock. It is zero for a node, a join token and a freeze.
 func (f Fact) Scope() scope.Scope { return f.key().scope }
 
 // IsInForce reports whether the fact stops something until it is undone. An ordinal has no end to wait for,
@@ -105,6 +109,8 @@ func (f Fact) IsInForce() bool {
 	switch {
 	case f.Node != nil:
 		return f.Node.State != store.NodeAdmitted
+	case f.JoinToken != nil: // until it expires
+		return true
 	case f.Closure != nil:
 		return f.Closure.State.Alive()
 	case f.Quarantine != nil:

@@ -48,7 +48,7 @@ func (m Merger) Merge(f Fact, s Stored) lease.Change {
 		return m.mergeQuarantine(*f.Quarantine, s.Quarantined)
 	case OfBlock:
 		return m.mergeBlock(*f.Block, s.Lease)
-	case OfNode, Invalid:
+	case OfNode, OfJoinToken, Invalid:
 	}
 	return lease.Change{}
 }

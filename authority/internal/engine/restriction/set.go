@@ -116,10 +116,11 @@ func SortForMerge(facts []Fact) {
 
 // Rows are rows as the database has them now.
 type Rows struct {
-	Nodes    []store.Node
-	Closures []reservation.Reservation // reservations of units are ignored
-	Scopes   []lease.Record
-	Leases   []lease.Lease
+	Nodes      []store.Node
+	JoinTokens []JoinToken
+	Closures   []reservation.Reservation // reservations of units are ignored
+	Scopes     []lease.Record
+	Leases     []lease.Lease
 }
 
 // RowsBefore returns the rows that a transaction has loaded and that are in force, so that the set can tell
@@ -157,6 +158,11 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 		known := s.find(key{kind: OfNode, name: store.NodeKey(n.Name, n.Tenants)}).Node
 		if !n.ChangedAt.IsZero() && (known == nil || !known.isSameAs(n)) {
 			facts = append(facts, newNodeFact(n, known))
+		}
+	}
+	for _, t := range rows.JoinTokens {
+		if s.isJoinTokenNew(t) {
+			facts = append(facts, Fact{JoinToken: new(t)})
 		}
 	}
 	for i := range rows.Closures {
