@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -107,10 +108,10 @@ func allAuditTopics() []auditTopic {
 		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a call in"}, {"idempotency-resolved", "set the outcome of"}}},
 		{"blocked", [][2]string{
 			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
-			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {"scope-quarantined", "quarantined"},
+			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},
 		}},
 		{"data loss", [][2]string{
-			{"restriction-restored", "restored a restriction of"}, {"restriction-lifted", "lifted again a restriction of"},
+			{restriction.ActionRestored, "restored a restriction of"}, {restriction.ActionLifted, "lifted again a restriction of"},
 			{"quarantine-lifted", "lifted again the quarantine of"},
 		}},
 		{"reopened", [][2]string{{"scope-reopened", "reopened"}, {"reconcile-claimed", "began to reconcile"}}},

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -36,7 +37,7 @@ func (d *Doctor) readQuarantines(ctx context.Context, f *facts) {
 		if !mayHaveContradictoryRecords(r) {
 			continue
 		}
-		filter := store.AuditFilter{On: new(r.Scope.String()), Actions: []string{"scope-quarantined"}}
+		filter := store.AuditFilter{On: new(r.Scope.String()), Actions: []string{restriction.ActionQuarantined}}
 		latest, err := d.core.Store.FindAudit(ctx, filter, nil, 1)
 		if err != nil {
 			return

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -48,7 +49,7 @@ func classifyLine(line lease.Audit) string {
 	switch line.Action {
 	case "scope-blocked", string(lease.HistoryWasCut), string(domain.TakenOver):
 		return eventBlocked
-	case "scope-quarantined":
+	case restriction.ActionQuarantined:
 		return eventQuarantined
 	case actionOverdue:
 		return eventOverdue

@@ -14,12 +14,12 @@ import (
 const (
 	ActionRestored         = "restriction-restored"
 	ActionLifted           = "restriction-lifted"
-	actionQuarantined      = "scope-quarantined"
+	ActionQuarantined      = "scope-quarantined" // package lease writes it too
 	actionQuarantineLifted = "quarantine-lifted"
 )
 
 // QuarantineActions returns the actions of the lines which show that a database has had a quarantine.
-func QuarantineActions() []string { return []string{actionQuarantined, actionQuarantineLifted} }
+func QuarantineActions() []string { return []string{ActionQuarantined, actionQuarantineLifted} }
 
 func chooseAction(isInForce bool) string {
 	if isInForce {
@@ -102,7 +102,7 @@ func (m Merger) mergeQuarantine(q Quarantine, lastLine *epoch.Epoch) lease.Chang
 	}
 	rec = m.raiseEpoch(q.Epoch)
 	rec.State, rec.Reason = lease.Quarantined, q.Reason
-	lines := slices.Concat(m.newAuditLines(ActionRestored, q.Epoch, "the quarantine"), m.newAuditLines(actionQuarantined, q.Epoch, q.Reason))
+	lines := slices.Concat(m.newAuditLines(ActionRestored, q.Epoch, "the quarantine"), m.newAuditLines(ActionQuarantined, q.Epoch, q.Reason))
 	return lease.Change{Scope: &rec, Audit: lines}
 }
 
