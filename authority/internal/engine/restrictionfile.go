@@ -100,7 +100,11 @@ func (f *RestrictionFile) Append(records []RestrictionRecord) error {
 func (f *RestrictionFile) Sync() error { return appendToFile(f.Path, nil, true) }
 
 func appendToFile(path string, text []byte, sync bool) error {
-	file, err := os.OpenFile(path, os.O_WRONLY|os.O_APPEND, restrictionFileMode)
+	return writeToFile(path, os.O_APPEND, text, sync)
+}
+
+func writeToFile(path string, flags int, text []byte, sync bool) error {
+	file, err := os.OpenFile(path, os.O_WRONLY|flags, restrictionFileMode)
 	if err != nil {
 		return err
 	}
@@ -144,11 +148,15 @@ func (f *RestrictionFile) Replace(list func() []RestrictionRecord) error {
 	return atomicfile.SyncDir(filepath.Dir(f.Path))
 }
 
+// writeRecords creates a file, in place of one that a crash has left.
 func (f *RestrictionFile) writeRecords(path string, records []RestrictionRecord) error {
 	header, headerErr := encodeLines(restrictionFileHeader{Authority: f.Authority})
 	lines, linesErr := encodeLines(records...)
 	if err := errors.Join(headerErr, linesErr, os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
 		return err
 	}
-	return atomicfile.Write(path, append(header, lines...), restrictionFileMode)
+	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return writeToFile(path, os.O_CREATE|os.O_EXCL, append(header, lines...), true)
 }

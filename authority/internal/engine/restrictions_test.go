@@ -214,6 +214,7 @@ func TestRestrictionFile_KeepsWhatIsAppendedDuringAReplace(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "memory", "restrictions")
 	f := &engine.RestrictionFile{Path: path, Authority: "A"}
 	require.NoError(t, f.Replace(func() []engine.RestrictionRecord { return nodeRecords("replaced") }))
+	require.NoError(t, os.WriteFile(path+".new", []byte("left by a crash"), 0o600))
 	require.NoError(t, f.Replace(func() []engine.RestrictionRecord {
 		require.NoError(t, f.Append(nodeRecords("during")))
 		return nodeRecords("listed")
