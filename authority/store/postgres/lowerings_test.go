@@ -1,34 +1,22 @@
 package postgres_test
 
 import (
-	"database/sql"
-	"os"
 	"testing"
 
-	"github.com/pressly/goose/v3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 func TestLoweringsAndDataLosses_AgreeWithAReplicaOfRelease03(t *testing.T) {
 	t.Parallel()
-	const schemaOfRelease03 = 33
-	url := pgtest.Database(t)
-	db, err := sql.Open("pgx", url)
-	require.NoError(t, err)
-	defer db.Close()
+	url, db := newOlderDatabase(t, schemaOfRelease03)
 	exec := func(query string, args ...any) {
 		_, err := db.ExecContext(t.Context(), query, args...)
 		require.NoError(t, err)
 	}
-	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
-	require.NoError(t, err)
-	_, err = older.UpTo(t.Context(), schemaOfRelease03)
-	require.NoError(t, err)
 	exec(`UPDATE authority SET cut_at = now() - interval '30 days'`)
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	s := open(t, url)

@@ -1,18 +1,14 @@
 package postgres_test
 
 import (
-	"database/sql"
-	"os"
 	"testing"
 	"time"
 
-	"github.com/pressly/goose/v3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -23,15 +19,7 @@ const putLeaseOfRelease03 = `SELECT put_leases('{L1}', ARRAY[$1::bytea], ARRAY[$
 
 func TestMarks_AgreeWithAReplicaOfRelease03(t *testing.T) {
 	t.Parallel()
-	const schemaOfRelease03 = 33
-	url := pgtest.Database(t)
-	db, err := sql.Open("pgx", url)
-	require.NoError(t, err)
-	defer db.Close()
-	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
-	require.NoError(t, err)
-	_, err = older.UpTo(t.Context(), schemaOfRelease03)
-	require.NoError(t, err)
+	url, db := newOlderDatabase(t, schemaOfRelease03)
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
 	id := prod.ID()

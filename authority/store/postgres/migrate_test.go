@@ -12,21 +12,43 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
+const schemaOfRelease03 = 33
+
+// newOlderDatabase makes a fresh database with the schema of that version.
+func newOlderDatabase(t *testing.T, version int64) (url string, db *sql.DB) {
+	t.Helper()
+	url = pgtest.Database(t)
+	db = openSQL(t, url)
+	migrateUpTo(t, db, version)
+	return url, db
+}
+
+func openSQL(t *testing.T, url string) *sql.DB {
+	t.Helper()
+	db, err := sql.Open("pgx", url)
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func migrateUpTo(t *testing.T, db *sql.DB, version int64) {
+	t.Helper()
+	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
+	require.NoError(t, err)
+	_, err = older.UpTo(t.Context(), version)
+	require.NoError(t, err)
+}
+
 // pg_restore --clean drops only what its dump has. What later migrations have made stays.
 func TestAnOlderDumpThatWasRestoredOverANewerSchemaIsMigrated(t *testing.T) {
 	t.Parallel()
 	const releasedSchema = 9
 	url := newMigratedDatabase(t)
-	db, err := sql.Open("pgx", url)
-	require.NoError(t, err)
-	defer db.Close()
-	_, err = db.ExecContext(t.Context(), `DROP TABLE goose_db_version, authority, incarnation, scope, session, lease, command, audit,
+	db := openSQL(t, url)
+	_, err := db.ExecContext(t.Context(), `DROP TABLE goose_db_version, authority, incarnation, scope, session, lease, command, audit,
 		join_token, effect, node, reservation, waiter, place, idempotency`)
 	require.NoError(t, err)
-	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
-	require.NoError(t, err)
-	_, err = older.UpTo(t.Context(), releasedSchema)
-	require.NoError(t, err)
+	migrateUpTo(t, db, releasedSchema)
 
 	require.NoError(t, postgres.Migrate(t.Context(), url))
 	open(t, url)
@@ -35,15 +57,8 @@ func TestAnOlderDumpThatWasRestoredOverANewerSchemaIsMigrated(t *testing.T) {
 func TestOrdinalsAndKeysOfAnOlderSchemaAreListedAsChanges(t *testing.T) {
 	t.Parallel()
 	const beforeReplication = 24
-	url := pgtest.Database(t)
-	db, err := sql.Open("pgx", url)
-	require.NoError(t, err)
-	defer db.Close()
-	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
-	require.NoError(t, err)
-	_, err = older.UpTo(t.Context(), beforeReplication)
-	require.NoError(t, err)
-	_, err = db.ExecContext(t.Context(), `
+	url, db := newOlderDatabase(t, beforeReplication)
+	_, err := db.ExecContext(t.Context(), `
 		INSERT INTO scope (id, name, epoch, state, reason, ordinal) VALUES (decode(repeat('00', 32), 'hex'), 'acme/environment:prod', 1, 'open', '', 42),
 			(sha256('2'), 'acme/environment:test', 1, 'open', '', 0);
 		INSERT INTO idempotency (id, state, body) VALUES (sha256('3'), 'succeeded', '{"state":"succeeded"}'), (sha256('4'), 'unknown', '{"state":"unknown"}')`)
@@ -59,17 +74,9 @@ func TestOrdinalsAndKeysOfAnOlderSchemaAreListedAsChanges(t *testing.T) {
 
 func TestMigrate_RetriesAfterADeadlock(t *testing.T) {
 	t.Parallel()
-	const releasedSchema = 33
-	url := pgtest.Database(t)
-	db, err := sql.Open("pgx", url)
-	require.NoError(t, err)
-	defer db.Close()
-	older, err := goose.NewProvider(goose.DialectPostgres, db, os.DirFS("migrations"))
-	require.NoError(t, err)
-	_, err = older.UpTo(t.Context(), releasedSchema)
-	require.NoError(t, err)
+	url, db := newOlderDatabase(t, schemaOfRelease03)
 	// The rollback does not undo nextval, so only the first attempt fails.
-	_, err = db.ExecContext(t.Context(), `
+	_, err := db.ExecContext(t.Context(), `
 		CREATE SEQUENCE attempts;
 		CREATE FUNCTION fail_once() RETURNS trigger LANGUAGE plpgsql AS $$
 		BEGIN
