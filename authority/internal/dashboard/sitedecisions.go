@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -218,7 +219,17 @@ func (t takeOverData) Down() string { return strings.Join(t.Taken.From, " ") }
 // Since is the time in a form that means the same when it is sent back.
 func (t takeOverData) Since() string { return t.DownSince.UTC().Format(time.RFC3339) }
 
-// Shown is a hash of all that the page of the dry run says.
+// ClosedNames names the first scopes that stay closed.
+func (t takeOverData) ClosedNames() string {
+	const listed = 20
+	var names []string
+	for _, rec := range t.Taken.Closed {
+		names = append(names, rec.Scope.String())
+	}
+	return textlist.JoinFirst(names, listed, ", ")
+}
+
+// Shown is a hash of the decision on the page of the dry run.
 func (t takeOverData) Shown() string {
 	shown := []any{t.Since(), t.Down(), t.Destroyed}
 	for _, d := range t.Domains {

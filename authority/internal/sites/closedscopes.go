@@ -30,6 +30,16 @@ type closedScope struct {
 	Reason string           `json:"reason"`
 }
 
+func (c closedScope) toRecord() lease.Record {
+	return lease.Record{Scope: c.Scope, Epoch: c.Epoch, State: c.State, Reason: c.Reason}
+}
+
+// sortClosedScopes orders records by name, and keeps the first one of each scope.
+func sortClosedScopes(records []lease.Record) []lease.Record {
+	slices.SortStableFunc(records, func(a, b lease.Record) int { return strings.Compare(a.Scope.String(), b.Scope.String()) })
+	return slices.CompactFunc(records, func(a, b lease.Record) bool { return a.Scope == b.Scope })
+}
+
 // listClosedForCopies reports whether the list is incomplete. It leaves out the scopes that were never granted.
 func (s *Service) listClosedForCopies(ctx context.Context) (all []closedScope, more bool, _ error) {
 	records, err := s.replica.Store.ClosedAfter(ctx, nil, scope.ID{}, maxClosedScopes+1)
@@ -57,7 +67,7 @@ func closedScopesIn(m *domain.Map, p domain.Pattern, all []closedScope) []closed
 func (s *Service) importClosedScopes(ctx context.Context, from string, closed []closedScope, now time.Time) error {
 	commands := make([]decide.Command, len(closed))
 	for i, c := range closed {
-		fact := restriction.FromClosedScope(lease.Record{Scope: c.Scope, Epoch: c.Epoch, State: c.State, Reason: c.Reason}, from, now)
+		fact := restriction.FromClosedScope(c.toRecord(), from, now)
 		var err error
 		if commands[i], err = s.replica.Engine.PlanImport(ctx, fact); err != nil {
 			return fmt.Errorf("read what is stored of %s: %w", c.Scope, err)

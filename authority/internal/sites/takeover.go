@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // TakeOver is an operator's statement that no replica of another site has reached its database
@@ -28,6 +29,7 @@ type Taken struct {
 	From    []string      // the sites that are said to be down
 	Pause   time.Duration // until their holders have stopped
 	Domains []Domain
+	Closed  []lease.Record // the scopes that stay closed when the domains are opened, by name
 }
 
 // TakeOver makes this site the owner of domains whose other site is down (S8). It is refused while that
@@ -49,11 +51,11 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	if err := s.checkSitesAreDown(ctx, r, out.From, t); err != nil {
 		return Taken{}, err
 	}
-	var copiedUntil map[domain.Pattern]time.Time
+	var copied takeoverImport
 	take := func(state domain.State, f domain.Facts) (domain.Change, error) {
 		ch, err := state.TakeOver(f, domain.TakeOver{Rows: rows, DownSince: t.DownSince.UTC(), Destroyed: t.Destroyed, By: p.Principal(), Why: t.Reason})
 		if err == nil {
-			copiedUntil, err = s.importForTakeover(ctx, state, ch, f.Now, t.DryRun)
+			copied, err = s.importForTakeover(ctx, state, ch, f.Now, t.DryRun)
 		}
 		return ch, err
 	}
@@ -67,10 +69,11 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	if err != nil {
 		return Taken{}, err
 	}
+	out.Closed = sortClosedScopes(copied.closed)
 	for _, was := range rows {
 		row, _ := r.State.Row(was.Pattern)
 		d := s.describeDomain(r, row)
-		d.CopiedUntil = copiedUntil[row.Pattern]
+		d.CopiedUntil = copied.until[row.Pattern]
 		out.Pause, out.Domains = max(out.Pause, row.Pause.For), append(out.Domains, d)
 	}
 	return out, nil

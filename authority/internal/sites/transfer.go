@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // transfer is a change of the domains, not stored yet, by which this site may get some from another one.
@@ -116,11 +117,18 @@ func withoutGains(a domain.Message, waiting map[domain.Pattern]domain.Entry) dom
 	return a
 }
 
+// takeoverImport is what a takeover has of the other site.
+type takeoverImport struct {
+	until  map[domain.Pattern]time.Time // the time of each copy
+	closed []lease.Record               // with the scopes that are closed here already
+}
+
 // importForTakeover imports what this site has copied of the domains that ch takes over. It adds to
-// the audit lines up to when that is, and returns those times. A dry run imports nothing.
-func (s *Service) importForTakeover(ctx context.Context, before domain.State, ch domain.Change, now time.Time, dryRun bool) (map[domain.Pattern]time.Time, error) {
+// the audit lines up to when that is. A dry run imports nothing.
+func (s *Service) importForTakeover(ctx context.Context, before domain.State, ch domain.Change, now time.Time, dryRun bool) (takeoverImport, error) {
 	all, err := s.readCopies(ctx)
-	t, until := transfer{before: before, after: ch.State.Index(), now: now}, map[domain.Pattern]time.Time{}
+	t := transfer{before: before, after: ch.State.Index(), now: now}
+	out := takeoverImport{until: map[domain.Pattern]time.Time{}}
 	for i, e := range ch.Events {
 		if e.Action != domain.TakenOver || err != nil {
 			continue
@@ -131,17 +139,25 @@ func (s *Service) importForTakeover(ctx context.Context, before domain.State, ch
 		if c.From != t.from {
 			c = domainCopy{From: t.from, Snapshot: snapshot{Lifted: c.Snapshot.Lifted}}
 		}
-		until[e.Pattern] = c.Until
+		out.until[e.Pattern] = c.Until
 		closed := closedScopesIn(t.after, e.Pattern, c.Snapshot.Closed)
 		ch.Events[i].Detail += "; " + describeCopy(c.Until) + describeClosedScopes(closed, c.Snapshot.MoreClosed)
+		var closedHere []lease.Record
+		if closedHere, err = s.listClosedScopes(ctx, t.after, e.Pattern); err != nil {
+			return takeoverImport{}, err
+		}
+		for _, there := range closed {
+			out.closed = append(out.closed, there.toRecord())
+		}
+		out.closed = append(out.closed, closedHere...)
 		if !dryRun {
 			if err := s.importClosedScopes(ctx, t.from, closed, now); err != nil {
-				return nil, err
+				return takeoverImport{}, err
 			}
 			all, err = s.importDomain(ctx, t, all, e.Pattern, c)
 		}
 	}
-	return until, err
+	return out, err
 }
 
 func describeCopy(until time.Time) string {

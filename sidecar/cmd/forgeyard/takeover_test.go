@@ -18,7 +18,10 @@ func (importsABlock) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetSt
 }
 
 func (importsABlock) TakeOver(context.Context, *pb.TakeOverRequest) (*pb.TakeOverResponse, error) {
-	return &pb.TakeOverResponse{From: []string{"east"}, Domains: []*pb.Domain{{Pattern: "acme/*", Site: "west", ScopesClosed: true}}}, nil
+	return &pb.TakeOverResponse{
+		From: []string{"east"}, Domains: []*pb.Domain{{Pattern: "acme/*", Site: "west", ScopesClosed: true}},
+		ClosedScopes: []*pb.ClosedState{{Scope: "acme/environment:prod", Reason: "blocked in acme/*"}}, ClosedScopeCount: 3,
+	}, nil
 }
 
 func (importsABlock) OpenDomains(context.Context, *pb.OpenDomainsRequest) (*pb.OpenDomainsResponse, error) {
@@ -34,6 +37,7 @@ func TestTakeOverAndOpen_NameTheScopesThatStayClosed(t *testing.T) {
 	t.Parallel()
 	config := serveService(t, importsABlock{})
 	for _, args := range [][]string{
+		{"take-over", "acme/*", "--down-since", "5m ago", "--reason", "r", "--dry-run"},
 		{"take-over", "acme/*", "--down-since", "5m ago", "--reason", "r"},
 		{"domains", "open", "acme/*", "--seen", "nothing"},
 	} {

@@ -17,6 +17,9 @@ import (
 // maxHandoverRows limits the leases, and the obstacles, in the response about a handover.
 const maxHandoverRows = 100
 
+// maxTakeOverRows limits the closed scopes in the response to a takeover.
+const maxTakeOverRows = 20
+
 // ListDomains implements the service.
 func (s *SiteService) ListDomains(ctx context.Context, r *pb.ListDomainsRequest) (*pb.ListDomainsResponse, error) {
 	return callAsUser(ctx, func(p access.Person) (*pb.ListDomainsResponse, error) {
@@ -94,7 +97,13 @@ func (s *SiteService) TakeOver(ctx context.Context, r *pb.TakeOverRequest) (*pb.
 			Pattern: r.GetPattern(), From: r.GetFrom(), DownSince: wire.FromTime(r.GetDownSince()),
 			Destroyed: r.GetDestroyed(), Reason: r.GetReason(), DryRun: r.GetDryRun(),
 		})
-		return &pb.TakeOverResponse{Domains: s.toDomains(taken.Domains), From: taken.From, Pause: durationpb.New(taken.Pause)}, err
+		out := &pb.TakeOverResponse{
+			Domains: s.toDomains(taken.Domains), From: taken.From, Pause: durationpb.New(taken.Pause), ClosedScopeCount: int32(len(taken.Closed)),
+		}
+		for _, rec := range taken.Closed[:min(len(taken.Closed), maxTakeOverRows)] {
+			out.ClosedScopes = append(out.ClosedScopes, wire.ToClosed(rec))
+		}
+		return out, err
 	})
 }
 

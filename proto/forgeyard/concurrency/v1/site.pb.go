@@ -1676,12 +1676,15 @@ func (x *TakeOverRequest) GetCommandId() string {
 }
 
 type TakeOverResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Domains       []*Domain              `protobuf:"bytes,1,rep,name=domains,proto3" json:"domains,omitempty"` // Those that were taken. Empty if this site serves all that it could take.
-	From          []string               `protobuf:"bytes,2,rep,name=from,proto3" json:"from,omitempty"`       // The sites that are said to be down.
-	Pause         *durationpb.Duration   `protobuf:"bytes,3,opt,name=pause,proto3" json:"pause,omitempty"`     // The time until their holders are silent, and this site grants.
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Domains []*Domain              `protobuf:"bytes,1,rep,name=domains,proto3" json:"domains,omitempty"` // Those that were taken. Empty if this site serves all that it could take.
+	From    []string               `protobuf:"bytes,2,rep,name=from,proto3" json:"from,omitempty"`       // The sites that are said to be down.
+	Pause   *durationpb.Duration   `protobuf:"bytes,3,opt,name=pause,proto3" json:"pause,omitempty"`     // The time until their holders are silent, and this site grants.
+	// The blocked and quarantined scopes, which stay closed when their domains are opened. At most 20.
+	ClosedScopes     []*ClosedState `protobuf:"bytes,4,rep,name=closed_scopes,json=closedScopes,proto3" json:"closed_scopes,omitempty"`
+	ClosedScopeCount int32          `protobuf:"varint,5,opt,name=closed_scope_count,json=closedScopeCount,proto3" json:"closed_scope_count,omitempty"` // The number of all of them.
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *TakeOverResponse) Reset() {
@@ -1733,6 +1736,20 @@ func (x *TakeOverResponse) GetPause() *durationpb.Duration {
 		return x.Pause
 	}
 	return nil
+}
+
+func (x *TakeOverResponse) GetClosedScopes() []*ClosedState {
+	if x != nil {
+		return x.ClosedScopes
+	}
+	return nil
+}
+
+func (x *TakeOverResponse) GetClosedScopeCount() int32 {
+	if x != nil {
+		return x.ClosedScopeCount
+	}
+	return 0
 }
 
 type OpenDomainsRequest struct {
@@ -2213,11 +2230,13 @@ const file_forgeyard_concurrency_v1_site_proto_rawDesc = "" +
 	"\adry_run\x18\x06 \x01(\bR\x06dryRun\x12#\n" +
 	"\n" +
 	"command_id\x18\xe8\a \x01(\tH\x00R\tcommandId\x88\x01\x01B\r\n" +
-	"\v_command_id\"\x93\x01\n" +
+	"\v_command_id\"\x8d\x02\n" +
 	"\x10TakeOverResponse\x12:\n" +
 	"\adomains\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DomainR\adomains\x12\x12\n" +
 	"\x04from\x18\x02 \x03(\tR\x04from\x12/\n" +
-	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\"\x8a\x01\n" +
+	"\x05pause\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\x05pause\x12J\n" +
+	"\rclosed_scopes\x18\x04 \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\fclosedScopes\x12,\n" +
+	"\x12closed_scope_count\x18\x05 \x01(\x05R\x10closedScopeCount\"\x8a\x01\n" +
 	"\x12OpenDomainsRequest\x12\x18\n" +
 	"\apattern\x18\x01 \x01(\tR\apattern\x12\x12\n" +
 	"\x04seen\x18\x02 \x01(\tR\x04seen\x12\x12\n" +
@@ -2313,6 +2332,7 @@ var file_forgeyard_concurrency_v1_site_proto_goTypes = []any{
 	(*Lease)(nil),                      // 34: forgeyard.concurrency.v1.Lease
 	(*ReportedEffect)(nil),             // 35: forgeyard.concurrency.v1.ReportedEffect
 	(*durationpb.Duration)(nil),        // 36: google.protobuf.Duration
+	(*ClosedState)(nil),                // 37: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_site_proto_depIdxs = []int32{
 	2,  // 0: forgeyard.concurrency.v1.ListSitesResponse.sites:type_name -> forgeyard.concurrency.v1.Site
@@ -2337,47 +2357,48 @@ var file_forgeyard_concurrency_v1_site_proto_depIdxs = []int32{
 	33, // 19: forgeyard.concurrency.v1.TakeOverRequest.down_since:type_name -> google.protobuf.Timestamp
 	7,  // 20: forgeyard.concurrency.v1.TakeOverResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
 	36, // 21: forgeyard.concurrency.v1.TakeOverResponse.pause:type_name -> google.protobuf.Duration
-	7,  // 22: forgeyard.concurrency.v1.OpenDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
-	17, // 23: forgeyard.concurrency.v1.LearnAnswerResponse.waits:type_name -> forgeyard.concurrency.v1.DomainWarning
-	0,  // 24: forgeyard.concurrency.v1.SiteService.ListSites:input_type -> forgeyard.concurrency.v1.ListSitesRequest
-	3,  // 25: forgeyard.concurrency.v1.SiteService.AddSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
-	3,  // 26: forgeyard.concurrency.v1.SiteService.JoinSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
-	5,  // 27: forgeyard.concurrency.v1.SiteService.RemoveSite:input_type -> forgeyard.concurrency.v1.RemoveSiteRequest
-	11, // 28: forgeyard.concurrency.v1.SiteService.ListDomains:input_type -> forgeyard.concurrency.v1.ListDomainsRequest
-	13, // 29: forgeyard.concurrency.v1.SiteService.GetDomain:input_type -> forgeyard.concurrency.v1.GetDomainRequest
-	15, // 30: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:input_type -> forgeyard.concurrency.v1.ListDomainWarningsRequest
-	18, // 31: forgeyard.concurrency.v1.SiteService.ListOverlap:input_type -> forgeyard.concurrency.v1.ListOverlapRequest
-	21, // 32: forgeyard.concurrency.v1.SiteService.HandOver:input_type -> forgeyard.concurrency.v1.HandOverRequest
-	22, // 33: forgeyard.concurrency.v1.SiteService.CancelHandover:input_type -> forgeyard.concurrency.v1.CancelHandoverRequest
-	23, // 34: forgeyard.concurrency.v1.SiteService.NameStandby:input_type -> forgeyard.concurrency.v1.NameStandbyRequest
-	24, // 35: forgeyard.concurrency.v1.SiteService.DismissStandby:input_type -> forgeyard.concurrency.v1.DismissStandbyRequest
-	25, // 36: forgeyard.concurrency.v1.SiteService.TakeOver:input_type -> forgeyard.concurrency.v1.TakeOverRequest
-	27, // 37: forgeyard.concurrency.v1.SiteService.OpenDomains:input_type -> forgeyard.concurrency.v1.OpenDomainsRequest
-	29, // 38: forgeyard.concurrency.v1.SiteService.WriteQuestion:input_type -> forgeyard.concurrency.v1.WriteQuestionRequest
-	31, // 39: forgeyard.concurrency.v1.SiteService.AnswerQuestion:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
-	31, // 40: forgeyard.concurrency.v1.SiteService.LearnAnswer:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
-	1,  // 41: forgeyard.concurrency.v1.SiteService.ListSites:output_type -> forgeyard.concurrency.v1.ListSitesResponse
-	4,  // 42: forgeyard.concurrency.v1.SiteService.AddSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
-	4,  // 43: forgeyard.concurrency.v1.SiteService.JoinSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
-	6,  // 44: forgeyard.concurrency.v1.SiteService.RemoveSite:output_type -> forgeyard.concurrency.v1.RemoveSiteResponse
-	12, // 45: forgeyard.concurrency.v1.SiteService.ListDomains:output_type -> forgeyard.concurrency.v1.ListDomainsResponse
-	14, // 46: forgeyard.concurrency.v1.SiteService.GetDomain:output_type -> forgeyard.concurrency.v1.DomainResponse
-	16, // 47: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:output_type -> forgeyard.concurrency.v1.ListDomainWarningsResponse
-	19, // 48: forgeyard.concurrency.v1.SiteService.ListOverlap:output_type -> forgeyard.concurrency.v1.ListOverlapResponse
-	14, // 49: forgeyard.concurrency.v1.SiteService.HandOver:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 50: forgeyard.concurrency.v1.SiteService.CancelHandover:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 51: forgeyard.concurrency.v1.SiteService.NameStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
-	14, // 52: forgeyard.concurrency.v1.SiteService.DismissStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
-	26, // 53: forgeyard.concurrency.v1.SiteService.TakeOver:output_type -> forgeyard.concurrency.v1.TakeOverResponse
-	28, // 54: forgeyard.concurrency.v1.SiteService.OpenDomains:output_type -> forgeyard.concurrency.v1.OpenDomainsResponse
-	30, // 55: forgeyard.concurrency.v1.SiteService.WriteQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
-	30, // 56: forgeyard.concurrency.v1.SiteService.AnswerQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
-	32, // 57: forgeyard.concurrency.v1.SiteService.LearnAnswer:output_type -> forgeyard.concurrency.v1.LearnAnswerResponse
-	41, // [41:58] is the sub-list for method output_type
-	24, // [24:41] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	37, // 22: forgeyard.concurrency.v1.TakeOverResponse.closed_scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	7,  // 23: forgeyard.concurrency.v1.OpenDomainsResponse.domains:type_name -> forgeyard.concurrency.v1.Domain
+	17, // 24: forgeyard.concurrency.v1.LearnAnswerResponse.waits:type_name -> forgeyard.concurrency.v1.DomainWarning
+	0,  // 25: forgeyard.concurrency.v1.SiteService.ListSites:input_type -> forgeyard.concurrency.v1.ListSitesRequest
+	3,  // 26: forgeyard.concurrency.v1.SiteService.AddSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
+	3,  // 27: forgeyard.concurrency.v1.SiteService.JoinSite:input_type -> forgeyard.concurrency.v1.MeetSiteRequest
+	5,  // 28: forgeyard.concurrency.v1.SiteService.RemoveSite:input_type -> forgeyard.concurrency.v1.RemoveSiteRequest
+	11, // 29: forgeyard.concurrency.v1.SiteService.ListDomains:input_type -> forgeyard.concurrency.v1.ListDomainsRequest
+	13, // 30: forgeyard.concurrency.v1.SiteService.GetDomain:input_type -> forgeyard.concurrency.v1.GetDomainRequest
+	15, // 31: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:input_type -> forgeyard.concurrency.v1.ListDomainWarningsRequest
+	18, // 32: forgeyard.concurrency.v1.SiteService.ListOverlap:input_type -> forgeyard.concurrency.v1.ListOverlapRequest
+	21, // 33: forgeyard.concurrency.v1.SiteService.HandOver:input_type -> forgeyard.concurrency.v1.HandOverRequest
+	22, // 34: forgeyard.concurrency.v1.SiteService.CancelHandover:input_type -> forgeyard.concurrency.v1.CancelHandoverRequest
+	23, // 35: forgeyard.concurrency.v1.SiteService.NameStandby:input_type -> forgeyard.concurrency.v1.NameStandbyRequest
+	24, // 36: forgeyard.concurrency.v1.SiteService.DismissStandby:input_type -> forgeyard.concurrency.v1.DismissStandbyRequest
+	25, // 37: forgeyard.concurrency.v1.SiteService.TakeOver:input_type -> forgeyard.concurrency.v1.TakeOverRequest
+	27, // 38: forgeyard.concurrency.v1.SiteService.OpenDomains:input_type -> forgeyard.concurrency.v1.OpenDomainsRequest
+	29, // 39: forgeyard.concurrency.v1.SiteService.WriteQuestion:input_type -> forgeyard.concurrency.v1.WriteQuestionRequest
+	31, // 40: forgeyard.concurrency.v1.SiteService.AnswerQuestion:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
+	31, // 41: forgeyard.concurrency.v1.SiteService.LearnAnswer:input_type -> forgeyard.concurrency.v1.ReadLetterRequest
+	1,  // 42: forgeyard.concurrency.v1.SiteService.ListSites:output_type -> forgeyard.concurrency.v1.ListSitesResponse
+	4,  // 43: forgeyard.concurrency.v1.SiteService.AddSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
+	4,  // 44: forgeyard.concurrency.v1.SiteService.JoinSite:output_type -> forgeyard.concurrency.v1.MeetSiteResponse
+	6,  // 45: forgeyard.concurrency.v1.SiteService.RemoveSite:output_type -> forgeyard.concurrency.v1.RemoveSiteResponse
+	12, // 46: forgeyard.concurrency.v1.SiteService.ListDomains:output_type -> forgeyard.concurrency.v1.ListDomainsResponse
+	14, // 47: forgeyard.concurrency.v1.SiteService.GetDomain:output_type -> forgeyard.concurrency.v1.DomainResponse
+	16, // 48: forgeyard.concurrency.v1.SiteService.ListDomainWarnings:output_type -> forgeyard.concurrency.v1.ListDomainWarningsResponse
+	19, // 49: forgeyard.concurrency.v1.SiteService.ListOverlap:output_type -> forgeyard.concurrency.v1.ListOverlapResponse
+	14, // 50: forgeyard.concurrency.v1.SiteService.HandOver:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 51: forgeyard.concurrency.v1.SiteService.CancelHandover:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 52: forgeyard.concurrency.v1.SiteService.NameStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
+	14, // 53: forgeyard.concurrency.v1.SiteService.DismissStandby:output_type -> forgeyard.concurrency.v1.DomainResponse
+	26, // 54: forgeyard.concurrency.v1.SiteService.TakeOver:output_type -> forgeyard.concurrency.v1.TakeOverResponse
+	28, // 55: forgeyard.concurrency.v1.SiteService.OpenDomains:output_type -> forgeyard.concurrency.v1.OpenDomainsResponse
+	30, // 56: forgeyard.concurrency.v1.SiteService.WriteQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
+	30, // 57: forgeyard.concurrency.v1.SiteService.AnswerQuestion:output_type -> forgeyard.concurrency.v1.SiteLetter
+	32, // 58: forgeyard.concurrency.v1.SiteService.LearnAnswer:output_type -> forgeyard.concurrency.v1.LearnAnswerResponse
+	42, // [42:59] is the sub-list for method output_type
+	25, // [25:42] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_site_proto_init() }

@@ -16,15 +16,19 @@ func (c client) writeClosedScopes(ctx context.Context, g *show.Grid, pattern str
 		g.Line("Scopes that were blocked at the other site stay blocked. They cannot be listed now (%s), so run: forgeyard blocked", show.FormatError(err))
 		return
 	}
-	if len(list.GetScopes()) == 0 {
+	writeClosedScopeRows(g, list.GetScopes(), list.GetTotal())
+}
+
+func writeClosedScopeRows(g *show.Grid, first []*pb.ClosedState, total int32) {
+	if len(first) == 0 {
 		return
 	}
 	g.Line("These scopes stay closed although their domain is opened:")
-	for _, s := range list.GetScopes() {
+	for _, s := range first {
 		g.Line("  %s: %s", s.GetScope(), s.GetReason())
 	}
-	if more := int(list.GetTotal()) - len(list.GetScopes()); more > 0 {
+	if more := int(total) - len(first); more > 0 {
 		g.Line("  and %d more", more)
 	}
-	g.Line("Check each at its provider, and reopen it. `forgeyard blocked` lists them.")
+	g.Line("Check each at its provider, and reopen it. After the takeover, `forgeyard blocked` lists them.")
 }

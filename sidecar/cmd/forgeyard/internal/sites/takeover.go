@@ -43,9 +43,7 @@ func newTakeOverCommand(a *cli.App) *cobra.Command {
 				}
 				return a.Print(got, func(g *show.Grid) {
 					writeTakeOverResult(g, r, got)
-					if len(got.GetDomains()) > 0 && !r.GetDryRun() {
-						c.writeClosedScopes(cmd.Context(), g, r.GetPattern())
-					}
+					writeClosedScopeRows(g, got.GetClosedScopes(), got.GetClosedScopeCount())
 				})
 			})
 		},
