@@ -63,6 +63,14 @@ func TestRelease_EndsOnlyTheLeasesOfItsJob(t *testing.T) {
 	}
 }
 
+func TestRelease_AfterAFailedAcquireLeavesTheHolderAlone(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	newSteps(t, s).acquire("--scope $S --for 1h --lineage p")
+	_, said := newSteps(t, s).step(0, `eval "$("$FY" acquire --scope $S --for 1h --lineage p)" || "$FY" release --lineage p`)
+	require.Contains(t, said, prod+" stays with another job of p")
+}
+
 func TestAcquires_ThatAppendToOneFileAreOneJob(t *testing.T) {
 	t.Parallel()
 	for _, output := range []string{"--format github", "--format dotenv >>vars", ">>vars"} {

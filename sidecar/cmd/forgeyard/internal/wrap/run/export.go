@@ -79,9 +79,14 @@ func (f *exportFlags) check(a *cli.App) error {
 // printShellFailure makes `eval "$(forgeyard acquire ...)"` fail with the code of err. The status
 // of the command is lost there, and eval of nothing succeeds (POSIX, "eval").
 func (f *exportFlags) printShellFailure(a *cli.App, out io.Writer, err error) error {
-	if err != nil && f.effectiveFormat(a) == shellFormat {
-		fmt.Fprintf(out, "(exit %d)\n", cli.CodeOf(err))
+	if err == nil || f.effectiveFormat(a) != shellFormat {
+		return err
 	}
+	hasOwnID := a.Env(wrap.AcquiredVariable, "") != "" || a.Env(client.JobVariable, "") != ""
+	if !hasOwnID { // else a release after the failure would end the lease of the job that was in the way
+		fmt.Fprintf(out, "export %s=%s\n", client.JobVariable, show.QuoteForShell(string(f.chooseJob(a))))
+	}
+	fmt.Fprintf(out, "(exit %d)\n", cli.CodeOf(err))
 	return err
 }
 
