@@ -11,9 +11,13 @@ import (
 	"slices"
 	"time"
 
+	"google.golang.org/grpc/status"
+
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -141,7 +145,7 @@ func (r *scopeRun) checkAndReopen(ctx context.Context, at *sidecarConn, g checkG
 	if err != nil {
 		return err
 	}
-	if err := reopenAfterCheck(ctx, g.hold, found, output.formatAuditReason(g.hold.Key())); err != nil {
+	if err := r.reopenAfterCheck(ctx, at.Client, g.hold, found, output.formatAuditReason(g.hold.Key())); err != nil {
 		return err
 	}
 	r.app.Say("the check has passed, and %s is open", s)
@@ -178,12 +182,17 @@ const reopenTimeout = time.Minute
 
 // reopenAfterCheck resolves the effects that the check was given, and reopens the scope. The authority
 // refuses that if another effect has become unknown since.
-func reopenAfterCheck(ctx context.Context, hold *client.Hold, found []lease.Resolution, seen string) error {
+func (r *scopeRun) reopenAfterCheck(ctx context.Context, c *client.Client, hold *client.Hold, found []lease.Resolution, seen string) error {
 	ctx, cancel := context.WithTimeout(ctx, reopenTimeout)
 	defer cancel()
 	if len(found) > 0 {
-		if err := hold.Resolve(ctx, found...); err != nil {
-			return err
+		response, err := c.API().Resolve(ctx, &pb.LocalResolveRequest{HoldKey: hold.Key(), Resolutions: wire.ToResolutions(found)})
+		if err != nil {
+			return fmt.Errorf("resolve %s: %s", hold.Scope(), status.Convert(err).Message())
+		}
+		isSuccess := func(said lease.Resolution) bool { return said.Outcome == effect.Succeeded }
+		if slices.ContainsFunc(found, isSuccess) { // the response says if an ordinal was not recorded
+			r.app.Say("%s: %s", hold.Scope(), response.GetDetail())
 		}
 	}
 	return hold.Reopen(ctx, seen)
