@@ -123,6 +123,7 @@ func allAuditTopics() []auditTopic {
 			{"units-made", "reserved"}, {"units-prolonged", "extended the reservation of"}, {"units-released", "cancelled the reservation of"},
 			{"priority-changed", "changed a priority in"}, {"ordinal-lowered", "lowered the ordinal of"},
 			{"ordinal-passed", "rolled back past a higher ordinal of"}, {"ordinal-recorded", "reported a successful ordinal of"},
+			{"ordinal-not-recorded", "could not record a successful ordinal of"},
 		}},
 		{"nodes and tokens", [][2]string{
 			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
