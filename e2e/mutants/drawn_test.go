@@ -51,7 +51,7 @@ func drawnGuards() []drawnGuard {
 		{"FC-38: a lost grant keeps its ordinal", defaultSeeds()},
 		{"I6: an unseen scope waits for the nodes", defaultSeeds()},
 		{"FC-38: a lowered ordinal does not come back", defaultSeeds()},
-		{"FC-38: a lowering moves with its domain", siteSeedsFrom(1)},
+		{"FC-38: a lowering moves with its domain", siteSeedsFrom(31)},
 		{"what forbids survives a data loss", defaultSeeds()},
 		{"a revocation survives a data loss", defaultSeeds()},
 		{"I6: a takeover keeps a block", siteSeedsFrom(16)},

@@ -100,6 +100,8 @@ func unsimulated() []struct{ guard, why string } {
 		{"an authority without sites takes no job of a site that is down", aroundTheCore},
 		{"a join token takes no name that a rule reserves", oneTenant},
 		{"an identity token needs a signature", oneTenant},
+		{"a join rule that fixes no owner admits nobody", oneTenant},
+		{"I1: an empty store is refused", "the simulator has no empty store, and only one authority at each site"},
 		{"an unverified address is no name", noSignIn},
 		{"UserInfo is about the subject of the ID token", noSignIn},
 		{"the name in a cookie of an older release is not trusted", noSignIn},
