@@ -188,7 +188,9 @@ func (m Merger) raiseEpoch(e epoch.Epoch) lease.Record {
 		return rec
 	}
 	rec.Epoch = e
-	if m.Imports || m.Policy.OnUncleanEnd == lease.FreeAfter || m.Facts.Elsewhere(rec.Scope) != nil {
+	// A grant that is ahead of its domain shows that this site has lost that it was the owner, and may still be.
+	hasMovedOn := m.Facts.Elsewhere(rec.Scope) != nil && e.Generation() <= m.Facts.GenerationOf(rec.Scope)
+	if m.Imports || m.Policy.OnUncleanEnd == lease.FreeAfter || hasMovedOn {
 		return rec
 	}
 	if rec.State == lease.Open {
