@@ -20,9 +20,10 @@ type dump struct {
 	takenAt time.Duration // up to when it has the history
 	at      time.Duration // when it was made, or last put back
 
-	lacksJoin bool // it is from before the join, or a failover had lost the join
-	disks     []disk
-	changedAt time.Duration // of the first later change that the other site records; zero: there is none
+	lacksJoin    bool // it is from before the join, or a failover had lost the join
+	disks        []disk
+	changedAt    time.Duration // of the first later change that the other site records; zero: there is none
+	changeSerial uint64        // of that change
 }
 
 // heardWithin is how long the other site takes to hear of a change while the link is up.
@@ -41,7 +42,7 @@ func (s *Site) dump() {
 // the other site can know better.
 func (s *Site) restoreMachines() bool {
 	d := s.database.dump
-	if d.changedAt == 0 || s.agenda.Now() < d.changedAt+heardWithin {
+	if d.changedAt == 0 || s.agenda.Now() < d.changedAt+heardWithin || !s.hasOtherSiteHeard(d.changeSerial) {
 		return false
 	}
 	s.notes.Count(MachineRestore)
@@ -51,6 +52,12 @@ func (s *Site) restoreMachines() bool {
 	}
 	d.changedAt = 0
 	return true
+}
+
+// hasOtherSiteHeard reports whether the other site has stored a change of this one. It may have been down since.
+func (s *Site) hasOtherSiteHeard(serial uint64) bool {
+	peer, _ := s.other.stored.Peer(s.Name)
+	return peer.Heard.Serial() >= serial
 }
 
 func (s *Site) restore(v story.Restore) {

@@ -88,7 +88,7 @@ func (s *Site) saved(next domain.State) {
 	before := s.stored
 	s.store(next)
 	if d := s.database.dump; d != nil && d.changedAt == 0 && next.History.Serial() > before.History.Serial() {
-		d.changedAt = s.agenda.Now()
+		d.changedAt, d.changeSerial = s.agenda.Now(), next.History.Serial()
 	}
 	for _, r := range next.Rows {
 		was := before.Covering(r.Pattern)
