@@ -54,7 +54,7 @@ func drawnGuards() []drawnGuard {
 		{"FC-38: a lowering moves with its domain", siteSeedsFrom(31)},
 		{"what forbids survives a data loss", defaultSeeds()},
 		{"a revocation survives a data loss", defaultSeeds()},
-		{"I6: a takeover keeps a block", siteSeedsFrom(16)},
+		{"I6: a takeover keeps a block", siteSeedsFrom(249)},
 		{"only proven nesting shares a lease (FC-33)", seedsFrom(7)},
 		{"a job enters only its own leases", seedsFrom(2)},
 		{"a job releases only its own leases", seedsFrom(2)},
@@ -75,7 +75,7 @@ func drawnGuards() []drawnGuard {
 		{"S16: a join drops nothing", siteSeedsFrom(26)},
 		{"S16: a takeover imports the copy", siteSeedsFrom(53)},
 		{"S16: a freeze that the other site never knew stays", siteSeedsFrom(11)},
-		{"S7: a handover grants what a holder asks for", siteSeedsFrom(16)},
+		{"S7: a handover grants what a holder asks for", siteSeedsFrom(406)},
 	}
 }
 
