@@ -40,7 +40,7 @@ func (l Lowering) withHolder(held Lease) Lowering {
 // OrdinalState is what one history knows of the ordinal of a scope.
 type OrdinalState struct {
 	Ordinal  uint64      `json:"ordinal,omitempty"`
-	Epoch    epoch.Epoch `json:"epoch,omitempty"` // of the last success, or of the lowering after it
+	Epoch    epoch.Epoch `json:"epoch,omitempty"` // of the last success; after a lowering, the last one that it takes back
 	Lowering Lowering    `json:"lowering,omitzero"`
 }
 
@@ -98,5 +98,10 @@ func (c Case) loweredState(ordinal uint64, upTo epoch.Epoch) OrdinalState {
 	for _, l := range c.Leases {
 		lowering = lowering.withHolder(l)
 	}
-	return OrdinalState{Ordinal: ordinal, Epoch: upTo, Lowering: lowering}
+	// With the epoch of a holder, a merge would take the lowered ordinal for a success of that holder.
+	at := upTo
+	for at > 0 && !lowering.TakesBack(at) {
+		at--
+	}
+	return OrdinalState{Ordinal: ordinal, Epoch: at, Lowering: lowering}
 }
