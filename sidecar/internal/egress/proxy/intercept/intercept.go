@@ -49,13 +49,18 @@ func Open(file string, hosts []string, c clock.Clock) (*Authority, error) {
 		return nil, fmt.Errorf("read interception CA: %w", err)
 	}
 	hosts = slices.Compact(slices.Sorted(slices.Values(hosts)))
-	if a.parseCAFromPEM(text) && slices.Equal(a.cert.Subject.OrganizationalUnit, hosts) && a.isFarFromExpiry(a.cert) {
+	if a.parseCAFromPEM(text) && a.isForHosts(hosts) && a.isFarFromExpiry(a.cert) {
 		return a, nil
 	}
 	if err := a.generateCA(hosts); err != nil {
 		return nil, fmt.Errorf("make interception CA: %w", err)
 	}
 	return a, a.saveCA(file)
+}
+
+// isForHosts takes sorted hosts. Those of the certificate are a set, which DER orders by length first.
+func (a *Authority) isForHosts(hosts []string) bool {
+	return slices.Equal(slices.Sorted(slices.Values(a.cert.Subject.OrganizationalUnit)), hosts)
 }
 
 func (a *Authority) isFarFromExpiry(c *x509.Certificate) bool {

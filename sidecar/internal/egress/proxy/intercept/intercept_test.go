@@ -73,9 +73,9 @@ func TestTheCAIsGoodForItsHostsAlone(t *testing.T) {
 func TestTheCAOutlivesARestart(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "ca.pem")
-	first, err := intercept.Open(file, []string{"a.test", "b.test"}, clock.System())
+	first, err := intercept.Open(file, []string{"a.test", "api.shop.test", "b.test"}, clock.System())
 	require.NoError(t, err)
-	again, err := intercept.Open(file, []string{"b.test", "a.test", "a.test"}, clock.System())
+	again, err := intercept.Open(file, []string{"b.test", "a.test", "api.shop.test", "a.test"}, clock.System())
 	require.NoError(t, err)
 	require.Equal(t, first.Certificate(), again.Certificate())
 	other, err := intercept.Open(file, []string{"a.test"}, clock.System())
