@@ -4,6 +4,7 @@ package wrap
 
 import (
 	"cmp"
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -31,6 +32,27 @@ func addSidecarToNoProxy(env []string) []string {
 	for name, other := range map[string]string{lower: upper, upper: lower} {
 		// A program that finds one empty reads the other, and must still find what that says.
 		out = append(out, name+"="+appendMissingHosts(cmp.Or(given[name], given[other]), hosts))
+	}
+	return out
+}
+
+// NoProxyVariables returns no_proxy and NO_PROXY for steps that get these variables in addition to env.
+// It returns nothing if they have no base URL.
+func NoProxyVariables(env []string, variables map[string]string) map[string]string {
+	withURLs := slices.Clone(env)
+	for _, name := range slices.Sorted(maps.Keys(variables)) {
+		if isBaseURLVariable(name) && variables[name] != "" {
+			withURLs = append(withURLs, name+"="+variables[name])
+		}
+	}
+	if len(withURLs) == len(env) {
+		return nil
+	}
+	out := map[string]string{}
+	for _, line := range addSidecarToNoProxy(withURLs) {
+		if name, value, _ := strings.Cut(line, "="); name == "no_proxy" || name == "NO_PROXY" {
+			out[name] = value
+		}
 	}
 	return out
 }

@@ -33,3 +33,11 @@ func TestFencedCallsPassNoCompanyProxy(t *testing.T) {
 		})
 	}
 }
+
+func TestNoProxyVariables_ComeOnlyWithABaseURL(t *testing.T) {
+	t.Parallel()
+	env := []string{"no_proxy=intranet", "HOME=/root"}
+	want := map[string]string{"no_proxy": "intranet,127.0.0.1", "NO_PROXY": "intranet,127.0.0.1"}
+	require.Equal(t, want, NoProxyVariables(env, map[string]string{"FORGEYARD_URL_PLANS": "http://127.0.0.1:7/h/x/plans"}))
+	require.Empty(t, NoProxyVariables(env, map[string]string{"FORGEYARD_URL_PLANS": "", "FORGEYARD_EPOCH": "7"}))
+}

@@ -110,6 +110,7 @@ func (f *exportFlags) variablesToExport(r *scopeRun, parts []client.Part, before
 		words = append(words, scope+"="+leases[scope])
 	}
 	own[wrap.AcquiredVariable], own[cli.SocketVariable] = strings.Join(words, " "), r.app.Env(cli.SocketVariable, "")
+	maps.Copy(own, wrap.NoProxyVariables(r.app.Environ, own))
 	return own
 }
 
