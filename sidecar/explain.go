@@ -215,9 +215,12 @@ func (e *explanation) writeReportFormat() {
 func (e *explanation) writeOutcomeRules(rules route.Outcomes) {
 	for _, o := range rules {
 		when := fmt.Sprintf("status %d", o.Status)
-		if o.Has != "" {
+		switch {
+		case o.Has != "":
 			when += " and " + o.At.String() + " has " + o.Has
-		} else if o.At.Of != "" {
+		case o.Starts != "":
+			when += " and " + o.At.String() + " starts with " + o.Starts
+		case o.At.Of != "":
 			when += " and " + o.At.String() + " is " + cmp.Or(o.Is.String(), "there")
 		}
 		e.writeLine("answer", "%s: %s", when, o.Says)

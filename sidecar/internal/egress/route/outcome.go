@@ -26,6 +26,7 @@ type Outcome struct {
 	At     Place          `config:"at"`     // place that must exist in the response
 	Is     Template       `config:"is"`     // value at that place, with places of the request in braces; default: any
 	Has    string         `config:"has"`    // text of at least one XML element at that place, instead of `is`
+	Starts string         `config:"starts"` // beginning of the value at that place, instead of `is`
 	Says   effect.Verdict `config:"says"`   // outcome of the request; required
 	Why    string         `config:"why"`    // reason that is recorded with the outcome
 	Source string         `config:"source"` // documentation that supports this rule
@@ -57,6 +58,10 @@ func (o Outcome) check() error {
 		return errors.New("at: must name the place of the response that is compared")
 	case o.Has != "" && (o.At.Of != OfXML || o.Is.text != ""):
 		return fmt.Errorf("has %q: needs an xml: place in at, and cannot be combined with is", o.Has)
+	case o.Starts != "" && o.At.Of == "":
+		return fmt.Errorf("starts %q: needs a place in at", o.Starts)
+	case o.Starts != "" && (o.Is.text != "" || o.Has != ""):
+		return fmt.Errorf("starts %q: cannot be combined with is or has", o.Starts)
 	case slices.ContainsFunc(o.Is.Places(), func(p Place) bool { return p.Of == OfPath }):
 		return fmt.Errorf("is %q: must not name a part of the path", o.Is)
 	}
@@ -99,6 +104,9 @@ func (o Outcome) matches(response, request Lookup) (bool, error) {
 	got, there, err := response(o.At)
 	if err == nil && o.Has != "" {
 		return slices.Contains(strings.Split(got, Separator), o.Has), nil
+	}
+	if err == nil && o.Starts != "" {
+		return strings.HasPrefix(got, o.Starts), nil
 	}
 	if err != nil || !there || o.Is.text == "" {
 		return err == nil && there, err

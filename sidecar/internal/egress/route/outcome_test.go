@@ -16,3 +16,15 @@ func TestHasNeedsAPlaceInXML(t *testing.T) {
 	rules[0].At.Of = route.OfXML
 	require.NoError(t, rules.Check())
 }
+
+func TestStarts_MatchesOnlyTheBeginning(t *testing.T) {
+	t.Parallel()
+	rules := route.Outcomes{{Status: 500, At: route.Place{Of: route.OfJSON, Name: "/message"}, Starts: "bad field", Says: effect.VerdictFailed}}
+	require.NoError(t, rules.Check())
+	for message, want := range map[string]bool{"bad field .dta": true, "webhook: bad field": false, "": false} {
+		_, matches := rules.Judge(500, func(route.Place) (string, bool, error) { return message, message != "", nil }, nil)
+		require.Equal(t, want, matches, message)
+	}
+	rules[0].At = route.Place{}
+	require.ErrorContains(t, rules.Check(), "needs a place")
+}

@@ -24,8 +24,18 @@ sources:
   identity: https://kubernetes.io/docs/concepts/overview/working-with-objects/names/#uids
   owners: https://kubernetes.io/docs/concepts/architecture/garbage-collection/#owners-dependents
   timeout: kubernetes/apiserver pkg/server/config.go (the server ends a request after RequestTimeout, 60 seconds by default)
+  apply: kubernetes/apimachinery pkg/util/managedfields/internal/structuredmerge.go (Apply checks both objects against the schema before it merges them)
 limits: {status: 429, source: flow}
 refusals: kubernetes
+outcomes:
+  - &typo
+    status: 500
+    at: 'json:/message'
+    starts: failed to create typed patch object
+    says: failed
+    why: the applied object does not fit its schema
+    source: apply
+  - {<<: *typo, starts: failed to create typed live object, why: the stored object does not fit its schema}
 routes:
   - name: review access
     methods: [POST]
