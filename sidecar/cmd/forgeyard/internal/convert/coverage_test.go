@@ -153,3 +153,14 @@ func TestOnlyJobsThatTheirLinesCoverPassAScopeOn(t *testing.T) {
 	r := convertExample(t, plan.Buildkite, "- {"+buildkiteLock+"}\n- block: go\n- {"+buildkiteLock+"}")
 	require.NotContains(t, r.Jobs(""), "--keep-for", "Buildkite does not hold a group while a build is blocked")
 }
+
+func TestAJobThatStartsAfterAFailureIsNoted(t *testing.T) {
+	t.Parallel()
+	for condition, want := range map[string]bool{
+		"always()": true, "${{ !cancelled() }}": true, "failure() || inputs.force": true,
+		"success()": false, "github.ref == 'refs/heads/main'": false,
+	} {
+		r := converted(t, plan.GitHub, "concurrency: bench\njobs:\n  a: {steps: [{run: x}]}\n  b:\n    needs: a\n    steps: [{run: x}]\n    if: "+condition)
+		require.Equal(t, want, strings.Contains(strings.Join(noteTexts(r), "\n"), "job b also starts if"), condition)
+	}
+}

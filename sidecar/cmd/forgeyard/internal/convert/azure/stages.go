@@ -3,6 +3,7 @@ package azure
 import (
 	"cmp"
 	"fmt"
+	"regexp"
 	"strings"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
@@ -91,6 +92,8 @@ func (r reader) readJobs(s *stage, n, pool *yamltree.Node) {
 			Repeats:  job.repeats || len(strategy.UnknownKeys([]string{"runOnce"})) > 0 || environment.Get("resourceType") != nil,
 			Optional: job.optional || job.Get("condition").Exists() || job.Get("continueOnError").Exists(),
 			Opaque:   job.Get("template").Exists() || cmp.Or(job.Get("pool"), pool).Text() == "server",
+
+			FailureGuard: failureGuard(job.Get("condition")),
 		})
 		s.partial = s.partial || job.Get("template").Exists()
 		if environment.Exists() {
@@ -102,4 +105,15 @@ func (r reader) readJobs(s *stage, n, pool *yamltree.Node) {
 			}
 		}
 	}
+}
+
+// requiresSuccess matches a condition that begins with the default one, which any condition replaces.
+var requiresSuccess = regexp.MustCompile(`(?i)^\s*(and\s*\(\s*)?succeeded\s*\(\s*\)`)
+
+// failureGuard returns plan.Member.FailureGuard for the condition of a job.
+func failureGuard(condition *yamltree.Node) string {
+	if !condition.Exists() || requiresSuccess.MatchString(condition.Text()) {
+		return ""
+	}
+	return "let it depend on that job, and add `succeeded('THAT_JOB')` to its `condition`"
 }

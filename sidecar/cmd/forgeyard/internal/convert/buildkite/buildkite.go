@@ -187,6 +187,9 @@ func addConcurrencyGate(p *plan.Plan, steps []lockedStep) {
 	for i, s := range steps {
 		optional := s.skipConditionKey() != steps[0].skipConditionKey() || s.Get("soft_fail").Exists() || s.Get("allow_dependency_failure").Exists()
 		m := plan.Member{Job: s.toPlanJob(), ID: strconv.Itoa(i), Optional: optional}
+		if s.Get("allow_dependency_failure").Exists() {
+			m.FailureGuard = "in place of `allow_dependency_failure`, set `allow_failure` for each of its other dependencies"
+		}
 		if i > 0 {
 			m.Needs = []string{members[i-1].ID}
 		}

@@ -2,6 +2,7 @@ package github
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -11,6 +12,9 @@ import (
 
 // maxQueue is the number of runs that wait with `queue: max`.
 const maxQueue = 100
+
+// failureStatusFunction matches what makes an `if` drop its default, that all needed jobs have succeeded.
+var failureStatusFunction = regexp.MustCompile(`(?i)\b(always|failure|cancelled)\s*\(|!\s*success\s*\(`)
 
 // Read adds the jobs of workflows to the plan.
 func Read(p *plan.Plan, files []plan.File) error {
@@ -64,6 +68,9 @@ func readJob(p *plan.Plan, workflow, job *yamltree.Node) (plan.Member, error) {
 	m := plan.Member{
 		Job: plan.Job{At: job.At, Title: fmt.Sprintf("job %.100s", job.Key), Work: readWork(workflow, job)}, ID: job.Key, Needs: job.Get("needs").Texts(),
 		Repeats: job.Get("strategy").Exists(), Optional: job.Get("if").Exists() || job.Get("continue-on-error").Exists(), Opaque: job.Get("uses").Exists(),
+	}
+	if failureStatusFunction.MatchString(job.Get("if").Text()) {
+		m.FailureGuard = "let it need that job, and add `needs.THAT_JOB.result == 'success'` to its `if`"
 	}
 	if limit := job.Get("strategy", "max-parallel"); limit.Exists() {
 		p.Notef(limit.At, "not converted: max-parallel limits the jobs of one run; leave it in the file")

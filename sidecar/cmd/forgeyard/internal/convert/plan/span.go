@@ -14,6 +14,8 @@ type Member struct {
 	Repeats  bool     // several copies of it can run at once
 	Optional bool     // it may be skipped, or the run goes on after it has failed
 	Opaque   bool     // it runs no steps itself, so it cannot have a line
+	// FailureGuard is set if it also starts after a job before it has failed. It says how to prevent that.
+	FailureGuard string
 	// Stop, if not nil, lets the same job of a newer run stop this one.
 	Stop *Lock
 }
@@ -49,6 +51,9 @@ func (p *Plan) AddSpan(s Span, members []Member) {
 		p.Notef(s.At, "%s cannot pass its scope from job to job, so two added lines acquire it and give it back; the jobs between them are not fenced, must end within %s (--keep-for), and have no scope if they are run again alone", s.Title, keepFor)
 		p.Add(Job{At: s.At, Title: s.First, Locks: s.locksForJob(true), Kind: AcquireOnly})
 		for _, m := range members {
+			if m.FailureGuard != "" {
+				p.Notef(m.At, "%s also starts if the added first job has not acquired the scope, and then runs beside the holder; %s", m.Title, m.FailureGuard)
+			}
 			p.addMember(m, p.memberCancelLocks(s, m))
 		}
 	}
