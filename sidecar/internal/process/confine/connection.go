@@ -26,7 +26,8 @@ type socket struct {
 	mu       sync.Mutex // held over each write(2)
 	wasReset bool
 
-	steps atomic.Int64 // odd while what came from this socket waits for the other one: in a dial or a write
+	steps atomic.Int64           // odd while what came from this socket waits for the other one: in a dial or a write
+	other atomic.Pointer[socket] // to which its data goes; nil before the dial has ended
 }
 
 // newSocket makes every close a reset, also that of the kernel when this process is killed.
@@ -79,18 +80,27 @@ func (s *socket) passTo(to *socket, b []byte) error {
 
 // isIdleSince reports whether nothing has come from s since it had these steps, and nothing waits.
 func (s *socket) isIdleSince(steps int64) bool {
-	unread := 0
-	_ = control.WithFD(s, func(fd int) (err error) { // a closed socket has nothing
-		unread, err = unix.IoctlGetInt(fd, unix.SIOCINQ)
+	waiting := s.countQueued(unix.SIOCINQ)
+	if other := s.other.Load(); other != nil {
+		waiting += other.countQueued(unix.SIOCOUTQ)
+	}
+	return waiting == 0 && steps%2 == 0 && s.steps.Load() == steps
+}
+
+// countQueued returns the bytes in the receive or send queue. A closed socket has none.
+func (s *socket) countQueued(queue uint) (bytes int) {
+	_ = control.WithFD(s, func(fd int) (err error) {
+		bytes, err = unix.IoctlGetInt(fd, queue)
 		return err
 	})
-	return unread == 0 && steps%2 == 0 && s.steps.Load() == steps
+	return bytes
 }
 
 // relayConnection copies both directions until they have ended, and closes both sockets.
 func relayConnection(job, sidecar *socket) {
 	defer job.Close()
 	defer sidecar.Close()
+	job.other.Store(sidecar)
 	responded := make(chan bool)
 	go func() { responded <- copyDirection(job, sidecar) }()
 	if clean := copyDirection(sidecar, job); <-responded && clean {
