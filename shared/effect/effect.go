@@ -56,6 +56,7 @@ type Effect struct {
 	Status    int         `json:"status,omitempty"`   // of the provider's response; 0: it never began
 	Refused   bool        `json:"refused,omitempty"`  // an attempt that never had an intent: no execution of its key
 	Declared  bool        `json:"declared,omitempty"` // its caller executes it, and reports how it ended
+	Stream    bool        `json:"stream,omitempty"`   // a raw connection or a tunnel, whose end tells little of the work behind it
 	Observed  State       `json:"observed,omitempty"` // of a Reconciled one: succeeded or failed, as somebody saw
 	StartedAt time.Time   `json:"started_at"`         // wall clock, for users
 	SettledAt time.Time   `json:"settled_at"`

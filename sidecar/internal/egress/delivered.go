@@ -68,6 +68,16 @@ func HasUnackedBytes(c syscall.Conn) bool {
 	return left > 0 || err != nil && !errors.Is(err, net.ErrClosed)
 }
 
+// HasPeerClosed reports whether the other end has closed its half, also if this process has not read up to there.
+func HasPeerClosed(c syscall.Conn) bool {
+	events, err := withSocketFD(c, func(fd int) (int, error) {
+		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
+		_, err := unix.Poll(polled, 0)
+		return int(polled[0].Revents), err
+	})
+	return err == nil && events&unix.POLLRDHUP != 0
+}
+
 // hasUnreadData reports whether the kernel has data of a connection that this process has not read.
 func hasUnreadData(c any) bool {
 	socket, ok := c.(syscall.Conn)

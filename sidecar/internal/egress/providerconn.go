@@ -131,6 +131,9 @@ func IsHungUp(err error) bool {
 	return errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
 }
 
+// IsPeerClosed is IsHungUp for the error of any call on a socket.
+func IsPeerClosed(err error) bool { return IsHungUp(err) || errors.Is(err, syscall.ENOTCONN) }
+
 // CloseWrite implements Duplex: the caller has ended its half.
 func (a *providerConn) CloseWrite() error {
 	close(a.callerClosed)

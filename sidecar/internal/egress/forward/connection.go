@@ -1,11 +1,13 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"net"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -57,7 +59,11 @@ type connection struct {
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
 
-	written int64 // to the provider
+	observer *observer
+	written  int64 // to the provider
+
+	stopped  atomic.Bool // the sidecar has ended it, because it stops
+	lingered atomic.Bool // the caller had closed it before the release, and the provider has not
 
 	mu       sync.Mutex
 	provider socketConn // nil before the dial has ended
@@ -105,7 +111,7 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 }
 
 func (w destination) newConnectEffect() effect.Effect {
-	return effect.Effect{Provider: w.provider, Operation: "connect", Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(w.address))}
+	return effect.Effect{Provider: w.provider, Operation: "connect", Safety: effect.ManualOnly, Stream: true, Digest: sha256.Sum256([]byte(w.address))}
 }
 
 // passToHandler passes a connection of the holder's user to the Take function of the provider.
@@ -151,9 +157,10 @@ func (f *Forwarder) recordRefusal(w destination, why *gate.Refusal) {
 func (c *connection) dialAndForward() (dialed bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
+	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
 	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Watchdog: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
-	defer c.f.cfg.Gate.OnRelease(c.dest.key, c.startGracefulClose)()
-	defer context.AfterFunc(c.f.ending, c.startGracefulClose)()
+	defer c.f.cfg.Gate.OnRelease(c.dest.key, c.closeAtRelease)()
+	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
 		return false, err
 	}
@@ -202,27 +209,62 @@ func (c *connection) resetBothSides() {
 	resetConn(c.caller)
 }
 
-func (c *connection) startGracefulClose() {
+// closeAtRelease gives the provider a moment to end its half.
+func (c *connection) closeAtRelease() {
+	wasClosedByJob := c.observer.isEndedByJob() || egress.HasPeerClosed(c.caller)
+	egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, func() {
+		c.lingered.Store(wasClosedByJob)
+		c.resetBothSides()
+	})
+}
+
+// closeAtStop ends a connection that its job may still use.
+func (c *connection) closeAtStop() {
+	c.stopped.Store(!c.observer.hasCallerClosed())
 	egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, c.resetBothSides)
 }
 
 func (c *connection) copyUntilDelivered() error {
-	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, cleanCloseConn{c.caller}, c.provider, c.permit, c.resetBothSides)
+	caller := observedCaller{cleanCloseConn{c.caller}, c.observer}
+	provider := observedProvider{c.provider, c.observer}
+	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, caller, provider, c.permit, c.resetBothSides)
 	c.written = written
-	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, err)
+	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, cmp.Or(err, c.observer.hangUpError()))
 }
 
+// classifyOutcome takes the error with which the connection has ended. A cancel of the job is judged
+// later, at the release.
 func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	var refused *gate.Refusal
+	end, isEndedByJob := c.findProviderEnd(err)
 	switch {
-	case errors.Is(err, egress.ErrClosedWithoutResponse):
-		return effect.Unknown, "the provider ended it without a response"
-	case err == nil:
+	case c.written == 0 && err == nil:
 		return effect.Succeeded, ""
 	case c.written == 0 && errors.As(err, &refused):
 		return effect.Failed, "not-sent: " + string(refused.Code)
 	case c.written == 0:
 		return effect.Failed, "not-sent: " + egress.Cause(err)
+	case c.stopped.Load():
+		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
+	case errors.Is(err, egress.ErrClosedWithoutResponse):
+		return effect.Unknown, "the provider ended it without a response"
+	case isEndedByJob && c.observer.hasGivenUp(end):
+		return effect.Unknown, "the job closed it without a response to its last request"
+	case isEndedByJob || err == nil:
+		return effect.Succeeded, ""
 	}
 	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
+}
+
+// findProviderEnd returns false if the job has not ended the connection by itself, or the hold has cut it.
+func (c *connection) findProviderEnd(err error) (_ providerEnd, isEndedByJob bool) {
+	switch {
+	case !c.observer.isEndedByJob():
+		return 0, false
+	case err == nil:
+		return providerClosed, true
+	case egress.IsPeerClosed(err):
+		return providerReset, true
+	}
+	return providerStillOpen, c.lingered.Load()
 }

@@ -24,11 +24,13 @@
 //     TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease).
 //   - The two halves of a connection end independently (TestBothHalvesEndByThemselves,
 //     TestADeviceThatEndsItsHalfFirstGetsTheRest).
-//   - The outcome of a connection is succeeded when the provider ended it cleanly, also
-//     if the caller died (TestFC64_ACallerThatDiesCancelsNothing). It is unknown when the
-//     connection broke, and when the provider closed it before the caller did without a response to
-//     the last data: a provider that crashed looks the same
-//     (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown). It is failed when nothing was sent.
+//   - A connection that the job closes by itself has succeeded, whatever the last packets were
+//     (TestOutcome_AResetAfterTheGoodbyeIsDone, TestFC64_ACallerThatDiesCancelsNothing), unless the job
+//     has visibly given up on a request (TestConversation_HasGivenUp).
+//   - Its outcome is unknown if the provider ends it while the job waits for a response, because a
+//     provider that crashed looks the same (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown,
+//     TestOutcome_AResetWhileTheJobWaitsIsUnknown), and if the sidecar ends it
+//     (TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown). It is failed when nothing was sent.
 //   - What a provider sent before it closed the connection reaches the caller, also in the
 //     middle of an upload (TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives).
 //   - After a loss the addresses for HTTP stay open until the sidecar forgets the hold, so that
@@ -49,7 +51,8 @@
 // # Not guaranteed
 //
 // That the work behind a connection succeeded, or that a response was complete: a stream
-// does not show where a response ends.
+// does not show where a response ends. A cancel looks like a normal end here: the release of its job
+// retracts the outcome afterwards, in the journal.
 //
 // A reset of unix sockets: the caller sees an ordinary end of the stream, and a provider
 // can still read what its kernel received before the cut.

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"errors"
 	"strings"
-	"syscall"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
@@ -58,7 +57,7 @@ func (f *closeFrameWatcher) Read(b []byte) (int, error) {
 // because the closing message may still wait to be read.
 func (f *closeFrameWatcher) CloseWrite() error {
 	err := f.Duplex.CloseWrite()
-	if f.parseFrame != nil && isPeerClosed(err) {
+	if f.parseFrame != nil && egress.IsPeerClosed(err) {
 		f.closeWriteErr = err
 		return nil
 	}
@@ -78,13 +77,11 @@ func (f *closeFrameWatcher) withCloseWriteError(carried error) error {
 // ignoreErrorAfterClose takes the error of a tunnel that has ended. It returns nil if only the
 // client's reply to the closing message was lost.
 func (f *closeFrameWatcher) ignoreErrorAfterClose(err error) error {
-	if f.closed && (isPeerClosed(err) || errors.Is(err, egress.ErrClosedWithoutResponse)) {
+	if f.closed && (egress.IsPeerClosed(err) || errors.Is(err, egress.ErrClosedWithoutResponse)) {
 		return nil
 	}
 	return err
 }
-
-func isPeerClosed(err error) bool { return egress.IsHungUp(err) || errors.Is(err, syscall.ENOTCONN) }
 
 // parseWebSocketFrame follows RFC 6455 sections 5.2, 5.5.1 and 7.4.1. A server does not mask its frames.
 func parseWebSocketFrame(head []byte) (rest uint64, closes, ok bool) {

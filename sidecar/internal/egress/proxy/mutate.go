@@ -50,6 +50,7 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate.Permit, s *mutation) {
 	e := s.call.newEffect(r)
 	e.Digest = s.content.digest
+	e.Stream = isUpgradeRequest(r) && e.Key == "" && !s.call.op.Harmless
 	repeat := p.retryPolicy(r, s.call, &e, permit)
 	if (repeat.Library || repeat.Replays) && p.waitForRunningAttempt(r, permit, e) {
 		var refused *gate.Refusal

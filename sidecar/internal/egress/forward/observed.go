@@ -1,0 +1,154 @@
+package forward
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+)
+
+// goodbyeTimeout is how long a caller may take to close after its last message. Servers hang up at a
+// goodbye, often before they have read all of it.
+const goodbyeTimeout = time.Second
+
+// observer follows both sides of one connection, to tell whether the job has ended it by itself.
+type observer struct {
+	ctx   context.Context // ends with the connection
+	clock clock.Clock
+
+	callerClosed chan struct{}
+
+	mu           sync.Mutex
+	conversation conversation
+	hungUp       error // of a control message that the provider did not take any more
+	leftWaiting  bool  // the provider has ended while the caller waited for a response
+}
+
+func newObserver(ctx context.Context, c clock.Clock) *observer {
+	return &observer{ctx: ctx, clock: c, callerClosed: make(chan struct{})}
+}
+
+func (o *observer) hasCallerClosed() bool {
+	select {
+	case <-o.callerClosed:
+		return true
+	default:
+		return false
+	}
+}
+
+// noteProviderEnd is called when the caller learns that the provider has ended.
+func (o *observer) noteProviderEnd() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.leftWaiting = o.leftWaiting || o.conversation.isAwaitingResponse() && !o.hasCallerClosed()
+}
+
+// holdBackHangUp waits for a caller that may be closing by itself, and then returns the error.
+func (o *observer) holdBackHangUp(err error) error {
+	o.mu.Lock()
+	hasRequest := o.conversation.hasRequest
+	o.mu.Unlock()
+	if hasRequest {
+		return err
+	}
+	timer := o.clock.NewTimer(goodbyeTimeout)
+	defer timer.Stop()
+	select {
+	case <-o.callerClosed:
+	case <-o.ctx.Done():
+	case <-timer.C():
+		o.mu.Lock()
+		defer o.mu.Unlock()
+		o.leftWaiting = true
+	}
+	return err
+}
+
+// hangUpError returns the error that Write has held back, or nil.
+func (o *observer) hangUpError() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.hungUp
+}
+
+// isEndedByJob reports whether the caller has closed without being left waiting by the provider.
+func (o *observer) isEndedByJob() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.hasCallerClosed() && !o.leftWaiting
+}
+
+func (o *observer) hasGivenUp(end providerEnd) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conversation.hasGivenUp(end)
+}
+
+// observedCaller is the caller's side of a connection.
+type observedCaller struct {
+	cleanCloseConn
+	*observer
+}
+
+// CloseWrite implements egress.Duplex.
+func (c observedCaller) CloseWrite() error {
+	c.noteProviderEnd()
+	return c.cleanCloseConn.CloseWrite()
+}
+
+// observedProvider is the provider's side of a connection.
+type observedProvider struct {
+	egress.Duplex
+	*observer
+}
+
+// Read implements io.Reader.
+func (p observedProvider) Read(b []byte) (int, error) {
+	n, err := p.Duplex.Read(b)
+	if n > 0 {
+		p.mu.Lock()
+		p.conversation.noteReceived(b[:n], p.hasCallerClosed())
+		p.mu.Unlock()
+	}
+	if errors.Is(err, io.EOF) { // the kernel reports a reset only once
+		err = cmp.Or(p.hangUpError(), err)
+	}
+	if egress.IsHungUp(err) {
+		err = p.holdBackHangUp(err)
+	}
+	return n, err
+}
+
+// Write implements io.Writer. It drops the first control message that comes too late, so that the
+// caller's close is seen if that comes next.
+func (p observedProvider) Write(b []byte) (int, error) {
+	p.mu.Lock()
+	p.conversation.noteSent(b, p.clock.Boot())
+	p.mu.Unlock()
+	n, err := p.Duplex.Write(b)
+	if !egress.IsHungUp(err) {
+		return n, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.conversation.hasRequest || p.hungUp != nil {
+		return n, err
+	}
+	p.hungUp = err
+	return len(b), nil
+}
+
+// CloseWrite implements egress.Duplex: the caller has ended its half.
+func (p observedProvider) CloseWrite() error {
+	p.mu.Lock()
+	p.conversation.noteSilenceUntil(p.clock.Boot())
+	close(p.callerClosed)
+	p.mu.Unlock()
+	return p.Duplex.CloseWrite()
+}
