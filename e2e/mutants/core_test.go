@@ -37,6 +37,7 @@ func core() []mutant {
 		{"a caller that stands still gets nothing (FC-15)", "sidecar/node/claims.go", "if !r.Claims || r.callerClaimed {", "if true {", story("paused-waiter")},
 		{"no heartbeat leaves after a failed write", "sidecar/node/heartbeat.go", "case err != nil:", "case false:", story("full-disk")},
 		{"an answer to a heartbeat that was given up is dropped (FC-57)", "sidecar/node/heartbeat.go", "case r.To.Number != n.message:", "case false:", node + " -run=TestFC57_AHeartbeat"},
+		{"only a policy lets a superseded hold clean up", "shared/lease/supersede.go", "if p.SupersedeCleanup {", "if true {", story("superseded-and-overdue")},
 		{"a superseded hold starts nothing (FC-37)", "sidecar/node/limits.go", `if l.SupersededBy != "" && !h.stage.isClosed() {`, "if false {", story("superseded-and-overdue")},
 		{"a hold that settles starts nothing (FC-11)", "sidecar/node/callers.go", "h.term.Settling, n.work.Answer.Err = true, nil", "n.work.Answer.Err = nil", storyBreaks("settled-hold-admits-nothing", "I3")},
 		{"the calls of a dead caller are cut (FC-12)", "sidecar/node/callers.go", "if why == ownership.CallerGone {", "if false {", story("dead-and-hanging-callers")},

@@ -75,6 +75,8 @@ type Policy struct {
 	ConfinedOnly bool `json:"confined_only,omitempty"`
 	// AllowCheck lets `forgeyard run --check` reopen the scope.
 	AllowCheck bool `json:"allow_check,omitempty"`
+	// SupersedeCleanup lets a superseded holder send writes until it releases.
+	SupersedeCleanup bool `json:"supersede_cleanup,omitempty"`
 	// Delegate is how long a node keeps an unused delegation; zero: it gets none. See AllowsDelegation.
 	Delegate time.Duration `json:"delegate,omitempty"`
 

@@ -1,9 +1,16 @@
 package lease
 
+// markMayCleanUp says that the holder of a superseded lease may start effects until it releases.
+const markMayCleanUp Mark = "may-clean-up"
+
+// MayCleanUp reports whether the holder of a superseded lease may still start effects. That is as safe as
+// before, because nobody is granted until the lease has ended.
+func (l Lease) MayCleanUp() bool { return l.hasMark(markMayCleanUp) }
+
 // Supersede asks the holder of l to stop for a newer request (DESIGN 3, Group
-// modes). Nobody is granted by this: the holder starts no new effect, settles
-// and releases, and its receipt is the confirmation (FC-37). After the policy's
-// supersede timeout the lease is ended early, like any other. A grant that
+// modes). Nobody is granted by this: the holder starts no new effect unless the
+// policy lets it clean up. It settles and releases, and its receipt is the confirmation (FC-37).
+// After the policy's supersede timeout the lease is ended early, like any other. A grant that
 // nothing runs under ends at once, and so does a keep. The mark is final.
 func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 	s := c.Sessions[l.Session]
@@ -14,6 +21,9 @@ func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
 		return Change{}
 	}
 	l.SupersededBy, l.SupersedeUntil = by, f.Now.Add(p.SupersedeTimeout)
+	if p.SupersedeCleanup {
+		l.setMark(markMayCleanUp, "")
+	}
 	s.SetVersion++
 	return Change{
 		Leases: []Lease{l}, Sessions: []Session{s},

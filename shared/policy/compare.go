@@ -84,7 +84,7 @@ func valuesByConfigKey(p lease.Policy) map[string]any {
 	return map[string]any{
 		"requirement": p.Requirement, "capacity": p.Capacity, "min_ttl": p.MinTTL, "max_ttl": p.MaxTTL, "lock_delay": p.LockDelay,
 		"claim_timeout": p.ClaimTimeout, "max_hold": p.MaxHold, "max_keep": p.MaxKeep, "on_unclean_end": p.OnUncleanEnd, "confirm": confirm,
-		"mode": p.Mode, "supersedable": p.Supersedable, "supersede_timeout": p.SupersedeTimeout, "queue_limit": p.QueueLimit,
+		"mode": p.Mode, "supersedable": p.Supersedable, "supersede_timeout": p.SupersedeTimeout, "supersede_cleanup": p.SupersedeCleanup, "queue_limit": p.QueueLimit,
 		"wait_timeout": p.WaitTimeout, "max_priority": p.MaxPriority, "pass_for": p.PassFor, "confine": confineValue(p), "check": checkValue(p), "delegate": p.Delegate,
 		"reservations": reservations, "overbook": p.Overbook, "max_reservation": p.MaxReservation,
 		"force_release_people": max(p.ForceReleasePeople, 1), "second_person_within": p.SecondPersonTime(),

@@ -56,6 +56,8 @@ func TestCompareKnowsEveryKeyOfARule(t *testing.T) {
 			v.SetInt(7)
 		} else if v.Kind() == reflect.String {
 			v.SetString(cmp.Or(words[key], "other"))
+		} else if key == "supersede_cleanup" {
+			v.SetBool(true)
 		}
 		found := policy.Compare(nil, []policy.Rule{rule}, "acme/*", func(scope.Scope) bool { return true })
 		require.True(t, slices.ContainsFunc(found, func(d policy.Difference) bool { return d.Key == key }), key)

@@ -26,13 +26,14 @@ type Rule struct {
 	Confine      Confine            `config:"confine" json:",omitempty"` // whether jobs must run under `forgeyard run --confine`; default: `optional`
 	Check        Check              `config:"check" json:",omitempty"`   // whether `forgeyard run --check` may reopen the blocked scope; default: `forbidden`
 
-	Mode             lease.Mode     `config:"mode"`              // what a request that names no mode does if the scope is busy
-	Supersedable     *bool          `config:"supersedable"`      // whether a newer request can replace an older one; default: `true` for workflow groups only
-	SupersedeTimeout time.Duration  `config:"supersede_timeout"` // time for a superseded job to stop
-	QueueLimit       int            `config:"queue_limit"`       // maximum number of waiting requests
-	WaitTimeout      time.Duration  `config:"wait_timeout"`      // maximum wait that a request can ask for
-	MaxPriority      *int           `config:"max_priority"`      // maximum priority that a request can ask for
-	PassFor          *time.Duration `config:"pass_for"`          // how long jobs for this scope alone may pass a waiting request for several scopes. It needs `max_hold`; default: `0s`
+	Mode             lease.Mode     `config:"mode"`                                // what a request that names no mode does if the scope is busy
+	Supersedable     *bool          `config:"supersedable"`                        // whether a newer request can replace an older one; default: `true` for workflow groups only
+	SupersedeTimeout time.Duration  `config:"supersede_timeout"`                   // time for a superseded job to stop
+	SupersedeCleanup *bool          `config:"supersede_cleanup" json:",omitempty"` // whether a superseded job can still send writes in that time, to clean up; default: `false`
+	QueueLimit       int            `config:"queue_limit"`                         // maximum number of waiting requests
+	WaitTimeout      time.Duration  `config:"wait_timeout"`                        // maximum wait that a request can ask for
+	MaxPriority      *int           `config:"max_priority"`                        // maximum priority that a request can ask for
+	PassFor          *time.Duration `config:"pass_for"`                            // how long jobs for this scope alone may pass a waiting request for several scopes. It needs `max_hold`; default: `0s`
 
 	Reservations   Reservations  `config:"reservations"`    // whether new leases must end before a reservation starts (`hard`); default: `soft`
 	Overbook       *int          `config:"overbook"`        // units that can be reserved above the capacity; default: `0`
@@ -94,6 +95,7 @@ func (r Rule) applyTo(f *Found) {
 	setIfNonZero(f, "mode", &p.Mode, r.Mode)
 	setIfNonNil(f, "supersedable", &p.Supersedable, r.Supersedable)
 	setIfNonZero(f, "supersede_timeout", &p.SupersedeTimeout, r.SupersedeTimeout)
+	setIfNonNil(f, "supersede_cleanup", &p.SupersedeCleanup, r.SupersedeCleanup)
 	setIfNonZero(f, "queue_limit", &p.QueueLimit, r.QueueLimit)
 	setIfNonZero(f, "wait_timeout", &p.WaitTimeout, r.WaitTimeout)
 	setIfNonNil(f, "max_priority", &p.MaxPriority, r.MaxPriority)

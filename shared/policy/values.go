@@ -42,6 +42,9 @@ func (f Found) Values(k scope.Kind) []Value {
 	if p.MaxKeep > 0 {
 		out = append(out, Value{Key: "max_keep", Text: p.MaxKeep.String(), From: f.Of("max_keep", k)})
 	}
+	if from, set := f.From["supersede_cleanup"]; set {
+		out = append(out, Value{Key: "supersede_cleanup", Text: fmt.Sprint(p.SupersedeCleanup), From: from})
+	}
 	if from, set := f.From["pass_for"]; set {
 		out = append(out, Value{Key: "pass_for", Text: p.PassFor.String(), From: from})
 	}

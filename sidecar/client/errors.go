@@ -88,10 +88,15 @@ type SupersededError struct {
 	Scope string
 	By    string           // the newer holder, "kind id"; lease.HolderOf reads it
 	Until boottime.Instant // the scope is taken then
+	// MayCleanUp says that the policy lets the holder send requests until it releases.
+	MayCleanUp bool
 }
 
 // Error implements error.
 func (e *SupersededError) Error() string {
+	if e.MayCleanUp {
+		return plaintext.Visible(fmt.Sprintf("%s is superseded by %s: clean up, and release the scope", e.Scope, lease.HolderOf(e.By)))
+	}
 	return plaintext.Visible(fmt.Sprintf("%s is superseded by %s: no new request is sent; release the scope when the current work has ended", e.Scope, lease.HolderOf(e.By)))
 }
 

@@ -41,6 +41,7 @@ type Event struct {
 	// [Hold.SupervisePausable].
 	GraceUntil     boottime.Instant
 	uncertainSince int64 // opaque
+	isSettling     bool  // no new effect starts
 }
 
 // PauseID names the period of uncertainty for [Hold.ReportPaused]. It is zero if there is nothing to report.
@@ -55,7 +56,7 @@ func (c *Client) eventFromProto(m *pb.HoldEvent) Event {
 	e := Event{
 		State: ownership.State(m.GetState()), Reason: ownership.Reason(m.GetReason()), Detail: m.GetDetail(), Unknown: int(m.GetUnknownEffects()),
 		SupersededBy: wire.FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()), EndsWhy: m.GetEndsWhy(), Place: queuePositionFromProto(m),
-		RetryAfter: m.GetRetryAfter().AsDuration(),
+		RetryAfter: m.GetRetryAfter().AsDuration(), isSettling: m.GetSettling(),
 	}
 	e.Cause = causeOfEvent(m)
 	if m.GetDeadlineIn() != nil {

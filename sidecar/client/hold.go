@@ -122,7 +122,7 @@ func (h *Hold) cancelIfLostOrSuperseded(e Event) {
 	if e.State == ownership.Lost {
 		h.cancelContext(h.newLostError(e))
 	} else if e.SupersededBy != "" {
-		h.cancelContext(&SupersededError{Scope: e.Scope.String(), By: e.SupersededBy, Until: e.EndsAt})
+		h.cancelContext(&SupersededError{Scope: e.Scope.String(), By: e.SupersededBy, Until: e.EndsAt, MayCleanUp: !e.isSettling})
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -125,6 +126,17 @@ type Ending func(*pb.LocalReleaseRequest)
 // Succeeded records that the work has succeeded. Requests with a lower Ordinal are refused
 // from then on.
 func Succeeded() Ending { return func(r *pb.LocalReleaseRequest) { r.Succeeded = true } }
+
+// CancelledAt records when the work was told to end, as by a signal. The raw connections and tunnels that
+// were open at one of these times get an unknown outcome, because their remote work may go on. A sidecar of
+// an earlier release ignores it.
+func CancelledAt(times ...time.Time) Ending {
+	return func(r *pb.LocalReleaseRequest) {
+		for _, at := range times {
+			r.CancelledAt = append(r.CancelledAt, timestamppb.New(at))
+		}
+	}
+}
 
 // NoWait lets Release return when nothing acts under the lease and the sidecar has taken over the
 // release, before the authority has answered. A request on another machine may find the scope busy for

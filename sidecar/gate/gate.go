@@ -120,7 +120,7 @@ func checkAdmission(t *ownership.Term, now boottime.Instant) *Refusal {
 		if !now.Before(t.Deadline) {
 			return lostRefusal(t)
 		}
-		if t.SupersededBy != "" {
+		if t.SupersededBy != "" && !t.MayCleanUp {
 			return supersededRefusal(t)
 		}
 		if t.State == ownership.Uncertain || !now.Before(t.UncertainAt) {

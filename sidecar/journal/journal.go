@@ -132,6 +132,9 @@ func (j *Journal) Settle(id string, state effect.State, reason string, status in
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e, ok := j.index.get(id)
+	if e.Stream && e.State == effect.Unknown { // retracted while it was open
+		return e.State, e.Reason
+	}
 	if !ok || !e.Open() {
 		return state, reason
 	}

@@ -92,6 +92,11 @@ func (s *store) update(f func(*bbolt.Tx, *tally) error) error {
 func putEffect(tx *bbolt.Tx, t *tally, e effect.Effect, text []byte) error {
 	b := tx.Bucket([]byte(bucketEffects))
 	b.FillPercent = fillPercent
+	if e.Stream && e.State == effect.Unknown {
+		if err := unindexRetracted(tx, t, e.ID); err != nil {
+			return err
+		}
+	}
 	if err := b.Put([]byte(e.ID), text); err != nil {
 		return err
 	}
@@ -99,7 +104,7 @@ func putEffect(tx *bbolt.Tx, t *tally, e effect.Effect, text []byte) error {
 }
 
 // indexSettledEffect adds the index entries of an effect that has an outcome. It gets an outcome
-// only once.
+// only once, unless that is retracted.
 func indexSettledEffect(tx *bbolt.Tx, t *tally, e effect.Effect) error {
 	if !isSettled(e.State) {
 		return nil

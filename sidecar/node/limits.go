@@ -29,8 +29,8 @@ func (n *limits) setProvisionalLimit(h *hold, l *lease.Lease, p confirmation) {
 	}
 }
 
-// updateFromSet applies the limits that a set names. A superseded holder starts nothing any more, settles and
-// releases (FC-37).
+// updateFromSet applies the limits that a set names. A superseded holder starts nothing any more, unless it
+// may clean up. It settles and releases (FC-37).
 func (n *limits) updateFromSet(h *hold, sentAt boottime.Instant, l *SetLease) {
 	before, t := h.gateEntry(), &h.term
 	delete(n.pending, h)
@@ -40,7 +40,8 @@ func (n *limits) updateFromSet(h *hold, sentAt boottime.Instant, l *SetLease) {
 		h.limit = n.hardDeadline(t.EndsAt)
 	}
 	if l.SupersededBy != "" && !h.stage.isClosed() {
-		t.SupersededBy, t.Settling = l.SupersededBy, true
+		t.SupersededBy, t.MayCleanUp = l.SupersededBy, l.MayCleanUp()
+		t.Settling = t.Settling || !t.MayCleanUp
 		if until := sentAt.Add(l.SupersededFor); t.EndsAt == 0 || until.Before(t.EndsAt) {
 			t.EndsAt, t.EndsWhy = until, "superseded by "+lease.HolderOf(l.SupersededBy).String()
 		}

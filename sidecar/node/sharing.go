@@ -69,7 +69,8 @@ func (n *sharing) findRelatedHold(h *hold, fits func(*hold) bool) (oldest *hold)
 func (n *sharing) findEnclosingHold(h *hold) *hold {
 	return n.findRelatedHold(h, func(other *hold) bool {
 		t := &other.term
-		usable := other.stage.isHeld() && !t.Settling && t.Purpose == h.term.Purpose && !other.isSuspended()
+		isWorking := other.stage.isHeld() && !t.Settling && t.SupersededBy == ""
+		usable := isWorking && t.Purpose == h.term.Purpose && !other.isSuspended()
 		enough := t.Grant.Fence == ownership.FenceToken && h.wanted.Units <= 1 || t.Grant.Fence == ownership.FenceSlot && len(t.Grant.Slots.List()) >= h.wanted.Units
 		return usable && enough && h.request.isInside(other)
 	})

@@ -132,8 +132,10 @@ type Term struct {
 	// SupersededBy is the newer holder that replaces this one. No new effect starts, current
 	// ones may settle, and the holder has to release.
 	SupersededBy string
-	Grant        Grant
-	Trace        string // the W3C traceparent of its acquisition; empty: it is not traced
+	// MayCleanUp: the policy lets a superseded holder start effects until it releases.
+	MayCleanUp bool
+	Grant      Grant
+	Trace      string // the W3C traceparent of its acquisition; empty: it is not traced
 
 	UncertainAt boottime.Instant // no new effect starts from here on
 	KillAt      boottime.Instant // TERM to supervised groups

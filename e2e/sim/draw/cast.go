@@ -24,6 +24,7 @@ func (a *author) scope(name string) {
 		Name: name, Capacity: rarely(a, 4, 2+a.IntN(2)), MaxHold: rarely(a, 5, oneOf(a, 10*time.Second, 25*time.Second)),
 		SupersedeTimeout: rarely(a, 2, 6*time.Second), Hard: a.OneIn(3),
 	}
+	s.Cleanup = s.SupersedeTimeout > 0
 	a.scopes = append(a.scopes, s)
 	a.add(0, s)
 }

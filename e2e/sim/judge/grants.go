@@ -78,3 +78,6 @@ func (j *Judge) checkWhole(g *Grant, with []lease.Lease) {
 		}
 	}
 }
+
+// AllowsCleanup reports whether the policy of a scope lets a superseded holder call until it releases.
+func (j *Judge) AllowsCleanup(s scope.Scope) bool { return j.policy(s).SupersedeCleanup }

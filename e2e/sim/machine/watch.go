@@ -107,7 +107,7 @@ func (w *watch) follow(t *ownership.Term) {
 	switch d.grant = w.judge.Grant(t.Lease, t.Epoch); {
 	case t.State == ownership.Lost:
 		d.shut = "lost"
-	case t.SupersededBy != "" && t.State == ownership.Owned:
+	case t.SupersededBy != "" && t.State == ownership.Owned && !w.judge.AllowsCleanup(t.Scope):
 		d.shut = "superseded"
 	}
 	w.checkShut(d)

@@ -75,6 +75,7 @@ func policyOf(scopes []story.Scope) policy.Config {
 	c := policy.DefaultConfig()
 	for _, s := range scopes {
 		r := policy.Rule{Match: Tenant + "/" + s.Name, Capacity: s.Capacity, MaxHold: s.MaxHold, SupersedeTimeout: s.SupersedeTimeout, PassFor: &s.PassFor}
+		r.SupersedeCleanup = &s.Cleanup
 		if s.Hard {
 			r.Reservations = "hard"
 		}

@@ -29,6 +29,7 @@ type (
 		PassFor          time.Duration // needs MaxHold
 		Delegate         time.Duration
 		Hard             bool   // reservations
+		Cleanup          bool   // a superseded job may still call
 		Reconcile        bool   // after an unclean end, whatever its kind
 		Check            bool   // the check of a job may reopen it
 		Model            string // puts a device into the inventory, with this value of the label model

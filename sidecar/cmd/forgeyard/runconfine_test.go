@@ -173,10 +173,13 @@ func TestConfineEndsTheCommandWhenTheRunIsKilled(t *testing.T) {
 
 // withConsole has the provider console, and returns where it listens.
 func withConsole(t *testing.T) (*sidecartest.Sidecar, func() net.Conn) {
+	return startWithConsole(t, neverBlocked())
+}
+
+func startWithConsole(t *testing.T, opts sidecartest.Options) (*sidecartest.Sidecar, func() net.Conn) {
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
 	t.Cleanup(func() { l.Close() })
-	opts := neverBlocked()
 	opts.Providers = []forward.Provider{{Name: "console", URL: "tcp://" + l.Addr().String()}}
 	return sidecartest.Start(t, opts), func() net.Conn {
 		require.NoError(t, l.SetDeadline(time.Now().Add(patience)))

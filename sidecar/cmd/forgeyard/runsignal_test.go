@@ -49,7 +49,7 @@ func TestSignalsGoToTheCommandAndItsCodeComesBack(t *testing.T) {
 			require.NoError(t, p.cmd.Process.Signal(c.signal))
 			code, _ := p.end()
 			require.Equal(t, c.code, code)
-			require.Regexp(t, `^(forgeyard: the command left processes behind.*\n)?$`, p.stderr())
+			require.Regexp(t, `^(forgeyard: (the command left processes behind|waiting for the processes).*\n)?$`, p.stderr())
 			require.Equal(t, "ended", p.status().Reason)
 			require.Equal(t, lease.Released, released(t, s).Why)
 		})

@@ -69,6 +69,8 @@ type Effects interface {
 	Counts(lease string) (open, unknown int)
 	// Reconcile settles an unknown effect with a recorded outcome.
 	Reconcile(r lease.Resolution)
+	// RetractStreams makes the streams of a lease unknown that were open between two times.
+	RetractStreams(lease string, from, to time.Time, reason string)
 	// AppendOutcomes lets what was recorded survive the end of this process.
 	AppendOutcomes()
 }

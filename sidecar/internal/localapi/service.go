@@ -210,6 +210,9 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()}
 	key, term, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
+		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())
+	}
+	if err == nil {
 		n, err = v.releaseTraced(ctx, term, e)
 	}
 	if errors.Is(err, node.ErrNoHold) {

@@ -60,7 +60,7 @@ func newAuthority(t T, opts Options, now time.Time) *Authority {
 			Database: inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}), Clock: replicaClock{manual}, Timing: timing,
 			Policy: policy.Config{Rules: []policy.Rule{
 				{Match: "*", MaxTTL: timing.MaxTTL, WaitTimeout: 24 * time.Hour, Supersedable: new(true)},
-				{Match: "*", OnUncleanEnd: opts.OnUncleanEnd, PassFor: &opts.PassFor, MaxHold: opts.PassFor, Confine: opts.Confine},
+				{Match: "*", OnUncleanEnd: opts.OnUncleanEnd, PassFor: &opts.PassFor, MaxHold: opts.PassFor, Confine: opts.Confine, SupersedeCleanup: &opts.SupersedeCleanup},
 				{Match: "*/runner-fleet:*", Capacity: 8},
 			}},
 		},

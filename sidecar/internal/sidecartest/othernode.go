@@ -105,6 +105,11 @@ func (a *Authority) Enqueue(s scope.Scope, run string, mode lease.Mode) {
 	a.onOtherNode(func(other session) { other.enqueue(s, lease.Holder{Kind: lease.HolderRun, ID: run}, mode) })
 }
 
+// Supersede asks for a held scope with the mode cancel-previous.
+func (a *Authority) Supersede(s scope.Scope) {
+	a.onOtherNode(func(other session) { other.enqueue(s, otherHolder, lease.ModeCancelPrevious) })
+}
+
 // Preempt supersedes the holder of a scope, and lets its lease drain and end before the node hears
 // of it. Under the policy lease.FreeAfter deployment:web-42 on node-b then holds the scope.
 func (a *Authority) Preempt(s scope.Scope) {

@@ -29,9 +29,10 @@ type Options struct {
 	Budget lease.Budget // zero: Lasting
 	Grace  time.Duration
 	// OnUncleanEnd is the policy of every scope; empty: the default of its kind.
-	OnUncleanEnd lease.OnUncleanEnd
-	PassFor      time.Duration  // the same for pass_for, and for the max_hold that it requires
-	Confine      policy.Confine // the same for confine
+	OnUncleanEnd     lease.OnUncleanEnd
+	PassFor          time.Duration  // the same for pass_for, and for the max_hold that it requires
+	Confine          policy.Confine // the same for confine
+	SupersedeCleanup bool           // the same for supersede_cleanup
 	// BaseURLs replaces the URLs of the proxy; nil: one provider named tracker.
 	BaseURLs  func(ownership.Key) map[string]string
 	Providers []forward.Provider // of raw connections

@@ -10,6 +10,7 @@ import (
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
+	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
 	reflect "reflect"
 	sync "sync"
 	unsafe "unsafe"
@@ -929,8 +930,11 @@ type LocalReleaseRequest struct {
 	Succeeded bool                   `protobuf:"varint,2,opt,name=succeeded,proto3" json:"succeeded,omitempty"` // requests with a lower ordinal are outdated from now on
 	// The request that gets the scope next, whoever else waits. When it does not
 	// wait any more the scope is released all the same, and reason says no-successor.
-	HandOnTo      string `protobuf:"bytes,3,opt,name=hand_on_to,json=handOnTo,proto3" json:"hand_on_to,omitempty"`
-	NoWait        bool   `protobuf:"varint,1000,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"` // answer when the release is on its way to the authority
+	HandOnTo string `protobuf:"bytes,3,opt,name=hand_on_to,json=handOnTo,proto3" json:"hand_on_to,omitempty"`
+	NoWait   bool   `protobuf:"varint,1000,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"` // answer when the release is on its way to the authority
+	// When the work was told to end, as by a signal; at most 100 times. Raw connections and tunnels that
+	// were open then get an unknown outcome.
+	CancelledAt   []*timestamppb.Timestamp `protobuf:"bytes,1001,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -991,6 +995,13 @@ func (x *LocalReleaseRequest) GetNoWait() bool {
 		return x.NoWait
 	}
 	return false
+}
+
+func (x *LocalReleaseRequest) GetCancelledAt() []*timestamppb.Timestamp {
+	if x != nil {
+		return x.CancelledAt
+	}
+	return nil
 }
 
 type LocalClaimRequest struct {
@@ -2763,7 +2774,7 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\"G\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"G\n" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
@@ -2870,13 +2881,14 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
-	"\x10_fenced_requests\"\x86\x01\n" +
+	"\x10_fenced_requests\"\xc6\x01\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
 	"\n" +
 	"hand_on_to\x18\x03 \x01(\tR\bhandOnTo\x12\x18\n" +
-	"\ano_wait\x18\xe8\a \x01(\bR\x06noWait\".\n" +
+	"\ano_wait\x18\xe8\a \x01(\bR\x06noWait\x12>\n" +
+	"\fcancelled_at\x18\xe9\a \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +
@@ -3039,55 +3051,56 @@ func file_forgeyard_concurrency_v1_local_proto_rawDescGZIP() []byte {
 
 var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
 var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
-	(*TakeOfflineRequest)(nil),   // 0: forgeyard.concurrency.v1.TakeOfflineRequest
-	(*TakeOfflineResponse)(nil),  // 1: forgeyard.concurrency.v1.TakeOfflineResponse
-	(*HoldRequest)(nil),          // 2: forgeyard.concurrency.v1.HoldRequest
-	(*HoldAsk)(nil),              // 3: forgeyard.concurrency.v1.HoldAsk
-	(*HoldEvent)(nil),            // 4: forgeyard.concurrency.v1.HoldEvent
-	(*LocalReleaseRequest)(nil),  // 5: forgeyard.concurrency.v1.LocalReleaseRequest
-	(*LocalClaimRequest)(nil),    // 6: forgeyard.concurrency.v1.LocalClaimRequest
-	(*LocalClaimResponse)(nil),   // 7: forgeyard.concurrency.v1.LocalClaimResponse
-	(*LocalSettleRequest)(nil),   // 8: forgeyard.concurrency.v1.LocalSettleRequest
-	(*WorkRequest)(nil),          // 9: forgeyard.concurrency.v1.WorkRequest
-	(*WorkResponse)(nil),         // 10: forgeyard.concurrency.v1.WorkResponse
-	(*GiveBackRequest)(nil),      // 11: forgeyard.concurrency.v1.GiveBackRequest
-	(*GiveBackResponse)(nil),     // 12: forgeyard.concurrency.v1.GiveBackResponse
-	(*DetachRequest)(nil),        // 13: forgeyard.concurrency.v1.DetachRequest
-	(*DetachResponse)(nil),       // 14: forgeyard.concurrency.v1.DetachResponse
-	(*StatusRequest)(nil),        // 15: forgeyard.concurrency.v1.StatusRequest
-	(*StatusResponse)(nil),       // 16: forgeyard.concurrency.v1.StatusResponse
-	(*WatchRequest)(nil),         // 17: forgeyard.concurrency.v1.WatchRequest
-	(*EffectsRequest)(nil),       // 18: forgeyard.concurrency.v1.EffectsRequest
-	(*EffectsResponse)(nil),      // 19: forgeyard.concurrency.v1.EffectsResponse
-	(*BeginEffectRequest)(nil),   // 20: forgeyard.concurrency.v1.BeginEffectRequest
-	(*BeginEffectResponse)(nil),  // 21: forgeyard.concurrency.v1.BeginEffectResponse
-	(*FinishEffectRequest)(nil),  // 22: forgeyard.concurrency.v1.FinishEffectRequest
-	(*FinishEffectResponse)(nil), // 23: forgeyard.concurrency.v1.FinishEffectResponse
-	(*BeginKeyRequest)(nil),      // 24: forgeyard.concurrency.v1.BeginKeyRequest
-	(*BeginKeyResponse)(nil),     // 25: forgeyard.concurrency.v1.BeginKeyResponse
-	(*CompleteKeyRequest)(nil),   // 26: forgeyard.concurrency.v1.CompleteKeyRequest
-	(*CompleteKeyResponse)(nil),  // 27: forgeyard.concurrency.v1.CompleteKeyResponse
-	(*InspectKeyRequest)(nil),    // 28: forgeyard.concurrency.v1.InspectKeyRequest
-	(*InspectKeyResponse)(nil),   // 29: forgeyard.concurrency.v1.InspectKeyResponse
-	(*EvidenceRequest)(nil),      // 30: forgeyard.concurrency.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),     // 31: forgeyard.concurrency.v1.EvidenceResponse
-	(*LocalResolveRequest)(nil),  // 32: forgeyard.concurrency.v1.LocalResolveRequest
-	(*LocalResolveResponse)(nil), // 33: forgeyard.concurrency.v1.LocalResolveResponse
-	(*WatchBlockedRequest)(nil),  // 34: forgeyard.concurrency.v1.WatchBlockedRequest
-	(*WatchBlockedResponse)(nil), // 35: forgeyard.concurrency.v1.WatchBlockedResponse
-	nil,                          // 36: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	nil,                          // 37: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	nil,                          // 38: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
-	(*Holder)(nil),               // 39: forgeyard.concurrency.v1.Holder
-	(*durationpb.Duration)(nil),  // 40: google.protobuf.Duration
-	(*Summary)(nil),              // 41: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                // 42: forgeyard.concurrency.v1.Ahead
-	(*Effect)(nil),               // 43: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),       // 44: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),    // 45: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),             // 46: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),           // 47: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),          // 48: forgeyard.concurrency.v1.ClosedState
+	(*TakeOfflineRequest)(nil),    // 0: forgeyard.concurrency.v1.TakeOfflineRequest
+	(*TakeOfflineResponse)(nil),   // 1: forgeyard.concurrency.v1.TakeOfflineResponse
+	(*HoldRequest)(nil),           // 2: forgeyard.concurrency.v1.HoldRequest
+	(*HoldAsk)(nil),               // 3: forgeyard.concurrency.v1.HoldAsk
+	(*HoldEvent)(nil),             // 4: forgeyard.concurrency.v1.HoldEvent
+	(*LocalReleaseRequest)(nil),   // 5: forgeyard.concurrency.v1.LocalReleaseRequest
+	(*LocalClaimRequest)(nil),     // 6: forgeyard.concurrency.v1.LocalClaimRequest
+	(*LocalClaimResponse)(nil),    // 7: forgeyard.concurrency.v1.LocalClaimResponse
+	(*LocalSettleRequest)(nil),    // 8: forgeyard.concurrency.v1.LocalSettleRequest
+	(*WorkRequest)(nil),           // 9: forgeyard.concurrency.v1.WorkRequest
+	(*WorkResponse)(nil),          // 10: forgeyard.concurrency.v1.WorkResponse
+	(*GiveBackRequest)(nil),       // 11: forgeyard.concurrency.v1.GiveBackRequest
+	(*GiveBackResponse)(nil),      // 12: forgeyard.concurrency.v1.GiveBackResponse
+	(*DetachRequest)(nil),         // 13: forgeyard.concurrency.v1.DetachRequest
+	(*DetachResponse)(nil),        // 14: forgeyard.concurrency.v1.DetachResponse
+	(*StatusRequest)(nil),         // 15: forgeyard.concurrency.v1.StatusRequest
+	(*StatusResponse)(nil),        // 16: forgeyard.concurrency.v1.StatusResponse
+	(*WatchRequest)(nil),          // 17: forgeyard.concurrency.v1.WatchRequest
+	(*EffectsRequest)(nil),        // 18: forgeyard.concurrency.v1.EffectsRequest
+	(*EffectsResponse)(nil),       // 19: forgeyard.concurrency.v1.EffectsResponse
+	(*BeginEffectRequest)(nil),    // 20: forgeyard.concurrency.v1.BeginEffectRequest
+	(*BeginEffectResponse)(nil),   // 21: forgeyard.concurrency.v1.BeginEffectResponse
+	(*FinishEffectRequest)(nil),   // 22: forgeyard.concurrency.v1.FinishEffectRequest
+	(*FinishEffectResponse)(nil),  // 23: forgeyard.concurrency.v1.FinishEffectResponse
+	(*BeginKeyRequest)(nil),       // 24: forgeyard.concurrency.v1.BeginKeyRequest
+	(*BeginKeyResponse)(nil),      // 25: forgeyard.concurrency.v1.BeginKeyResponse
+	(*CompleteKeyRequest)(nil),    // 26: forgeyard.concurrency.v1.CompleteKeyRequest
+	(*CompleteKeyResponse)(nil),   // 27: forgeyard.concurrency.v1.CompleteKeyResponse
+	(*InspectKeyRequest)(nil),     // 28: forgeyard.concurrency.v1.InspectKeyRequest
+	(*InspectKeyResponse)(nil),    // 29: forgeyard.concurrency.v1.InspectKeyResponse
+	(*EvidenceRequest)(nil),       // 30: forgeyard.concurrency.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),      // 31: forgeyard.concurrency.v1.EvidenceResponse
+	(*LocalResolveRequest)(nil),   // 32: forgeyard.concurrency.v1.LocalResolveRequest
+	(*LocalResolveResponse)(nil),  // 33: forgeyard.concurrency.v1.LocalResolveResponse
+	(*WatchBlockedRequest)(nil),   // 34: forgeyard.concurrency.v1.WatchBlockedRequest
+	(*WatchBlockedResponse)(nil),  // 35: forgeyard.concurrency.v1.WatchBlockedResponse
+	nil,                           // 36: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	nil,                           // 37: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	nil,                           // 38: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	(*Holder)(nil),                // 39: forgeyard.concurrency.v1.Holder
+	(*durationpb.Duration)(nil),   // 40: google.protobuf.Duration
+	(*Summary)(nil),               // 41: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                 // 42: forgeyard.concurrency.v1.Ahead
+	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
+	(*Effect)(nil),                // 44: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),        // 45: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),     // 46: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),              // 47: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),            // 48: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),           // 49: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	39, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
@@ -3113,66 +3126,67 @@ var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	40, // 20: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
 	38, // 21: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
 	40, // 22: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
-	40, // 23: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	40, // 24: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	4,  // 25: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	43, // 26: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	43, // 27: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	43, // 28: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	44, // 29: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	45, // 30: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	44, // 31: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	45, // 32: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	44, // 33: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	45, // 34: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	46, // 35: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	47, // 36: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	48, // 37: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	2,  // 38: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	2,  // 39: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	5,  // 40: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	8,  // 41: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	15, // 42: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	17, // 43: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	18, // 44: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	20, // 45: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	22, // 46: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	24, // 47: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	26, // 48: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	28, // 49: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	30, // 50: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	32, // 51: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	34, // 52: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	6,  // 53: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	9,  // 54: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	13, // 55: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	11, // 56: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	0,  // 57: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
-	4,  // 58: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 59: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 60: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 61: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	16, // 62: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	4,  // 63: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	19, // 64: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	21, // 65: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	23, // 66: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	25, // 67: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	27, // 68: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	29, // 69: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	31, // 70: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	33, // 71: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	35, // 72: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	7,  // 73: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	10, // 74: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	14, // 75: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	12, // 76: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	1,  // 77: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
-	58, // [58:78] is the sub-list for method output_type
-	38, // [38:58] is the sub-list for method input_type
-	38, // [38:38] is the sub-list for extension type_name
-	38, // [38:38] is the sub-list for extension extendee
-	0,  // [0:38] is the sub-list for field type_name
+	43, // 23: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
+	40, // 24: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	40, // 25: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	4,  // 26: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	44, // 27: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	44, // 28: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	44, // 29: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	45, // 30: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	46, // 31: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	45, // 32: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	46, // 33: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	45, // 34: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	46, // 35: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	47, // 36: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	48, // 37: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	49, // 38: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	2,  // 39: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	2,  // 40: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	5,  // 41: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	8,  // 42: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	15, // 43: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	17, // 44: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	18, // 45: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	20, // 46: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	22, // 47: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	24, // 48: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	26, // 49: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	28, // 50: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	30, // 51: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	32, // 52: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	34, // 53: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	6,  // 54: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	9,  // 55: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	13, // 56: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	11, // 57: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	0,  // 58: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	4,  // 59: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 60: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 61: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 62: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	16, // 63: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	4,  // 64: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	19, // 65: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	21, // 66: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	23, // 67: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	25, // 68: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	27, // 69: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	29, // 70: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	31, // 71: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	33, // 72: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	35, // 73: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	7,  // 74: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	10, // 75: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	14, // 76: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	12, // 77: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	1,  // 78: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	59, // [59:79] is the sub-list for method output_type
+	39, // [39:59] is the sub-list for method input_type
+	39, // [39:39] is the sub-list for extension type_name
+	39, // [39:39] is the sub-list for extension extendee
+	0,  // [0:39] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"os/signal"
 	"runtime"
 	"slices"
 	"sync"
@@ -52,7 +53,8 @@ type Group struct {
 	reaped     chan struct{}
 	done       chan struct{}
 	background chan struct{}
-	terminated map[int]string // the programs that Terminate has reached, by pid
+	interrupts chan os.Signal
+	told       map[int]string // the programs that were told to end, by pid
 
 	mu       sync.Mutex
 	watcher  int   // pid of the process that watches over the cgroup
@@ -83,6 +85,11 @@ func Start(s Spec) (*Group, error) {
 		return nil, fmt.Errorf("become reaper: %w", err)
 	}
 	g := &Group{inner: s.Inner, reaped: make(chan struct{}, 1), done: make(chan struct{}), exited: make(chan struct{})}
+	g.told = map[int]string{}
+	if s.Inner {
+		g.interrupts = make(chan os.Signal, 1)
+		signal.Notify(g.interrupts, interruptNotice)
+	}
 	g.earlier = listExistingChildren()
 	g.terminal, g.background = openTerminal(s), make(chan struct{}, 1)
 	started := make(chan error, 1)
@@ -146,6 +153,7 @@ func (g *Group) buildSysProcAttr(s Spec) *syscall.SysProcAttr {
 
 func (g *Group) reapAll() {
 	defer close(g.done)
+	defer signal.Stop(g.interrupts)
 	for g.reapOne() {
 	}
 	if g.cgroup != nil {
@@ -236,6 +244,10 @@ func (g *Group) Interrupted() bool {
 	defer g.mu.Unlock()
 	return g.status.Signal() == syscall.SIGINT
 }
+
+// Interrupts receives a value when the process group of the command gets INT. Ctrl-C does not reach this
+// process while the command has the terminal.
+func (g *Group) Interrupts() <-chan os.Signal { return g.interrupts }
 
 // Signal sends sig to every descendant.
 func (g *Group) Signal(sig syscall.Signal) {

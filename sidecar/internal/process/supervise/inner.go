@@ -14,6 +14,10 @@ import (
 // started.
 var ErrOrphaned = errors.New("supervise: the outer supervisor is gone")
 
+// interruptNotice is the real-time signal by which an inner supervisor tells the outer one of an INT. A Go
+// program that does not ask for it ignores it, as the outer one of an earlier release does.
+const interruptNotice = syscall.Signal(62)
+
 // Inner runs a command for an outer supervisor, the process outer, which
 // started this one with a death signal of TERM. When that one dies, even by
 // kill -9, everything that the command started ends; when this one dies, the
@@ -60,10 +64,13 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 				DieOfInterrupt()
 			}
 			return g.Code(), nil
-		case <-signals:
+		case got := <-signals:
 			if os.Getppid() != outer {
 				g.Kill()
 				return 128 + int(syscall.SIGKILL), nil
+			}
+			if got == syscall.SIGINT {
+				_ = unix.Kill(outer, interruptNotice) // if it has died just now, TERM tells of that
 			}
 		}
 	}

@@ -1,45 +1,98 @@
 package supervise
 
 import (
-	"bufio"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
 // Terminate sends TERM to all processes. Call it again until Done is closed: a process can miss a
 // signal that arrives while it starts another program, and new processes have not got one. A
-// program that handles TERM gets it only once, because many take the second one as an order to
-// stop without tidying up.
-func (g *Group) Terminate() {
-	told := map[int]string{}
+// program that handles TERM gets it only if it was not told to end before, because many take the
+// second signal as an order to stop without tidying up. Terminate reports whether it has reached a new one.
+func (g *Group) Terminate() (reachedNew bool) {
+	g.forgetEndedPrograms()
 	for _, pid := range g.RemainingPIDs() {
-		program, handles := inspectTermHandler(pid)
-		if !handles || g.terminated[pid] != program {
-			_ = unix.Kill(pid, unix.SIGTERM) // it may have ended in between
+		_, wasTold := g.told[pid]
+		if !wasTold || !hasSignal(pid, caughtSignals, syscall.SIGTERM) {
+			g.terminateProcess(pid)
 		}
-		told[pid] = program
+		reachedNew = reachedNew || !wasTold
 	}
-	g.terminated = told
 	g.resumeIfAwaitingTerminal()
+	return reachedNew
 }
 
-// inspectTermHandler returns the program that a process runs, and whether it has a handler for TERM.
-func inspectTermHandler(pid int) (program string, handles bool) {
-	program, _ = os.Readlink(fmt.Sprintf("/proc/%d/exe", pid)) // it may have ended, or belong to another user
-	status, err := os.Open(fmt.Sprintf("/proc/%d/status", pid))
-	if err != nil {
-		return program, false
-	}
-	defer status.Close()
-	for lines := bufio.NewScanner(status); lines.Scan(); {
-		if mask, ok := strings.CutPrefix(lines.Text(), "SigCgt:"); ok {
-			caught, err := strconv.ParseUint(strings.TrimSpace(mask), 16, 64)
-			return program, err == nil && caught&(1<<(unix.SIGTERM-1)) != 0
+// NoteTold records that the process group of the command gets a signal to end. Processes in other groups
+// do not get it, and a shell makes those in the background ignore INT.
+func (g *Group) NoteTold(sig syscall.Signal) {
+	for _, pid := range g.RemainingPIDs() {
+		group, err := unix.Getpgid(pid)
+		if err == nil && group == g.group && !hasSignal(pid, ignoredSignals, sig) {
+			g.told[pid] = readProgram(pid)
 		}
 	}
-	return program, false
+}
+
+// TerminateUntold is Terminate for the processes that nothing has told to end. It spares the descendants of
+// those that were told, because they may be their cleanup.
+func (g *Group) TerminateUntold() (reachedNew bool) {
+	g.forgetEndedPrograms()
+	g.mu.Lock()
+	spared := append(slices.Clone(g.earlier), g.watcher)
+	g.mu.Unlock()
+	for pid := range g.told {
+		spared = append(spared, pid)
+	}
+	untold := observe.ScanDescendants(os.Getpid(), spared)
+	for _, pid := range untold {
+		g.terminateProcess(pid)
+	}
+	g.resumeIfAwaitingTerminal()
+	return len(untold) > 0
+}
+
+func (g *Group) terminateProcess(pid int) {
+	g.told[pid] = readProgram(pid)
+	_ = unix.Kill(pid, unix.SIGTERM) // it may have ended in between
+}
+
+// forgetEndedPrograms forgets the processes that have ended, or run another program by now.
+func (g *Group) forgetEndedPrograms() {
+	for pid, program := range g.told {
+		if readProgram(pid) != program {
+			delete(g.told, pid)
+		}
+	}
+}
+
+// readProgram returns "" for a process that has ended, or belongs to another user.
+func readProgram(pid int) string {
+	program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
+	return program
+}
+
+// Fields of /proc/PID/status (proc_pid_status(5)).
+const (
+	caughtSignals  = "SigCgt:"
+	ignoredSignals = "SigIgn:"
+)
+
+// hasSignal reports whether a set of signals of a process has sig.
+func hasSignal(pid int, field string, sig syscall.Signal) bool {
+	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
+	for line := range strings.Lines(string(status)) {
+		if text, ok := strings.CutPrefix(line, field); ok {
+			mask, err := strconv.ParseUint(strings.TrimSpace(text), 16, 64)
+			return err == nil && mask&(1<<(sig-1)) != 0
+		}
+	}
+	return false
 }

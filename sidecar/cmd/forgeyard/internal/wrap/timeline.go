@@ -31,6 +31,7 @@ type Timeline struct {
 	terminating bool             // the watcher has told the command to end, which cannot be taken back
 	killNow     bool             // the hold has ended, or nobody waits for what is left
 	exited      boottime.Instant // end of the command itself, which may have left processes behind; zero: it runs
+	outlived    boottime.Instant // that end after a cancel, when what remains counts as the command; exited stays zero
 	endBy       boottime.Instant // the authority has ended the lease early, and the command is killed then; zero: it has not
 	pause       gracePause
 }
@@ -55,9 +56,10 @@ func (t Timeline) timeUntilNextAction(now boottime.Instant) time.Duration {
 		return max(min(t.pause.checkInterval(), t.pauseEnd().Sub(now)), time.Millisecond)
 	}
 	due, wake := t.actionsDueAt(now), earliest(now.Add(maxSleep), t.sigkillTime())
-	if due.term {
+	if due.term || t.outlived != 0 {
 		wake = earliest(wake, now.Add(termRepeatInterval))
-	} else {
+	}
+	if !due.term {
 		wake = earliest(wake, t.sigtermTime())
 	}
 	if t.Freeze && !due.term && !due.freeze && t.isHoldConfirmed(now) {
@@ -68,6 +70,9 @@ func (t Timeline) timeUntilNextAction(now boottime.Instant) time.Duration {
 	}
 	return max(wake.Sub(now), time.Millisecond)
 }
+
+// isCancelled reports whether the command was told to end while it ran.
+func (t Timeline) isCancelled() bool { return t.exited == 0 && (t.leaving || t.terminating) }
 
 // isHoldConfirmed reports whether the hold is confirmed.
 func (t Timeline) isHoldConfirmed(now boottime.Instant) bool {

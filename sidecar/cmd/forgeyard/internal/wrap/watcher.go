@@ -47,6 +47,7 @@ type Watcher struct {
 	Timeline Timeline
 
 	say     func(format string, args ...any) // is Say, and never blocks
+	cancel  cancellation
 	frozen  bool
 	Asked   string // which signal asked the command to end; empty: none
 	Termed  bool   // the command was told to end because of the deadline
@@ -73,10 +74,16 @@ func (w *Watcher) Watch() {
 		select {
 		case <-w.Group.Done():
 			w.noteKillBySidecar()
+			if exited != nil {
+				w.noteExit()
+			}
 			return
 		case <-exited:
 			w.noteKillBySidecar()
-			exited, w.Timeline.exited = nil, w.Clock.Boot()
+			w.noteExit()
+			exited = nil
+		case <-w.Group.Interrupts():
+			w.noteInterrupt()
 		case s := <-w.Signals:
 			w.forwardSignal(s.(syscall.Signal))
 		case e := <-w.Hold.Events:
@@ -93,7 +100,8 @@ func (w *Watcher) Watch() {
 // noteKillBySidecar counts a command as killed with its hold if KILL has ended it, and the hard
 // deadline has passed. The sidecar does that while this process is paused, and when a suspended hold is lost.
 func (w *Watcher) noteKillBySidecar() {
-	if w.Timeline.exited == 0 && w.Group.Code() == ExitOfSignal+int(syscall.SIGKILL) && hasPassed(w.Timeline.Hold.Deadline, w.Clock.Boot()) {
+	mayBeKilled := w.Group.Code() == ExitOfSignal+int(syscall.SIGKILL) || w.Timeline.outlived != 0
+	if w.Timeline.exited == 0 && mayBeKilled && hasPassed(w.Timeline.Hold.Deadline, w.Clock.Boot()) {
 		w.Lost, w.Killed = true, true
 	}
 }
@@ -129,10 +137,22 @@ func (w *Watcher) handleHoldEnd() <-chan struct{} {
 		return nil
 	}
 	if w.Timeline.exited == 0 {
-		w.yields, w.Timeline.terminating = true, true
-		w.say("%s is superseded by %s: TERM to the command", by.Scope, lease.HolderOf(by.By))
+		w.yieldTo(by)
 	}
 	return w.Hold.Ended
+}
+
+// yieldTo tells the command to end for a newer run. One that may clean up gets a single signal, so that
+// what it starts for that is left alone.
+func (w *Watcher) yieldTo(by *client.SupersededError) {
+	w.yields = true
+	w.say("%s is superseded by %s: TERM to the command", by.Scope, lease.HolderOf(by.By))
+	switch {
+	case !by.MayCleanUp:
+		w.Timeline.terminating = true
+	case !w.Timeline.isCancelled():
+		w.cancelCommand(syscall.SIGTERM)
+	}
 }
 
 // terminateIfEndedEarly gives the command TERM and its kill grace when the authority has ended the lease
@@ -154,21 +174,23 @@ func supersededError(hold context.Context) *client.SupersededError {
 	return by
 }
 
-// forwardSignal also resumes a frozen command for a signal that asks it to end. After the end of
-// the command, such a signal kills what it left behind.
+// forwardSignal also resumes a frozen command for a signal that asks it to end. After a command
+// that has ended by itself, such a signal kills what it left behind.
 func (w *Watcher) forwardSignal(s syscall.Signal) {
 	why, ends := DescribeStopSignal(s)
-	if ends && w.Timeline.exited != 0 {
+	if !ends {
+		w.Group.Forward(s)
+		return
+	}
+	if w.Timeline.exited != 0 {
 		w.Timeline.killNow = true
 		return
 	}
-	if ends && w.Timeline.pause.isActive() {
+	if w.Timeline.pause.isActive() {
 		w.onStopSignalWhilePaused()
 	}
-	w.Group.Forward(s)
-	if ends {
-		w.Asked, w.Timeline.leaving = cmp.Or(w.Asked, why), true
-	}
+	w.Asked = cmp.Or(w.Asked, why)
+	w.cancelCommand(s)
 }
 
 // DescribeStopSignal reports whether a signal asks a command to end, and says so for users.
@@ -185,7 +207,7 @@ func (w *Watcher) applyDueActions() (gone bool) {
 	if due.kill {
 		w.Lost = w.Timeline.exited == 0
 		select {
-		case <-w.Group.Exited():
+		case <-w.commandEnded():
 			w.noteKillBySidecar()
 		default:
 			w.Killed = true
@@ -197,14 +219,24 @@ func (w *Watcher) applyDueActions() (gone bool) {
 		w.warnOfTermination(now)
 	}
 	if due.term {
-		if !w.Timeline.terminating && w.Timeline.exited != 0 {
-			w.reportLeftoverProcesses()
-		}
-		w.Timeline.terminating = true
-		w.Group.Terminate()
+		w.terminateAll()
+	} else {
+		w.terminateUntold(now)
 	}
 	w.setCommandFrozen(due.freeze)
 	return false
+}
+
+// terminateAll sends one round of TERM.
+func (w *Watcher) terminateAll() {
+	if !w.Timeline.terminating && w.Timeline.exited != 0 {
+		w.reportLeftoverProcesses()
+	}
+	w.Timeline.terminating = true
+	at := w.Clock.Now()
+	if w.Group.Terminate() && w.Timeline.isCancelled() {
+		w.cancel.addTime(at)
+	}
 }
 
 // warnOfTermination says why the command is told to end before the deadline.

@@ -25,6 +25,7 @@ type Rule struct {
 	Capacity     int               `json:"capacity,omitempty" yaml:"capacity,omitempty"`
 	Mode         lease.Mode        `json:"mode,omitempty" yaml:"mode,omitempty"`
 	Supersedable bool              `json:"supersedable,omitempty" yaml:"supersedable,omitempty"`
+	Cleanup      bool              `json:"supersede_cleanup,omitempty" yaml:"supersede_cleanup,omitempty"`
 	QueueLimit   int               `json:"queue_limit,omitempty" yaml:"queue_limit,omitempty"`
 	WaitTimeout  string            `json:"wait_timeout,omitempty" yaml:"wait_timeout,omitempty"`
 }
@@ -65,6 +66,7 @@ func (p *Plan) buildCatchAllRule(first Place) Rule {
 	for _, j := range p.Jobs {
 		for _, l := range j.Locks {
 			longest, r.Supersedable = max(longest, l.Wait), r.Supersedable || l.canSupersede()
+			r.Cleanup = r.Cleanup || l.Mode == lease.ModeCancelPrevious || l.ModeFrom != "" // as after a cancel by the CI system
 		}
 	}
 	r.WaitTimeout = moment.Short(longest)

@@ -90,7 +90,7 @@ func (r *scopeRun) recordChosenDevices(h *client.Hold) {
 // whether it has done so.
 func (r *scopeRun) keepAfterFailure(ctx context.Context, h *client.Hold, code int) bool {
 	period := r.flags.keepOnFailure.Time
-	if period == 0 || code == 0 || r.interrupted {
+	if period == 0 || code == 0 || len(r.cancelTimes) > 0 {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)

@@ -73,7 +73,8 @@ is confirmed within the grace, and otherwise gets KILL without TERM. It has no g
 --no-grace, or while its job has another lease that cannot outlast the hard deadline.
 
 Processes that the command leaves behind get TERM after a second, then KILL after
---kill-grace. When ` + "`forgeyard run`" + ` itself is killed, all processes of the command are killed
+--kill-grace. After a cancel, each gets one signal and as much time as the command.
+When ` + "`forgeyard run`" + ` itself is killed, all processes of the command are killed
 too, and the outcome of the command is unknown. It is also unknown when a signal other than
 HUP, INT, QUIT or TERM ended the command. With the policy ` + "`reconcile`" + `, the scope then
 stays blocked until an operator resolves it.

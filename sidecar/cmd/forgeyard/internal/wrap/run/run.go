@@ -58,7 +58,7 @@ type scopeRun struct {
 	parent      string        // secret: the key of the hold in which the run is nested; empty: none
 	awaited     bool          // the sidecar knows of the command, and waits for its end
 	killed      bool          // the command, because the hold had ended
-	interrupted bool          // a signal was passed on to the command
+	cancelTimes []time.Time   // at which the last command was told to end
 	unkept      error         // why the release has made no keep, if the sidecar has said so
 	releaseErr  error         // of the release
 	checker     checker
@@ -180,7 +180,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	}
 	w.Watch()
 	r.drainNetwork(h)
-	r.killed, r.interrupted = w.Killed, w.Asked != ""
+	r.killed, r.cancelTimes = w.Killed, w.CancelTimes()
 	return w.Verdict()
 }
 
@@ -262,7 +262,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
-		unknown, err := h.Release(ctx, how...)
+		unknown, err := h.Release(ctx, append(how, client.CancelledAt(r.cancelTimes...))...)
 		r.status.Unknown = unknown
 		released <- err
 	}()

@@ -1,0 +1,116 @@
+package main
+
+import (
+	"io"
+	"net"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+// serveLikeSSH acknowledges a line, and closes when the client does.
+func serveLikeSSH(t *testing.T, c net.Conn) {
+	_, err := io.ReadFull(c, make([]byte, len("deploy\n")))
+	require.NoError(t, err)
+	_, err = io.WriteString(c, "started\n")
+	require.NoError(t, err)
+	go func() {
+		_, _ = io.Copy(io.Discard, c)
+		c.Close()
+	}()
+}
+
+const startRemoteWork = openConsole + `echo deploy >&3; read -r <&3; `
+
+func TestCancel_MakesAnOpenConnectionUnknown(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		script  string
+		toGroup bool // as Ctrl-C does
+		unknown int
+	}{
+		"open":                  {script: `trap 'exit 0' INT; ` + startRemoteWork, unknown: 1},
+		"open at Ctrl-C":        {script: startRemoteWork, toGroup: true, unknown: 1},
+		"opened by the cleanup": {script: `trap '` + startRemoteWork + `exit 1' INT; `},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s, accept := withConsole(t)
+			p := startRun(t, s.Socket, nil, "bash", "-c", c.script+`echo command $$; while :; do sleep 0.05; done`)
+			if c.unknown > 0 {
+				serveLikeSSH(t, accept())
+			}
+			group, err := unix.Getpgid(p.hearPID())
+			require.NoError(t, err)
+			target := map[bool]int{true: -group, false: p.cmd.Process.Pid}[c.toGroup]
+			require.NoError(t, unix.Kill(target, unix.SIGINT))
+			if c.unknown == 0 {
+				serveLikeSSH(t, accept())
+			}
+			p.end()
+			require.Equal(t, c.unknown, released(t, s).Unknown)
+		})
+	}
+}
+
+// cleaningTool saves its state after one TERM, when it can read a line from the file $0. It starts a child for that.
+const cleaningTool = `trap 'told=1; echo heard TERM' TERM; echo tool $$; until [ "$told" ]; do sleep 0.05; done; head -n 1 "$0"`
+
+func makeFIFO(t *testing.T) string {
+	path := filepath.Join(t.TempDir(), "gate")
+	require.NoError(t, unix.Mkfifo(path, 0o600))
+	return path
+}
+
+func TestCancel_GivesAToolInAScriptOneSignalAndItsTime(t *testing.T) {
+	t.Parallel()
+	s, gate := sidecartest.Start(t, slow()), makeFIFO(t)
+	const script = `setsid sleep 1000 & sh -c "$1" "$0" 2>/dev/null; echo deployed`
+	p := startRun(t, s.Socket, []string{"--kill-grace", "1ms"}, "sh", "-c", script, gate, cleaningTool)
+	p.hearPID()
+	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
+	require.Equal(t, "heard TERM", p.hear(p.lines))
+	require.Contains(t, p.hear(p.errs), "waiting for the processes that were told to end")
+	fifo, err := unix.Open(gate, unix.O_RDWR|unix.O_CLOEXEC, 0)
+	require.NoError(t, err)
+	defer unix.Close(fifo)
+	_, err = unix.Write(fifo, []byte("saved\n"))
+	require.NoError(t, err)
+	require.Equal(t, "saved", p.hear(p.lines))
+	code, line := p.end()
+	require.Equal(t, 143, code, line)
+	require.Zero(t, released(t, s).Unknown)
+}
+
+func TestCancel_AToolThatMustBeKilledLeavesTheOutcomeUnknown(t *testing.T) {
+	t.Parallel()
+	s, gate := sidecartest.Start(t, slow()), makeFIFO(t)
+	const script = `sh -c 'trap "" TERM; echo tool $$; read -r _ <"$0"' "$0"; echo deployed`
+	p := startRun(t, s.Socket, []string{"--kill-grace", "1ms"}, "sh", "-c", script, gate)
+	p.hearPID()
+	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
+	require.Contains(t, p.hear(p.errs), "waiting for the processes that were told to end")
+	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
+	code, line := p.end()
+	require.Equal(t, cli.ExitLost, code, line)
+	require.Equal(t, 1, released(t, s).Unknown)
+}
+
+func TestCancel_AReplacedJobCleansUpIfItsPolicyAllowsIt(t *testing.T) {
+	t.Parallel()
+	opts := slow()
+	opts.SupersedeCleanup = true
+	s, accept := startWithConsole(t, opts)
+	p := startRun(t, s.Socket, nil, "bash", "-c", `trap '`+startRemoteWork+`exit 1' TERM; echo command $$; while :; do sleep 0.05; done`)
+	p.hearPID()
+	s.Authority.Supersede(parse(t, prod))
+	serveLikeSSH(t, accept())
+	code, line := p.end()
+	require.Equal(t, cli.ExitSuperseded, code, line)
+	require.Zero(t, released(t, s).Unknown)
+}

@@ -1,0 +1,75 @@
+package journal
+
+import (
+	"slices"
+	"time"
+
+	"go.etcd.io/bbolt"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+)
+
+// RetractStreams makes the outcome unknown of each stream of a lease that was open at some moment between
+// from and to, unless it has sent nothing. The end of a stream can look clean although a signal has
+// caused it. Its cost grows with the effects that have ended since from.
+func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string) {
+	j.mu.Lock()
+	var found []effect.Effect
+	for _, r := range j.index.live {
+		if r.Lease == lease {
+			found = append(found, r.Effect)
+		}
+	}
+	j.mu.Unlock()
+	stored, err := j.store.listStreamsSettledSince(from) // second: an effect leaves memory only when it is stored
+	j.failOnReadError(effect.Effect{}, true, err)
+
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	for _, e := range slices.Concat(found, stored) {
+		if latest, ok := j.index.get(e.ID); ok {
+			e = latest
+		}
+		if e.Lease == lease && wasStreamOpen(e, from, to) {
+			e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()
+			_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it
+		}
+	}
+}
+
+func wasStreamOpen(e effect.Effect, from, to time.Time) bool {
+	if !e.Stream || e.StartedAt.After(to) {
+		return false
+	}
+	return e.Open() || e.State == effect.Succeeded && !e.SettledAt.Before(from)
+}
+
+// listStreamsSettledSince returns the streams that have got their outcome at a time or later.
+func (s *store) listStreamsSettledSince(from time.Time) (streams []effect.Effect, err error) {
+	err = catchDamagePanic(func() error {
+		return s.db.View(func(tx *bbolt.Tx) error {
+			c := tx.Bucket([]byte(bucketSettled)).Cursor()
+			for k, _ := c.Seek(timeKey(from)); k != nil; k, _ = c.Next() {
+				e, _, err := readEffect(tx, k[timeKeyBytes:])
+				if err != nil {
+					return err
+				}
+				if e.Stream {
+					streams = append(streams, e)
+				}
+			}
+			return nil
+		})
+	})
+	return streams, err
+}
+
+// unindexRetracted takes a stream that is stored with an outcome out of the order of pruning.
+func unindexRetracted(tx *bbolt.Tx, t *tally, id string) error {
+	old, found, err := readEffect(tx, []byte(id))
+	if err != nil || !found || !isSettled(old.State) {
+		return err
+	}
+	t.Settled--
+	return tx.Bucket([]byte(bucketSettled)).Delete(append(timeKey(old.SettledAt), id...))
+}
