@@ -100,11 +100,13 @@ type ProviderConfig struct {
 	Scopes     []string      `config:"scopes"`      // patterns of the scopes whose holders may use the provider; default: all
 	OwnAddress bool          `config:"own_address"` // give each hold its own host:port for the provider, for clients that take no URL
 	OwnSocket  bool          `config:"own_socket"`  // like `own_address`, with a unix socket
-	Intercept  bool          `config:"intercept"`   // terminate TLS that arrives through `HTTPS_PROXY` for this host, to fence each request
+	Intercept  bool          `config:"intercept"`   // terminate TLS that arrives through `HTTPS_PROXY` or from a confined job for this host, to fence each request
 	Networks   []string      `config:"networks"`    // CIDR ranges to which the names of a `connect://` provider may resolve
 	CAFile     string        `config:"ca_file"`     // PEM file that verifies the provider; default: system CAs
 	Profile    string        `config:"profile"`     // built-in routes of a known API, such as `kubernetes` or `s3`
 	Routes     []route.Route `config:"routes"`      // routes that are matched before those of the profile. The first match decides
+
+	ReadOnly bool `config:"read_only"` // jobs only read at this `tcp://`, `unix://` or `connect://` provider, such as a package mirror. Its connections are not fenced, and never block a scope
 
 	FencingSignature bool `config:"fencing_signature"` // send signed fencing tokens. The authority needs `signing.key_file`
 

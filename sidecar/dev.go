@@ -90,7 +90,7 @@ func defaultDevNodeName(dir string) string {
 // FirstCommand returns a shell script that shows the first provider at work inside
 // `forgeyard run`.
 func (c Config) FirstCommand() string {
-	if len(c.Providers) == 0 {
+	if len(c.Providers) == 0 || strings.HasPrefix(c.Providers[0].URL, "connect://") { // that has no variable of its own
 		return `echo "epoch $FORGEYARD_EPOCH"`
 	}
 	p := c.Providers[0]

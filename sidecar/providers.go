@@ -1,9 +1,7 @@
 package sidecar
 
 import (
-	"cmp"
 	"fmt"
-	"net"
 	"net/netip"
 	"net/url"
 	"path/filepath"
@@ -125,8 +123,7 @@ func (c Config) checkInterception(p *conffile.Problems, at string, provider prox
 
 // newConnectProvider returns the provider for CONNECT requests to one of a provider's names.
 func newConnectProvider(provider proxy.Provider, own *url.URL) forward.Provider {
-	port := cmp.Or(own.Port(), "443")
-	return forward.Provider{Name: provider.Name, Scopes: provider.Scopes, URL: "connect://" + net.JoinHostPort(own.Hostname(), port)}
+	return forward.Provider{Name: provider.Name, Scopes: provider.Scopes, URL: "connect://" + hostAndPort(own)}
 }
 
 // isRaw reports whether a provider takes connections, not requests.
@@ -138,6 +135,9 @@ func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, sco
 	provider := proxy.Provider{Name: conf.Name, Scopes: scopes, FencingSignature: conf.FencingSignature, ReuseWithin: conf.ReuseWithin}
 	if len(conf.Networks) > 0 {
 		p.Addf(at+".networks", "%q: are for connect:// providers", conf.Networks)
+	}
+	if conf.ReadOnly {
+		p.Addf(at+".read_only", "is for tcp://, unix:// and connect:// providers. The sidecar tells the reads of an HTTP provider from its writes itself")
 	}
 	var err error
 	if provider.URL, err = url.Parse(conf.URL); err != nil {
@@ -186,7 +186,7 @@ func (c ProviderConfig) applyRoutesAndProfile(provider *proxy.Provider) error {
 const maxSocketPath = 107
 
 func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) forward.Provider {
-	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes}
+	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes, ReadOnly: conf.ReadOnly}
 	if !strings.HasPrefix(conf.URL, "unix://") {
 		provider.URL = proxy.RedactURL(conf.URL) // errors quote it; a valid address is unchanged
 	}

@@ -45,7 +45,7 @@ func all() []mutant {
 		{"I4: a policy refuses work that is not confined", "authority/internal/coordinator/nodes/confine.go", "if r.Confined || r.Purpose", "if true || r.Purpose", "./authority/internal/coordinator/nodes -run=TestOnlyWorkHasToBeConfined"},
 		{"I4: a confined job reaches only the addresses of holds", "sidecar/internal/process/confine/relay.go", "if !slices.Contains(current, at) {", "if false {", "./sidecar/internal/process/confine -run=TestOnlyAddressesOfHolds"},
 		{"the relay of a confined job turns no reset into a clean end", "sidecar/internal/process/confine/connection.go", "if err != nil && s.wasReset {", "if false {", "./sidecar/internal/process/confine -run=TestAResetIsNever"},
-		{"a release waits for what a confined job has sent", "sidecar/internal/process/confine/connection.go", "return unread == 0 && steps%2 == 0 && s.steps.Load() == steps", "return unread >= 0", "./sidecar/internal/process/confine -run=TestDrainGivesUp"},
+		{"a release waits for what a confined job has sent", "sidecar/internal/process/confine/connection.go", "return waiting == 0 && steps%2 == 0 && s.steps.Load() == steps", "return waiting >= 0", "./sidecar/internal/process/confine -run=TestDrainGivesUp"},
 		torture("I2: a grant raises the epoch", "epoch-rise", epochs),
 		{"I2: a new generation outdoes every old epoch", "shared/epoch/epoch.go", "if e < first {", "if false {", epochs},
 		{"I2: a raise goes above the witness (FC-97)", "shared/epoch/epoch.go", "max(uint64(stored)+1, uint64(witness)+1)", "uint64(stored) + 1", epochs},

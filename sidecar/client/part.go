@@ -85,3 +85,10 @@ func (p Part) BaseURLs() map[string]string { return p.lastEvent().GetBaseUrls() 
 // Addresses returns the address of each provider without HTTP: host:port, or the path of a
 // socket.
 func (p Part) Addresses() map[string]string { return p.lastEvent().GetAddresses() }
+
+// Hosts returns the real addresses of the providers, as host:port or *.domain:port, and the address of the
+// sidecar through which a confined job reaches them. A sidecar of an earlier release names none.
+func (p Part) Hosts() (hosts []string, proxy string) {
+	e := p.lastEvent()
+	return e.GetHosts(), e.GetHostsProxy()
+}

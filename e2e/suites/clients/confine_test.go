@@ -124,18 +124,21 @@ func TestAConfinedJobReachesServicesOnlyThroughTheSidecar(t *testing.T) {
 				require.Contains(t, out, fmt.Sprintf("uid %d\n", uid))
 				require.Contains(t, out, call.prints)
 				t.Logf("%s through the sidecar: the services have logged %d requests\n%s", call.client, c.logged.Swap(0), out)
-				for _, host := range []string{"localhost", "127.0.0.1"} {
-					script := lines("HOST="+host, call.direct)
-					out, err := sh(script, confined...)
-					require.Error(t, err, out)
-					require.Contains(t, out, "forgeyard: nothing in the job has accepted a connection to 127.0.0.1:")
-					require.Zero(t, c.logged.Load(), "requests at the services")
-					t.Logf("%s directly to %s: %v, and the services have logged nothing\n%s", call.client, host, err, out)
 
-					out, err = sh(script)
-					require.NoError(t, err, "the same call outside the job:\n%s", out)
-					require.NotZero(t, c.logged.Swap(0))
-				}
+				out, err = sh(lines("HOST=127.0.0.1", call.direct), append(confined, "-v")...)
+				require.NoError(t, err, out)
+				require.Regexp(t, `fenced requests: [1-9]`, out, "under the name of its provider")
+				require.NotZero(t, c.logged.Swap(0))
+
+				unlisted := lines("HOST=localhost", call.direct)
+				out, err = sh(unlisted, confined...)
+				require.Error(t, err, out)
+				require.Zero(t, c.logged.Load(), "requests at the services")
+				t.Logf("%s under a name that no provider has: %v, and the services have logged nothing\n%s", call.client, err, out)
+
+				out, err = sh(unlisted)
+				require.NoError(t, err, "the same call outside the job:\n%s", out)
+				require.NotZero(t, c.logged.Swap(0))
 			}
 		})
 	}

@@ -67,6 +67,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		if t.State != ownership.Unowned {
 			e.BaseUrls, e.Addresses = v.s.cfg.BaseURLs(t.Key), v.s.cfg.Addresses(t.Key)
 		}
+		if t.State != ownership.Unowned && v.s.cfg.Hosts != nil {
+			e.Hosts, e.HostsProxy = v.s.cfg.Hosts(t.Key), v.s.cfg.Proxy()
+		}
 	}
 	return e
 }

@@ -85,6 +85,7 @@ type Config struct {
 	Keys      Keys
 	BaseURLs  func(ownership.Key) map[string]string
 	Addresses func(ownership.Key) map[string]string // for raw connections; listens there from then on
+	Hosts     func(ownership.Key) []string          // the real addresses of its providers; may be nil
 	Proxy     func() string                         // address of the base-URL listener
 	Uplink    func() string                         // address of the connected replica, or empty
 	Site      func() string                         // of the authority; may be nil

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"slices"
 	"strconv"
 	"time"
 
@@ -54,17 +55,19 @@ func (w destination) readConnectRequest(caller *net.TCPConn, now time.Time) (buf
 	return c, w, refused
 }
 
-// selectTarget sets the provider for the target of a CONNECT request.
+// selectTarget sets the provider for the target of a CONNECT request. A pattern comes last, so that it never
+// takes a connection past the checks of a provider with that very name.
 func (w *destination) selectTarget(target string) *gate.Refusal {
 	host, port, err := parseConnectTarget(target)
 	if err != nil {
 		return &gate.Refusal{Code: gate.CodeBadRequest, Detail: fmt.Sprintf("CONNECT %q: %v", target, err)}
 	}
 	w.address = net.JoinHostPort(host, strconv.Itoa(port))
-	for _, p := range w.targets {
+	for _, p := range slices.SortedStableFunc(slices.Values(w.targets), comparePrecision) {
 		if p.matchesConnectTarget(host, port) {
 			w.provider, w.networks, w.take = p.Name, p.Networks, p.Take
-			return nil
+			w.anyAddress, w.isReadOnly, w.isByPattern = p.anyAddress, p.ReadOnly, p.isPattern()
+			return p.checkMayPassUnread()
 		}
 	}
 	return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
@@ -73,7 +76,7 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 // acknowledgeConnect does nothing for a connection without CONNECT.
 func (w destination) acknowledgeConnect(caller socketConn) {
 	if w.isConnect {
-		_, _ = io.WriteString(caller, "HTTP/1.1 200 Connection established\r\n\r\n") // a caller that has disconnected ends its half
+		_, _ = io.WriteString(caller, "HTTP/1.1 200 Connection established\r\n"+w.formatFencingHeader()+"\r\n") // a caller that has disconnected ends its half
 	}
 }
 

@@ -138,7 +138,7 @@ func TestTargetsAreWrittenInOneWay(t *testing.T) {
 	for text, want := range map[string]string{
 		"connect://api.example.com:443": "", "connect://*.example.com:443": "", "connect://10.0.0.5:22": "", "connect://[2001:db8::1]:443": "",
 		"connect://API.example.com:443": "in lower case", "connect://example.com.:443": "without a last dot", "connect://example.com": "host:port",
-		"connect://*:443": "must be a host name", "connect://*.0.0.5:22": "must be a host name", "connect://a*b.com:443": "must be a host name",
+		"connect://*": "", "connect://*:443": "", "connect://*:0": "the port must", "connect://*.0.0.5:22": "must be a host name", "connect://a*b.com:443": "must be a host name",
 	} {
 		err := forward.Provider{Name: "web", URL: text}.Validate()
 		if want == "" {

@@ -84,6 +84,10 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 		f.passToHandler(caller, w)
 		return
 	}
+	if w.isReadOnly {
+		f.forwardReadOnly(caller, w)
+		return
+	}
 	defer caller.Close()
 	enableResetOnClose(caller)
 	permit, refused := f.checkUserAndAdmit(caller, w)
@@ -177,10 +181,8 @@ func (c *connection) dialProvider() error {
 		if refused := c.permit.Check(); refused != nil {
 			return refused
 		}
-		if len(c.dest.targets) > 0 { // the name is allowed, but its owner decides what it resolves to
-			if err := c.dest.checkResolvedAddress(address); err != nil {
-				return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
-			}
+		if err := c.dest.checkDialedAddress(address); err != nil {
+			return err
 		}
 		return control(network, address, raw)
 	}}

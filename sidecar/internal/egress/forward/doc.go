@@ -44,6 +44,9 @@
 // reading. The name is compared with the configuration, and the address that it resolves
 // to is checked when it is dialled (TestTrap19_OnlyAllowedTargetsAreDialled).
 //
+// A confined job reaches every provider under its real name, by ServeNamed. A connection to one that is
+// ReadOnly is no effect (TestAReadOnlyProviderLeavesNoEffect).
+//
 // If a provider has a Take, connections of the holder's user go there instead. Package
 // proxy then admits each request on them
 // (sidecar/internal/egress/proxy: TestAnImagePushStaysBehindTheGate).

@@ -30,8 +30,10 @@ type Journal interface {
 
 // Config is what a Forwarder needs.
 type Config struct {
-	Node       string
-	Providers  []Provider
+	Node      string
+	Providers []Provider
+	// Named are the names of the HTTP providers, with connect:// URLs. Only confined jobs reach them so.
+	Named      []Provider
 	Gate       *gate.Gate
 	Journal    Journal
 	Confirmer  egress.Confirmer
@@ -51,6 +53,7 @@ type Config struct {
 // Forwarder gives each hold listeners of its own. Use New, then Serve.
 type Forwarder struct {
 	cfg     Config
+	named   []Provider // see orderNamed
 	effects egress.Effects
 	running sync.WaitGroup
 	ending  context.Context // connections are asked to end
@@ -76,8 +79,9 @@ func New(cfg Config) (*Forwarder, error) {
 			errs = append(errs, fmt.Errorf("providers[%d].%w", i, err))
 		}
 	}
+	cfg.Providers = expandAnyHost(cfg.Providers)
 	f := &Forwarder{
-		cfg: cfg, listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
+		cfg: cfg, named: orderNamed(cfg.Providers, cfg.Named), listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer),
 		},
@@ -194,7 +198,7 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 			f.logListenFailure(t, p.Name, err)
 			continue
 		}
-		f.addListener(&d, t, destination{provider: p.Name, network: network, address: address, take: p.Take})
+		f.addListener(&d, t, destination{provider: p.Name, network: network, address: address, take: p.Take, isReadOnly: p.ReadOnly})
 	}
 	if len(proxy.targets) > 0 {
 		f.addListener(&d, t, proxy)
@@ -230,9 +234,13 @@ type destination struct {
 	network, address string
 	take             func(ownership.Key, net.Conn) // handles connections in place of a dial
 
-	targets   []Provider // each caller says which one, by CONNECT
-	networks  []netip.Prefix
-	isConnect bool // the caller waits for an HTTP response
+	targets     []Provider // each caller says which one, by CONNECT
+	networks    []netip.Prefix
+	anyAddress  bool // see Provider
+	isNamed     bool // the caller is the run of a confined job
+	isReadOnly  bool
+	isByPattern bool // the configuration does not name this very host
+	isConnect   bool // the caller waits for an HTTP response
 }
 
 // acceptPause is between two attempts when this process has no descriptor left.

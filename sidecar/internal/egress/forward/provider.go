@@ -27,6 +27,12 @@ type Provider struct {
 	Take func(key ownership.Key, c net.Conn)
 	// Socket makes the address of one with a Take a unix socket.
 	Socket bool
+	// ReadOnly says that jobs only read there, so a connection is no effect.
+	ReadOnly bool
+	// SkippedCheck names what a raw connection would skip. If it is not empty, connections are refused.
+	SkippedCheck string
+
+	anyAddress bool // the configuration has named one host, so it may resolve to any address
 }
 
 // Schemes are how the URL of a Provider starts.

@@ -9,10 +9,48 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/forgeyard/concurrency/sidecar/gate"
 )
 
 // connectScheme begins the URL of a provider that CONNECT requests go to.
 const connectScheme = "connect://"
+
+// anyHostURL stands for every host, on the usual ports.
+const anyHostURL = connectScheme + "*"
+
+// expandAnyHost replaces a provider with anyHostURL by one for each usual port: those of ssh, HTTP, rsync,
+// git, the API of Kubernetes, and the common databases.
+func expandAnyHost(providers []Provider) []Provider {
+	var out []Provider
+	for _, p := range providers {
+		if p.URL != anyHostURL {
+			out = append(out, p)
+			continue
+		}
+		for _, port := range []int{22, 80, 443, 873, 1433, 3306, 5432, 6379, 6443, 8080, 8443, 9418, 27017} {
+			p.URL = fmt.Sprintf("%s:%d", anyHostURL, port)
+			out = append(out, p)
+		}
+	}
+	return out
+}
+
+// comparePrecision puts names before patterns, and those before every host.
+func comparePrecision(a, b Provider) int {
+	rank := func(p Provider) int {
+		switch {
+		case strings.HasPrefix(p.URL, anyHostURL+":"):
+			return 2
+		case p.isPattern():
+			return 1
+		}
+		return 0
+	}
+	return rank(a) - rank(b)
+}
+
+func (p Provider) isPattern() bool { return strings.HasPrefix(p.URL, anyHostURL) }
 
 // hostNamePattern matches the host names that CONNECT may have. Others are written in Punycode.
 var hostNamePattern = regexp.MustCompile(`^[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?(\.[a-z0-9_]([a-z0-9_-]*[a-z0-9_])?)*$`)
@@ -60,9 +98,15 @@ func (p Provider) matchesConnectTarget(host string, port int) bool {
 	return host == want
 }
 
-// checkTarget demands a canonical URL: connect://host:port, or connect://*.domain:port.
+// checkTarget demands a canonical URL: connect://host:port, connect://*.domain:port, connect://*:port or anyHostURL.
 func (p Provider) checkTarget() error {
+	if p.URL == anyHostURL {
+		return nil
+	}
 	of := strings.TrimPrefix(p.URL, connectScheme)
+	if port, isAnyHost := strings.CutPrefix(of, "*:"); isAnyHost {
+		of = "any:" + port
+	}
 	plain := strings.TrimPrefix(of, "*.")
 	host, port, err := parseConnectTarget(plain)
 	if err != nil {
@@ -75,6 +119,18 @@ func (p Provider) checkTarget() error {
 	return nil
 }
 
+// checkDialedAddress returns a *gate.Refusal. The target of a CONNECT request is allowed, but the owner of
+// its name decides what that resolves to.
+func (w destination) checkDialedAddress(address string) error {
+	if len(w.targets) == 0 || w.anyAddress {
+		return nil
+	}
+	if err := w.checkResolvedAddress(address); err != nil {
+		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
+	}
+	return nil
+}
+
 // checkResolvedAddress rejects addresses that no name may resolve to: this machine, its neighbours on the
 // link, and the metadata services of clouds.
 func (w destination) checkResolvedAddress(address string) error {
@@ -83,7 +139,7 @@ func (w destination) checkResolvedAddress(address string) error {
 		return err
 	}
 	ip := to.Addr().Unmap().WithZone("")
-	if host, _, _ := net.SplitHostPort(w.address); host == ip.String() {
+	if host, _, _ := net.SplitHostPort(w.address); host == ip.String() && !w.isByPattern {
 		return nil // the configuration names it
 	}
 	if len(w.networks) > 0 {

@@ -21,3 +21,16 @@ func TestTrap19_NoNameLeadsToThisMachine(t *testing.T) {
 	}
 	require.NoError(t, destination{address: "wild.example.com:443"}.checkResolvedAddress("203.0.113.9:443"))
 }
+
+func TestAnyHost_LeavesThisMachineAndItsLinkClosed(t *testing.T) {
+	t.Parallel()
+	providers := expandAnyHost([]Provider{{Name: "all", URL: "connect://*"}, {Name: "listed", URL: "connect://127.0.0.2:22"}})
+	for target, isAllowed := range map[string]bool{
+		"192.0.2.7:22": true, "127.0.0.2:22": true, "127.0.0.1:22": false, "[::1]:443": false, "[fe80::1]:80": false, "169.254.0.1:80": false,
+	} {
+		w := destination{targets: providers}
+		require.Nil(t, w.selectTarget(target), target)
+		require.Equal(t, isAllowed, w.checkDialedAddress(target) == nil, target)
+	}
+	require.NotNil(t, (&destination{targets: providers}).selectTarget("192.0.2.7:25"), "no usual port")
+}

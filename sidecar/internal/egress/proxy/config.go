@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"net/http"
 	"net/url"
 	"os"
 	"strconv"
@@ -110,6 +111,8 @@ type Config struct {
 	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string             // for bodies above 1 MiB; default the system's
+	// ServeNamed takes the CONNECT requests of confined jobs. It may be nil.
+	ServeNamed http.HandlerFunc
 	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
 	CheckTarget func(t ownership.Term, provider string) error
 	// Free returns the free space in SpoolDir, in bytes. Tests inject faults here. Nil asks the

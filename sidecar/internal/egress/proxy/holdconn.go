@@ -19,7 +19,7 @@ import (
 type connBinding struct {
 	key         ownership.Key
 	provider    string
-	intercepted bool // the proxy terminates TLS in the provider's name
+	intercepted bool // the proxy responds in the provider's name, and terminates its TLS
 	socket      bool // a unix socket: no browser reaches it, and Host means nothing
 }
 
@@ -45,6 +45,13 @@ func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
 func (p *Proxy) InterceptHandler(provider string, as *tls.Config) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
 		p.handedOver.Put(boundConn{Conn: tls.Server(c, as), binding: connBinding{key: key, provider: provider, intercepted: true}})
+	}
+}
+
+// PlainHostHandler is InterceptHandler for a provider without TLS: its requests name the provider's own host.
+func (p *Proxy) PlainHostHandler(provider string) func(ownership.Key, net.Conn) {
+	return func(key ownership.Key, c net.Conn) {
+		p.handedOver.Put(boundConn{Conn: c, binding: connBinding{key: key, provider: provider, intercepted: true}})
 	}
 }
 

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -195,6 +196,10 @@ type call struct {
 
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if r.Method == http.MethodConnect && r.Header.Get(control.HoldKeyHeader) != "" && p.cfg.ServeNamed != nil {
+		p.cfg.ServeNamed(w, r)
+		return
+	}
 	c, refused := p.checkAndRoute(r)
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)

@@ -95,6 +95,16 @@ func Compile(routes []Route) (Table, error) {
 	return t, errors.Join(errs...)
 }
 
+// FindRequiredPrecondition returns the name of a route that refuses a request without a version, or "".
+func (t Table) FindRequiredPrecondition() string {
+	for _, r := range t.routes {
+		if p := r.Precondition; len(p.OneOf) > 0 && (p.Missing == "" || p.Missing == Refuse) {
+			return r.Name
+		}
+	}
+	return ""
+}
+
 func (r Route) compile() (pattern, error) {
 	if r.Name == "" {
 		return nil, fmt.Errorf("name: must not be empty")

@@ -21,8 +21,8 @@ const (
 	tcpACK = 0x10
 )
 
-// openCapture returns a packet socket (packet(7)) that sees which connections the job attempts. Without a
-// route the kernel sends no packet, so it routes every address to loopback, where they are refused at once.
+// openCapture returns a packet socket (packet(7)) that sees which connections the job attempts. It listens
+// on every interface.
 func openCapture() (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
@@ -49,13 +49,9 @@ func startCapture(fd int) error {
 		return fmt.Errorf("attach packet filter: %w", err)
 	}
 	all := binary.NativeEndian.Uint16(binary.BigEndian.AppendUint16(nil, unix.ETH_P_ALL))
-	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all, Ifindex: loopbackIndex}); err != nil {
+	if err := unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: all}); err != nil {
 		return fmt.Errorf("bind packet socket: %w", err)
 	}
-	if err := routeAllToLoopback(unix.AF_INET); err != nil {
-		return fmt.Errorf("add route: %w", err)
-	}
-	_ = routeAllToLoopback(unix.AF_INET6) // IPv6 may be disabled
 	return nil
 }
 
@@ -66,7 +62,7 @@ const maxCaptured = 1280
 func captureFilter() []bpf.Instruction {
 	return []bpf.Instruction{
 		bpf.LoadExtension{Num: bpf.ExtType},
-		bpf.JumpIf{Val: unix.PACKET_OUTGOING, SkipFalse: 15}, // loopback shows each packet twice
+		bpf.JumpIf{Val: unix.PACKET_HOST, SkipFalse: 15}, // what arrives: a connection to the gateway counts only if that refuses it
 		bpf.LoadAbsolute{Off: 0, Size: 1},
 		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: 6 << 4, SkipTrue: 6},
 		// IPv4
@@ -87,39 +83,4 @@ func captureFilter() []bpf.Instruction {
 		bpf.RetConstant{Val: maxCaptured},
 		bpf.RetConstant{Val: 0},
 	}
-}
-
-// routeAllToLoopback does what `ip route add local default dev lo` does (rtnetlink(7)).
-func routeAllToLoopback(family uint8) error {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_RAW|unix.SOCK_CLOEXEC, unix.NETLINK_ROUTE)
-	if err != nil {
-		return err
-	}
-	defer unix.Close(fd)
-	request := struct {
-		Header unix.NlMsghdr
-		Route  unix.RtMsg
-		Attr   unix.RtAttr
-		Device uint32
-	}{
-		Header: unix.NlMsghdr{Type: unix.RTM_NEWROUTE, Flags: unix.NLM_F_REQUEST | unix.NLM_F_CREATE | unix.NLM_F_ACK},
-		Route:  unix.RtMsg{Family: family, Table: unix.RT_TABLE_LOCAL, Protocol: unix.RTPROT_STATIC, Scope: unix.RT_SCOPE_HOST, Type: unix.RTN_LOCAL},
-		Attr:   unix.RtAttr{Len: unix.SizeofRtAttr + 4, Type: unix.RTA_OIF}, Device: loopbackIndex,
-	}
-	request.Header.Len = uint32(binary.Size(request))
-	message, err := binary.Append(nil, binary.NativeEndian, request)
-	if err != nil {
-		return err
-	}
-	if _, err := unix.Write(fd, message); err != nil {
-		return err
-	}
-	response := make([]byte, unix.SizeofNlMsghdr+unix.SizeofNlMsgerr)
-	if _, err := unix.Read(fd, response); err != nil {
-		return err
-	}
-	if code := int32(binary.NativeEndian.Uint32(response[unix.SizeofNlMsghdr:])); code != 0 {
-		return unix.Errno(-code)
-	}
-	return nil
 }

@@ -5,12 +5,18 @@
 // command. The Network relays each connection to the same address of the machine. Later holds add their
 // addresses through package control. Unix sockets with a path need no relay.
 //
+// The job also reaches providers under their real names. Its name server gives each such name a placeholder
+// address, and its default route leads to listeners in a second namespace, the gateway. The relay turns the
+// address that the job has dialled back into the name, and asks the sidecar for that with CONNECT.
+//
 // Tests whose names begin with TestConfine start the whole command forgeyard, and are in its package.
 //
 // # Guarantees
 //
 //   - A connection to any other address fails, and the job's log names it once
 //     (TestConfineBlocksAndExplainsEverythingElse, TestEachDestinationIsExplainedOnceAndTheLogIsBounded).
+//   - Providers are reachable by their names from DNS and from the hosts file, and take no port from the
+//     job (e2e/suites/scenario: TestConfineReachesProvidersUnderTheirRealNames).
 //   - Only addresses that a sidecar has given to a hold are relayed (TestOnlyAddressesOfHoldsAreRelayed).
 //   - The relay stands before the sidecar's gate, so what it has buffered at a loss reaches no provider
 //     (TestConfineDeliversNothingAfterALoss). It passes on half-closes, and never turns a reset into a

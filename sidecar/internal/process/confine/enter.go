@@ -19,16 +19,17 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
-// The requests of Enter, beside the addresses that it offers.
+// The requests of Enter, beside the addresses and services that it offers.
 const (
-	controlRequest = "control"  // with the listener of package control
-	packetsRequest = "packets"  // with the socket of openCapture
-	blindRequest   = "blind: "  // and why there is no such socket
-	failedRequest  = "failed: " // and why the command will not start
+	controlRequest = "control"   // with the listener of package control
+	packetsRequest = "packets"   // with the socket of openCapture
+	blindRequest   = "blind: "   // and why there is no such socket
+	unnamedRequest = "unnamed: " // and why providers are not reachable under their names
+	failedRequest  = "failed: "  // and why the command will not start
 	readyRequest   = "ready"
 )
 
-// argumentPrefix begins the argument for Enter: a descriptor and the addresses, with commas between them.
+// argumentPrefix begins the argument for Enter: a descriptor, addresses and services, with commas between them.
 const argumentPrefix = "confine="
 
 // ErrReported says that the process outside knows why the command does not start, or is gone.
@@ -37,10 +38,13 @@ var ErrReported = errors.New("confine: the command was not started")
 // IsArgument reports whether a process was started with this argument in order to call Enter.
 func IsArgument(arg string) bool { return strings.HasPrefix(arg, argumentPrefix) }
 
-func formatArgument(fd int, addresses []netip.AddrPort) string {
+func formatArgument(fd int, addresses []netip.AddrPort, services []service) string {
 	arg := argumentPrefix + strconv.Itoa(fd)
 	for _, at := range addresses {
 		arg += "," + at.String()
+	}
+	for _, s := range services {
+		arg += "," + s.String()
 	}
 	return arg
 }
@@ -58,7 +62,7 @@ func Enter(ctx context.Context, arg, path string, args, env []string) error {
 		return err
 	}
 	outside := control.Conn{UnixConn: c}
-	if err = setUpNamespace(ctx, outside, control.ParseAddresses(words[1:])); err == nil {
+	if err = setUpNamespace(ctx, outside, control.ParseAddresses(words[1:]), parseServices(words[1:])); err == nil {
 		err = execWithoutCapabilities(path, args, env)
 	}
 	_ = outside.Send(failedRequest+err.Error(), nil) // the other end may be closed
@@ -81,7 +85,7 @@ func openSocket[C net.Conn](fd int) (socket C, _ error) {
 	return socket, nil
 }
 
-func setUpNamespace(ctx context.Context, outside control.Conn, addresses []netip.AddrPort) error {
+func setUpNamespace(ctx context.Context, outside control.Conn, addresses []netip.AddrPort, services []service) error {
 	if err := enableLoopback(); err != nil { // AppArmor allows the namespace, and denies its capabilities
 		return explainRefusal(fmt.Errorf("enable loopback: %w", err), true, readSetting)
 	}
@@ -93,22 +97,34 @@ func setUpNamespace(ctx context.Context, outside control.Conn, addresses []netip
 	if err := outside.Request(controlRequest, l); err != nil {
 		return err
 	}
-	if err := offerCapture(outside); err != nil {
+	hasGateway, err := offerGateway(ctx, outside, services)
+	if err != nil {
+		return err
+	}
+	if err := offerCapture(outside, hasGateway); err != nil {
 		return err
 	}
 	for _, at := range addresses {
 		_ = outside.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
+	if err := offerLoopbackServices(ctx, outside, services); err != nil {
+		return err
+	}
 	return outside.Request(readyRequest, nil)
 }
 
 // offerCapture fails only if the other end does: a job is confined without explanations too.
-func offerCapture(outside control.Conn) error {
+func offerCapture(outside control.Conn, hasGateway bool) error {
 	packets, err := openCapture()
 	if err != nil {
 		return outside.Request(blindRequest+err.Error(), nil)
 	}
 	defer packets.Close()
+	if !hasGateway { // without a route the kernel sends no packet that could be captured
+		if err := routeAllToLoopback(); err != nil {
+			return outside.Request(blindRequest+err.Error(), nil)
+		}
+	}
 	return outside.Request(packetsRequest, packets)
 }
 

@@ -4,8 +4,10 @@ package confine
 
 import (
 	"fmt"
+	"net"
+	"net/netip"
 	"os"
-	"strings"
+	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -16,52 +18,49 @@ import (
 // maxExplained is how many destinations of each kind the log names.
 const maxExplained = 10
 
-const useProvider = "with --confine only the sidecar is reachable. Use the FORGEYARD_URL_ or FORGEYARD_ADDR_ variable of a provider, or add one to the sidecar"
+// adviseProvider takes the host and port that the job has tried to reach.
+func adviseProvider(target string) string {
+	return fmt.Sprintf("with --confine only the sidecar is reachable, and through it the providers of the run's scopes. To fence this one, add `{name: NAME, url: %q}` to the sidecar's providers", "connect://"+target)
+}
 
 // explainer writes to the job's log why a destination cannot be reached, once for each.
 type explainer struct {
-	say    func(format string, args ...any)
-	search []string // the domains that a resolver appends to a name
+	say      func(format string, args ...any)
+	resolver resolverConfig
+	describe func(netip.Addr) string // an address as the job knows it
 
 	mu   sync.Mutex
 	seen map[string]map[string]bool // by kind, so that a job that polls its own ports hides no other attempt
 }
 
 func newExplainer(say func(string, ...any), resolvConf string) *explainer {
-	e := &explainer{say: say, seen: map[string]map[string]bool{}}
-	for line := range strings.Lines(strings.ToLower(resolvConf)) {
-		if words := strings.Fields(line); len(words) > 1 && (words[0] == "search" || words[0] == "domain") {
-			e.search = words[1:] // the last line counts (resolv.conf(5))
-		}
-	}
-	return e
+	return &explainer{say: say, resolver: parseResolverConfig(resolvConf), describe: netip.Addr.String, seen: map[string]map[string]bool{}}
 }
 
 func (e *explainer) explainAttempt(a attempt) {
-	what := "a connection to " + a.to.String()
+	target := net.JoinHostPort(e.describe(a.to.Addr()), strconv.Itoa(int(a.to.Port())))
+	what, advice := "a connection to "+target, adviseProvider(target)
 	if a.udp {
-		what = "a UDP packet to " + a.to.String()
+		what, advice = "a UDP packet to "+target, "with --confine only the sidecar is reachable, and it carries no UDP"
 	}
 	switch {
 	case a.name != "":
-		e.sayOnce("blocked lookups", e.trimSearchDomain(a.name), fmt.Sprintf("blocked a lookup of %q: %s", a.name, useProvider))
+		e.explainLookup(a.name)
 	case a.to.Addr().IsLoopback():
-		e.sayOnce("refused loopback ports", what, "nothing in the job has accepted "+what+". If that is a service of this machine: "+useProvider)
+		e.sayOnce("refused loopback ports", what, "nothing in the job has accepted "+what+". If that is a service of this machine: "+advice)
 	default:
-		e.sayOnce("blocked addresses", what, "blocked "+what+": "+useProvider)
+		e.sayOnce("blocked addresses", what, "blocked "+what+": "+advice)
 	}
 }
 
-// trimSearchDomain returns the same text for all names that a resolver tries for one lookup.
-func (e *explainer) trimSearchDomain(name string) string {
-	name = strings.ToLower(name)
-	shortest := name
-	for _, domain := range e.search {
-		if rest := strings.TrimSuffix(name, "."+strings.TrimSuffix(domain, ".")); len(rest) < len(shortest) {
-			shortest = rest
-		}
-	}
-	return shortest
+func (e *explainer) explainLookup(name string) {
+	e.sayOnce("blocked lookups", e.resolver.trimSearchDomain(name), fmt.Sprintf("blocked a lookup of %q: %s", name, adviseProvider(name+":PORT")))
+}
+
+// explainConnection is for a connection that has reached the port of a provider, at another host.
+func (e *explainer) explainConnection(target string) {
+	what := "a connection to " + target
+	e.sayOnce("blocked addresses", what, "blocked "+what+": "+adviseProvider(target))
 }
 
 func (e *explainer) sayOnce(kind, destination, text string) {

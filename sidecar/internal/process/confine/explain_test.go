@@ -29,8 +29,11 @@ func TestEachDestinationIsExplainedOnceAndTheLogIsBounded(t *testing.T) {
 	}
 	e.explainAttempt(attempt{to: netip.MustParseAddrPort("192.0.2.1:8125"), udp: true})
 	require.Equal(t, []string{
-		`blocked a lookup of "db": ` + useProvider, `blocked a lookup of "a\n\x1b[2J%s": ` + useProvider, "blocked a UDP packet to 192.0.2.1:8125: " + useProvider,
+		`blocked a lookup of "db": ` + adviseProvider("db:PORT"),
+		`blocked a lookup of "a\n\x1b[2J%s": ` + adviseProvider("a\n\x1b[2J%s:PORT"),
+		"blocked a UDP packet to 192.0.2.1:8125: with --confine only the sidecar is reachable, and it carries no UDP",
 	}, log)
+	require.NotContains(t, log[1], "\x1b")
 }
 
 func FuzzParseBlockedAttempt(f *testing.F) {

@@ -24,7 +24,7 @@ func addNamespaces(attr *syscall.SysProcAttr) {
 	attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: gid, HostID: gid, Size: 1}}
 	switch {
 	case uid != 0: // execve would take all capabilities away
-		attr.AmbientCaps = []uintptr{unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_NET_BIND_SERVICE}
+		attr.AmbientCaps = []uintptr{unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_NET_BIND_SERVICE, unix.CAP_SYS_ADMIN}
 	case hasCapabilities(unix.CAP_SETUID, unix.CAP_SETGID): // root of a container keeps the files of all users
 		attr.UidMappings, attr.GidMappings = mapIDsToThemselves(readSetting("/proc/self/uid_map")), mapIDsToThemselves(readSetting("/proc/self/gid_map"))
 		attr.GidMappingsEnableSetgroups = readSetting("/proc/self/setgroups") == "allow"

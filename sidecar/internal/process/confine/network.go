@@ -23,6 +23,7 @@ import (
 // Config is what a Network needs.
 type Config struct {
 	Addresses []netip.AddrPort // of the holds of the run
+	Holds     []Hold           // the same holds, in the order of their scopes
 	Inherited []netip.AddrPort // that the environment names; relayed if one of Sidecars has them
 	// Sidecars each list the addresses of this user's holds.
 	Sidecars []func(context.Context) ([]netip.AddrPort, error)
@@ -48,7 +49,7 @@ func New(cfg Config) (*Network, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make socket pair: %w", err)
 	}
-	n := &Network{childFD: fds[1], relay: &relay{cfg: cfg, listeners: map[netip.AddrPort]*listener{}, explainer: newExplainer(cfg.Say, readSetting("/etc/resolv.conf"))}}
+	n := &Network{childFD: fds[1], relay: newRelay(cfg)}
 	if n.setup.UnixConn, err = openSocket[*net.UnixConn](fds[0]); err != nil {
 		unix.Close(n.childFD)
 		return nil, err
@@ -61,7 +62,7 @@ func New(cfg Config) (*Network, error) {
 
 // Argument returns what the first process in the namespace has to pass to Enter.
 func (n *Network) Argument() string {
-	return formatArgument(n.childFD, slices.Concat(n.relay.cfg.Addresses, n.relay.cfg.Inherited))
+	return formatArgument(n.childFD, slices.Concat(n.relay.cfg.Addresses, n.relay.cfg.Inherited), n.relay.hosts.listServices(n.relay.explainer.resolver.servers))
 }
 
 // AddNamespaces makes that process start in a new namespace.
@@ -133,7 +134,12 @@ func respond(c control.Conn, err error) {
 }
 
 func (n *Network) handleSetupRequest(text string, file *os.File) error {
+	if s, isService := parseService(text); isService && file != nil {
+		return n.relay.addService(s, file)
+	}
 	switch why, blind := strings.CutPrefix(text, blindRequest); {
+	case strings.HasPrefix(text, unnamedRequest):
+		n.relay.cfg.Say("--confine cannot reach providers under their real names, only by the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %s", text[len(unnamedRequest):])
 	case blind:
 		n.relay.cfg.Say("--confine blocks connections, but cannot explain them on this machine: %s", why)
 	case text == packetsRequest && file != nil:
@@ -207,6 +213,17 @@ func (n *Network) flush(giveUp <-chan struct{}, selects func(netip.AddrPort) boo
 			n.relay.cfg.Say("a provider has not read all that the job has sent within %s; the release cuts that connection", control.FlushTimeout)
 		})
 	}
+}
+
+// ListReachedHosts returns a line for each host that the job has reached under its real name, with how its
+// connections were fenced.
+func (n *Network) ListReachedHosts() []string {
+	var lines []string
+	for target, fencing := range n.relay.reached.Range {
+		lines = append(lines, fmt.Sprintf("%s: %s", target, fencing))
+	}
+	slices.Sort(lines)
+	return lines
 }
 
 // Close resets the connections that are left. It returns when everything is in the log.

@@ -44,8 +44,8 @@ func parseIP(b []byte) (p ipPacket) {
 	return p
 }
 
-// parseBlockedAttempt reads a captured packet. A connection to another machine counts when it begins.
-// Everything else counts when the kernel refuses it, because the job may have servers of its own.
+// parseBlockedAttempt reads a captured packet. Without a gateway, a connection to another machine counts when
+// it begins. Everything else counts when the kernel refuses it, because the job may have servers of its own.
 func parseBlockedAttempt(b []byte) (a attempt, blocked bool) {
 	p := parseIP(b)
 	switch data := p.payload; {

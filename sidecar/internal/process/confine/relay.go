@@ -34,18 +34,28 @@ var errNoHold = errors.New("it belongs to no hold of the user of `forgeyard run 
 type relay struct {
 	cfg       Config
 	explainer *explainer
+	hosts     *hostTable
 	ctx       context.Context // ends all connections
 	running   sync.WaitGroup
+	reached   sync.Map // by host:port, how its connections are fenced
 
 	mu        sync.Mutex // also held while a sidecar is asked, so that its list is newer than all listeners
 	listeners map[netip.AddrPort]*listener
+}
+
+func newRelay(cfg Config) *relay {
+	r := &relay{cfg: cfg, listeners: map[netip.AddrPort]*listener{}, hosts: newHostTable(cfg.Holds, readSetting("/etc/hosts"))}
+	r.explainer = newExplainer(cfg.Say, readSetting("/etc/resolv.conf"))
+	r.explainer.describe = r.hosts.describeAddress
+	return r
 }
 
 // listener is one address in the namespace.
 type listener struct {
 	*os.File
 	at      netip.AddrPort
-	sidecar int // the one of Config.Sidecars that has the address; -1 for Config.Addresses
+	sidecar int  // the one of Config.Sidecars that has the address; -1 for Config.Addresses
+	isNamed bool // it stands for providers under their real names, and for no address of the sidecar
 
 	mu          sync.Mutex                // held over each accept(2), so that a connection is in the kernel's queue or in the map
 	connections map[*socket]chan struct{} // the job's side; the channel is closed at its end
@@ -69,6 +79,26 @@ func (r *relay) addListener(ctx context.Context, at netip.AddrPort, file *os.Fil
 	r.listeners[at] = l
 	r.running.Go(func() { r.acceptLoop(l) })
 	return true, nil
+}
+
+// addService takes over the socket of a service.
+func (r *relay) addService(s service, file *os.File) error {
+	if s.network == "udp" {
+		defer file.Close()
+		c, err := net.FilePacketConn(file)
+		if err != nil {
+			return err
+		}
+		context.AfterFunc(r.ctx, func() { c.Close() })
+		r.running.Go(func() { r.serveNames(c) })
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	l := &listener{File: file, at: s.at, sidecar: -1, isNamed: true, connections: map[*socket]chan struct{}{}}
+	r.listeners[s.at] = l
+	r.running.Go(func() { r.acceptLoop(l) })
+	return nil
 }
 
 // findSidecar also closes the listeners for that sidecar's holds that have ended.
@@ -137,11 +167,12 @@ func (r *relay) acceptPending(l *listener, fd int) error {
 		job.steps.Add(1)
 		l.connections[job] = done
 		r.running.Go(func() {
-			err := r.serveConnection(job, l.at)
+			err := r.serveConnection(job, l)
 			l.mu.Lock()
 			delete(l.connections, job)
 			l.mu.Unlock()
-			if close(done); err != nil && r.ctx.Err() == nil {
+			close(done)
+			if err != nil && !errors.Is(err, errExplained) && r.ctx.Err() == nil {
 				r.explainer.sayOnce("closed addresses of the sidecar", l.at.String(),
 					fmt.Sprintf("the sidecar has not accepted a connection, and nothing was sent: %v. It restarts, or the hold has ended", err))
 			}
@@ -150,8 +181,8 @@ func (r *relay) acceptPending(l *listener, fd int) error {
 }
 
 // serveConnection returns the error of the dial.
-func (r *relay) serveConnection(job *socket, at netip.AddrPort) error {
-	c, err := new(net.Dialer).DialContext(r.ctx, "tcp", at.String())
+func (r *relay) serveConnection(job *socket, l *listener) error {
+	c, err := r.dialSidecar(job, l)
 	if job.steps.Add(1); err != nil {
 		job.Close()
 		return err
@@ -160,6 +191,13 @@ func (r *relay) serveConnection(job *socket, at netip.AddrPort) error {
 	defer context.AfterFunc(r.ctx, func() { job.Close(); sidecar.Close() })()
 	relayConnection(job, sidecar)
 	return nil
+}
+
+func (r *relay) dialSidecar(job *socket, l *listener) (net.Conn, error) {
+	if l.isNamed {
+		return r.dialProvider(job)
+	}
+	return new(net.Dialer).DialContext(r.ctx, "tcp", l.at.String())
 }
 
 // listConnections returns each connection that the job has begun to the selected addresses, and that has not ended.

@@ -6,6 +6,12 @@ import (
 	"slices"
 )
 
+// HoldKeyHeader has the hold key in the CONNECT request by which a run asks its sidecar for a provider.
+const HoldKeyHeader = "Forgeyard-Hold-Key"
+
+// FencingHeader is in the response to that request. It tells users how the connection is fenced.
+const FencingHeader = "Forgeyard-Fencing"
+
 // ParseAddresses returns the loopback ports among base URLs and provider addresses, each once. Paths of
 // unix sockets need no relay.
 func ParseAddresses(values []string) []netip.AddrPort {

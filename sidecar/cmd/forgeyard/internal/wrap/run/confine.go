@@ -42,10 +42,13 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 		return wrap.StartSupervised(r.args, env, keep, options...)
 	}
 	var own []string
+	var holds []confine.Hold
 	for _, p := range parts {
 		own = appendAddresses(own, p.BaseURLs(), p.Addresses())
+		hosts, proxy := p.Hosts()
+		holds = append(holds, confine.Hold{Hosts: hosts, Proxy: proxy, Key: p.Key()})
 	}
-	cfg := confine.Config{Addresses: control.ParseAddresses(own), Inherited: findAddressesInEnv(env), Clock: r.clock, Say: r.app.Say}
+	cfg := confine.Config{Addresses: control.ParseAddresses(own), Holds: holds, Inherited: findAddressesInEnv(env), Clock: r.clock, Say: r.app.Say}
 	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
 		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
 	}

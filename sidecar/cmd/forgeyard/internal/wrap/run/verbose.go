@@ -70,11 +70,16 @@ func formatProviders(p client.Part, prefix string) string {
 	return strings.Join(list, ", ")
 }
 
-// reportFencedRequests prints how many requests were fenced while the command ran. It subtracts the
-// counts of before, because a nested run shares its lease with earlier steps.
+// reportFencedRequests prints the hosts that the command has reached, and how many requests were fenced.
+// It subtracts the counts of before, because a nested run shares its lease with earlier steps.
 func (r *scopeRun) reportFencedRequests(parts []client.Part, before, after fencedCounts) {
 	if !r.flags.verbose {
 		return
+	}
+	if r.network != nil {
+		for _, host := range r.network.ListReachedHosts() {
+			r.app.Say("reached %s", host)
+		}
 	}
 	for _, p := range parts {
 		first, knewFirst := before[p.Lease()]

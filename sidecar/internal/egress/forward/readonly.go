@@ -1,0 +1,56 @@
+package forward
+
+import (
+	"context"
+	"io"
+	"net"
+	"syscall"
+)
+
+// forwardReadOnly carries a connection to a provider that jobs only read. It is no effect, and passes also
+// while the hold is uncertain. It ends with the hold.
+func (f *Forwarder) forwardReadOnly(caller socketConn, w destination) {
+	defer caller.Close()
+	enableResetOnClose(caller)
+	refused := w.checkCallerUser(caller)
+	if refused == nil {
+		_, refused = f.cfg.Gate.AdmitRead(w.key)
+	}
+	if refused != nil {
+		f.recordRefusal(w, refused)
+		w.rejectCaller(caller, refused)
+		return
+	}
+	ctx, cancel := context.WithCancel(f.ending)
+	defer cancel()
+	defer f.cfg.Gate.OnCut(w.key, cancel)()
+	d := net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error { return w.checkDialedAddress(address) }}
+	up, err := d.DialContext(ctx, w.network, w.address)
+	if err != nil {
+		w.rejectCaller(caller, w.dialRefusal(err))
+		return
+	}
+	defer up.Close()
+	context.AfterFunc(ctx, func() {
+		up.Close()
+		caller.Close()
+	})
+	w.acknowledgeConnect(caller)
+	copyBothWays(cleanCloseConn{caller}, up.(socketConn), cancel)
+}
+
+// copyBothWays returns when both halves have ended. It calls cut if the provider breaks the connection.
+func copyBothWays(caller, provider socketConn, cut func()) {
+	received := make(chan struct{})
+	go func() {
+		defer close(received)
+		if _, err := io.Copy(caller, provider); err != nil {
+			cut()
+			return
+		}
+		_ = caller.CloseWrite() // it may have disconnected
+	}()
+	_, _ = io.Copy(provider, struct{ io.Reader }{caller}) // the other direction notices a failure
+	_ = provider.CloseWrite()
+	<-received
+}
