@@ -248,6 +248,8 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 		return effect.Failed, "not-sent: " + egress.Cause(err)
 	case c.stopped.Load():
 		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
+	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
+		return effect.Succeeded, ""
 	case errors.Is(err, egress.ErrClosedWithoutResponse):
 		return effect.Unknown, "the provider ended it without a response"
 	case isEndedByJob && c.observer.hasGivenUp(end):

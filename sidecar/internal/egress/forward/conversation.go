@@ -26,10 +26,15 @@ const (
 	tlsHiddenAlertBytes = 19 // TLS 1.3 sends an alert as data: two bytes, its type and a tag
 )
 
+// postgresCancelRequest begins the only message of a connection that cancels a statement: its length, and
+// the code 80877102. The server closes the connection without a response.
+const postgresCancelRequest = "\x00\x00\x00\x10\x04\xd2\x16\x2e"
+
 // conversation is what the sizes and times of messages tell about a byte stream. It reads no content
-// but the greeting of ssh and the headers of TLS records.
+// but the greeting of ssh, the cancel request of Postgres and the headers of TLS records.
 type conversation struct {
 	isSSH       bool // its server acknowledges a command at once, so no request is ever seen waiting
+	isOneWay    bool // all that the caller has sent is a message that never has a response
 	hasResponse bool // the provider has sent something
 	sentAlert   bool // the caller's last message was the alert with which TLS closes
 
@@ -42,6 +47,8 @@ type conversation struct {
 // noteSent takes data of the caller.
 func (c *conversation) noteSent(data []byte, now boottime.Instant) {
 	c.isSSH = c.isSSH || bytes.HasPrefix(data, []byte("SSH-2.0-"))
+	isFirst := !c.hasResponse && !c.isAwaitingResponse()
+	c.isOneWay = isFirst && bytes.HasPrefix(data, []byte(postgresCancelRequest))
 	records, isTLS := scanTLSRecords(data)
 	largest := len(data)
 	if isTLS {

@@ -84,6 +84,12 @@ func (o *observer) isEndedByJob() bool {
 	return o.hasCallerClosed() && !o.leftWaiting
 }
 
+func (o *observer) isOneWay() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conversation.isOneWay
+}
+
 func (o *observer) hasGivenUp(end providerEnd) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -75,3 +75,18 @@ func TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown(t *testing.T) {
 	b.stop()
 	require.Equal(t, effect.Unknown, b.only().State)
 }
+
+func TestOutcome_ACancelRequestOfPostgresNeedsNoResponse(t *testing.T) {
+	t.Parallel()
+	url, conns := device(t)
+	b := setup(t, url, nil)
+	caller := b.dial()
+	write(t, caller, "\x00\x00\x00\x10\x04\xd2\x16\x2epid.key.")
+	provider := <-conns
+	read(t, provider, 16)
+	require.NoError(t, provider.Close())
+	_, err := io.ReadAll(caller)
+	require.NoError(t, err)
+	require.NoError(t, caller.Close())
+	require.Equal(t, effect.Succeeded, b.only().State)
+}
