@@ -36,6 +36,8 @@ func TestCancel_MakesAnOpenConnectionUnknown(t *testing.T) {
 	}{
 		"open":                  {script: `trap 'exit 0' INT; ` + startRemoteWork, unknown: 1},
 		"open at Ctrl-C":        {script: startRemoteWork, toGroup: true, unknown: 1},
+		"exit 0 at Ctrl-C":      {script: `trap 'exit 0' INT; ` + startRemoteWork, toGroup: true, unknown: 1},
+		"goes on after Ctrl-C":  {script: `trap 'sleep 1.2; exit 0' INT; ` + startRemoteWork, toGroup: true, unknown: 1},
 		"opened by the cleanup": {script: `trap '` + startRemoteWork + `exit 1' INT; `},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -98,6 +100,34 @@ func TestCancel_AToolThatMustBeKilledLeavesTheOutcomeUnknown(t *testing.T) {
 	s.Authority.ForceRelease(parse(t, prod), "sre01", "it hangs")
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code, line)
+	require.Equal(t, 1, released(t, s).Unknown)
+}
+
+func TestCancel_EndsADaemonThatReloadsAtHUP(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	const script = `sh -c 'trap : HUP; echo tool $$; while :; do sleep 0.05; done' 2>/dev/null & wait`
+	p := startRun(t, s.Socket, nil, "sh", "-c", script)
+	p.hearPID()
+	require.NoError(t, p.cmd.Process.Signal(unix.SIGHUP))
+	code, line := p.end()
+	require.Equal(t, 129, code, line)
+	require.Zero(t, released(t, s).Unknown)
+}
+
+func TestCancel_TwoMoreSignalsKillWhatRemains(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	const script = `sh -c 'trap "" TERM HUP; echo tool $$; exec sleep 1000' & wait`
+	p := startRun(t, s.Socket, nil, "sh", "-c", script)
+	p.hearPID()
+	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
+	require.Contains(t, p.hear(p.errs), "Two more signals kill them")
+	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
+	require.NoError(t, p.cmd.Process.Signal(unix.SIGHUP)) // two of one kind could arrive as one
+	require.Contains(t, p.hear(p.errs), "further signals ask to end")
+	code, line := p.end()
+	require.Equal(t, 143, code, line)
 	require.Equal(t, 1, released(t, s).Unknown)
 }
 

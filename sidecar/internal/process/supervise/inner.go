@@ -60,6 +60,9 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 			if os.Getppid() != outer { // its death sends HUP to a stopped command, which may end before TERM is read
 				g.Kill()
 			}
+			if takeLateInterrupt(signals) {
+				_ = unix.Kill(outer, interruptNotice) // it may have died
+			}
 			if g.Interrupted() { // the outer one has to know
 				DieOfInterrupt()
 			}
@@ -74,6 +77,19 @@ func runInner(outer int, s Spec, signals <-chan os.Signal) (int, error) {
 			}
 		}
 	}
+}
+
+// takeLateInterrupt reports whether an INT is waiting. The command can end of it before this process reads it.
+func takeLateInterrupt(signals <-chan os.Signal) bool {
+	flush := make(chan os.Signal, 1)
+	signal.Notify(flush, syscall.SIGWINCH)
+	signal.Stop(flush) // it returns when the runtime has delivered all signals that it has caught
+	for len(signals) > 0 {
+		if <-signals == syscall.SIGINT {
+			return true
+		}
+	}
+	return false
 }
 
 // startWithShellFallback finds and starts the command. As with execvp(3), a file that is no program and does

@@ -3,6 +3,7 @@ package supervise
 import (
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -71,6 +72,16 @@ func (g *Group) forgetEndedPrograms() {
 			delete(g.told, pid)
 		}
 	}
+}
+
+// HasShell reports whether a shell runs in the process group of the command. An interactive shell has a
+// group of its own.
+func (g *Group) HasShell() bool {
+	shells := []string{"sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh"}
+	return slices.ContainsFunc(g.RemainingPIDs(), func(pid int) bool {
+		group, err := unix.Getpgid(pid)
+		return err == nil && group == g.group && slices.Contains(shells, filepath.Base(readProgram(pid)))
+	})
 }
 
 // readProgram returns "" for a process that has ended, or belongs to another user.

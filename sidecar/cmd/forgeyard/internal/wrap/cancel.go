@@ -7,16 +7,32 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
-// maxCancelTimes is how many times a release can name.
-const maxCancelTimes = 100
+const (
+	// maxCancelTimes is how many times a release can name.
+	maxCancelTimes = 100
+	// interruptGrace is how long an interactive command must go on after Ctrl-C.
+	interruptGrace = time.Second
+	// signalsUntilKill is how many signals end the wait for the processes that outlive a cancelled command.
+	signalsUntilKill = 2
+)
 
 // cancellation is what a watcher knows of the signals that have told the command to end.
 type cancellation struct {
 	times      []time.Time // at which processes were told
 	interrupts []time.Time // of Ctrl-C, which reaches the command directly. An interactive one goes on after it
+	isScript   bool        // a shell was among the processes at a Ctrl-C
 	announced  bool        // the user knows for which processes the watcher waits
+	repeated   int         // signals since then
+}
+
+// hasGoneOnInteractively reports whether a command that exits with 0 has taken Ctrl-C as input. A script
+// also goes on, but its ssh has ended.
+func (c *cancellation) hasGoneOnInteractively(now time.Time) bool {
+	last := c.interrupts[len(c.interrupts)-1]
+	return !c.isScript && now.Sub(last) >= interruptGrace
 }
 
 func (c *cancellation) addTime(at time.Time) {
@@ -29,9 +45,33 @@ func (w *Watcher) CancelTimes() []time.Time { return w.cancel.times }
 // cancelCommand sends a signal that asks the command to end, as a terminal would.
 func (w *Watcher) cancelCommand(s syscall.Signal) {
 	w.Timeline.leaving = true
-	w.Group.NoteTold(s)
+	if s == syscall.SIGINT || s == syscall.SIGTERM { // a daemon reloads at HUP, and Java prints its threads at QUIT
+		w.Group.NoteTold(s)
+	}
 	w.cancel.addTime(w.Clock.Now())
 	w.Group.Forward(s)
+	w.noteRepeatedSignal()
+}
+
+// noteRepeatedSignal lets the user end the wait for a process that ignores signals, or is in another group.
+func (w *Watcher) noteRepeatedSignal() {
+	if !w.cancel.announced {
+		return
+	}
+	w.cancel.repeated++
+	if w.cancel.repeated == signalsUntilKill {
+		w.Killed = true
+		w.killAllProcesses(w.Clock.Boot())
+	}
+}
+
+// CodeOfWork returns the exit code by which the outcome of a command is judged. It is that of KILL if the
+// watcher has killed a process that counts as the command.
+func CodeOfWork(g *supervise.Group, wasKilled bool) int {
+	if wasKilled {
+		return ExitOfSignal + int(syscall.SIGKILL)
+	}
+	return g.Code()
 }
 
 // noteInterrupt takes an INT that the process group of the command has got. The news can come just after
@@ -41,6 +81,8 @@ func (w *Watcher) noteInterrupt() {
 		return
 	}
 	w.cancel.interrupts = append(w.cancel.interrupts, w.Clock.Now())
+	w.cancel.isScript = w.cancel.isScript || w.Group.HasShell()
+	w.noteRepeatedSignal()
 	if w.Timeline.exited != 0 && !w.Timeline.terminating {
 		w.Timeline.exited = 0
 		w.noteExit()
@@ -51,9 +93,12 @@ func (w *Watcher) noteInterrupt() {
 // So after a cancel, the processes that remain count as the command.
 func (w *Watcher) noteExit() {
 	code := w.Group.Code()
-	if code != 0 && len(w.cancel.interrupts) > 0 {
+	wasInterrupted := len(w.cancel.interrupts) > 0
+	if wasInterrupted && code != 0 {
 		w.Timeline.leaving = true
 		w.Group.NoteTold(syscall.SIGINT)
+	}
+	if wasInterrupted && (code != 0 || !w.cancel.hasGoneOnInteractively(w.Clock.Now())) {
 		for _, at := range w.cancel.interrupts {
 			w.cancel.addTime(at)
 		}
@@ -67,6 +112,18 @@ func (w *Watcher) noteExit() {
 		return
 	}
 	w.Timeline.exited = w.Clock.Boot()
+}
+
+// noteEnd takes the end of the last process. The news of an INT can still be waiting then.
+func (w *Watcher) noteEnd(isExitNoted bool) {
+	select {
+	case <-w.Group.Interrupts():
+		w.noteInterrupt()
+	default:
+	}
+	if !isExitNoted {
+		w.noteExit()
+	}
 }
 
 // terminateUntold sends one TERM to each remaining process that the cancel has not reached.
@@ -85,7 +142,7 @@ func (w *Watcher) terminateUntold(now boottime.Instant) {
 	}
 	if names := w.Group.Names(); names != "" {
 		w.cancel.announced = true
-		w.say("waiting for the processes that were told to end: %s", names)
+		w.say("waiting for the processes that were told to end: %s. Two more signals kill them", names)
 	}
 }
 

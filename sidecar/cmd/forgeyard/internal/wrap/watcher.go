@@ -74,9 +74,7 @@ func (w *Watcher) Watch() {
 		select {
 		case <-w.Group.Done():
 			w.noteKillBySidecar()
-			if exited != nil {
-				w.noteExit()
-			}
+			w.noteEnd(exited == nil)
 			return
 		case <-exited:
 			w.noteKillBySidecar()
@@ -301,6 +299,8 @@ func (w *Watcher) killAllProcesses(now boottime.Instant) {
 
 func (w *Watcher) killReason(now boottime.Instant) string {
 	switch {
+	case w.cancel.repeated >= signalsUntilKill:
+		return "further signals ask to end the cancelled command"
 	case w.Timeline.pause.cancelled:
 		return "a second signal asks to end the paused command"
 	case w.Timeline.exited == 0 || hasPassed(w.Timeline.Hold.Deadline, now) || w.Hold.Ctx != nil && w.Hold.Ctx.Err() != nil:

@@ -148,9 +148,10 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		}
 		return r.finishLost(err)
 	}
-	kept := err == nil && !isKilledExitCode(group.Code()) && r.keepAfterFailure(ctx, hold, group.Code())
-	if !kept && (!isKilledExitCode(group.Code()) || r.recordUnknownOutcome(ctx, at.Client, parts, group.Code())) {
-		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, group.Code())...)
+	code := wrap.CodeOfWork(group, r.killed)
+	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, hold, code)
+	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
+		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
 	}
 	switch {
 	case unconfirmed != nil:
@@ -159,12 +160,12 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		return r.finishSuperseded(superseded, ": the command got TERM, and has ended")
 	case hold.LostBeforeRelease() != nil:
 		return r.finishLost(hold.LostBeforeRelease())
-	case r.flags.keep.period.Given && group.Code() == 0:
+	case r.flags.keep.period.Given && code == 0:
 		return r.finishKept(hold)
-	case r.flags.ordinal > 0 && group.Code() == 0:
+	case r.flags.ordinal > 0 && code == 0:
 		return r.finishWithOrdinal(ctx, hold)
 	}
-	return r.finishWithCommandCode(group.Code())
+	return r.finishWithCommandCode(cmp.Or(group.Code(), code)) // a command of which a part was killed has not succeeded
 }
 
 // watchCommand blocks until no process of the command is left. It returns the verdict of the watcher.
