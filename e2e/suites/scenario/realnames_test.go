@@ -163,10 +163,11 @@ func TestConfineReachesProvidersUnderTheirRealNames(t *testing.T) {
 			}
 			require.Equal(t, len(reasons), strings.Count(log, "\n"), log)
 
-			_, log = m.run("forgeyard run -v --confine --scope acme/custom:any -- sh -c 'curl -sS example.com:8080 192.0.2.12:8080 plans.shop.test:8080'")
+			_, log = m.run("forgeyard run -v --confine --scope acme/custom:any -- sh -c 'curl -sS example.com:8080 192.0.2.12:8080 plans.shop.test:8080; ! curl -s db:5432'")
 			require.Contains(t, log, "reached example.com:8080: provider all, each connection is fenced\n")
 			require.Contains(t, log, "reached 192.0.2.12:8080: provider all, each connection is fenced\n")
 			require.Contains(t, log, "reached plans.shop.test:8080: provider plans, each request is fenced\n")
+			require.Contains(t, log, `provider "db": is not for acme/custom:any`)
 		})
 	}
 }

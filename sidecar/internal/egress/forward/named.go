@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bufio"
+	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -92,12 +93,26 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		to.targets = f.listNamed(t)
 		refused = to.selectTarget(r.RequestURI)
 	}
+	if refused == nil && to.isByPattern {
+		refused = f.checkNotOfOtherScopes(to.address, t)
+	}
 	if refused != nil {
 		f.recordRefusal(to, refused)
 		to.rejectCaller(tcp, refused)
 		return
 	}
 	f.serveInBackground(bufferedConn{TCPConn: tcp, read: bufio.NewReader(tcp)}, to)
+}
+
+// checkNotOfOtherScopes keeps a pattern from leading a job of staging to a host that is listed for prod alone.
+func (f *Forwarder) checkNotOfOtherScopes(address string, t ownership.Term) *gate.Refusal {
+	for _, p := range f.named {
+		_, listed, _ := strings.Cut(p.URL, "://")
+		if ConnectURL(listed) == connectScheme+address {
+			return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q: is not for %s", p.Name, t.Scope)}
+		}
+	}
+	return nil
 }
 
 // formatFencingHeader tells a run how a connection is fenced. It returns "" for other callers.
