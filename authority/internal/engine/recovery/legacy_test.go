@@ -103,6 +103,8 @@ func TestCheckIn_HasOnlyTheFieldsOfRelease03(t *testing.T) {
 		want = append(want, "Commits.Changes.Scopes.lowering."+field)
 	}
 	want = append(want, "Commits.Changes.Scopes.listing") // detachListings
+	// Only the journal of a sidecar sets this field, and JSON omits it otherwise.
+	want = append(want, "Effects.effect.stream", "Commits.Changes.Evidence.effect.stream")
 
 	fields := map[string]bool{}
 	addJSONFields(fields, "", reflect.TypeFor[checkIn]())

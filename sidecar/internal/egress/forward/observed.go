@@ -26,7 +26,7 @@ type observer struct {
 	mu           sync.Mutex
 	conversation conversation
 	hungUp       error // of a control message that the provider did not take any more
-	leftWaiting  bool  // the provider has ended while the caller waited for a response
+	leftWaiting  bool  // the provider or a cut has ended the connection before the caller was done
 }
 
 func newObserver(ctx context.Context, c clock.Clock) *observer {
@@ -154,6 +154,7 @@ func (p observedProvider) Write(b []byte) (int, error) {
 func (p observedProvider) CloseWrite() error {
 	p.mu.Lock()
 	p.conversation.noteSilenceUntil(p.clock.Boot())
+	p.leftWaiting = p.leftWaiting || p.ctx.Err() != nil // a cut ends the caller's half too
 	close(p.callerClosed)
 	p.mu.Unlock()
 	return p.Duplex.CloseWrite()
