@@ -108,6 +108,8 @@ type ProviderConfig struct {
 
 	ReadOnly bool `config:"read_only"` // jobs only read at this `tcp://`, `unix://` or `connect://` provider, such as a package mirror. Its connections are not fenced, and never block a scope
 
+	Proxy string `config:"proxy"` // URL of an HTTP proxy through which the sidecar connects to the provider, with CONNECT. It can deliver a write after the end of its lease; default: connect directly
+
 	FencingSignature bool `config:"fencing_signature"` // send signed fencing tokens. The authority needs `signing.key_file`
 
 	ReuseWithin time.Duration `config:"reuse_within"` // let a write that is not safe to retry reuse a connection that has been idle for less than this, at most 5s. If the provider closes it just then, the outcome is unknown; default: 0s, no reuse

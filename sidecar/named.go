@@ -1,9 +1,7 @@
 package sidecar
 
 import (
-	"cmp"
 	"fmt"
-	"net"
 	"net/url"
 	"strings"
 
@@ -17,7 +15,7 @@ func (s *Sidecar) buildNamedProviders(providers []proxy.Provider, intercepted []
 	out := intercepted[:len(intercepted):len(intercepted)]
 	for _, p := range providers {
 		for _, own := range p.Names() {
-			to := forward.Provider{Name: p.Name, Scopes: p.Scopes, URL: forward.ConnectURL(hostAndPort(own))}
+			to := forward.Provider{Name: p.Name, Scopes: p.Scopes, URL: forward.ConnectURL(proxy.HostAndPort(own)), HTTPProxy: p.HTTPProxy}
 			if own.Scheme == "http" {
 				to.Take = s.proxy.PlainHostHandler(p.Name)
 			} else {
@@ -27,13 +25,6 @@ func (s *Sidecar) buildNamedProviders(providers []proxy.Provider, intercepted []
 		}
 	}
 	return out
-}
-
-func hostAndPort(u *url.URL) string {
-	if u.Scheme == "http" {
-		return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80"))
-	}
-	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443"))
 }
 
 // findCheckThatNeedsRequests names a check of a provider that a raw connection to one of its names would

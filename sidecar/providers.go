@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 )
 
 // upstreams are the configured providers, by how they are reached.
@@ -123,7 +124,7 @@ func (c Config) checkInterception(p *conffile.Problems, at string, provider prox
 
 // newConnectProvider returns the provider for CONNECT requests to one of a provider's names.
 func newConnectProvider(provider proxy.Provider, own *url.URL) forward.Provider {
-	return forward.Provider{Name: provider.Name, Scopes: provider.Scopes, URL: "connect://" + hostAndPort(own)}
+	return forward.Provider{Name: provider.Name, Scopes: provider.Scopes, URL: "connect://" + proxy.HostAndPort(own)}
 }
 
 // isRaw reports whether a provider takes connections, not requests.
@@ -133,6 +134,7 @@ func (c ProviderConfig) isRaw() bool {
 
 func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) proxy.Provider {
 	provider := proxy.Provider{Name: conf.Name, Scopes: scopes, FencingSignature: conf.FencingSignature, ReuseWithin: conf.ReuseWithin}
+	provider.HTTPProxy = conf.parseProxy(p, at)
 	if len(conf.Networks) > 0 {
 		p.Addf(at+".networks", "%q: are for connect:// providers", conf.Networks)
 	}
@@ -162,6 +164,24 @@ func buildHTTPProvider(p *conffile.Problems, at string, conf ProviderConfig, sco
 	return provider
 }
 
+// parseProxy returns nil for a provider that is dialled directly.
+func (c ProviderConfig) parseProxy(p *conffile.Problems, at string) *url.URL {
+	if c.Proxy == "" {
+		return nil
+	}
+	parsed, err := httptunnel.ParseURL(c.Proxy)
+	if err != nil {
+		p.Addf(at+".proxy", "%q: %v", proxy.RedactURL(c.Proxy), err)
+	}
+	if strings.HasPrefix(c.URL, "unix://") {
+		p.Addf(at+".proxy", "cannot lead to a unix socket")
+	}
+	if len(c.Networks) > 0 {
+		p.Addf(at+".networks", "%q: cannot be checked, because the proxy resolves the names. Remove networks or proxy", c.Networks)
+	}
+	return parsed
+}
+
 // applyRoutesAndProfile sets how requests to a provider are classified: by its own routes, then by
 // those of its profile.
 func (c ProviderConfig) applyRoutesAndProfile(provider *proxy.Provider) error {
@@ -186,7 +206,7 @@ func (c ProviderConfig) applyRoutesAndProfile(provider *proxy.Provider) error {
 const maxSocketPath = 107
 
 func (c Config) buildRawProvider(p *conffile.Problems, at string, conf ProviderConfig, scopes scope.Patterns) forward.Provider {
-	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes, ReadOnly: conf.ReadOnly}
+	provider := forward.Provider{Name: conf.Name, URL: conf.URL, Scopes: scopes, ReadOnly: conf.ReadOnly, HTTPProxy: conf.parseProxy(p, at)}
 	if !strings.HasPrefix(conf.URL, "unix://") {
 		provider.URL = proxy.RedactURL(conf.URL) // errors quote it; a valid address is unchanged
 	}

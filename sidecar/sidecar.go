@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"path/filepath"
@@ -15,6 +16,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
+	"golang.org/x/net/http/httpproxy"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
@@ -29,6 +31,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
@@ -320,9 +323,11 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 	if err != nil {
 		return nil, nil, err
 	}
+	options := tunnelOptions(s.cfg.Session, s.log)
+	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: new(net.Dialer).DialContext, Clock: s.clock}
 	return uplink.New(uplink.Config{
 		Addresses: shuffledCopy(a.Addresses), Credential: cred, Node: s.cfg.Node, Software: buildinfo.Software(Software), OneJob: s.cfg.Job.Enabled,
-		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.runCallback, Clock: s.clock, Log: s.log, Tunnel: tunnelOptions(s.cfg.Session, s.log),
+		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.runCallback, Clock: s.clock, Log: s.log, Tunnel: options,
 		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), HeartbeatTimeout: replicaTimeout(s.cfg.Session), Site: a.Site, WrongSite: s.newWrongSiteCounter(),
 	}), cred, nil
 }

@@ -98,6 +98,7 @@ providers:
     url: https://api.github.com
     profile: github
     intercept: true
+    # proxy: http://proxy.example.com:3128   # if this machine has no other way there. It can deliver a write late
   # What speaks no HTTP: consoles, adb, ssh, databases. Each hold has an address
   # of its own to connect to, FORGEYARD_ADDR_CONSOLE in `forgeyard run`; what is
   # connected is closed when the hold ends. {name} is the name of the scope.

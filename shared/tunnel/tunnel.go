@@ -25,6 +25,10 @@ type Options struct {
 	WriteTimeout     time.Duration // for a write or a probe to get through; default 5 s
 	HandshakeTimeout time.Duration // for TLS; default 5 s
 	Logger           *zap.Logger
+	// Dialer opens the TCP connection of Dial; default: a net.Dialer.
+	Dialer interface {
+		DialContext(ctx context.Context, network, address string) (net.Conn, error)
+	}
 }
 
 func (o Options) withDefaults() Options {
@@ -38,6 +42,9 @@ func (o Options) withDefaults() Options {
 	orDefault(&o.HandshakeTimeout)
 	if o.Logger == nil {
 		o.Logger = zap.NewNop()
+	}
+	if o.Dialer == nil {
+		o.Dialer = new(net.Dialer)
 	}
 	return o
 }
@@ -60,8 +67,7 @@ func Dial(ctx context.Context, addr string, tlsConfig *tls.Config, opts Options)
 	opts = opts.withDefaults()
 	ctx, cancel := context.WithTimeout(ctx, opts.HandshakeTimeout)
 	defer cancel()
-	var d net.Dialer
-	raw, err := d.DialContext(ctx, "tcp", addr)
+	raw, err := opts.Dialer.DialContext(ctx, "tcp", addr)
 	if err != nil {
 		return nil, fmt.Errorf("dial authority: %w", err)
 	}

@@ -6,9 +6,11 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 )
 
 func main() {
+	sshmux.ExecIfWrapper(os.Args)
 	code, err := runProcess(os.Args[1:])
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "forgeyard:", plaintext.Visible(err.Error()))

@@ -63,14 +63,28 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 		return &gate.Refusal{Code: gate.CodeBadRequest, Detail: fmt.Sprintf("CONNECT %q: %v", target, err)}
 	}
 	w.address = net.JoinHostPort(host, strconv.Itoa(port))
-	for _, p := range slices.SortedStableFunc(slices.Values(w.targets), comparePrecision) {
-		if p.matchesConnectTarget(host, port) {
-			w.provider, w.networks, w.take = p.Name, p.Networks, p.Take
-			w.anyAddress, w.isReadOnly, w.isByPattern = p.anyAddress, p.ReadOnly, p.isPattern()
-			return p.checkMayPassUnread()
-		}
+	i := slices.IndexFunc(w.targets, func(p Provider) bool { return p.matchesConnectTarget(host, port) })
+	if i < 0 {
+		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
 	}
-	return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
+	p := w.targets[i]
+	w.provider, w.networks, w.take, w.httpProxy = p.Name, p.Networks, p.Take, p.HTTPProxy
+	w.anyAddress, w.isReadOnly, w.isByPattern = p.anyAddress, p.ReadOnly, p.isPattern()
+	if refused := w.checkNotOfOtherScopes(host, port); refused != nil {
+		return refused
+	}
+	return p.checkMayPassUnread()
+}
+
+// checkNotOfOtherScopes keeps a wide pattern from leading a job of staging to a host that is listed for prod
+// alone, by its name or by a narrower pattern.
+func (w destination) checkNotOfOtherScopes(host string, port int) *gate.Refusal {
+	_, own := findNarrowest(w.targets, host, port)
+	other, theirs := findNarrowest(w.others, host, port)
+	if theirs <= own {
+		return nil
+	}
+	return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf("provider %q: is not for %s", other.Name, w.scope)}
 }
 
 // acknowledgeConnect does nothing for a connection without CONNECT.

@@ -9,7 +9,6 @@ import (
 	"sync"
 	"sync/atomic"
 	"syscall"
-	"time"
 
 	"go.uber.org/zap"
 
@@ -17,8 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
-
-const dialTimeout = 10 * time.Second
 
 // socketConn is what TCP and unix sockets have in common.
 type socketConn interface {
@@ -176,23 +173,19 @@ func (c *connection) dialAndForward() (dialed bool, _ error) {
 // dialProvider connects once. It makes the third check of the permit, as close to the kernel as
 // possible.
 func (c *connection) dialProvider() error {
-	control := egress.ResetOnClose(c.f.cfg.TTL)
-	d := net.Dialer{Timeout: dialTimeout, FallbackDelay: -1, Control: func(network, address string, raw syscall.RawConn) error {
+	resetOnClose := egress.ResetOnClose(c.f.cfg.TTL)
+	up, err := c.dest.dial(c.ctx, func(network, address string, raw syscall.RawConn) error {
 		if refused := c.permit.Check(); refused != nil {
 			return refused
 		}
-		if err := c.dest.checkDialedAddress(address); err != nil {
-			return err
-		}
-		return control(network, address, raw)
-	}}
-	up, err := d.DialContext(c.ctx, c.dest.network, c.dest.address)
+		return resetOnClose(network, address, raw)
+	})
 	if err != nil {
 		return err
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.provider = up.(socketConn)
+	c.provider = up
 	if c.ctx.Err() != nil { // cut meanwhile
 		c.provider.Close()
 		return net.ErrClosed

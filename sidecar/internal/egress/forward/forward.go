@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"net/url"
 	"os"
 	"slices"
 	"sync"
@@ -16,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -80,6 +82,7 @@ func New(cfg Config) (*Forwarder, error) {
 		}
 	}
 	cfg.Providers = expandAnyHost(cfg.Providers)
+	slices.SortStableFunc(cfg.Providers, comparePrecision)
 	f := &Forwarder{
 		cfg: cfg, named: orderNamed(cfg.Providers, cfg.Named), listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
@@ -198,7 +201,10 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 			f.logListenFailure(t, p.Name, err)
 			continue
 		}
-		f.addListener(&d, t, destination{provider: p.Name, network: network, address: address, take: p.Take, isReadOnly: p.ReadOnly})
+		f.addListener(&d, t, destination{provider: p.Name, network: network, address: address, take: p.Take, isReadOnly: p.ReadOnly, httpProxy: p.HTTPProxy})
+	}
+	if slices.ContainsFunc(proxy.targets, Provider.isAnyHost) { // it must not lead past the checks of the others
+		proxy.targets, proxy.others = f.listNamed(t)
 	}
 	if len(proxy.targets) > 0 {
 		f.addListener(&d, t, proxy)
@@ -218,7 +224,7 @@ func (f *Forwarder) addListener(d *holdListeners, t ownership.Term, w destinatio
 		d.raw = append(d.raw, l)
 	}
 	d.addresses[w.provider] = l.Addr().String()
-	w.key, w.uid = t.Key, t.UID
+	w.key, w.scope, w.uid = t.Key, t.Scope, t.UID
 	go f.acceptLoop(l, w)
 }
 
@@ -229,12 +235,15 @@ func (f *Forwarder) logListenFailure(t ownership.Term, provider string, err erro
 // destination is the target of one listener's connections, and the user that may use it.
 type destination struct {
 	key              ownership.Key
+	scope            scope.Scope
 	uid              uint32
 	provider         string
 	network, address string
 	take             func(ownership.Key, net.Conn) // handles connections in place of a dial
+	httpProxy        *url.URL
 
-	targets     []Provider // each caller says which one, by CONNECT
+	targets     []Provider // each caller says which one, by CONNECT; sorted by comparePrecision
+	others      []Provider // of other scopes; no pattern leads to their hosts
 	networks    []netip.Prefix
 	anyAddress  bool // see Provider
 	isNamed     bool // the caller is the run of a confined job

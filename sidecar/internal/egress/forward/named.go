@@ -2,7 +2,6 @@ package forward
 
 import (
 	"bufio"
-	"fmt"
 	"net"
 	"net/http"
 	"slices"
@@ -32,14 +31,18 @@ func orderNamed(raw, ofHTTP []Provider) []Provider {
 	raw = slices.DeleteFunc(slices.Clone(raw), func(p Provider) bool {
 		return p.Take != nil || strings.HasPrefix(p.URL, "unix://")
 	})
-	return slices.Concat(read, raw, opaque)
+	named := slices.Concat(read, raw, opaque)
+	slices.SortStableFunc(named, comparePrecision)
+	return named
 }
 
-// listNamed returns those that a hold may use, each with a connect:// URL.
-func (f *Forwarder) listNamed(t ownership.Term) []Provider {
-	var out []Provider
+// listNamed returns those that a hold may use, and those of other scopes, each with a connect:// URL.
+func (f *Forwarder) listNamed(t ownership.Term) (own, others []Provider) {
 	for _, p := range f.named {
 		if !p.Scopes.Admit(t.Scope) {
+			_, address, _ := strings.Cut(p.URL, "://") // one with a placeholder matches no host
+			p.URL = ConnectURL(address)
+			others = append(others, p)
 			continue
 		}
 		if !p.isForConnect() {
@@ -49,9 +52,9 @@ func (f *Forwarder) listNamed(t ownership.Term) []Provider {
 			}
 			p.URL, p.anyAddress = ConnectURL(address), true
 		}
-		out = append(out, p)
+		own = append(own, p)
 	}
-	return out
+	return own, others
 }
 
 // ConnectURL returns the URL of a provider for CONNECT requests to host:port, in its canonical form.
@@ -65,7 +68,8 @@ func ConnectURL(address string) string {
 // Hosts lists the real addresses of the providers of a hold, as host:port or *.domain:port.
 func (f *Forwarder) Hosts(key ownership.Key) []string {
 	var hosts []string
-	for _, p := range f.listNamed(f.cfg.Gate.Term(key)) {
+	own, _ := f.listNamed(f.cfg.Gate.Term(key))
+	for _, p := range own {
 		hosts = append(hosts, strings.TrimPrefix(p.URL, connectScheme))
 	}
 	return hosts
@@ -85,16 +89,13 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 	}
 	key, _ := ownership.ParseKey(r.Header.Get(control.HoldKeyHeader)) // no hold has the zero key
 	t, refused := f.cfg.Gate.AdmitRead(key)
-	to := destination{key: key, uid: t.UID, provider: ProxyName, network: "tcp", isConnect: true, isNamed: true}
+	to := destination{key: key, scope: t.Scope, uid: t.UID, provider: ProxyName, network: "tcp", isConnect: true, isNamed: true}
 	if refused == nil {
 		refused = to.checkCallerUser(tcp)
 	}
 	if refused == nil {
-		to.targets = f.listNamed(t)
+		to.targets, to.others = f.listNamed(t)
 		refused = to.selectTarget(r.RequestURI)
-	}
-	if refused == nil && to.isByPattern {
-		refused = f.checkNotOfOtherScopes(to.address, t)
 	}
 	if refused != nil {
 		f.recordRefusal(to, refused)
@@ -102,17 +103,6 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	f.serveInBackground(bufferedConn{TCPConn: tcp, read: bufio.NewReader(tcp)}, to)
-}
-
-// checkNotOfOtherScopes keeps a pattern from leading a job of staging to a host that is listed for prod alone.
-func (f *Forwarder) checkNotOfOtherScopes(address string, t ownership.Term) *gate.Refusal {
-	for _, p := range f.named {
-		_, listed, _ := strings.Cut(p.URL, "://")
-		if ConnectURL(listed) == connectScheme+address {
-			return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q: is not for %s", p.Name, t.Scope)}
-		}
-	}
-	return nil
 }
 
 // formatFencingHeader tells a run how a connection is fenced. It returns "" for other callers.

@@ -29,6 +29,8 @@ type Provider struct {
 	Socket bool
 	// ReadOnly says that jobs only read there, so a connection is no effect.
 	ReadOnly bool
+	// HTTPProxy is the proxy through which it is dialled; nil: directly.
+	HTTPProxy *url.URL
 	// SkippedCheck names what a raw connection would skip. If it is not empty, connections are refused.
 	SkippedCheck string
 

@@ -3,7 +3,6 @@ package forward
 import (
 	"context"
 	"io"
-	"net"
 	"syscall"
 )
 
@@ -24,8 +23,7 @@ func (f *Forwarder) forwardReadOnly(caller socketConn, w destination) {
 	ctx, cancel := context.WithCancel(f.ending)
 	defer cancel()
 	defer f.cfg.Gate.OnCut(w.key, cancel)()
-	d := net.Dialer{Timeout: dialTimeout, Control: func(_, address string, _ syscall.RawConn) error { return w.checkDialedAddress(address) }}
-	up, err := d.DialContext(ctx, w.network, w.address)
+	up, err := w.dial(ctx, func(string, string, syscall.RawConn) error { return nil })
 	if err != nil {
 		w.rejectCaller(caller, w.dialRefusal(err))
 		return
@@ -36,7 +34,7 @@ func (f *Forwarder) forwardReadOnly(caller socketConn, w destination) {
 		caller.Close()
 	})
 	w.acknowledgeConnect(caller)
-	copyBothWays(cleanCloseConn{caller}, up.(socketConn), cancel)
+	copyBothWays(cleanCloseConn{caller}, up, cancel)
 }
 
 // copyBothWays returns when both halves have ended. It calls cut if the provider breaks the connection.

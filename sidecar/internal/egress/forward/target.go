@@ -3,14 +3,12 @@ package forward
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/netip"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
-
-	"github.com/forgeyard/concurrency/sidecar/gate"
 )
 
 // connectScheme begins the URL of a provider that CONNECT requests go to.
@@ -40,7 +38,7 @@ func expandAnyHost(providers []Provider) []Provider {
 func comparePrecision(a, b Provider) int {
 	rank := func(p Provider) int {
 		switch {
-		case strings.HasPrefix(p.URL, anyHostURL+":"):
+		case p.isAnyHost():
 			return 2
 		case p.isPattern():
 			return 1
@@ -49,6 +47,8 @@ func comparePrecision(a, b Provider) int {
 	}
 	return rank(a) - rank(b)
 }
+
+func (p Provider) isAnyHost() bool { return strings.HasPrefix(p.URL, anyHostURL+":") }
 
 func (p Provider) isPattern() bool { return strings.HasPrefix(p.URL, anyHostURL) }
 
@@ -98,6 +98,21 @@ func (p Provider) matchesConnectTarget(host string, port int) bool {
 	return host == want
 }
 
+// findNarrowest returns the provider that names a target most closely, and a number that grows with that.
+// It is 0 if none matches.
+func findNarrowest(providers []Provider, host string, port int) (narrowest Provider, closeness int) {
+	for _, p := range providers {
+		length := len(p.URL) // of a pattern: the longer one is the narrower one
+		if !p.isPattern() {
+			length = math.MaxInt
+		}
+		if length > closeness && p.matchesConnectTarget(host, port) {
+			narrowest, closeness = p, length
+		}
+	}
+	return narrowest, closeness
+}
+
 // checkTarget demands a canonical URL: connect://host:port, connect://*.domain:port, connect://*:port or anyHostURL.
 func (p Provider) checkTarget() error {
 	if p.URL == anyHostURL {
@@ -117,52 +132,4 @@ func (p Provider) checkTarget() error {
 		return fmt.Errorf("url %q: must read connect://host:port or connect://*.domain:port, in lower case and without a last dot", p.URL)
 	}
 	return nil
-}
-
-// checkDialedAddress returns a *gate.Refusal. The target of a CONNECT request is allowed, but the owner of
-// its name decides what that resolves to.
-func (w destination) checkDialedAddress(address string) error {
-	if len(w.targets) == 0 || w.anyAddress {
-		return nil
-	}
-	if err := w.checkResolvedAddress(address); err != nil {
-		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
-	}
-	return nil
-}
-
-// checkResolvedAddress rejects addresses that no name may resolve to: this machine, its neighbours on the
-// link, and the metadata services of clouds.
-func (w destination) checkResolvedAddress(address string) error {
-	to, err := netip.ParseAddrPort(address)
-	if err != nil {
-		return err
-	}
-	ip := to.Addr().Unmap().WithZone("")
-	if host, _, _ := net.SplitHostPort(w.address); host == ip.String() && !w.isByPattern {
-		return nil // the configuration names it
-	}
-	if len(w.networks) > 0 {
-		if slices.ContainsFunc(w.networks, func(n netip.Prefix) bool { return n.Contains(ip) }) {
-			return nil
-		}
-		return fmt.Errorf("%s leads to %s, which is outside its networks", w.address, ip)
-	}
-	metadata := netip.MustParseAddr("fd00:ec2::254")
-	if ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() || ip == metadata {
-		return fmt.Errorf("%s leads to %s, which cannot be the address of a provider", w.address, ip)
-	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		return fmt.Errorf("list the addresses of this machine: %w", err)
-	}
-	if slices.ContainsFunc(own, func(a net.Addr) bool { return hasIP(a, ip) }) {
-		return fmt.Errorf("%s leads to %s, which is this machine", w.address, ip)
-	}
-	return nil
-}
-
-func hasIP(a net.Addr, ip netip.Addr) bool {
-	prefix, err := netip.ParsePrefix(a.String())
-	return err == nil && prefix.Addr().Unmap() == ip
 }

@@ -3,6 +3,7 @@ package forward
 import (
 	"net"
 	"net/netip"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,6 +26,7 @@ func TestTrap19_NoNameLeadsToThisMachine(t *testing.T) {
 func TestAnyHost_LeavesThisMachineAndItsLinkClosed(t *testing.T) {
 	t.Parallel()
 	providers := expandAnyHost([]Provider{{Name: "all", URL: "connect://*"}, {Name: "listed", URL: "connect://127.0.0.2:22"}})
+	slices.SortStableFunc(providers, comparePrecision)
 	for target, isAllowed := range map[string]bool{
 		"192.0.2.7:22": true, "127.0.0.2:22": true, "127.0.0.1:22": false, "[::1]:443": false, "[fe80::1]:80": false, "169.254.0.1:80": false,
 	} {
@@ -33,4 +35,17 @@ func TestAnyHost_LeavesThisMachineAndItsLinkClosed(t *testing.T) {
 		require.Equal(t, isAllowed, w.checkDialedAddress(target) == nil, target)
 	}
 	require.NotNil(t, (&destination{targets: providers}).selectTarget("192.0.2.7:25"), "no usual port")
+}
+
+func TestSelectTarget_LetsNoWiderPatternLeadToAHostOfOtherScopes(t *testing.T) {
+	t.Parallel()
+	own := []Provider{{URL: "connect://db.prod.example:22"}, {URL: "connect://*.eu.prod.example:22"}, {URL: "connect://*:22"}}
+	others := []Provider{{URL: "connect://*.prod.example:22"}, {URL: "connect://vault.eu.prod.example:22"}, {URL: "connect://*:22"}}
+	for target, isAllowed := range map[string]bool{
+		"web.prod.example:22": false, "vault.eu.prod.example:22": false,
+		"db.prod.example:22": true, "web.eu.prod.example:22": true, "web.example:22": true,
+	} {
+		w := destination{targets: own, others: others}
+		require.Equal(t, isAllowed, w.selectTarget(target) == nil, target)
+	}
 }

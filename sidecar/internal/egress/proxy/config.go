@@ -42,6 +42,8 @@ type Provider struct {
 	Outcomes route.Outcomes // for all its mutations, after those of the route
 	Refusals errorform.Form
 
+	HTTPProxy *url.URL // through which it is dialled; nil: directly
+
 	FencingSignature bool // it requires signed tokens
 
 	// ReuseWithin is how long after its last response a connection may carry a mutation of the same

@@ -156,10 +156,6 @@ type dialer struct {
 
 const dialTimeout = 10 * time.Second
 
-func newDialer(cfg Config, secure *tlsClient) dialer {
-	return dialer{connect: cfg.Dial.orDefault(&net.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)}), tls: secure}
-}
-
 // dial also completes the TLS handshake, so that its bytes do not count as bytes of the call.
 func (d dialer) dial(ctx context.Context, addr string) (conn net.Conn, raw http1.Socket, err error) {
 	connect := d.connect

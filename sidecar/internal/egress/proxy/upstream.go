@@ -1,15 +1,19 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
 	"net/http"
+	"net/url"
 	"sync"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -33,10 +37,13 @@ type upstream struct {
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
 	secure := newTLSClient(p, cfg.Log)
+	forWrites := cfg.Dial.orDefault(&net.Dialer{Timeout: dialTimeout, Control: egress.ResetOnClose(cfg.TTL)})
+	forReads := cfg.Dial.orDefault(&net.Dialer{})
 	return &upstream{
-		provider: p, address: p.dialAddress(), tls: secure, client: client, readTimeout: cfg.CallLimit,
-		dialer: newDialer(cfg, secure), readDialer: dialer{connect: cfg.Dial.orDefault(&net.Dialer{}), tls: secure},
-		idle: pool{clock: cfg.Clock}, idleReads: pool{clock: cfg.Clock},
+		provider: p, address: HostAndPort(p.URL), tls: secure, client: client, readTimeout: cfg.CallLimit,
+		dialer:     dialer{connect: httptunnel.Through(p.HTTPProxy, forWrites), tls: secure},
+		readDialer: dialer{connect: httptunnel.Through(p.HTTPProxy, forReads), tls: secure},
+		idle:       pool{clock: cfg.Clock}, idleReads: pool{clock: cfg.Clock},
 	}
 }
 
@@ -47,12 +54,12 @@ func (u *upstream) setDial(t *http.Transport, connect DialFunc, protocol string)
 	}
 }
 
-func (p Provider) dialAddress() string {
-	port := p.URL.Port()
-	if port == "" {
-		port = map[string]string{"http": "80", "https": "443"}[p.URL.Scheme]
+// HostAndPort returns the address of an http:// or https:// URL.
+func HostAndPort(u *url.URL) string {
+	if u.Scheme == "http" {
+		return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "80"))
 	}
-	return net.JoinHostPort(p.URL.Hostname(), port)
+	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), "443"))
 }
 
 // takeIdleConn returns an idle connection that a mutation may use, or nil. On a stale one an attempt

@@ -9,7 +9,6 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
 	"io"
 	"net"
 	"net/http"
@@ -22,6 +21,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
@@ -172,23 +172,16 @@ func (c recordedConn) Write(b []byte) (int, error) { return len(b), nil }
 
 // requestTunnel sends CONNECT, and returns how the connection is fenced, or why the sidecar refuses it.
 func requestTunnel(ctx context.Context, c net.Conn, target, key string) (fencing, refusal string, _ error) {
-	defer context.AfterFunc(ctx, func() { c.Close() })()
-	if _, err := fmt.Fprintf(c, "CONNECT %s HTTP/1.1\r\nHost: %[1]s\r\n%s: %s\r\n\r\n", target, control.HoldKeyHeader, key); err != nil {
-		return "", "", err
-	}
-	response, err := http.ReadResponse(bufio.NewReader(byteByByte{c}), &http.Request{Method: http.MethodConnect})
+	header := http.Header{}
+	header.Set(control.HoldKeyHeader, key)
+	response, err := httptunnel.Request(ctx, c, target, header)
 	if err != nil {
 		return "", "", err
 	}
 	if response.StatusCode == http.StatusOK {
 		return response.Header.Get(control.FencingHeader), "", nil
 	}
+	defer context.AfterFunc(ctx, func() { c.Close() })()
 	reason, _ := io.ReadAll(io.LimitReader(response.Body, maxRefusalBytes)) // the status is left
 	return "", cmp.Or(strings.TrimSpace(string(reason)), response.Status), nil
 }
-
-// byteByByte keeps a bufio.Reader from reading ahead, into the data of a server that speaks first.
-type byteByByte struct{ from io.Reader }
-
-// Read implements io.Reader.
-func (r byteByByte) Read(b []byte) (int, error) { return r.from.Read(b[:min(len(b), 1)]) }

@@ -25,6 +25,7 @@ const (
 	packetsRequest = "packets"   // with the socket of openCapture
 	blindRequest   = "blind: "   // and why there is no such socket
 	unnamedRequest = "unnamed: " // and why providers are not reachable under their names
+	sshRequest     = "ssh: "     // and what could not be mounted for it
 	failedRequest  = "failed: "  // and why the command will not start
 	readyRequest   = "ready"
 )
@@ -62,6 +63,7 @@ func Enter(ctx context.Context, arg, path string, args, env []string) error {
 		return err
 	}
 	outside := control.Conn{UnixConn: c}
+	runtime.LockOSThread() // mounts, capabilities and the death signal are those of the thread that calls execve
 	if err = setUpNamespace(ctx, outside, control.ParseAddresses(words[1:]), parseServices(words[1:])); err == nil {
 		err = execWithoutCapabilities(path, args, env)
 	}
@@ -107,6 +109,9 @@ func setUpNamespace(ctx context.Context, outside control.Conn, addresses []netip
 	for _, at := range addresses {
 		_ = outside.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
+	if err := mountForSSH(); err != nil {
+		_ = outside.Request(sshRequest+err.Error(), nil) // the next request fails too
+	}
 	if err := offerLoopbackServices(ctx, outside, services); err != nil {
 		return err
 	}
@@ -142,10 +147,7 @@ func enableLoopback() error {
 	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, lo)
 }
 
-// execWithoutCapabilities keeps its thread. Capabilities and the death signal belong to a thread, and
-// those of the one that calls execve are what the new program has.
 func execWithoutCapabilities(path string, args, env []string) error {
-	runtime.LockOSThread()
 	if err := dropCapabilities(); err != nil {
 		return fmt.Errorf("drop capabilities: %w", err)
 	}

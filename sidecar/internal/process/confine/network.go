@@ -140,6 +140,8 @@ func (n *Network) handleSetupRequest(text string, file *os.File) error {
 	switch why, blind := strings.CutPrefix(text, blindRequest); {
 	case strings.HasPrefix(text, unnamedRequest):
 		n.relay.cfg.Say("--confine cannot reach providers under their real names, only by the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %s", text[len(unnamedRequest):])
+	case strings.HasPrefix(text, sshRequest):
+		n.relay.cfg.Say("--confine: %s", text[len(sshRequest):])
 	case blind:
 		n.relay.cfg.Say("--confine blocks connections, but cannot explain them on this machine: %s", why)
 	case text == packetsRequest && file != nil:

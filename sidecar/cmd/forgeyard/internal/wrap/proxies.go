@@ -5,9 +5,12 @@ package wrap
 import (
 	"cmp"
 	"maps"
+	"net"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
@@ -76,4 +79,44 @@ func appendMissingHosts(list string, hosts []string) string {
 		}
 	}
 	return list
+}
+
+// RemoveOuterProxies removes the variables that name an HTTP proxy outside a confined job. Its clients then
+// dial each provider by name, and the sidecar uses a proxy where it needs one. Otherwise they would fail, or
+// pass as connections to that proxy, without the checks of the provider behind it.
+func RemoveOuterProxies(env []string, ofSidecar []netip.AddrPort) []string {
+	return slices.DeleteFunc(slices.Clone(env), func(line string) bool {
+		name, value, _ := strings.Cut(line, "=")
+		return isProxyVariable(name) && isOuterProxy(value, ofSidecar)
+	})
+}
+
+func isProxyVariable(name string) bool {
+	names := []string{"http_proxy", "https_proxy", "all_proxy", "grpc_proxy", "rsync_proxy", "npm_config_proxy", "npm_config_https_proxy"}
+	return slices.Contains(names, strings.ToLower(name))
+}
+
+// isOuterProxy is false for the sidecar, and for a port on loopback that the job may open itself.
+func isOuterProxy(value string, ofSidecar []netip.AddrPort) bool {
+	if !strings.Contains(value, "://") {
+		value = "http://" + value
+	}
+	u, err := url.Parse(value)
+	if err != nil || u.Hostname() == "" {
+		return false
+	}
+	address, err := netip.ParseAddrPort(strings.Replace(u.Host, "localhost:", "127.0.0.1:", 1))
+	if err != nil || !address.Addr().IsLoopback() {
+		return true
+	}
+	return !slices.Contains(ofSidecar, address) && isListening(address)
+}
+
+func isListening(address netip.AddrPort) bool {
+	c, err := net.DialTimeout("tcp", address.String(), time.Second)
+	if err != nil {
+		return false
+	}
+	c.Close()
+	return true
 }

@@ -3,6 +3,8 @@
 package wrap
 
 import (
+	"net"
+	"net/netip"
 	"slices"
 	"testing"
 
@@ -40,4 +42,21 @@ func TestNoProxyVariables_ComeOnlyWithABaseURL(t *testing.T) {
 	want := map[string]string{"no_proxy": "intranet,127.0.0.1", "NO_PROXY": "intranet,127.0.0.1"}
 	require.Equal(t, want, NoProxyVariables(env, map[string]string{"FORGEYARD_URL_PLANS": "http://127.0.0.1:7/h/x/plans"}))
 	require.Empty(t, NoProxyVariables(env, map[string]string{"FORGEYARD_URL_PLANS": "", "FORGEYARD_EPOCH": "7"}))
+}
+
+func TestRemoveOuterProxies_KeepsThoseThatAConfinedJobReaches(t *testing.T) {
+	t.Parallel()
+	listen := func() string {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+		t.Cleanup(func() { l.Close() })
+		return l.Addr().String()
+	}
+	ofMachine, ofSidecar := listen(), listen()
+	kept := []string{"https_proxy=http://" + ofSidecar, "ALL_PROXY=socks5://localhost:1", "no_proxy=proxy", "grpc_proxy=", "GOPROXY=http://proxy"}
+	outer := []string{"HTTPS_PROXY=http://ci:secret@proxy:8080", "http_proxy=" + ofMachine, "npm_config_proxy=http://10.0.0.1"}
+
+	got := RemoveOuterProxies(slices.Concat(kept, outer), []netip.AddrPort{netip.MustParseAddrPort(ofSidecar)})
+
+	require.Equal(t, kept, got)
 }

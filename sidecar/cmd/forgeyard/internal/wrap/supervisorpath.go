@@ -50,6 +50,15 @@ func findSupervisor() string {
 	return small
 }
 
+// FindSupervisorFile is findSupervisor for a link that other programs follow.
+func FindSupervisorFile() string {
+	if path := findSupervisor(); path != selfExe {
+		return path
+	}
+	self, _ := os.Executable() // an empty target fails the link
+	return self
+}
+
 // isTrusted reports whether file is a plain file that only root and the owner of this program can
 // change, and that runs with the rights of its caller.
 func isTrusted(file, own fs.FileInfo) bool {

@@ -109,7 +109,7 @@ func (q checkRequest) newCheckRun(s scope.Scope) *scopeRun {
 // reconcileScope runs the check, reopens the scope if that has passed, and releases the hold. Errors:
 // *checkError, errInterrupted.
 func (r *scopeRun) reconcileScope(ctx context.Context, at *sidecarConn, g checkGrant, signals <-chan os.Signal) error {
-	defer r.closeNetwork()
+	defer r.closeNetworkAndSSH()
 	err := r.checkAndReopen(ctx, at, g, signals)
 	if !r.killed { // else the end of this process tells the sidecar that the outcome is unknown
 		r.releaseHold(ctx, g.hold, signals)

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -36,8 +37,21 @@ func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
 	return nil
 }
 
-// startSupervised starts the command, with --confine in a network namespace.
+// startSupervised starts the command, with ssh masters of its own that end with it.
 func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	group, err := r.startInNetwork(parts, r.separateSSH(env), keep, options...)
+	if err != nil {
+		return nil, err
+	}
+	go func(folder sshmux.Folder) {
+		<-group.Exited()
+		folder.StopMasters()
+	}(r.sshFolder)
+	return group, nil
+}
+
+// startInNetwork starts the command, with --confine in a network namespace.
+func (r *scopeRun) startInNetwork(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if !r.needsNamespace() {
 		return wrap.StartSupervised(r.args, env, keep, options...)
 	}
@@ -57,7 +71,23 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 		return nil, fmt.Errorf("--confine: %w", err)
 	}
 	defer r.network.Serve()
+	env = wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
 	return wrap.StartSupervised(r.args, env, keep, append(options, wrap.InNetwork(r.network))...)
+}
+
+// separateSSH keeps the command's shared ssh connections apart from those of other jobs.
+func (r *scopeRun) separateSSH(env []string) []string {
+	r.sshFolder = sshmux.NewFolder()
+	env = r.sshFolder.AddAnsibleVariable(env)
+	if !r.needsNamespace() {
+		return env
+	}
+	wrapped, err := r.sshFolder.WrapClients(env, wrap.FindSupervisorFile())
+	if err != nil {
+		r.app.Say("--confine cannot give ssh control sockets of its own, so a shared connection may bypass the sidecar: %v", err)
+		return env
+	}
+	return wrapped
 }
 
 // drainNetwork keeps the release from overtaking what a confined command has sent.
@@ -67,10 +97,11 @@ func (r *scopeRun) drainNetwork(h *client.Hold) {
 	}
 }
 
-func (r *scopeRun) closeNetwork() {
+func (r *scopeRun) closeNetworkAndSSH() {
 	if r.network != nil {
 		r.network.Close()
 	}
+	r.sshFolder.Remove()
 }
 
 func appendAddresses(to []string, baseURLs, addresses map[string]string) []string {

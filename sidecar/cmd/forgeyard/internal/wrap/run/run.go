@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/sshmux"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -53,6 +54,7 @@ type scopeRun struct {
 	clock       clock.Clock
 	secrets     redact.Process
 	network     *confine.Network // of the command; nil without a namespace of its own
+	sshFolder   sshmux.Folder
 	status      Status
 	job         ownership.Job // that it asks for; empty: it has inherited none
 	parent      string        // secret: the key of the hold in which the run is nested; empty: none
@@ -103,7 +105,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	if err := r.checkConfinement(signals); err != nil {
 		return err
 	}
-	defer r.closeNetwork()
+	defer r.closeNetworkAndSSH()
 	at, err := r.newSidecarConn()
 	if err != nil {
 		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", err.Error())

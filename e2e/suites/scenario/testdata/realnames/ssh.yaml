@@ -1,0 +1,2 @@
+providers:
+  - {name: web, url: "tcp://web1.shop.test:22"}

@@ -1,0 +1,76 @@
+package sshmux
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+const (
+	folderPrefix = "forgeyard-ssh-"
+	// maxTempDirLength leaves room for our names and the suffix of ssh in the 107 bytes of a socket's address.
+	maxTempDirLength = 32
+	ansibleVariable  = "ANSIBLE_SSH_CONTROL_PATH_DIR"
+)
+
+// Folder is the path of the folder with the control sockets of one run. The empty one is none.
+type Folder string
+
+// NewFolder chooses a path that nobody can guess. The folder is made only when it is needed.
+func NewFolder() Folder {
+	parent := os.TempDir()
+	isPlain := filepath.IsAbs(parent) && !strings.ContainsAny(parent, ":% \"'$")
+	if !isPlain || len(parent) > maxTempDirLength {
+		parent = "/tmp"
+	}
+	return Folder(filepath.Join(parent, fmt.Sprintf("%s%016x", folderPrefix, rand.Uint64()))) // the runtime seeds it from the kernel
+}
+
+// AddAnsibleVariable makes Ansible, which shares connections by default, use the folder. Ansible makes it
+// by itself. A value that is there already stays.
+func (f Folder) AddAnsibleVariable(env []string) []string {
+	isWritable := unix.Access(filepath.Dir(string(f)), unix.W_OK) == nil
+	if !isWritable || findVariable(env, ansibleVariable) >= 0 {
+		return env
+	}
+	return append(slices.Clip(env), ansibleVariable+"="+string(f))
+}
+
+// WrapClients returns env with a PATH on which the clients of OpenSSH lead to program. That must call
+// ExecIfWrapper. A client that is not installed gets no link.
+func (f Folder) WrapClients(env []string, program string) ([]string, error) {
+	i := findVariable(env, "PATH")
+	if i < 0 {
+		return env, nil
+	}
+	path := strings.TrimPrefix(env[i], "PATH=")
+	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(filepath.SplitList(path), name) == "" })
+	if !slices.Contains(installed, "ssh") {
+		return env, nil
+	}
+	if err := os.Mkdir(string(f), 0o700); err != nil {
+		return nil, err
+	}
+	for _, name := range installed {
+		if err := os.Symlink(program, filepath.Join(string(f), name)); err != nil {
+			return nil, err
+		}
+	}
+	env = slices.Clone(env)
+	env[i] = "PATH=" + string(f) + ":" + path
+	return env, nil
+}
+
+// Remove deletes the folder. Call it when all processes of the run have ended.
+func (f Folder) Remove() {
+	_ = os.RemoveAll(string(f)) // what stays has no listener
+}
+
+func findVariable(env []string, name string) int {
+	return slices.IndexFunc(env, func(line string) bool { return strings.HasPrefix(line, name+"=") })
+}

@@ -1,0 +1,76 @@
+package sshmux
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const folder = Folder("/tmp/forgeyard-ssh-1")
+
+func findSSH(t *testing.T) string {
+	ssh, err := exec.LookPath("ssh")
+	if err != nil && os.Getenv("CI") == "" {
+		t.Skip("ssh is not installed")
+	}
+	require.NoError(t, err)
+	return ssh
+}
+
+func TestReplaceControlPath_MapsEachPathToOneOfTheRun(t *testing.T) {
+	ssh := findSSH(t)
+	pathOf := func(line string) string {
+		args := folder.replaceControlPath(ssh, strings.Fields("-F none "+line))
+		path := queryControlPath(ssh, args)
+		require.Equal(t, string(folder), filepath.Dir(path), args)
+		return path
+	}
+
+	shared := pathOf("-o ControlPath=/run/%h web1 true")
+	for _, line := range []string{
+		"-S /run/web1 web1", "-vS/run/web1 -l me web1 -- true", "web1 -S /run/web1 grep -S x", "-S /run/web1 -- web1 true", "-S /run/%h -O exit web1",
+	} {
+		require.Equal(t, shared, pathOf(line), line)
+	}
+	require.NotEqual(t, shared, pathOf("-o ControlPath=/run/%h web2 true"))
+}
+
+func TestReplaceControlPath_KeepsTheRemoteCommand(t *testing.T) {
+	args := folder.replaceControlPath(findSSH(t), strings.Fields("-F none -S /run/a web1 -p 22 ls -l -S /"))
+
+	require.Equal(t, strings.Fields("ls -l -S /"), args[len(args)-4:])
+}
+
+func TestReplaceControlPath_LeavesOtherCallsAlone(t *testing.T) {
+	ssh := findSSH(t)
+	for _, line := range []string{"web1 true", "-S none web1", "-V", "--nonsense", "-S " + string(folder) + "/own web1"} {
+		args := strings.Fields("-F none " + line)
+		require.Equal(t, args, folder.replaceControlPath(ssh, slices.Clone(args)))
+	}
+
+	script := filepath.Join(t.TempDir(), "ssh")
+	require.NoError(t, os.WriteFile(script, []byte("#!/bin/sh\nexec other -o controlpersist=no \"$@\"\n"), 0o755))
+	require.False(t, isOpenSSH(script))
+	require.False(t, isOpenSSH("/bin/sh"))
+	require.True(t, isOpenSSH(ssh))
+}
+
+func TestNewFolder_LeavesRoomForTheSockets(t *testing.T) {
+	t.Setenv("TMPDIR", "/var/"+strings.Repeat("long", 20))
+
+	require.Equal(t, "/tmp", filepath.Dir(string(NewFolder())))
+	require.NotEqual(t, NewFolder(), NewFolder())
+}
+
+func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
+	own := []string{ansibleVariable + "=/run/mine"}
+
+	require.Equal(t, own, folder.AddAnsibleVariable(own))
+	require.Equal(t, []string{ansibleVariable + "=" + string(folder)}, folder.AddAnsibleVariable(nil))
+	require.Empty(t, Folder("/nowhere/forgeyard-ssh-1").AddAnsibleVariable(nil))
+}

@@ -1,0 +1,121 @@
+package sshmux
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+// exitNotFound is the exit code of a shell for a command that it cannot start.
+const exitNotFound = 127
+
+func listClients() []string { return []string{"ssh", "scp", "sftp"} }
+
+// ExecIfWrapper replaces this process by the real client if it was started through a link of WrapClients.
+// Otherwise it returns.
+func ExecIfWrapper(args []string) {
+	if len(args) == 0 || !slices.Contains(listClients(), filepath.Base(args[0])) {
+		return
+	}
+	err := execClient(args, filepath.SplitList(os.Getenv("PATH")))
+	fmt.Fprintf(os.Stderr, "forgeyard: start %s: %v\n", filepath.Base(args[0]), err)
+	os.Exit(exitNotFound)
+}
+
+func execClient(args, path []string) error {
+	folder, name := filepath.Dir(args[0]), filepath.Base(args[0])
+	if !isFolderOfRun(folder) {
+		i := slices.IndexFunc(path, isFolderOfRun)
+		if i < 0 {
+			return fmt.Errorf("PATH lacks the folder %s* of the run", folderPrefix)
+		}
+		folder = path[i]
+	}
+	// What comes before the folder may be a wrapper that has called this one.
+	rest := slices.DeleteFunc(path[slices.Index(path, folder)+1:], isFolderOfRun)
+	client, ssh := findProgram(rest, name), findProgram(rest, "ssh")
+	if client == "" {
+		return exec.ErrNotFound
+	}
+	link := filepath.Join(folder, "ssh")
+	switch {
+	case !isOpenSSH(ssh):
+	case name == "ssh": // it starts its own first argument for a jump host
+		args = append([]string{link}, Folder(folder).replaceControlPath(ssh, args[1:])...)
+	case filepath.Dir(client) == filepath.Dir(ssh): // it would start ssh by its full path
+		args = slices.Insert(args, 1, "-S", link)
+	}
+	return syscall.Exec(client, args, os.Environ())
+}
+
+func isFolderOfRun(dir string) bool { return strings.HasPrefix(filepath.Base(dir), folderPrefix) }
+
+// findProgram returns "" if none of the folders has it.
+func findProgram(folders []string, name string) string {
+	for _, dir := range folders {
+		if path, err := exec.LookPath(dir + "/" + name); err == nil {
+			return path
+		}
+	}
+	return ""
+}
+
+// isOpenSSH looks at the file instead of starting it. A script or another client may ignore the option -G,
+// and would then run the remote command twice.
+func isOpenSSH(path string) bool {
+	program, _ := os.ReadFile(path) // what cannot be read is left alone
+	return bytes.HasPrefix(program, []byte("\x7fELF")) && bytes.Contains(program, []byte("controlpersist"))
+}
+
+// replaceControlPath returns the arguments of ssh with a control path in the folder, if they lead to one.
+func (f Folder) replaceControlPath(ssh string, args []string) []string {
+	path := queryControlPath(ssh, args)
+	if path == "" || filepath.Dir(path) == string(f) {
+		return args
+	}
+	if absolute, err := filepath.Abs(path); err == nil {
+		path = absolute
+	}
+	digest := sha256.Sum256([]byte(path))
+	own := fmt.Sprintf("%s/%x", f, digest[:10])
+	return slices.Insert(slices.Clone(args), findEndOfOptions(args), "-S", own) // the last -S overrides all else
+}
+
+// queryControlPath returns "" if there is none, or if ssh rejects the arguments. With -G, ssh prints its
+// configuration and connects to nothing.
+func queryControlPath(ssh string, args []string) string {
+	config, _ := exec.Command(ssh, append([]string{"-G"}, args...)...).Output()
+	for line := range strings.Lines(string(config)) {
+		if path, ok := strings.CutPrefix(line, "controlpath "); ok {
+			return strings.TrimSuffix(path, "\n")
+		}
+	}
+	return ""
+}
+
+// optionsWithValue are those of ssh(1).
+const optionsWithValue = "BDEFIJLOPQRSWbceilmopw"
+
+// findEndOfOptions returns the index of "--" or of the remote command. Options can also follow the host.
+func findEndOfOptions(args []string) int {
+	hasHost := false
+	for i := 0; i < len(args); i++ {
+		arg := args[i]
+		isOption := len(arg) > 1 && arg[0] == '-'
+		switch {
+		case arg == "--" || (!isOption && hasHost):
+			return i
+		case !isOption:
+			hasHost = true
+		case strings.IndexAny(arg, optionsWithValue) == len(arg)-1:
+			i++ // its value is the next argument
+		}
+	}
+	return len(args)
+}
