@@ -7,20 +7,30 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // program runs the demo as `make demo` does, with TMPDIR in the test's own
 // directory, and returns what it printed.
 func program(t *testing.T, bin string, args ...string) (string, error) {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), filepath.Join(bin, "demo"), append([]string{"-bin", bin}, args...)...)
+	return programUnder(t, nil, bin, args...)
+}
+
+// programUnder puts a prefix before the command line.
+func programUnder(t *testing.T, prefix []string, bin string, args ...string) (string, error) {
+	t.Helper()
+	line := slices.Concat(prefix, []string{filepath.Join(bin, "demo"), "-bin", bin}, args)
+	cmd := exec.CommandContext(t.Context(), line[0], line[1:]...)
 	tmp := shortdir.New(t)
 	cmd.Env = append(os.Environ(), "TMPDIR="+tmp)
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
@@ -39,22 +49,41 @@ func programs(t *testing.T) string {
 	return bin
 }
 
-// A paused deployer resumes after the newer deployment: both its write and its
-// delete are refused, and the provider holds the newer plan.
+// checkStory returns the part with the fence.
+func checkStory(t *testing.T, out string) (fenced string) {
+	t.Helper()
+	locked, fenced, _ := strings.Cut(out, "With the fence")
+	require.Contains(t, locked, "2 stale writes landed: prod runs v1, and v2 is deleted.")
+	require.Contains(t, fenced, "fails job A with exit code 115")
+	require.Contains(t, fenced, "The stale write was stopped: prod runs v2.")
+	require.LessOrEqual(t, strings.Count(out, "\n"), 23, "the story and a prompt fit on one screen")
+	for line := range strings.Lines(out) {
+		require.LessOrEqual(t, len(line), 100, line)
+	}
+	return fenced
+}
+
+// A paused deployer resumes after the newer deployment. With a lock alone, its write and its delete
+// land. With the fence, neither does. It also runs on a machine without user namespaces.
 func TestFC60_FC61_ThePausedDeployerCanNeitherWriteNorDelete(t *testing.T) {
 	t.Parallel()
 	out, err := program(t, programs(t))
 	require.NoError(t, err, out)
-	for _, want := range []string{
-		"write plan 1: REFUSED with 412 lost", `delete the "old" plan: REFUSED with 412 lost`, "the provider holds plan 2",
-		"BLOCKED with 423 uncertain", "with the same epoch", "writes plan 3: 204",
-		"prod the policy on_unclean_end: free", "the default policy, reconcile",
-		// the second act
-		"BLOCKED, exit code 118", "deployment:deployer-C  node-a", "PUT /plans/billing  started", "the scope is open again: deployer-D owns it",
-		"deployer-D writes plan 8: 204", "tries to write it again: 412 lost",
-	} {
-		require.Contains(t, out, want)
-	}
+	fenced := checkStory(t, out)
+	t.Run("with --confine", func(t *testing.T) {
+		exectest.NeedNamespaces(t)
+		require.Contains(t, fenced, "--confine -- ./deploy.sh")
+	})
+}
+
+func TestTheStoryUsesTheBaseURLWithoutUserNamespaces(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	// The limit belongs to the new user namespace, and not to the machine.
+	const forbid = `echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-sys_admin "$@"`
+	out, err := programUnder(t, []string{"unshare", "--map-root-user", "sh", "-c", forbid, "sh"}, programs(t))
+	require.NoError(t, err, out)
+	require.Contains(t, checkStory(t, out), "--confine finds no user namespaces here")
 }
 
 func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {

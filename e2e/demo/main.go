@@ -26,9 +26,6 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	fs := flag.NewFlagSet("demo", flag.ContinueOnError)
 	bin := fs.String("bin", "bin", "directory of the three programs")
 	dir := fs.String("dir", ".run", "directory of the stack, for up and down")
-	socket := fs.String("socket", "", "of a sidecar, for deployer")
-	name := fs.String("name", "", "of a deployer")
-	scope := fs.String("scope", prod, "that a deployer wants")
 	console := fs.String("board", os.Getenv("FORGEYARD_ADDR_CONSOLE"), "address of a board, for device")
 	if err := fs.Parse(args); err != nil {
 		return err
@@ -40,8 +37,6 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 		return up(ctx, *bin, *dir, out)
 	case "down":
 		return down(*dir, out)
-	case "deployer":
-		return deploy(ctx, *name, *socket, *scope, in, out)
 	case "providers":
 		return serveProviders(ctx, *dir)
 	case "device":

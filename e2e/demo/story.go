@@ -5,212 +5,232 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
-	"github.com/forgeyard/concurrency/e2e/provider"
 )
 
-// story tells what happens as it happens.
+const prod = "acme/environment:prod"
+
+// storyPolicy lets job B start without an operator.
+const storyPolicy = `version: 1
+rules:
+  - {match: '` + prod + `', why: safe to redeploy, on_unclean_end: free}
+`
+
+// mode is a way to run the deploy script.
+type mode struct {
+	title  string
+	shown  string   // the command line, for the screen
+	args   []string // of `forgeyard run`, without the release
+	fenced bool
+}
+
+func lockMode() mode {
+	return mode{title: "With a lock alone", shown: "-- ./deploy.sh", args: []string{"--", "./deploy.sh"}}
+}
+
+func confinedMode() mode {
+	return mode{title: "With the fence", shown: "--confine -- ./deploy.sh", args: []string{"--confine", "--", "./deploy.sh"}, fenced: true}
+}
+
+func baseURLMode() mode {
+	const command = `API=$FORGEYARD_URL_PLANS ./deploy.sh "$0"`
+	return mode{
+		title: "With the fence", shown: "-- ./deploy.sh\n(--confine finds no user namespaces here, so $API is set to the sidecar's base URL instead.)",
+		args: []string{"--", "sh", "-c", command}, fenced: true,
+	}
+}
+
+// demo tells the story twice: with a lock alone, and with the fence.
+func demo(ctx context.Context, bin string, out io.Writer) error {
+	if _, err := exec.LookPath("curl"); err != nil {
+		return fmt.Errorf("the deploy script needs curl: %w", err)
+	}
+	bin, err := filepath.Abs(bin)
+	if err != nil {
+		return err
+	}
+	fmt.Fprintln(out, "Job A is about to deploy v1 when its machine freezes. Job B deploys v2. Then A wakes up.")
+	fmt.Fprintln(out, "Both run this deploy.sh. Neither the script nor the service knows of Forgeyard.")
+	fmt.Fprintln(out)
+	for line := range strings.Lines(deployScript) {
+		fmt.Fprint(out, "    "+line)
+	}
+	for _, fenced := range []bool{false, true} {
+		err := temporary(func(dir string) error {
+			return tellStory(ctx, cluster.Options{Bin: bin, Dir: dir}, fenced, out)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	fmt.Fprintln(out)
+	fmt.Fprintln(out, "The policy here lets B start at once. By default, an operator first runs `forgeyard reopen`.")
+	return nil
+}
+
+// story is one telling, on a stack and a service of its own.
 type story struct {
 	*stack
-	out            io.Writer
-	began          time.Time
-	old, newer     *deployer
-	late, next     *deployer // of the second act
-	speak          func()    // lets the provider answer again
-	before, during uint64    // epochs of the two
+	out     io.Writer
+	mode    mode
+	service *service
+	api     string
+	began   time.Time
+	jobA    *job
 }
 
-func demo(ctx context.Context, bin string, out io.Writer) error {
-	return temporary(func(dir string) (err error) {
-		s := &story{stack: &stack{opts: cluster.Options{Bin: bin, Dir: dir}}, out: out, began: time.Now()}
-		defer func() { err = errors.Join(err, s.close()) }()
-		steps := []func(context.Context) error{
-			s.set, s.take, s.pause, s.takeOver, s.wakeUp, s.stale, s.judge, s.outage, s.recover,
-			s.takeBilling, s.pauseInFlight, s.blocked, s.claimScope, s.resolve, s.goOn, s.wakeUpLate,
+func tellStory(ctx context.Context, opts cluster.Options, fenced bool, out io.Writer) (err error) {
+	s := &story{stack: &stack{opts: opts}, out: out, mode: lockMode(), service: newService()}
+	server := httptest.NewServer(s.service)
+	defer server.Close()
+	s.api = server.URL
+	defer func() { err = errors.Join(err, s.close()) }()
+
+	if err := writeScripts(opts.Dir); err != nil {
+		return err
+	}
+	if err := s.start(ctx, upstreams{Plans: server.Listener.Addr().String()}, storyPolicy); err != nil {
+		return err
+	}
+	if fenced {
+		if s.mode, err = s.chooseFence(ctx); err != nil {
+			return err
 		}
-		for _, step := range steps {
-			if err := errors.Join(ctx.Err(), step(ctx)); err != nil {
-				return err
-			}
-		}
-		s.say("\nThe stale deployer could not act, the new one never lost its place, and where a stale one may")
-		s.say("have left something half done, nobody went on before somebody had looked. That is the whole point.")
-		return nil
-	})
+	}
+	fmt.Fprintf(out, "\n%s: forgeyard run --scope %s %s\n", s.mode.title, prod, s.mode.shown)
+	s.began = time.Now()
+	if err := s.freezeA(ctx); err != nil {
+		return err
+	}
+	if err := s.deployB(ctx); err != nil {
+		return err
+	}
+	writesOfB := s.service.countWrites()
+	if err := s.wakeA(ctx); err != nil {
+		return err
+	}
+	server.Close() // it waits for the requests that have arrived
+	return s.judge(s.service.countWrites() - writesOfB)
 }
 
-func (s *story) say(format string, args ...any) { fmt.Fprintf(s.out, format+"\n", args...) }
-
-// tell prefixes a line with the seconds since the beginning.
+// tell prints a line with the seconds since the beginning.
 func (s *story) tell(format string, args ...any) {
-	s.say("%6.1f s  %s", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
+	fmt.Fprintf(s.out, "%6.1f s  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (s *story) set(ctx context.Context) error {
-	s.say("Two deployers, one environment: %s.", prod)
-	s.say("Each has a sidecar on its machine; the authority decides who may deploy.")
-	s.say("The demo gives prod the policy on_unclean_end: free. By default, a crash blocks an environment.\n")
-	addr, err := s.serve()
+// chooseFence tries whether --confine works on this machine.
+func (s *story) chooseFence(ctx context.Context) (mode, error) {
+	probe, err := s.startJob("probe", s.b, s.api, "--confine", "--", "true")
+	if err != nil {
+		return mode{}, err
+	}
+	status, err := probe.awaitEnd(ctx)
+	switch {
+	case err != nil:
+		return mode{}, err
+	case status.Reason == "cannot-confine":
+		return baseURLMode(), nil
+	case probe.Err() != nil:
+		return mode{}, fmt.Errorf("try --confine: %w:\n%s", probe.Err(), probe.Tail())
+	}
+	return confinedMode(), nil
+}
+
+// freezeA stops the sidecar, the run and the script, as the pause of a virtual machine does.
+func (s *story) freezeA(ctx context.Context) (err error) {
+	s.jobA, err = s.startJob("job-a", s.a, s.api, append(s.mode.args, "v1")...)
 	if err != nil {
 		return err
 	}
-	if err := s.start(ctx, upstreams{Plans: addr}, policyText); err != nil {
+	if err := s.jobA.awaitBuild(ctx); err != nil {
 		return err
 	}
-	s.tell("authority, sidecar node-a and sidecar node-b are running")
+	if err := errors.Join(s.a.Pause(), s.jobA.Pause(), s.jobA.signalScript(syscall.SIGSTOP)); err != nil {
+		return err
+	}
+	s.tell("A holds the lease and builds v1. Its machine freezes, and B waits.")
 	return nil
 }
 
-func (s *story) take(context.Context) error {
-	var err error
-	if s.old, err = s.deployer("deployer-A", prod, s.a); err != nil {
-		return err
-	}
-	r, err := s.old.report()
+func (s *story) deployB(ctx context.Context) error {
+	jobB, err := s.startJob("job-b", s.b, s.api, append(s.mode.args, "v2")...)
 	if err != nil {
 		return err
 	}
-	s.before = r.Epoch
-	s.tell("deployer-A owns %s with epoch %d; it prepares plan 1", prod, r.Epoch)
+	if err := jobB.endBuild(); err != nil {
+		return err
+	}
+	if _, err := jobB.awaitEnd(ctx); err != nil {
+		return err
+	}
+	if jobB.Err() != nil {
+		return fmt.Errorf("job B has failed: %w:\n%s", jobB.Err(), jobB.Tail())
+	}
+	s.tell("A's lease has expired. B deploys: %s.", s.service.describe("v2"))
 	return nil
 }
 
-// pause stops deployer and sidecar together, as a machine that is suspended.
-func (s *story) pause(context.Context) error {
-	if err := errors.Join(s.old.Pause(), s.a.Pause()); err != nil {
+// wakeA continues the script before the run and the sidecar. In the other order, they would kill it
+// before its first write, also without the fence.
+func (s *story) wakeA(ctx context.Context) error {
+	a := s.jobA
+	if err := errors.Join(a.signalScript(syscall.SIGCONT), a.endBuild()); err != nil {
 		return err
 	}
-	s.tell("deployer-A's machine freezes, before the write (SIGSTOP to both of its processes)")
-	// What it was about to do: the first things it does when it wakes up.
-	return errors.Join(s.old.order("PUT /plans/prod plan 1"), s.old.order("DELETE /plans/prod"))
-}
-
-func (s *story) takeOver(context.Context) error {
-	var err error
-	if s.newer, err = s.deployer("deployer-B", prod, s.b); err != nil {
+	if err := a.await(ctx, "its write", a.hasSentWrite); err != nil {
 		return err
 	}
-	s.tell("deployer-B asks for the same scope and waits: nobody has proved that A is gone")
-	r, err := s.newer.report()
-	if err != nil {
-		return err
-	}
-	s.during = r.Epoch
-	if s.during <= s.before {
-		return fmt.Errorf("epoch %d of the new owner is not above %d", s.during, s.before)
-	}
-	s.tell("A's session has expired: deployer-B owns the scope with the higher epoch %d", r.Epoch)
-	if r, err = s.newer.do("PUT /plans/prod plan 2"); err != nil {
-		return err
-	}
-	if r.Status != http.StatusNoContent {
-		return fmt.Errorf("write plan 2: %d %s", r.Status, r.Detail)
-	}
-	s.tell("deployer-B writes plan 2: %d", r.Status)
-	return nil
-}
-
-func (s *story) wakeUp(ctx context.Context) error {
-	s.tell("deployer-A's machine continues. A does not know that time has passed")
-	return errors.Join(s.a.Wake(ctx), s.old.Resume())
-}
-
-// stale reads what became of A's two requests.
-func (s *story) stale(context.Context) error {
-	for _, what := range []string{"write plan 1", "delete the \"old\" plan"} {
-		r, err := s.old.report()
-		if err != nil {
+	if s.mode.fenced {
+		s.tell("A's script wakes up and sends v1. The write waits at the fence.")
+	} else {
+		s.tell("A's script wakes up and sends v1. The write goes straight to the service.")
+		if err := a.await(ctx, "the end of its script", a.hasScriptEnded); err != nil {
 			return err
 		}
-		if r.Status != http.StatusPreconditionFailed || r.Code == "" {
-			return fmt.Errorf("deployer-A was not refused: %s: %d %s %s", what, r.Status, r.Code, r.Detail)
-		}
-		s.tell("deployer-A tries to %s: REFUSED with %d %s", what, r.Status, r.Code)
-		s.say("          %s", r.Detail)
 	}
-	return nil
-}
-
-func (s *story) judge(context.Context) error {
-	log := s.provider.Log()
-	if plan := s.provider.Plan("/plans/prod"); plan != "plan 2" {
-		return fmt.Errorf("the provider holds %q, not plan 2", plan)
-	}
-	if err := provider.Judge(log, true); err != nil {
+	if err := errors.Join(s.a.Wake(ctx), a.Resume()); err != nil {
 		return err
 	}
-	s.tell("the provider holds plan 2; it saw %d mutation, none with a lower token than one before", len(log))
-	return nil
-}
-
-func (s *story) outage(ctx context.Context) error {
-	s.say("")
-	if err := s.authority.Stop(); err != nil {
-		return err
-	}
-	s.tell("the authority stops. deployer-B keeps its scope for as long as it is certain")
-	if err := s.await(ctx, "ownership-uncertain"); err != nil {
-		return err
-	}
-	s.tell("node-b cannot confirm any more: OwnershipUncertain. Nothing is killed, nothing new is sent")
-	r, err := s.newer.do("PUT /plans/prod plan 3")
+	status, err := a.awaitEnd(ctx)
 	if err != nil {
 		return err
 	}
-	if r.Status != http.StatusLocked {
-		return fmt.Errorf("write while uncertain: %d %s %s, not 423", r.Status, r.Code, r.Detail)
-	}
-	s.tell("deployer-B tries to write plan 3: BLOCKED with %d %s", r.Status, r.Code)
-	s.say("          %s", r.Detail)
+	s.tell("Forgeyard wakes up, finds the lease %s, and fails job A with exit code %d.", status.Reason, status.ExitCode)
 	return nil
 }
 
-func (s *story) recover(ctx context.Context) error {
-	if err := s.authority.Restart(ctx); err != nil {
-		return err
+// judge tells what the service has seen of job A. It fails if the mode should have led to something else.
+func (s *story) judge(staleWrites int) error {
+	result := fmt.Sprintf("%d stale writes landed", staleWrites)
+	if staleWrites == 0 {
+		result = "The stale write was stopped"
 	}
-	s.tell("the authority is back, in time")
-	if err := s.await(ctx, "owned"); err != nil {
-		return err
+	fmt.Fprintf(s.out, "      =>  %s: %s.\n", result, s.service.describe("v2"))
+	switch {
+	case s.mode.fenced && staleWrites > 0:
+		return errors.New("a stale write has passed the fence")
+	case !s.mode.fenced && staleWrites == 0:
+		return errors.New("job A has not written, although nothing fenced it")
 	}
-	s.tell("deployer-B owns the scope again, with the same epoch %d", s.during)
-	r, err := s.newer.do("PUT /plans/prod plan 3")
-	if err != nil {
-		return err
-	}
-	if plan := s.provider.Plan("/plans/prod"); r.Status != http.StatusNoContent || plan != "plan 3" {
-		return fmt.Errorf("write plan 3: %d %s; the provider holds %q", r.Status, r.Detail, plan)
-	}
-	s.tell("deployer-B writes plan 3: %d", r.Status)
-	return provider.Judge(s.provider.Log(), true)
+	return nil
 }
 
-// await looks at node-b's hold until it is in a state, with B's epoch.
-func (s *story) await(ctx context.Context, state string) error {
-	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
-	defer cancel()
-	tick := time.NewTicker(50 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		status, err := s.b.Local().Status(ctx)
-		if err != nil {
-			return err
-		}
-		for _, h := range status.GetHolds() {
-			if h.GetState() == state && h.GetEpoch() == s.during {
-				return nil
-			}
-			if h.GetFinal() {
-				return fmt.Errorf("node-b's hold is %s: %s", h.GetState(), h.GetDetail())
-			}
-		}
-		select {
-		case <-tick.C:
-		case <-ctx.Done():
-			return fmt.Errorf("node-b's hold does not become %s: %w", state, ctx.Err())
-		}
+// temporary runs f with a directory that is removed unless f fails.
+func temporary(f func(dir string) error) error {
+	dir, err := os.MkdirTemp("", "forgeyard-demo-")
+	if err != nil {
+		return fmt.Errorf("make directory: %w", err)
 	}
+	if err := f(dir); err != nil {
+		return fmt.Errorf("%w\nthe logs are kept in %s", err, dir)
+	}
+	return os.RemoveAll(dir)
 }

@@ -22,6 +22,27 @@ import (
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 )
 
+// upPolicy is the policy of `make up`. The examples of the manual rely on its rules.
+const upPolicy = `version: 1
+rules:
+  - match: acme/environment:prod
+    # The provider of the demo compares tokens, so a late write of the former
+    # holder cannot land, and plans are written whole: what an interrupted
+    # deployer left behind needs no inspection. Elsewhere the default for
+    # environments is reconcile: the scope stays closed until somebody looked.
+    why: the provider compares tokens and plans are written whole
+    on_unclean_end: free
+  - match: acme/environment:billing
+    # Here somebody must look: a half-done change of the billing environment
+    # costs money.
+    why: a half-done change costs money
+    on_unclean_end: reconcile
+  - match: acme/environment:*
+    why: a job for one environment need not wait for a release that needs several
+    pass_for: 5m
+    max_hold: 12h
+`
+
 // running is what up leaves for down.
 type running struct {
 	PIDs []int `json:"pids"`
@@ -52,7 +73,7 @@ func up(ctx context.Context, bin, dir string, out io.Writer) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := s.start(ctx, to, policyText+tryoutRules); err != nil {
+	if err := s.start(ctx, to, upPolicy); err != nil {
 		return err
 	}
 	text, err := json.Marshal(running{PIDs: []int{s.a.PID(), s.b.PID(), s.authority.PID(), web.PID()}})
