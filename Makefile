@@ -78,7 +78,7 @@ bin/demo:
 	@$(GO) build -o $@ ./e2e/demo
 
 .PHONY: demo
-demo: build bin/demo ## Tell the main job end to end on the embedded store, in under a minute
+demo: build bin/demo ## A job freezes and wakes up after its successor: with a lock alone, and with the fence
 	@$(BIN)/demo -bin $(BIN)
 
 .PHONY: up
@@ -239,7 +239,7 @@ $(BENCH)/etcdctl:
 bench: bench-peers bench-scale ## All figures of docs/internals/benchmarks.md, as Markdown
 
 .PHONY: bench-peers
-bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx: 10 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
+bench-peers: build $(BENCH)/bench $(BENCH)/etcd $(BENCH)/etcdctl ## Forgeyard in turns with etcd, Redis and nginx, and the cost of --confine: 12 minutes (ARGS="-rows pairs/16 -rounds 1", ARGS=-h)
 	@deploy/deps install bench
 	@$(ALONE) $(BENCH)/bench -bin $(BIN) $(ARGS)
 

@@ -106,3 +106,21 @@ func TestTheReportHasTheMedianOfTheRatiosOfEachRound(t *testing.T) {
 	printTargets(&out, rows, got)
 	require.Regexp(t, `pairs/16/default \| operations a second, etcd = 1 \| 0.60 +\| at least 0.30 \| yes`, out.String())
 }
+
+func TestTheReportHasWhatConfineAddsAndThePeakMemory(t *testing.T) {
+	rows := selectRows(allRows(), regexp.MustCompile("connect/1/confined"), true)
+	got := results{"connect/1/direct": {{p50: 1}}, "connect/1/confined": {{p50: 12, peaks: []peak{{"sidecar", 30e6}}}}}
+	var out strings.Builder
+	printTargets(&out, rows, got)
+	printPeaks(&out, rows, got)
+	require.Regexp(t, `ms more than direct \| 11 +\| at most 10 \| no`, out.String())
+	require.Regexp(t, `connect/1/confined \| sidecar +\| 30 `, out.String())
+}
+
+func TestATurnFailsIfACommandOfTheShellFails(t *testing.T) {
+	sh, err := startShell(t.Context(), t.TempDir(), nil)
+	require.NoError(t, err)
+	require.NoError(t, sh.run("true"))
+	require.ErrorContains(t, sh.run("echo no route >&2; false"), "no route")
+	require.NoError(t, sh.close())
+}

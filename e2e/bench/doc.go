@@ -1,5 +1,5 @@
-// Command bench measures Forgeyard beside its peers: etcd, Redis and nginx. `make bench` runs it,
-// and docs/internals/benchmarks.md describes the method.
+// Command bench measures Forgeyard beside its peers: etcd, Redis and nginx. It also measures what
+// --confine adds to a job. `make bench` runs it, and docs/internals/benchmarks.md describes the method.
 //
 // A row is one kind of work with a number of callers, such as pairs/16. Each system that can do the
 // work is a contender of the row. In a round, every contender of every row has one turn. The report

@@ -33,12 +33,13 @@ type lab struct {
 
 	omitsDelegation bool // no selected turn needs it, so -bin may be a release without it
 
-	product  func() (*product, error)
-	reusing  func() (*product, error)
-	etcd     func() (*etcd, error)
-	redis    func() (*server, error)
-	nginx    func() (*server, error)
-	provider func() (*provider, error)
+	product   func() (*product, error)
+	reusing   func() (*product, error)
+	confining func() (*confining, error)
+	etcd      func() (*etcd, error)
+	redis     func() (*server, error)
+	nginx     func() (*server, error)
+	provider  func() (*provider, error)
 }
 
 func newLab(ctx context.Context, o options) (l *lab, err error) {
@@ -51,6 +52,7 @@ func newLab(ctx context.Context, o options) (l *lab, err error) {
 	}
 	l.product, l.etcd, l.provider = once(ctx, l, startProduct), once(ctx, l, startEtcd), once(ctx, l, startProvider)
 	l.redis, l.nginx, l.reusing = once(ctx, l, startRedis), once(ctx, l, startNginx), once(ctx, l, startReusingSidecar)
+	l.confining = once(ctx, l, startConfining)
 	return l, nil
 }
 

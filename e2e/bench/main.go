@@ -28,7 +28,7 @@ type options struct {
 
 func main() {
 	var o options
-	flag.StringVar(&o.rows, "rows", "", "regular expression that selects turns by name, such as pairs/128/free$, queue, reads|changes or run (default all)")
+	flag.StringVar(&o.rows, "rows", "", "regular expression that selects turns by name, such as pairs/128/free$, queue, reads|changes, run or confined (default all)")
 	flag.BoolVar(&o.peers, "peers", true, "also measure the peer that a selected row is compared with")
 	flag.IntVar(&o.rounds, "rounds", 5, "number of rounds")
 	flag.Float64Var(&o.seconds, "seconds", 2, "length of a turn")
@@ -97,5 +97,6 @@ func run(ctx context.Context, o options) (err error) {
 	printSetting(os.Stdout, l, before)
 	printTargets(os.Stdout, rows, got)
 	printTurns(os.Stdout, rows, got)
+	printPeaks(os.Stdout, rows, got)
 	return nil
 }

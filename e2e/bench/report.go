@@ -36,6 +36,15 @@ func ratios(rounds, others []result, f figure) (each []float64) {
 	return each
 }
 
+// difference subtracts round by round, and returns the median.
+func difference(rounds, others []result, f figure) float64 {
+	var each []float64
+	for i := range others {
+		each = append(each, f(rounds[i])-f(others[i]))
+	}
+	return measure.Median(each)
+}
+
 func printSetting(w io.Writer, l *lab, load float64) {
 	fmt.Fprintf(w, "Medians of %d rounds of %v s, store %s. %s. Load average %.1f at the start.\n\n",
 		l.rounds, l.seconds, l.store, strings.Join(append([]string{describeMachine()}, slices.Sorted(slices.Values(l.versions))...), ", "), load)
@@ -54,6 +63,10 @@ func printTargets(w io.Writer, rows []row, got results) {
 			}
 			compare("operations a second", rate, t.rate)
 			compare("duration", p50, t.duration)
+			if others := got[r.turnName(r.peer)]; t.added != (measure.Target{}) && len(others) > 0 {
+				added := difference(got[name], others, p50)
+				lines = append(lines, append([]string{name, "ms more than " + r.peer}, t.added.Cells(added)...))
+			}
 		}
 	}
 	if len(lines) > 0 {
@@ -84,4 +97,21 @@ func printTurns(w io.Writer, rows []row, got results) {
 		}
 	}
 	measure.Table(w, []string{"turn", "a second", "ratio", "p50 ms", "p99 ms", "processor µs", "ratio", "µs of each process"}, lines)
+}
+
+// printPeaks prints the peak memory of the turns that measure it.
+func printPeaks(w io.Writer, rows []row, got results) {
+	var lines [][]string
+	for _, r := range rows {
+		for _, c := range r.contenders {
+			name := r.turnName(c.name)
+			for i, role := range got[name][0].peaks {
+				megabytes := median(got[name], func(r result) float64 { return r.peaks[i].bytes / 1e6 })
+				lines = append(lines, []string{name, role.name, measure.Number(megabytes)})
+			}
+		}
+	}
+	if len(lines) > 0 {
+		measure.Table(w, []string{"turn", "processes", "peak memory MB"}, lines)
+	}
 }

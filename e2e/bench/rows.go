@@ -13,14 +13,17 @@ import (
 type kind string
 
 const (
-	pairs    kind = "pairs"    // each caller acquires and releases a scope of its own
-	cold     kind = "cold"     // each caller acquires and releases a new scope each time
-	queue    kind = "queue"    // all callers acquire and release one scope
-	recall   kind = "recall"   // a node acquires a scope that another one has just used three times
-	reads    kind = "reads"    // GET through a proxy
-	changes  kind = "changes"  // PUT through a proxy
-	renewals kind = "renewals" // each caller is a node that renews its ten leases
-	command  kind = "run"      // a command that runs `true` under a lock
+	pairs     kind = "pairs"    // each caller acquires and releases a scope of its own
+	cold      kind = "cold"     // each caller acquires and releases a new scope each time
+	queue     kind = "queue"    // all callers acquire and release one scope
+	recall    kind = "recall"   // a node acquires a scope that another one has just used three times
+	reads     kind = "reads"    // GET through a proxy
+	changes   kind = "changes"  // PUT through a proxy
+	renewals  kind = "renewals" // each caller is a node that renews its ten leases
+	command   kind = "run"      // a command that runs `true` under a lock
+	connect   kind = "connect"  // a job opens a connection, exchanges a line, and closes it
+	smallCopy kind = "scp-1MB"  // a job copies a file to an ssh server
+	largeCopy kind = "scp-1GB"
 )
 
 // row is one kind of work with a number of callers.
@@ -42,6 +45,7 @@ type contender struct {
 type targets struct {
 	rate     measure.Target
 	duration measure.Target // p50
+	added    measure.Target // no ratio: milliseconds of p50 above those of the peer
 }
 
 // turnName names the turn of a contender, for example pairs/16/free.
@@ -70,6 +74,10 @@ func allRows() []row {
 			{name: "etcdctl", prepare: etcdctlLock},
 			{name: "forgeyard", prepare: forgeyardRun, targets: targets{duration: most(1.6)}},
 		}},
+		confineRow(command, "plain", runTrue, targets{added: most(100)}),
+		confineRow(connect, "direct", openConnections, targets{added: most(10)}),
+		confineRow(smallCopy, "direct", copyFile(1e6), targets{}),
+		confineRow(largeCopy, "direct", copyFile(1e9), targets{duration: most(2)}),
 	}
 }
 
@@ -118,6 +126,14 @@ func httpsRow(callers int, rate float64) row {
 		{name: "nginx-https", prepare: throughNginx("/https/")},
 		{name: "https", prepare: throughSidecar(httpsProvider)},
 		{name: "https-reuse", prepare: throughSidecar(reuseProvider), targets: targets{rate: measure.AtLeast(rate)}},
+	}}
+}
+
+// confineRow compares a job under --confine with the same job without it.
+func confineRow(k kind, peer string, job jobWork, t targets) row {
+	return row{kind: k, callers: 1, peer: peer, contenders: []contender{
+		{name: peer, prepare: job.prepare(false)},
+		{name: "confined", prepare: job.prepare(true), targets: t},
 	}}
 }
 

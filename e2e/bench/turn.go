@@ -28,6 +28,10 @@ type work struct {
 	finish func(ctx context.Context, operations int) error
 	// meters are the processes that do the work, beside this one.
 	meters []meter
+	// peaks reads the peak memory of processes, after the last operation. It is optional.
+	peaks func() ([]peak, error)
+	// slow says that an operation takes seconds, so that one is enough for a turn.
+	slow bool
 }
 
 // meter reads the processor time of the processes that have one role.
@@ -56,6 +60,7 @@ type result struct {
 	rate        float64 // operations in a second
 	p50, p99    float64 // milliseconds
 	costs       []cost
+	peaks       []peak
 	disturbance string // why the figures do not count for the check; empty on a quiet machine
 }
 
@@ -63,6 +68,12 @@ type result struct {
 type cost struct {
 	name   string
 	micros float64
+}
+
+// peak is the most resident memory that the processes of one role have had in a turn.
+type peak struct {
+	name  string
+	bytes float64
 }
 
 func (r result) total() (micros float64) {
@@ -102,7 +113,7 @@ func (w *work) measure(ctx context.Context, callers int, length time.Duration, p
 	if warm == nil {
 		warm = w.do
 	}
-	first, err := repeat(ctx, callers, min(warmUp, length), warm)
+	first, err := w.repeat(ctx, callers, min(warmUp, length), warm)
 	if err != nil {
 		return result{}, err
 	}
@@ -113,6 +124,9 @@ func (w *work) measure(ctx context.Context, callers int, length time.Duration, p
 	res, operations, err := w.metered(ctx, callers, length)
 	if profileErr := stopProfile(); err == nil {
 		err = profileErr
+	}
+	if err == nil && w.peaks != nil {
+		res.peaks, err = w.peaks()
 	}
 	if err == nil && w.finish != nil {
 		err = w.finish(ctx, len(first)+operations)
@@ -128,7 +142,7 @@ func (w *work) metered(ctx context.Context, callers int, length time.Duration) (
 		return res, 0, err
 	}
 	others, began := watchOtherWork(), time.Now()
-	delays, failure := repeat(ctx, callers, length, w.do)
+	delays, failure := w.repeat(ctx, callers, length, w.do)
 	elapsed := time.Since(began)
 	after, err := readAll(meters)
 	if err != nil {
@@ -157,12 +171,16 @@ func readAll(meters []meter) (times []time.Duration, err error) {
 
 // repeat lets each caller do one operation after the other, and returns their delays. Operations that
 // have begun in time are completed. The first error ends all callers.
-func repeat(ctx context.Context, callers int, length time.Duration, do func(context.Context, int) (time.Duration, error)) ([]time.Duration, error) {
+func (w *work) repeat(ctx context.Context, callers int, length time.Duration, do func(context.Context, int) (time.Duration, error)) ([]time.Duration, error) {
+	fewest := fewestOperations
+	if w.slow {
+		fewest = 1
+	}
 	group, ctx := errgroup.WithContext(ctx)
 	delays, end := make([][]time.Duration, callers), time.Now().Add(length)
 	for caller := range callers {
 		group.Go(func() error {
-			for time.Now().Before(end) || len(delays[caller])*callers < fewestOperations {
+			for time.Now().Before(end) || len(delays[caller])*callers < fewest {
 				delay, err := do(ctx, caller)
 				if err != nil {
 					return err

@@ -36,7 +36,7 @@ func TreeTime(pid int) (time.Duration, error) {
 	if err != nil {
 		return 0, err
 	}
-	for _, child := range children(pid) {
+	for _, child := range Children(pid) {
 		if t, err := TreeTime(child); err == nil { // else it has just ended
 			sum += t
 		}
@@ -59,7 +59,8 @@ func endedChildrenTime(pid int) (time.Duration, error) {
 	return time.Duration(user+system) * Tick, nil
 }
 
-func children(pid int) (pids []int) {
+// Children returns the children of all threads of a process.
+func Children(pid int) (pids []int) {
 	lists, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is valid
 	for _, list := range lists {
 		text, _ := os.ReadFile(list) // empty if the thread has ended
@@ -76,17 +77,24 @@ func children(pid int) (pids []int) {
 type Memory struct {
 	Own      float64 // allocated by the process
 	Resident float64 // with the pages of its program and of mapped files, which the kernel can take back
+	Peak     float64 // the most that was resident since the start, or since ResetPeakMemory
 }
 
 // MemoryOf reads the memory of a process.
 func MemoryOf(pid int) (m Memory, err error) {
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	for line := range strings.Lines(string(text)) {
-		for field, into := range map[string]*float64{"RssAnon:": &m.Own, "VmRSS:": &m.Resident} {
+		for field, into := range map[string]*float64{"RssAnon:": &m.Own, "VmRSS:": &m.Resident, "VmHWM:": &m.Peak} {
 			if n, _ := fmt.Sscanf(line, field+" %f kB", into); n == 1 {
 				*into *= 1024
 			}
 		}
 	}
 	return m, err
+}
+
+// ResetPeakMemory sets the peak of a process to what is resident now.
+func ResetPeakMemory(pid int) error {
+	const resetPeak = "5" // proc_pid_clear_refs(5)
+	return os.WriteFile(fmt.Sprintf("/proc/%d/clear_refs", pid), []byte(resetPeak), 0)
 }
