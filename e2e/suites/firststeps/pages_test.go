@@ -1,6 +1,7 @@
 package firststeps_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"net"
 	"os"
@@ -15,16 +16,47 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
+
+// readReadme returns the part that installs and runs Forgeyard, and the part from its uses on.
+func readReadme(t *testing.T) (start, uses string) {
+	t.Helper()
+	page, err := os.ReadFile("../../../README.md")
+	require.NoError(t, err)
+	require.LessOrEqual(t, len(page), 7000, "details belong in the manual")
+	start, uses, found := strings.Cut(string(page), "\n## Three uses\n")
+	require.True(t, found)
+	return start, uses
+}
 
 func TestTheReadmeRunsAsPrinted(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../README.md")
-	require.NoError(t, err)
-	require.LessOrEqual(t, len(page), 5000, "details belong in the manual")
+	start, _ := readReadme(t)
+	require.LessOrEqual(t, strings.Count(start, "\n"), 40, "the commands stay on the first screen")
 	sh := arrive(t).openShell()
-	sh.pastePage(string(page), 3)
+	sh.pastePage(start, 3)
 	require.NoDirExists(t, filepath.Join(sh.checkout, ".run"), "the stack was stopped")
+}
+
+func TestTheUsesOfTheReadmeRunAsPrinted(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	start, uses := readReadme(t)
+	sh := arrive(t).openShell()
+	sh.pastePage(pastedBlock.FindString(start), 1)
+
+	// The script has the real address of the service, which accepts only writes with a fencing token.
+	text, err := os.ReadFile(filepath.Join(sh.checkout, ".run", "providers.json"))
+	require.NoError(t, err)
+	var providers struct{ Plans string }
+	require.NoError(t, json.Unmarshal(text, &providers))
+	script := "#!/bin/sh\ncurl -sS -w 'deployed: %{http_code}\\n' -X PUT -d v42 http://" + providers.Plans + "/plans/prod\n"
+	require.NoError(t, os.WriteFile(filepath.Join(sh.checkout, "deploy.sh"), []byte(script), 0o700))
+
+	sh.pastePage(uses, 2)
+	require.Contains(t, sh.readScreen(), "deployed: 204\n")
+	require.Contains(t, sh.readScreen(), "\nshop\n", "the board lists the app")
 }
 
 func TestTheTutorialRunsAsPrinted(t *testing.T) {
