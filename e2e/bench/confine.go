@@ -132,7 +132,7 @@ func (j job) timeCopy(sh *shell, size int64) (time.Duration, error) {
 		return 0, err
 	}
 	began := time.Now()
-	if err := sh.run(fmt.Sprintf("scp -q -F '%s' '%s' 'target:%s'", j.sshd.clientConfig, source, target)); err != nil {
+	if err := sh.run(fmt.Sprintf("scp -F '%s' '%s' 'target:%s'", j.sshd.clientConfig, source, target)); err != nil {
 		return 0, err
 	}
 	elapsed := time.Since(began)
