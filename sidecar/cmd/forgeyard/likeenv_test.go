@@ -62,7 +62,7 @@ type commandLine struct {
 }
 
 // documented matches the variables that the manual names.
-const documented = `^(no_proxy|NO_PROXY|FORGEYARD_(SCOPE|LEASE|EPOCH|HOLD_KEY|SLOTS|FENCE|LINEAGE|JOB_ID|SOCKET|DEADLINE_IN_MS|RESULT|(URL|ADDR)_\w+|EFFECT(_TOKEN|_SCOPE|_EPOCH)?))=`
+const documented = `^(no_proxy|NO_PROXY|ANSIBLE_SSH_CONTROL_PATH_DIR|FORGEYARD_(SCOPE|LEASE|EPOCH|HOLD_KEY|SLOTS|FENCE|LINEAGE|JOB_ID|SOCKET|DEADLINE_IN_MS|RESULT|(URL|ADDR)_\w+|EFFECT(_TOKEN|_SCOPE|_EPOCH)?))=`
 
 // signalled sends a signal to the wrapper when its command is ready, and waits for the end.
 const signalled = `signalled() { s=$1; shift; mkfifo ready.$$; "$@" 3>ready.$$ & read -r _ <ready.$$; kill -$s $!; wait $!; }; `
