@@ -39,6 +39,8 @@ type Spec struct {
 	// added to them. It is found as the command is. With it the command runs in a
 	// cgroup, where one can be made.
 	Watcher []string
+	// WatcherPath is the file of that program, if it is not Path.
+	WatcherPath string
 	// AddNamespaces makes the command start in namespaces of its own. It may be nil.
 	AddNamespaces func(*syscall.SysProcAttr)
 }

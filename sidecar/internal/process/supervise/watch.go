@@ -58,7 +58,7 @@ func startWatcher(s Spec, dir string) (pid int, err error) {
 	if s.Keep != 0 {
 		files = append(files, s.Keep)
 	}
-	return syscall.ForkExec(cmp.Or(s.Path, s.Watcher[0]), append(slices.Clone(s.Watcher), dir), &syscall.ProcAttr{
+	return syscall.ForkExec(cmp.Or(s.WatcherPath, s.Path, s.Watcher[0]), append(slices.Clone(s.Watcher), dir), &syscall.ProcAttr{
 		Dir: "/", Env: s.Env, Files: files, Sys: &syscall.SysProcAttr{Setsid: true},
 	})
 }

@@ -21,14 +21,22 @@ func CheckConfinement(env []string) error {
 // InNetwork makes StartSupervised start the command in the namespace of n.
 func InNetwork(n *confine.Network) func(*supervise.Spec) {
 	return func(s *supervise.Spec) {
+		supervisor := s.Path
 		s.Path = selfExe // the small supervisor cannot set up a namespace
-		s.Args, s.AddNamespaces = slices.Insert(s.Args, 2, n.Argument()), n.AddNamespaces
+		s.WatcherPath = supervisor
+		s.Args = slices.Insert(s.Args, 2, n.Argument(), supervisor)
+		s.AddNamespaces = n.AddNamespaces
 	}
 }
 
-// enterNetwork sets up the namespace, and starts the supervisor again without the first argument.
+// enterNetwork sets up the namespace of the first argument, and becomes the supervisor that the second one
+// names. CheckConfinement passes only the first, and ends this process before that.
 func enterNetwork(ctx context.Context, a *cli.App, args []string) error {
-	err := confine.Enter(ctx, args[0], selfExe, append([]string{runsupervisor.ProcessName, runsupervisor.InnerCommand}, args[1:]...), a.Environ)
+	supervisor, supervisorArgs := selfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}
+	if len(args) > 1 {
+		supervisor, supervisorArgs = args[1], append(supervisorArgs, args[2:]...)
+	}
+	err := confine.Enter(ctx, args[0], supervisor, supervisorArgs, a.Environ)
 	if errors.Is(err, confine.ErrReported) {
 		return &cli.ExitError{Code: cli.ExitNotStarted}
 	}
