@@ -1,12 +1,8 @@
 package supervise
 
 import (
-	"fmt"
 	"os"
-	"path/filepath"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
@@ -22,7 +18,7 @@ func (g *Group) Terminate() (reachedNew bool) {
 	g.forgetEndedPrograms()
 	for _, pid := range g.RemainingPIDs() {
 		_, wasTold := g.told[pid]
-		if !wasTold || !hasSignal(pid, caughtSignals, syscall.SIGTERM) {
+		if !wasTold || !observe.CatchesSignal(pid, syscall.SIGTERM) {
 			g.terminateProcess(pid)
 		}
 		reachedNew = reachedNew || !wasTold
@@ -36,8 +32,8 @@ func (g *Group) Terminate() (reachedNew bool) {
 func (g *Group) NoteTold(sig syscall.Signal) {
 	for _, pid := range g.RemainingPIDs() {
 		group, err := unix.Getpgid(pid)
-		if err == nil && group == g.group && !hasSignal(pid, ignoredSignals, sig) {
-			g.told[pid] = readProgram(pid)
+		if err == nil && group == g.group && !observe.IgnoresSignal(pid, sig) {
+			g.told[pid] = observe.Program(pid)
 		}
 	}
 }
@@ -61,14 +57,14 @@ func (g *Group) TerminateUntold() (reachedNew bool) {
 }
 
 func (g *Group) terminateProcess(pid int) {
-	g.told[pid] = readProgram(pid)
+	g.told[pid] = observe.Program(pid)
 	_ = unix.Kill(pid, unix.SIGTERM) // it may have ended in between
 }
 
 // forgetEndedPrograms forgets the processes that have ended, or run another program by now.
 func (g *Group) forgetEndedPrograms() {
 	for pid, program := range g.told {
-		if readProgram(pid) != program {
+		if observe.Program(pid) != program {
 			delete(g.told, pid)
 		}
 	}
@@ -77,33 +73,8 @@ func (g *Group) forgetEndedPrograms() {
 // HasShell reports whether a shell runs in the process group of the command. An interactive shell has a
 // group of its own.
 func (g *Group) HasShell() bool {
-	shells := []string{"sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh"}
 	return slices.ContainsFunc(g.RemainingPIDs(), func(pid int) bool {
 		group, err := unix.Getpgid(pid)
-		return err == nil && group == g.group && slices.Contains(shells, filepath.Base(readProgram(pid)))
+		return err == nil && group == g.group && observe.IsShell(pid)
 	})
-}
-
-// readProgram returns "" for a process that has ended, or belongs to another user.
-func readProgram(pid int) string {
-	program, _ := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
-	return program
-}
-
-// Fields of /proc/PID/status (proc_pid_status(5)).
-const (
-	caughtSignals  = "SigCgt:"
-	ignoredSignals = "SigIgn:"
-)
-
-// hasSignal reports whether a set of signals of a process has sig.
-func hasSignal(pid int, field string, sig syscall.Signal) bool {
-	status, _ := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid)) // it may have ended
-	for line := range strings.Lines(string(status)) {
-		if text, ok := strings.CutPrefix(line, field); ok {
-			mask, err := strconv.ParseUint(strings.TrimSpace(text), 16, 64)
-			return err == nil && mask&(1<<(sig-1)) != 0
-		}
-	}
-	return false
 }

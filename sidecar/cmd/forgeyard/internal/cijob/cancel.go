@@ -85,7 +85,7 @@ func findStepShells(p cli.Process) []stepShell {
 		if err != nil || !isOfStep(parent) {
 			break
 		}
-		if isShell(parent.PID) {
+		if observe.IsShell(parent.PID) {
 			shells = append(shells, stepShell{parent.Process(), child.Process()})
 		} else if parent.Name == wrapperName {
 			return nil

@@ -1,0 +1,40 @@
+package observe
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+)
+
+// Program returns the path of what a process runs. It is "" for one that has ended, or belongs to another user.
+func Program(pid int) string {
+	path, _ := os.Readlink(procDir(pid) + "/exe")
+	return strings.TrimSuffix(path, " (deleted)") // an upgrade may have replaced the file
+}
+
+// IsShell looks at the program, because a script gives its own name to the process.
+func IsShell(pid int) bool {
+	shells := []string{"sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh"}
+	return slices.Contains(shells, filepath.Base(Program(pid)))
+}
+
+// CatchesSignal reports whether a process has a handler for sig.
+func CatchesSignal(pid int, sig syscall.Signal) bool { return isInSignalSet(pid, "SigCgt:", sig) }
+
+// IgnoresSignal reports whether a process ignores sig.
+func IgnoresSignal(pid int, sig syscall.Signal) bool { return isInSignalSet(pid, "SigIgn:", sig) }
+
+// isInSignalSet reads a field of proc_pid_status(5). It is false for a process that has ended.
+func isInSignalSet(pid int, field string, sig syscall.Signal) bool {
+	status, _ := os.ReadFile(procDir(pid) + "/status")
+	for line := range strings.Lines(string(status)) {
+		if text, ok := strings.CutPrefix(line, field); ok {
+			mask, err := strconv.ParseUint(strings.TrimSpace(text), 16, 64)
+			return err == nil && mask&(1<<(sig-1)) != 0
+		}
+	}
+	return false
+}
