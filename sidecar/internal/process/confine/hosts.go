@@ -28,7 +28,7 @@ type providerHost struct {
 
 func (h providerHost) isPattern() bool { return strings.HasPrefix(h.name, "*") }
 
-func (h providerHost) matches(name string) bool {
+func (h providerHost) matchesName(name string) bool {
 	if h.isPattern() {
 		return strings.HasSuffix(name, h.name[1:])
 	}
@@ -79,7 +79,7 @@ func (t *hostTable) findHold(name string, port uint16) *Hold {
 	var byPattern *Hold
 	for _, h := range t.hosts {
 		switch {
-		case h.port != port || !h.matches(name):
+		case h.port != port || !h.matchesName(name):
 		case !h.isPattern():
 			return h.hold
 		case byPattern == nil:
@@ -96,7 +96,7 @@ func (t *hostTable) hasExactHost(name string, port uint16) bool {
 
 // hasName reports whether a provider has this name, at any port.
 func (t *hostTable) hasName(name string) bool {
-	return slices.ContainsFunc(t.hosts, func(h providerHost) bool { return h.matches(name) })
+	return slices.ContainsFunc(t.hosts, func(h providerHost) bool { return h.matchesName(name) })
 }
 
 func (t *hostTable) hasExactName(name string) bool {

@@ -68,15 +68,15 @@ func offerLoopbackServices(ctx context.Context, outside control.Conn, services [
 
 func offerServices(ctx context.Context, outside control.Conn, services []service) error {
 	for _, s := range services {
-		if err := s.offer(ctx, outside); err != nil && s.at.Addr().Is4() { // IPv6 may be disabled
+		if err := s.openAndOffer(ctx, outside); err != nil && s.at.Addr().Is4() { // IPv6 may be disabled
 			return fmt.Errorf("%s: %w", s, err)
 		}
 	}
 	return nil
 }
 
-// offer opens the socket, and passes it to the relay. That for 0.0.0.0 takes IPv6 too.
-func (s service) offer(ctx context.Context, outside control.Conn) error {
+// openAndOffer opens the socket, and passes it to the relay. That for 0.0.0.0 takes IPv6 too.
+func (s service) openAndOffer(ctx context.Context, outside control.Conn) error {
 	cfg := net.ListenConfig{Control: allowAnyAddress}
 	cfg.SetMultipathTCP(false) // the relay relies on how plain TCP reports a reset
 	if s.network == "udp" {
