@@ -15,9 +15,7 @@ import (
 func TestS16_ATakeoverKeepsABlockedScopeBlocked(t *testing.T) {
 	t.Parallel()
 	c, east, west := ownerAndStandby(t)
-	require.Equal(t, lease.Acquired, east.node("e").take("environment:prod").Code)
-	east.nodes = nil // it dies with its lease
-	c.pass(10 * pollTime)
+	blockProd(t, c, east)
 	west.replace(east)
 
 	blocked, err := west.People.Blocked(t.Context(), admin(), "", page.Request{})
@@ -34,9 +32,7 @@ func TestS16_ATakeoverKeepsABlockedScopeBlocked(t *testing.T) {
 func TestTakeOver_ADryRunListsTheScopesThatStayClosed(t *testing.T) {
 	t.Parallel()
 	c, east, west := ownerAndStandby(t)
-	require.Equal(t, lease.Acquired, east.node("e").take("environment:prod").Code)
-	east.nodes = nil // it dies with its lease
-	c.pass(10 * pollTime)
+	blockProd(t, c, east)
 	east.down()
 	c.pass(time.Minute)
 
@@ -53,4 +49,11 @@ func TestTakeOver_ADryRunListsTheScopesThatStayClosed(t *testing.T) {
 	taken, err := west.Sites.TakeOver(t.Context(), admin(), request)
 	require.NoError(t, err)
 	require.Equal(t, shown.Closed, taken.Closed)
+}
+
+// blockProd lets a node of the site die with its lease.
+func blockProd(t *testing.T, c *company, east *site) {
+	require.Equal(t, lease.Acquired, east.node("e").take("environment:prod").Code)
+	east.nodes = nil // it dies with its lease
+	c.pass(10 * pollTime)
 }
