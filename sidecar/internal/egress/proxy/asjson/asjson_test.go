@@ -25,6 +25,9 @@ const (
 	evictDry    = "k8s\x00\n\x15\n\tpolicy/v1\x12\bEviction\x12%\n\x15\n\x05web-0\x12\x00\x1a\x00\"\x00*\x002\x008\x00B\x00\x12\f\x12\x05\n\x03u-1*\x03All\x1a\x00\"\x00"
 )
 
+// status is an error of the API server, with its members metadata, status, message and code.
+const status = "k8s\x00\n\f\n\x02v1\x12\x06Status\x12\x1f\n\x06\n\x00\x12\x00\x1a\x00\x12\aFailure\x1a\ttoo large0\xf4\x03\x1a\x00\"\x00"
+
 func read(contentType, body string) (string, error) {
 	r, err := asjson.Read(contentType, strings.NewReader(body))
 	if err != nil {
@@ -42,6 +45,7 @@ func TestProtobufOfKubernetesClients(t *testing.T) {
 		update:      `{"metadata":{"name":"settings","namespace":"shop","uid":"u-1","resourceVersion":"7"}}`,
 		owned:       `{"metadata":{"name":"a","ownerReferences":[{"uid":"u-1"},{"uid":"u-2"}]}}`,
 		deleteAny:   `{}`,
+		status:      `{"message":"too large"}`,
 		deleteByUID: `{"gracePeriodSeconds":0,"preconditions":{"uid":"u-1","resourceVersion":"7"}}`,
 		deleteDry:   `{"dryRun":["All"]}`,
 		evictDry:    `{"metadata":{"name":"web-0"},"deleteOptions":{"dryRun":["All"],"preconditions":{"uid":"u-1"}}}`,

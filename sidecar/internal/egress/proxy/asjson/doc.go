@@ -5,7 +5,8 @@
 // # Guarantees
 //
 //   - Of a Kubernetes object in protobuf, the result has the members that say which object and
-//     version a request means, and whether it is a dry run (TestProtobufOfKubernetesClients).
+//     version a request means, and whether it is a dry run. Of an error it has the message
+//     (TestProtobufOfKubernetesClients).
 //   - A body that two servers could read differently is an error
 //     (TestABodyWithTwoReadingsIsAnError).
 //   - A body of any other media type is returned as it is (TestOtherBodiesStayAsTheyAre).

@@ -25,7 +25,7 @@ func envelopeSchema() messageSchema {
 	return messageSchema{1: {name: "typeMeta", of: messageSchema{2: {name: "kind"}}}, 2: {name: "raw"}}
 }
 
-// schemaForKind returns the fields of a kind. Every object has its metadata in field 1.
+// schemaForKind returns the fields of a kind. Every stored object has its metadata in field 1.
 func schemaForKind(kind string) messageSchema {
 	metadata := field{name: "metadata", of: messageSchema{
 		1: {name: "name"}, 2: {name: "generateName"}, 3: {name: "namespace"}, 5: {name: "uid"}, 6: {name: "resourceVersion"},
@@ -39,6 +39,8 @@ func schemaForKind(kind string) messageSchema {
 	switch kind {
 	case "DeleteOptions":
 		return deleteOptions
+	case "Status":
+		return messageSchema{3: {name: "message"}}
 	case "Lease":
 		return messageSchema{1: metadata, 2: {name: "spec", of: messageSchema{1: {name: "holderIdentity"}, 2: {name: "leaseDurationSeconds", number: true}}}}
 	case "Eviction":
