@@ -25,6 +25,10 @@ sources:
   owners: https://kubernetes.io/docs/concepts/architecture/garbage-collection/#owners-dependents
   timeout: kubernetes/apiserver pkg/server/config.go (the server ends a request after RequestTimeout, 60 seconds by default)
   apply: kubernetes/apimachinery pkg/util/managedfields/internal/structuredmerge.go (Apply checks both objects against the schema before it merges them)
+  merge: kubernetes/apimachinery pkg/util/strategicpatch/patch.go
+  patch: kubernetes/apiserver pkg/endpoints/handlers/patch.go (the server stores an object only after the patch and admission have passed)
+  size: kubernetes/apiserver pkg/endpoints/handlers/rest.go (isTooLargeError, after which the handlers know that nothing is stored)
+  webhook: kubernetes/apiserver pkg/util/webhook/error.go
 limits: {status: 429, source: flow}
 refusals: kubernetes
 outcomes:
@@ -199,6 +203,29 @@ routes:
       one_of: ['json:/metadata/name']
       missing: manual-only
       source: generate-name
+    # A delete has no such rules: the server can call a webhook again after it has marked the object.
+    outcomes:
+      - &webhook-down
+        status: 500
+        at: 'json:/message'
+        starts: 'Internal error occurred: failed calling webhook'
+        says: failed
+        why: the call of an admission webhook failed
+        source: webhook, store
+      - &too-large
+        status: 500
+        at: 'json:/message'
+        is: 'etcdserver: request is too large'
+        says: failed
+        why: the object is too large for etcd
+        source: size
+      - &too-large-to-send
+        status: 500
+        at: 'json:/message'
+        starts: 'rpc error: code = ResourceExhausted desc = trying to send message larger than max'
+        says: failed
+        why: the object is too large for etcd
+        source: size
     note: >-
       jobs, pods, objects with an owner and many custom objects are removed when they have ended, so a missing one may
       have run: look at the events of the namespace
@@ -247,6 +274,7 @@ routes:
       none: ['0']
       missing: inspect-before-retry
       source: conventions, store
+    outcomes: [*webhook-down, *too-large, *too-large-to-send]
     note: without resourceVersion the last writer wins; with it a change in between is refused with 409
     probe:
       path: /{object}
@@ -260,6 +288,25 @@ routes:
   - <<: *update
     name: patch
     methods: [PATCH]
+    outcomes:
+      - *webhook-down
+      - *too-large
+      - *too-large-to-send
+      - status: 500
+        at: 'json:/message'
+        starts: failed to convert new object
+        says: failed
+        why: a value of the applied object does not fit its type
+        source: apply, patch
+      - &bad-patch
+        status: 500
+        at: 'json:/message'
+        starts: 'map: map['
+        says: failed
+        why: an item of a list in the patch lacks its merge key
+        source: merge, patch
+      - {<<: *bad-patch, starts: list element types are not identical, why: an item of a list in the patch has the wrong type}
+      - {<<: *bad-patch, starts: 'unknown patch type:', why: the patch has an unknown directive}
     source: concepts, conventions
 
   - &delete-all
