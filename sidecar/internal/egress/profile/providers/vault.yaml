@@ -31,11 +31,17 @@ sources:
   cas: hashicorp/vault-plugin-secrets-kv path_data.go (validateCheckAndSetOption)
   state: hashicorp/vault vault/request_handling.go (ErrMissingRequiredState comes before the request is routed)
   sealed: hashicorp/vault vault/request_handling.go (switchedLockHandleRequest checks the seal first)
+  json-limits: hashicorp/vault http/util.go (jsonLimitsValidation runs before the handler)
+  connection: hashicorp/vault builtin/logical/database/path_creds_create.go (reads the connection before it creates the user)
+  issue: hashicorp/vault builtin/logical/pki/path_issue_sign.go (fetches the issuer before it signs)
+  role: hashicorp/vault builtin/credential/approle/path_role.go (checks the constraints and the CIDR blocks before it stores anything)
+  user: hashicorp/vault builtin/credential/userpass/path_user_password.go (and path_user_policies.go)
 limits: {status: 429, source: quotas}
 refusals: vault
 outcomes:
   - {status: 412, says: not-begun, why: the node has not yet received an earlier write, source: 'api, state'}
   - {status: 503, at: 'json:/errors/0', is: Vault is sealed, says: not-begun, why: Vault is sealed, source: sealed}
+  - {status: 500, at: 'json:/errors/0', is: JSON string value exceeds allowed length, says: failed, why: a value is too long, source: json-limits}
 # A mount can have any name, also one with slashes, so a path does not say which engine it is for.
 # Where a GET could create credentials it counts as a change. The first routes name the exceptions.
 routes:
@@ -84,6 +90,13 @@ routes:
     methods: [GET]
     path: /v1/{engine...}/creds/{role...}
     kind: mutation
+    outcomes:
+      - status: 500
+        at: 'json:/errors/0'
+        starts: "1 error occurred:\n\t* failed to find entry for connection with name:"
+        says: failed
+        why: the role names a connection that does not exist
+        source: connection
     note: a GET that makes an account at another service; revoke its lease, which the audit log names
     source: databases, ldap
   - name: make credentials
@@ -335,3 +348,45 @@ routes:
   - <<: *tidy
     path: /v1/auth/{method...}/tidy/{entries}
     source: approle, auth
+
+  # Vault responds to these mistakes with 500, before it changes anything.
+  - name: change role
+    methods: [POST, PUT]
+    path: /v1/auth/{method...}/role/{role...}
+    kind: mutation
+    outcomes:
+      - status: 500
+        at: 'json:/errors/0'
+        starts: "1 error occurred:\n\t* at least one constraint should be enabled on the role"
+        says: failed
+        why: the role would have no constraint
+      - status: 500
+        at: 'json:/errors/0'
+        starts: "1 error occurred:\n\t* failed to validate CIDR blocks:"
+        says: failed
+        why: a CIDR block is not valid
+    source: role
+  - name: change user
+    methods: [POST, PUT]
+    path: /v1/auth/{method...}/users/{user}/{field}
+    when: [{segment: field, is: [password, policies]}]
+    kind: mutation
+    outcomes:
+      - status: 500
+        at: 'json:/errors/0'
+        starts: "1 error occurred:\n\t* username does not exist"
+        says: failed
+        why: the user does not exist
+    source: user
+  - name: issue certificate
+    methods: [POST, PUT]
+    path: /v1/{engine...}/{action}/{role}
+    when: [{segment: action, is: [issue, sign]}]
+    kind: mutation
+    outcomes:
+      - status: 500
+        at: 'json:/errors/0'
+        starts: "1 error occurred:\n\t* could not fetch the CA certificate (was one set?)"
+        says: failed
+        why: the mount has no such issuer
+    source: issue
