@@ -36,6 +36,7 @@ sources:
   issue: hashicorp/vault builtin/logical/pki/path_issue_sign.go (fetches the issuer before it signs)
   role: hashicorp/vault builtin/credential/approle/path_role.go (checks the constraints and the CIDR blocks before it stores anything)
   user: hashicorp/vault builtin/credential/userpass/path_user_password.go (and path_user_policies.go)
+  remount: hashicorp/vault vault/logical_system.go (handleRemount responds before it moves the mount)
 limits: {status: 429, source: quotas}
 refusals: vault
 outcomes:
@@ -348,6 +349,16 @@ routes:
   - <<: *tidy
     path: /v1/auth/{method...}/tidy/{entries}
     source: approle, auth
+  - &move
+    name: move mount
+    methods: [POST, PUT]
+    path: /v1/sys/remount
+    kind: mutation
+    outcomes:
+      - {status: 200, at: 'json:/data/migration_id', says: unknown, why: 'the move goes on after the response, and can still fail'}
+    note: GET of sys/remount/status/MIGRATION_ID shows how it has ended
+    source: remount
+  - {<<: *move, path: '/v1/{namespace...}/sys/remount', source: 'remount, namespaces'}
 
   # Vault responds to these mistakes with 500, before it changes anything.
   - name: change role
