@@ -64,6 +64,9 @@ type commandLine struct {
 // documented matches the variables that the manual names.
 const documented = `^(no_proxy|NO_PROXY|ANSIBLE_SSH_CONTROL_PATH_DIR|FORGEYARD_(SCOPE|LEASE|EPOCH|HOLD_KEY|SLOTS|FENCE|LINEAGE|JOB_ID|SOCKET|DEADLINE_IN_MS|RESULT|(URL|ADDR)_\w+|EFFECT(_TOKEN|_SCOPE|_EPOCH)?))=`
 
+// withoutSSHFolder removes the entry that the manual names for a confined job.
+const withoutSSHFolder = `sed -E 's|^PATH=[^:]*/forgeyard-ssh-[0-9a-f]+:|PATH=|'`
+
 // signalled sends a signal to the wrapper when its command is ready, and waits for the end.
 const signalled = `signalled() { s=$1; shift; mkfifo ready.$$; "$@" 3>ready.$$ & read -r _ <ready.$$; kill -$s $!; wait $!; }; `
 
@@ -91,7 +94,7 @@ func commandLines() []commandLine {
 		{name: "closed descriptors", line: `"$@" sh -c 'for n in 0 1 2; do [ -e /proc/$$/fd/$n ] || echo closed >&3; done' 3>&1 <&- >&- 2>&-`, shows: "closed\nclosed\nclosed", ours: "exit 0"},
 		{name: "the jobserver of make", line: `W="$*" make -s -j2 2>&1`, shows: "--jobserver-auth"},
 		{name: "a child from before", line: `mkfifo log.$$; { cat; echo end; } <log.$$ & exec "$@" echo a >log.$$`, shows: "a\nend\nexit 0"},
-		{name: "environment", line: `env 'odd name=1' 'f%%=() { :; }' EMPTY= "BYTES=$(printf '\377')" "$@" env | grep -aEv '` + documented + `' | sort`, shows: "odd name=1"},
+		{name: "environment", line: `env 'odd name=1' 'f%%=() { :; }' EMPTY= "BYTES=$(printf '\377')" "$@" env | grep -aEv '` + documented + `' | ` + withoutSSHFolder + ` | sort`, shows: "odd name=1"},
 		{name: "limits", line: `ulimit -Sn 200; ulimit -Ss 4000; ulimit -Sc 0; "$@" cat /proc/self/limits`, shows: " 200 "},
 		{name: "umask, niceness, directory", line: `umask 027; cd link; nice -n 19 "$@" sh -c 'umask; nice; pwd; pwd -P'`, shows: "0027\n19\n"},
 		{name: "nohup", line: `nohup "$@"` + masks, shows: "1\nexit 0"},

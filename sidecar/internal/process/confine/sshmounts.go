@@ -21,7 +21,7 @@ const systemSSHConfig = "/etc/ssh/ssh_config"
 // configuration of the system. The thread gets a mount namespace only if one of these needs it.
 func mountForSSH() error {
 	masters := listControlSockets(readSetting(fmt.Sprintf("/proc/%d/net/unix", os.Getppid())))
-	includes := slices.DeleteFunc(listIncludedFiles(systemSSHConfig, nil), isOwnedByRootOrUser)
+	includes := slices.DeleteFunc(listIncludedFiles(systemSSHConfig, nil), needsNoCopy)
 	if len(masters) == 0 && len(includes) == 0 {
 		return nil
 	}
@@ -92,12 +92,12 @@ func expandIncludePatterns(patterns []string) []string {
 	return paths
 }
 
-// isOwnedByRootOrUser is what ssh demands of an included file. In a user namespace, root's files seem to
-// belong to nobody.
-func isOwnedByRootOrUser(path string) bool {
+// needsNoCopy is false for an included file that ssh rejects only for its owner. That must be root or the
+// user, and in a user namespace root's files seem to belong to nobody.
+func needsNoCopy(path string) bool {
 	info, err := os.Stat(path)
-	if err != nil || !info.Mode().IsRegular() {
-		return true // a copy would not help
+	if err != nil || !info.Mode().IsRegular() || info.Mode()&0o022 != 0 {
+		return true // ssh treats it as it does outside
 	}
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
 	return owner == 0 || owner == os.Geteuid()
