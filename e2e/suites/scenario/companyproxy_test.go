@@ -5,10 +5,13 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"os"
+	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
@@ -75,4 +78,53 @@ func TestAConfinedJobBehindACompanyProxyNeedsNoEdit(t *testing.T) {
 	require.Contains(t, log, `provider "prod": is not for acme/environment:staging`)
 	require.Contains(t, log, "169.254.0.7, which cannot be the address of a provider")
 	require.NotContains(t, log, "wrong")
+}
+
+// newLoopbackProxy returns a proxy that takes every host for the loopback of the machine.
+func (m isolatedMachine) newLoopbackProxy() http.HandlerFunc {
+	network, err := os.Open("/proc/thread-self/ns/net")
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { network.Close() })
+	return func(w http.ResponseWriter, r *http.Request) {
+		runtime.LockOSThread() // for good: the thread ends with the hijacked connection
+		if unix.Setns(int(network.Fd()), unix.CLONE_NEWNET) != nil {
+			return
+		}
+		c, _, err := http.NewResponseController(w).Hijack()
+		if err != nil {
+			return
+		}
+		defer c.Close()
+		server, err := net.Dial("tcp", "127.0.0.1:"+r.URL.Port())
+		if err != nil {
+			return
+		}
+		defer server.Close()
+		io.WriteString(c, "HTTP/1.1 200 OK\r\n\r\n")
+		go io.Copy(server, c)
+		io.Copy(c, server)
+	}
+}
+
+func TestASidecarReachesTheAuthorityThroughACompanyProxy(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	m := enterIsolatedMachine(t, 0)
+	m.serveHTTP("192.0.2.12:3128", m.newLoopbackProxy())
+	m.run("forgeyard-authority init --dir /mnt/a --data-dir /mnt/a/var --host 198.51.100.7 --host localhost --user root")
+	m.startInBackground("forgeyard-authority run -c /mnt/a/authority.yaml")
+	m.run("curl -sf --retry 60 --retry-delay 1 --retry-all-errors 127.0.0.1:7402/readyz")
+	m.run("forgeyard token create --tenant acme >join")
+
+	m.startInBackground("env HTTPS_PROXY=192.0.2.12:3128 forgeyard-sidecar run -c behind-proxy.yaml")
+
+	out, _ := m.run("forgeyard run --scope acme/environment:prod --wait 1m -- echo deployed")
+	require.Equal(t, "deployed\n", out)
+}
+
+func (m isolatedMachine) startInBackground(line string) {
+	cmd := m.command(line)
+	cmd.Stderr = m.t.Output()
+	require.NoError(m.t, cmd.Start())
+	m.t.Cleanup(func() { _ = cmd.Wait() }) // the context of the test has killed it
 }
