@@ -1,0 +1,152 @@
+package clients_test
+
+import (
+	"net"
+	"os"
+	"path/filepath"
+	"runtime"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/net/dns/dnsmessage"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/shared/exectest"
+)
+
+const (
+	// serverNetwork is the namespace of the servers. They cannot be on loopback, which `connect://*` keeps closed.
+	serverNetwork = "/run/netns/servers"
+	serverAddress = "203.0.113.2"
+)
+
+// ownSystem gives the test copy-on-write views of the system's folders, and a network with one other
+// machine. ssh finds its files by the home in /etc/passwd.
+const ownSystem = `mount -t tmpfs -o mode=755 tmpfs /run
+for folder in etc srv usr var; do
+	mkdir -p "/run/views/$folder/changes" "/run/views/$folder/work"
+	mount -t overlay overlay -o "lowerdir=/$folder,upperdir=/run/views/$folder/changes,workdir=/run/views/$folder/work" "/$folder"
+done
+rm -f /etc/resolv.conf /etc/hosts /etc/nsswitch.conf
+echo "nameserver ` + serverAddress + `" >/etc/resolv.conf
+echo "127.0.0.1 localhost $(uname -n)" >/etc/hosts
+printf 'passwd: files\ngroup: files\nshadow: files\nhosts: files dns\n' >/etc/nsswitch.conf
+sed -i "s|^root:.*|root:x:0:0:root:$HOME:/bin/sh|" /etc/passwd
+
+ip netns add servers
+ip link add jobs type veth peer name servers netns servers
+ip address add 203.0.113.1/24 dev jobs
+ip link set jobs up
+ip -n servers address add ` + serverAddress + `/24 dev servers
+ip -n servers link set servers up
+ip -n servers link set lo up`
+
+// machine runs the jobs. It has the keys and files of a team that deploys without Forgeyard.
+type machine struct {
+	*site
+	api    *gateway
+	states *stateBackend
+}
+
+// enterMachine runs the test again in namespaces of its own. It returns nil in the outer process.
+func enterMachine(t *testing.T) *machine {
+	t.Helper()
+	need(t, false, "ip", "nsenter", "setpriv", "useradd", "ssh", "scp", "/usr/sbin/sshd", "rsync", "git", "ansible-playbook", "psql",
+		"kubectl", "helm", "kube-apiserver", "etcd", "rclone", "minio", "tofu", "curl", "node")
+	if !ownnet.Enter(t, func() (string, error) { return os.Getenv(cluster.EnvBin), nil }) {
+		return nil
+	}
+	m := &machine{site: newSite(t)}
+	m.sh(ownSystem)
+	m.serveNames()
+	m.startServers()
+	for _, block := range readGuide(t) {
+		if block.file != "" && !block.isConfiguration() {
+			m.writeFile(block.file, block.text)
+		}
+	}
+	m.prepareTools()
+	return m
+}
+
+// writeFile makes an executable file in the folder of the jobs.
+func (m *machine) writeFile(name, text string) {
+	m.t.Helper()
+	path := filepath.Join(m.work, name)
+	require.NoError(m.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	exectest.Write(m.t, path, []byte(text))
+}
+
+// as returns the same machine for a subtest.
+func (m *machine) as(t *testing.T) *machine {
+	s, other := *m.site, *m
+	s.t, other.site = t, &s
+	return &other
+}
+
+// waitUntil polls for a state that gives no signal.
+func waitUntil(t *testing.T, what string, done func() bool) {
+	t.Helper()
+	require.True(t, poll.Until(waitTimeout, 50*time.Millisecond, done), "timeout while waiting until %s", what)
+}
+
+// inServerNetwork calls open on a thread in the network of the servers. Its sockets stay there.
+func inServerNetwork(t *testing.T, open func() error) {
+	t.Helper()
+	network, err := os.Open(serverNetwork)
+	require.NoError(t, err)
+	defer network.Close()
+	result := make(chan error)
+	go func() {
+		runtime.LockOSThread() // the thread ends with the goroutine
+		if err := unix.Setns(int(network.Fd()), unix.CLONE_NEWNET); err != nil {
+			result <- err
+			return
+		}
+		result <- open()
+	}()
+	require.NoError(t, <-result)
+}
+
+// serveNames resolves every name to the address of the servers.
+func (m *machine) serveNames() {
+	var socket net.PacketConn
+	inServerNetwork(m.t, func() (err error) {
+		socket, err = net.ListenPacket("udp", serverAddress+":53")
+		return err
+	})
+	m.t.Cleanup(func() { socket.Close() })
+	go func() {
+		query := make([]byte, 1500)
+		for {
+			n, client, err := socket.ReadFrom(query)
+			if err != nil {
+				return
+			}
+			if response, err := resolveToServers(query[:n]); err == nil {
+				_, _ = socket.WriteTo(response, client) // the client retries
+			}
+		}
+	}()
+}
+
+func resolveToServers(query []byte) ([]byte, error) {
+	var message dnsmessage.Message
+	if err := message.Unpack(query); err != nil {
+		return nil, err
+	}
+	message.Response, message.RecursionAvailable, message.Additionals = true, true, nil
+	for _, question := range message.Questions {
+		if question.Type == dnsmessage.TypeA {
+			message.Answers = append(message.Answers, dnsmessage.Resource{
+				Header: dnsmessage.ResourceHeader{Name: question.Name, Class: question.Class},
+				Body:   &dnsmessage.AResource{A: [4]byte(net.ParseIP(serverAddress).To4())},
+			})
+		}
+	}
+	return message.Pack()
+}
