@@ -17,6 +17,11 @@
 //     providers of that folder (TestOwnReleaseIsPublishedOnce, and the others in the files own_*).
 //   - Under `forgeyard run --confine`, curl, git and kubectl reach their servers through the sidecar and in
 //     no other way (TestAConfinedJobReachesServicesOnlyThroughTheSidecar).
+//   - Scripts around ssh, scp, rsync, git, Ansible, psql, kubectl, helm, rclone, OpenTofu, curl and Node.js need
+//     no edit under --confine. No success or ordinary failure blocks their scope. A cancel does, unless the
+//     sidecar sees the response. After a freeze of their node none lands a write, and without --confine
+//     all do (TestUneditedScriptsAreFenced). The files script_* have these tests, which need root.
+//   - docs/guides/scripts.md works as printed, from the set-up of the machine on (TestTheScriptGuideWorksAsPrinted).
 //   - A kube-controller-manager that wakes after a takeover creates no pod, and does without a sidecar
 //     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
 //   - docker, against a mock of its engine, and aws print what they print without the sidecar

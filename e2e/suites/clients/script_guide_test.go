@@ -92,6 +92,7 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 		}
 	}
 	t.Run("200 sessions of psql leave the scope free", func(t *testing.T) { m.as(t).tryManySessions() })
+	t.Run("a timeout around ssh leaves the scope free", func(t *testing.T) { m.as(t).tryTimeoutAroundSSH() })
 	t.Run("a cancel leaves the state of OpenTofu whole and unlocked", func(t *testing.T) { m.as(t).tryCancelledApply() })
 	t.Run("a crash of OpenTofu needs force-unlock", func(t *testing.T) { m.as(t).tryCrashedApply() })
 	t.Run("the successor of a replaced helm deploys", func(t *testing.T) { m.as(t).tryReplacedUpgrade() })

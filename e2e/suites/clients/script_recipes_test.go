@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 
 	"github.com/stretchr/testify/require"
 )
@@ -14,6 +15,7 @@ const (
 	clusterScope   = "acme/environment:cluster"
 	infraScope     = "acme/infra-env:prod"
 	migrationScope = "acme/migration:shop"
+	shopScope      = "acme/environment:shop"
 )
 
 func (m *machine) tryManySessions() {
@@ -23,6 +25,16 @@ func (m *machine) tryManySessions() {
 	require.Contains(m.t, job.Tail(), "fenced requests: 200")
 	require.Equal(m.t, "200", m.query("SELECT count(*) FROM versions WHERE name = 'session'"))
 	require.Equal(m.t, "free", m.scopeState(migrationScope))
+}
+
+// The guide names this limit. SIGALRM makes timeout act as if its time had passed.
+func (m *machine) tryTimeoutAroundSSH() {
+	const version = "release-abandoned-slow"
+	job := m.startJob(shopScope, "exec timeout 1h ./deploy.sh "+version, "--confine")
+	job.waitUntil("the remote command has begun", func() bool { return service{}.isUnderWay(m, version) })
+	signalAll(m, []int{job.scriptPID()}, syscall.SIGALRM)
+	job.requireExit(124)
+	require.Equal(m.t, "free", m.scopeState(shopScope))
 }
 
 // startSlowApply returns when OpenTofu has made one resource, and is making the other.

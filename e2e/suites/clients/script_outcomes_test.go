@@ -1,0 +1,177 @@
+package clients_test
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// fleet is an authority with the guide's policy, under which every scope here is `reconcile`.
+type fleet struct {
+	options   cluster.Options
+	authority *cluster.Authority
+}
+
+func (m *machine) startFleet() *fleet {
+	f := &fleet{options: cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: m.dir}}
+	policy := guideConfiguration(m.t, "authority.yaml")["policy"].(map[string]any)
+	var err error
+	f.authority, err = cluster.ServeAuthority(m.t.Context(), f.options, cluster.Serving{Policy: policy, Timing: map[string]any{"lock_delay": "3s"}})
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { f.authority.Kill() })
+	m.setenv("FORGEYARD_CONFIG=" + f.authority.OperatorConfig)
+	m.sh(lines(
+		"install -D "+companyCA+" /etc/forgeyard/cluster-ca.pem",
+		"cp "+companyCA+" .kube/ca.pem",
+		"kubectl config set-cluster prod --certificate-authority .kube/ca.pem",
+	))
+	return f
+}
+
+// startNode runs a sidecar with the guide's providers, and lets the kubeconfig trust it.
+func (f *fleet) startNode(m *machine, name string, session cluster.Session) *cluster.Sidecar {
+	keys := guideConfiguration(m.t, "sidecar.yaml")
+	ca := filepath.Join(m.dir, name+"-ca.pem")
+	keys["proxy"] = map[string]any{"listen": "127.0.0.1:0", "ca_file": ca}
+	sidecar, err := cluster.StartSidecar(m.t.Context(), f.options, f.authority, cluster.SidecarConfig{
+		Node: name, Session: session, Settle: time.Minute, More: keys,
+	})
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() { sidecar.Kill() })
+	m.sh("cat " + ca + " >>.kube/ca.pem")
+	return sidecar
+}
+
+func TestUneditedScriptsAreFenced(t *testing.T) {
+	t.Parallel()
+	m := enterMachine(t)
+	if m == nil {
+		return
+	}
+	f := m.startFleet()
+	m.setenv("FORGEYARD_SOCKET=" + f.startNode(m, "runner-1", patient).Socket)
+	tools := scriptTools()
+	table := newOutcomeTable(tools)
+	defer func() { t.Log("\n" + table.String()) }()
+
+	tryEach := func(situation string, try func(m *machine, tool tool, scope string) (cell string)) {
+		cells := make([]string, len(tools))
+		t.Run(situation, func(t *testing.T) {
+			for i, tool := range tools {
+				t.Run(tool.name, func(t *testing.T) {
+					t.Parallel()
+					cells[i] = try(m.as(t), tool, tool.scope(situation))
+				})
+			}
+		})
+		table.addColumn(situation, cells)
+	}
+	tryEach("success", trySuccess)
+	tryEach("failure", tryFailure)
+	tryEach("cancel", tryCancel)
+	t.Run("frozen node with --confine", func(t *testing.T) {
+		round := m.as(t).freezeNode(f, "confined", "--confine")
+		table.addColumn("frozen node, `--confine`", round.cells)
+		t.Logf("stale writes with --confine: %d of %d", round.staleJobs, len(tools))
+		require.Zero(t, round.staleJobs)
+		require.Zero(t, round.staleRequests)
+		require.False(t, round.staleSession)
+	})
+	t.Run("frozen node with run alone", func(t *testing.T) {
+		round := m.as(t).freezeNode(f, "unconfined")
+		table.addColumn("frozen node, `run` alone", round.cells)
+		t.Logf("stale writes with run alone: %d of %d", round.staleJobs, len(tools))
+		require.Equal(t, len(tools), round.staleJobs)
+		require.True(t, round.staleSession)
+	})
+	tryEach("crash", tryCrash) // last, because it leaves helm and OpenTofu locked
+}
+
+func trySuccess(m *machine, tool tool, scope string) string {
+	version := tool.version("good")
+	m.deploy(scope, tool, version).requireExit(0)
+	require.True(m.t, tool.target.hasLanded(m, version))
+	require.Equal(m.t, "free", m.scopeState(scope))
+	return "free"
+}
+
+func tryFailure(m *machine, tool tool, scope string) string {
+	version := tool.version("refused")
+	job := m.deploy(scope, tool, version)
+	require.NotZero(m.t, job.wait(), job.Tail())
+	require.Regexp(m.t, `403|not approved|Permission denied|does not exist`, readText(job.Log))
+	require.False(m.t, tool.target.hasLanded(m, version))
+	require.Equal(m.t, "free", m.scopeState(scope), job.Tail())
+	return "free"
+}
+
+// startSlowJob returns when a server works on the version.
+func (m *machine) startSlowJob(scope string, tool tool, version string) *scriptJob {
+	job := m.deploy(scope, tool, version)
+	job.waitUntil("the server has begun", func() bool { return tool.target.isUnderWay(m, version) })
+	return job
+}
+
+func tryCancel(m *machine, tool tool, scope string) string {
+	version := tool.version("cancelled-slow")
+	job := m.startSlowJob(scope, tool, version)
+	script := job.scriptProcesses()
+	job.cancel()
+	if tool.isIntercepted {
+		awaitEnd(m, script)
+		require.False(m.t, closed(job.Gone()), "the run has not waited for the response:\n%s", job.Tail())
+		m.api.resume(version)
+		require.NotZero(m.t, job.wait())
+		require.True(m.t, tool.target.hasLanded(m, version))
+		require.Equal(m.t, "free", m.scopeState(scope), job.Tail())
+		return "free, after the response"
+	}
+	require.NotZero(m.t, job.wait())
+	require.False(m.t, tool.target.hasLanded(m, version))
+	require.Equal(m.t, "blocked", m.scopeState(scope), job.Tail())
+	return "blocked"
+}
+
+func tryCrash(m *machine, tool tool, scope string) string {
+	version := tool.version("crashed-slow")
+	job := m.startSlowJob(scope, tool, version)
+	job.crash()
+	m.api.resume(version)
+	require.NotZero(m.t, job.wait())
+	require.Equal(m.t, "blocked", m.scopeState(scope), job.Tail())
+	return "blocked"
+}
+
+// outcomeTable has a head, and a row for each tool.
+type outcomeTable struct{ rows [][]string }
+
+func newOutcomeTable(tools []tool) *outcomeTable {
+	table := &outcomeTable{rows: [][]string{{"tool"}, {"---"}}}
+	for _, tool := range tools {
+		table.rows = append(table.rows, []string{tool.name})
+	}
+	return table
+}
+
+// addColumn takes an empty cell for a test that has failed or has not run.
+func (o *outcomeTable) addColumn(name string, cells []string) {
+	for i, cell := range append([]string{name, "---"}, cells...) {
+		o.rows[i] = append(o.rows[i], cmp.Or(cell, "no result"))
+	}
+}
+
+func (o *outcomeTable) String() string {
+	var text strings.Builder
+	for _, row := range o.rows {
+		fmt.Fprintf(&text, "| %s |\n", strings.Join(row, " | "))
+	}
+	return text.String()
+}
