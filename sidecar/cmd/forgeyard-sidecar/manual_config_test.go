@@ -24,6 +24,7 @@ func TestTheConfigurationInTheManualPassesCheckConfig(t *testing.T) {
 	ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)
 	require.NoError(t, err)
 	require.NoError(t, ca.Save(dir))
+	require.NoError(t, os.Link(filepath.Join(dir, "ca.pem"), filepath.Join(dir, "cluster-ca.pem")))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "join.token"), []byte("secret\n"), 0o600))
 	for part, page := range parts {
 		path := filepath.Join(dir, "sidecar.yaml")
