@@ -12,7 +12,9 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // listeners are what callers connect to.
@@ -48,6 +50,20 @@ func (s *Sidecar) listenProxy() (net.Listener, error) {
 	}
 	s.log.Warn("the former port of the proxy is in use: base URLs from before the restart do not work", zap.String("address", former), zap.Error(err))
 	return s.sockets.Listen("tcp", s.cfg.Proxy.Listen)
+}
+
+// listenForJob listens in the network namespace of a job until the gate forgets its hold. So a job whose
+// hold is lost still learns why its requests are refused.
+func (s *Sidecar) listenForJob(key ownership.Key, offer joblisten.Offer) error {
+	withdraw, err := s.sockets.forJobs.Add(offer)
+	if err != nil {
+		return err
+	}
+	s.gate.OnForget(key, withdraw)
+	if s.gate.Term(key).State == "" { // it was forgotten before
+		withdraw()
+	}
+	return nil
 }
 
 // previousProxyAddress is the address that the process before this one announced; empty

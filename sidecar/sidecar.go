@@ -27,6 +27,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
@@ -83,6 +84,7 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 	}
 	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
 	s.sockets.log, s.sockets.kept = log, map[string]*os.File{}
+	s.sockets.forJobs = joblisten.New(s.clock)
 	if err := s.buildComponents(); err != nil {
 		s.close()
 		return nil, err
@@ -335,7 +337,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 	server := localapi.New(localapi.Config{
 		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses, Hosts: s.forward.Hosts,
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
-		Explain:       up.Explain,
+		Explain: up.Explain, ListenForJob: s.listenForJob,
 		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term,
 		Providers: providers, NoGrace: s.cfg.Session.Grace == 0,
 	})

@@ -11,6 +11,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -18,6 +19,7 @@ import (
 // sockets are the listening sockets for calls to providers. The next sidecar takes them over.
 type sockets struct {
 	log        *zap.Logger
+	forJobs    *joblisten.Listeners
 	enabled    bool
 	environ    []string
 	awaitReady func()      // blocks until calls can be answered
@@ -65,7 +67,11 @@ func (s *sockets) Listen(network, address string) (net.Listener, error) {
 		}
 	}
 	t, ok := l.(*net.TCPListener)
-	if !ok || !s.enabled {
+	if !ok {
+		return l, nil
+	}
+	l = s.forJobs.Wrap(t)
+	if !s.enabled {
 		return l, nil
 	}
 	return &keptListener{Listener: l, sockets: s}, s.keepForNextProcess(t)

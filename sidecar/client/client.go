@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -35,7 +36,9 @@ type Client struct {
 	clock clock.Clock
 	proxy func(ctx context.Context, network, address string) (net.Conn, error) // nil: TCP
 
-	isConfined func() bool // this process runs under `forgeyard run --confine`
+	dial       func(context.Context) (net.Conn, error)
+	namespace  func() uint64 // of the network of this process
+	isConfined func() bool   // this process runs under `forgeyard run --confine`
 }
 
 // Dial prepares a client for the sidecar's unix socket. It connects with the first
@@ -52,7 +55,7 @@ func Dial(socket string) (*Client, error) {
 }
 
 // DialFunc is Dial with connections that connect makes: one at a time, the next
-// when the sidecar was restarted.
+// when the sidecar was restarted. In a container, each hold makes further short ones.
 func DialFunc(connect func(context.Context) (net.Conn, error)) (*Client, error) {
 	return Dialer{Sidecar: connect}.Dial()
 }
@@ -68,6 +71,7 @@ type Dialer struct {
 func (d Dialer) Dial() (*Client, error) {
 	conn := line.NewClient(line.Config{Dial: d.Sidecar, MaxAnswer: wire.MaxAnswer, Traceparent: tracing.Sent, Fallback: d.dialGRPCFallback})
 	c := &Client{conn: conn, api: pb.NewLocalServiceClient(conn), holds: pb.NewHoldServiceClient(conn), clock: cmp.Or(d.Clock, clock.System())}
+	c.dial, c.namespace = d.Sidecar, sync.OnceValue(jobnet.Namespace)
 	c.isConfined = sync.OnceValue(control.IsConfined)
 	if d.Proxy != nil {
 		c.proxy = func(ctx context.Context, _, _ string) (net.Conn, error) { return d.Proxy(ctx) }
@@ -146,6 +150,7 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	if err := h.exposeAddresses(ctx); err != nil {
 		return nil, err
 	}
+	h.listenInContainer(ctx, h.lastEvent())
 	return h, nil
 }
 

@@ -147,6 +147,7 @@ func (h *Hold) reconnect(life context.Context, notify func(Event)) eventStream {
 		if err == nil {
 			var m *pb.HoldEvent
 			if m, err = stream.Recv(); err == nil {
+				h.listenInContainer(life, m) // the listeners have ended with the last sidecar
 				h.handleEvent(m, notify)
 				h.claimGrant(life, m)
 				return stream

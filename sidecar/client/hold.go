@@ -46,6 +46,7 @@ type Hold struct {
 	released  bool
 	kept      time.Time // the end of the keep that its release has made
 	err       error
+	listenErr error // why the sidecar does not listen in the container of this process
 	readyOnce sync.Once
 	doneOnce  sync.Once
 

@@ -21,6 +21,9 @@ func (p Part) HTTPClient(provider string) (*http.Client, error) {
 	if !ok {
 		return nil, fmt.Errorf("provider %q: is not configured on this sidecar for %s, which can use %q", provider, p.scope, slices.Sorted(maps.Keys(p.BaseURLs())))
 	}
+	if err := p.hold.checkLoopbackAddresses(); err != nil {
+		return nil, fmt.Errorf("provider %q: %w", provider, err)
+	}
 	u, err := url.Parse(base)
 	if err != nil {
 		return nil, fmt.Errorf("provider %q: %w", provider, err)

@@ -14,6 +14,13 @@ import (
 // errCallerGone is returned when the caller closed its socket before its user could be identified.
 var errCallerGone = errors.New("the caller is gone")
 
+// IdentifiedAddr is the remote address of a connection whose user was found when it was accepted. The
+// kernel does not list the sockets of another network namespace to this process.
+type IdentifiedAddr struct {
+	*net.TCPAddr
+	UID uint32
+}
+
 // CallerUID returns the user at the other end of a connection on this machine, as the kernel says.
 func CallerUID(c net.Conn) (uid uint32, err error) {
 	if u, ok := c.(*net.UnixConn); ok {
@@ -21,6 +28,9 @@ func CallerUID(c net.Conn) (uid uint32, err error) {
 	}
 	if _, ok := c.(*pipe.Conn); ok {
 		return uint32(os.Geteuid()), nil
+	}
+	if caller, ok := c.RemoteAddr().(IdentifiedAddr); ok {
+		return caller.UID, nil
 	}
 	owner, err := CallerSocket(c)
 	return owner.UID, err

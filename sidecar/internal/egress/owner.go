@@ -45,6 +45,19 @@ type sockDiagResponse struct {
 // socketOwnerByNetlink asks the kernel for the user of the one TCP socket between two addresses. It reports
 // false if it gets no usable response, for example because this process may not use netlink.
 func socketOwnerByNetlink(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
+	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC, unix.NETLINK_SOCK_DIAG)
+	if err != nil {
+		return owner, false
+	}
+	defer unix.Close(fd)
+	return DiagSocket(fd).FindOwner(local, remote)
+}
+
+// DiagSocket is the descriptor of a socket for sock_diag(7). It sees the network namespace in which it was made.
+type DiagSocket int
+
+// FindOwner returns the user of the TCP socket between two addresses, or of a listener if remote is zero.
+func (d DiagSocket) FindOwner(local, remote *net.TCPAddr) (owner SocketOwner, ok bool) {
 	const all = ^uint32(0)
 	q := sockDiagRequest{Family: unix.AF_INET6, Protocol: unix.IPPROTO_TCP, States: all, ID: socketID{Cookie: [2]uint32{all, all}}}
 	q.NlMsghdr = unix.NlMsghdr{Len: uint32(binary.Size(q)), Type: unix.SOCK_DIAG_BY_FAMILY, Flags: unix.NLM_F_REQUEST}
@@ -55,18 +68,13 @@ func socketOwnerByNetlink(local, remote *net.TCPAddr) (owner SocketOwner, ok boo
 	copy(q.ID.Remote[:], toIPv4IfPossible(remote.IP))
 	binary.BigEndian.PutUint16(q.ID.LocalPort[:], uint16(local.Port))
 	binary.BigEndian.PutUint16(q.ID.RemotePort[:], uint16(remote.Port))
-	a, err := q.roundTrip()
+	a, err := q.roundTrip(int(d))
 	// Without such a socket the kernel responds with one that listens on the local port, whose remote port
 	// is 0 (inet_diag_find_one_icsk). A socket that its process has closed has no inode.
 	return SocketOwner{a.UID, a.Inode}, err == nil && a.Type == unix.SOCK_DIAG_BY_FAMILY && a.ID.RemotePort == q.ID.RemotePort && a.Inode != 0
 }
 
-func (q sockDiagRequest) roundTrip() (a sockDiagResponse, err error) {
-	fd, err := unix.Socket(unix.AF_NETLINK, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.NETLINK_SOCK_DIAG)
-	if err != nil {
-		return a, err
-	}
-	defer unix.Close(fd)
+func (q sockDiagRequest) roundTrip(fd int) (a sockDiagResponse, err error) {
 	if err := unix.Connect(fd, &unix.SockaddrNetlink{}); err != nil { // from here on only the kernel can send to it
 		return a, err
 	}
@@ -77,7 +85,7 @@ func (q sockDiagRequest) roundTrip() (a sockDiagResponse, err error) {
 	if err != nil {
 		return a, err
 	}
-	n, from, err := unix.Recvfrom(fd, text[:cap(text)], 0)
+	n, from, err := unix.Recvfrom(fd, text[:cap(text)], unix.MSG_DONTWAIT)
 	if sender, ok := from.(*unix.SockaddrNetlink); err != nil || !ok || sender.Pid != 0 {
 		return a, errors.Join(errors.New("no response from the kernel"), err)
 	}

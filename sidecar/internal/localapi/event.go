@@ -70,6 +70,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		if t.State != ownership.Unowned && v.s.cfg.Hosts != nil {
 			e.Hosts, e.HostsProxy = v.s.cfg.Hosts(t.Key), v.s.cfg.Proxy()
 		}
+		if len(e.BaseUrls) > 0 || len(e.Addresses) > 0 {
+			e.NetworkNamespace = v.s.namespace
+		}
 	}
 	return e
 }

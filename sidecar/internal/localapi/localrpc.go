@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/line"
 	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // withLocalRPC serves the Go client, which sends all of its calls over one connection of package
@@ -20,6 +21,10 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	pb.RegisterHoldServiceServer(calls, svc)
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
+			svc.handleListen(w, r, callers)
+			return
+		}
 		if r.URL.Path != line.Path {
 			others.ServeHTTP(w, r)
 			return

@@ -23,6 +23,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -101,6 +103,10 @@ type Config struct {
 	// Explain asks the authority about a request or a lease of this node. It may be nil.
 	Explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
 
+	// ListenForJob listens on a socket of a job in another network namespace, as long as its hold is known.
+	// It may be nil.
+	ListenForJob func(ownership.Key, joblisten.Offer) error
+
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
@@ -115,10 +121,12 @@ type Server struct {
 	root     context.Context // ends with Serve: watches of processes live as long
 	hint     broadcast
 	acquires acquireCalls
+
+	namespace uint64 // of the network of this process
 }
 
 // New returns a Server.
-func New(cfg Config) *Server { return &Server{cfg: cfg} }
+func New(cfg Config) *Server { return &Server{cfg: cfg, namespace: jobnet.Namespace()} }
 
 // Listen makes the socket with mode 0600. A stale socket is
 // removed; a live one is an error.

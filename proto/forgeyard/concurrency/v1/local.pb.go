@@ -560,10 +560,13 @@ type HoldEvent struct {
 	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // paused work may wait this long after the hard deadline; absent: not at all
 	UncertainSince int64                `protobuf:"varint,1002,opt,name=uncertain_since,json=uncertainSince,proto3" json:"uncertain_since,omitempty"` // opaque; names the present period of uncertainty
 	// For `forgeyard run --confine`, while owned:
-	Hosts         []string `protobuf:"bytes,1003,rep,name=hosts,proto3" json:"hosts,omitempty"`                             // the real addresses of the providers, as host:port or *.domain:port
-	HostsProxy    string   `protobuf:"bytes,1004,opt,name=hosts_proxy,json=hostsProxy,proto3" json:"hosts_proxy,omitempty"` // takes CONNECT requests for them, with the header Forgeyard-Hold-Key
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Hosts      []string `protobuf:"bytes,1003,rep,name=hosts,proto3" json:"hosts,omitempty"`                             // the real addresses of the providers, as host:port or *.domain:port
+	HostsProxy string   `protobuf:"bytes,1004,opt,name=hosts_proxy,json=hostsProxy,proto3" json:"hosts_proxy,omitempty"` // takes CONNECT requests for them, with the header Forgeyard-Hold-Key
+	// With base URLs or addresses: the inode of the sidecar's network namespace, whose loopback they are on.
+	// The client libraries ask the sidecar to listen in theirs too, if that is another one.
+	NetworkNamespace uint64 `protobuf:"varint,1005,opt,name=network_namespace,json=networkNamespace,proto3" json:"network_namespace,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
@@ -937,6 +940,13 @@ func (x *HoldEvent) GetHostsProxy() string {
 		return x.HostsProxy
 	}
 	return ""
+}
+
+func (x *HoldEvent) GetNetworkNamespace() uint64 {
+	if x != nil {
+		return x.NetworkNamespace
+	}
+	return 0
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -2837,7 +2847,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xe7\x10\n" +
+	"\x11_expected_version\"\x95\x11\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2891,7 +2901,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x0funcertain_since\x18\xea\a \x01(\x03R\x0euncertainSince\x12\x15\n" +
 	"\x05hosts\x18\xeb\a \x03(\tR\x05hosts\x12 \n" +
 	"\vhosts_proxy\x18\xec\a \x01(\tR\n" +
-	"hostsProxy\x1a;\n" +
+	"hostsProxy\x12,\n" +
+	"\x11network_namespace\x18\xed\a \x01(\x04R\x10networkNamespace\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +

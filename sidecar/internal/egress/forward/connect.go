@@ -29,7 +29,7 @@ const (
 
 // bufferedConn is a caller that has sent a CONNECT request, and possibly data after it.
 type bufferedConn struct {
-	*net.TCPConn
+	tcpConn
 	read *bufio.Reader
 }
 
@@ -37,10 +37,10 @@ type bufferedConn struct {
 func (a bufferedConn) Read(b []byte) (int, error) { return a.read.Read(b) }
 
 // readConnectRequest also finds the provider that the request is for.
-func (w destination) readConnectRequest(caller *net.TCPConn, now time.Time) (bufferedConn, destination, *gate.Refusal) {
+func (w destination) readConnectRequest(caller tcpConn, now time.Time) (bufferedConn, destination, *gate.Refusal) {
 	w.isConnect = true
 	head := &io.LimitedReader{R: caller, N: headBytes}
-	c := bufferedConn{TCPConn: caller, read: bufio.NewReader(head)}
+	c := bufferedConn{tcpConn: caller, read: bufio.NewReader(head)}
 	_ = caller.SetReadDeadline(now.Add(headTimeout)) // a closed connection needs none
 	r, err := http.ReadRequest(c.read)
 	if err != nil {

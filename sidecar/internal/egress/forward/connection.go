@@ -28,6 +28,12 @@ type socketConn interface {
 	CloseWrite() error
 }
 
+// tcpConn is a TCP connection from this machine, or from a container on it.
+type tcpConn interface {
+	socketConn
+	SetLinger(seconds int) error
+}
+
 // enableResetOnClose makes the other end see an error when c is closed, also by the kernel
 // after this process was killed: a clean end would look like a response. A unix
 // socket has no such thing.
@@ -73,7 +79,7 @@ type connection struct {
 // directions and records the outcome.
 func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	if len(w.targets) > 0 && !w.isConnect { // else the request has been read
-		asked, to, refused := w.readConnectRequest(caller.(*net.TCPConn), f.cfg.Clock.Now())
+		asked, to, refused := w.readConnectRequest(caller.(tcpConn), f.cfg.Clock.Now())
 		if caller, w = asked, to; refused != nil {
 			f.recordRefusal(w, refused)
 			w.rejectCaller(caller, refused)

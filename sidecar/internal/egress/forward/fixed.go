@@ -37,5 +37,5 @@ func (f *Forwarder) FindConnectTarget(s scope.Scope, target string) (ConnectTarg
 // It reads from read, closes the connection in the end, and does not block.
 func (f *Forwarder) ServeConnect(to ConnectTarget, key ownership.Key, caller *net.TCPConn, read *bufio.Reader) {
 	to.dest.key, to.dest.uid = key, f.cfg.Gate.Term(key).UID
-	f.serveInBackground(bufferedConn{TCPConn: caller, read: read}, to.dest)
+	f.serveInBackground(bufferedConn{tcpConn: caller, read: read}, to.dest)
 }

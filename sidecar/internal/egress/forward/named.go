@@ -78,7 +78,7 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "CONNECT needs HTTP/1.1", http.StatusBadRequest)
 		return
 	}
-	tcp, isTCP := c.(*net.TCPConn)
+	tcp, isTCP := c.(tcpConn)
 	if !isTCP || buffered.Reader.Buffered() > 0 { // a run waits for the response
 		c.Close()
 		return
@@ -101,7 +101,7 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		to.rejectCaller(tcp, refused)
 		return
 	}
-	f.serveInBackground(bufferedConn{TCPConn: tcp, read: bufio.NewReader(tcp)}, to)
+	f.serveInBackground(bufferedConn{tcpConn: tcp, read: bufio.NewReader(tcp)}, to)
 }
 
 // checkNotOfOtherScopes keeps a pattern from leading a job of staging to a host that is listed for prod alone.

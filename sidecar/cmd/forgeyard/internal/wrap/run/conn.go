@@ -10,6 +10,8 @@ import (
 	"sync"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // sharedDialer makes the run's connection to the sidecar, which treats its close as the end of the
@@ -25,8 +27,8 @@ type sharedDialer struct {
 
 func (l *sharedDialer) dialAndShare(ctx context.Context) (net.Conn, error) {
 	conn, err := (&net.Dialer{}).DialContext(ctx, "unix", l.socket)
-	if err != nil {
-		return nil, err
+	if err != nil || jobnet.IsExtraDial(ctx) {
+		return conn, err
 	}
 	c := sharedConn{conn.(*net.UnixConn)}
 	fd, err := c.dupFD()

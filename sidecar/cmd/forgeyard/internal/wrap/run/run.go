@@ -234,6 +234,9 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 	if limit := h.Current().Detail; limit != "" {
 		r.app.Say("%s: %s", r.request, limit)
 	}
+	if err := h.CheckAddresses(); err != nil {
+		r.app.Say("%s: %v", r.request, err)
+	}
 	return parts, nil
 }
 

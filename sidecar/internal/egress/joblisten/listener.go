@@ -1,0 +1,113 @@
+package joblisten
+
+import (
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+)
+
+// Listeners are the TCP listeners of a sidecar. Use New.
+type Listeners struct {
+	clock clock.Clock
+
+	mu        sync.Mutex
+	byAddress map[netip.AddrPort]*listener
+}
+
+// New returns an empty set.
+func New(c clock.Clock) *Listeners {
+	return &Listeners{clock: c, byAddress: map[netip.AddrPort]*listener{}}
+}
+
+// Wrap returns a listener that also returns the connections to its address in the namespaces of jobs.
+func (all *Listeners) Wrap(own *net.TCPListener) net.Listener {
+	at := own.Addr().(*net.TCPAddr).AddrPort()
+	l := &listener{own: own, all: all, at: netip.AddrPortFrom(at.Addr().Unmap(), at.Port()), sockets: map[socketKey]*jobSocket{}}
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	all.byAddress[l.at] = l
+	return l
+}
+
+func (all *Listeners) find(at netip.AddrPort) *listener {
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	return all.byAddress[at]
+}
+
+// listener is one address of the sidecar. A connection of a job interrupts Accept by a deadline, so that
+// those of the machine pass no further goroutine.
+type listener struct {
+	own *net.TCPListener
+	all *Listeners
+	at  netip.AddrPort
+
+	mu       sync.Mutex
+	sockets  map[socketKey]*jobSocket
+	accepted []net.Conn // from sockets
+	isClosed bool
+}
+
+// Accept implements net.Listener.
+func (l *listener) Accept() (net.Conn, error) {
+	for {
+		if c := l.dequeue(); c != nil {
+			return c, nil
+		}
+		c, err := l.own.Accept()
+		if !errors.Is(err, os.ErrDeadlineExceeded) {
+			return c, err
+		}
+		_ = l.own.SetDeadline(time.Time{}) // a closed listener fails in the next Accept
+	}
+}
+
+func (l *listener) dequeue() net.Conn {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if len(l.accepted) == 0 {
+		return nil
+	}
+	c := l.accepted[0]
+	l.accepted = l.accepted[1:]
+	return c
+}
+
+func (l *listener) enqueue(c net.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.isClosed {
+		reset(c)
+		return
+	}
+	l.accepted = append(l.accepted, c)
+	_ = l.own.SetDeadline(time.Unix(1, 0)) // it is open
+}
+
+// Addr implements net.Listener.
+func (l *listener) Addr() net.Addr { return l.own.Addr() }
+
+// Close implements net.Listener.
+func (l *listener) Close() error {
+	l.all.mu.Lock()
+	if l.all.byAddress[l.at] == l {
+		delete(l.all.byAddress, l.at)
+	}
+	l.all.mu.Unlock()
+
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.sockets {
+		s.tcp.Close()
+	}
+	for _, c := range l.accepted {
+		reset(c)
+	}
+	l.sockets, l.accepted, l.isClosed = nil, nil, true
+	return l.own.Close()
+}

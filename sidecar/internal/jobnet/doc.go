@@ -1,0 +1,22 @@
+// Package jobnet is the client's side of how a job in another network namespace reaches its sidecar, as in
+// a container that has the sidecar's socket mounted.
+//
+// Base URLs and addresses are on loopback, and such a job has a loopback of its own. A socket stays in the
+// namespace in which it was made. So the job makes one and passes it to the sidecar, which listens on it.
+// No process relays, and the listener outlives the caller. Package joblisten is the sidecar's side.
+//
+// The client sends "POST /listen" with "Upgrade: forgeyard-listen" to the local socket. After the status
+// 101 it sends a Request in JSON with two descriptors: an unbound TCP socket, and one for sock_diag(7).
+// The sidecar responds with "ok" or with the reason, and closes the connection.
+//
+// # Guarantees
+//
+//   - A job in a container reaches the base URLs and addresses of its holds
+//     (e2e/suites/runners: TestAJobInAContainerReachesItsProviders), or its log says why not
+//     (e2e/suites/runners: TestAJobInAContainerLearnsWhatItCannotReach).
+//   - IsUnused tells an address without a listener from one that has one (TestIsUnusedSeesAListener).
+//
+// # Not guaranteed
+//
+// That a listener outlives the sidecar. The client has to ask the next one again.
+package jobnet

@@ -1,0 +1,28 @@
+package jobnet
+
+import (
+	"context"
+	"net/netip"
+)
+
+// The words of the exchange on the local socket.
+const (
+	Path     = "/listen"
+	Protocol = "forgeyard-listen"
+	Accepted = "ok"
+)
+
+// MaxMessage bounds a Request and its response, in bytes.
+const MaxMessage = 4096
+
+// Request asks the sidecar to listen on an address of a hold in the namespace of the caller.
+type Request struct {
+	HoldKey   string         `json:"hold_key"`
+	Address   netip.AddrPort `json:"address"`
+	Namespace uint64         `json:"network_namespace"` // as Namespace returns it
+}
+
+type extraDialKey struct{}
+
+// IsExtraDial reports whether a connection to the sidecar is for one Request, beside that for all calls.
+func IsExtraDial(ctx context.Context) bool { return ctx.Value(extraDialKey{}) != nil }
