@@ -19,6 +19,9 @@ inputs:
   node-prefix:
     description: The start of the node name of that sidecar
     default: github-
+  job-status:
+    description: Tells the post step of a cancel. Do not set it
+    default: ${{ job.status }}
 outputs:
   cause:
     description: If the scopes were not granted, the reason of the authority, such as busy, frozen or site-waits

@@ -14,7 +14,7 @@ spec:
       description: The longest wait for the scopes
       default: 1h
     for:
-      description: The longest time of the lease, at most 24h. The default is the timeout of the job, after which GitLab runs no after_script
+      description: The longest time of the lease, at most 24h. By default it ends with the timeout of the job, after which GitLab runs no after_script
       default: ""
 ---
 "$[[ inputs.name ]]":
@@ -29,6 +29,12 @@ spec:
       forgeyard_acquire() ( # holds the scopes or devices until the job ends
         set -f --
         limit=${FORGEYARD_JOB_FOR:-${CI_JOB_TIMEOUT:-21600}s}
+        if [ -z "$FORGEYARD_JOB_FOR" ] && [ "${CI_JOB_TIMEOUT:-0}" -gt 86400 ]; then
+          limit=24h
+        elif [ -z "$FORGEYARD_JOB_FOR" ] && [ -n "${CI_JOB_STARTED_AT:-}" ]; then
+          # GitLab counts the timeout from the start of the job. An older forgeyard can only count from the grant.
+          case $(forgeyard acquire --help) in *--since*) set -- "--since=$CI_JOB_STARTED_AT" ;; esac
+        fi
         for scope in $FORGEYARD_JOB_SCOPE; do set -- "$@" "--scope=$scope"; done
         IFS=$(printf '\n\t')
         for labels in $FORGEYARD_JOB_ANY; do set -- "$@" "--any=$labels"; done
@@ -47,5 +53,21 @@ spec:
       forgeyard_exports=$(forgeyard_acquire) || exit
       eval "$forgeyard_exports"
       unset forgeyard_exports
+      forgeyard_note_cancel() { # this shell would run a trap only after its command has ended
+        trap ': >"${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID"; exit' TERM
+        while kill -0 $$; do sleep 1 & wait; done
+      }
+      (forgeyard_note_cancel &) </dev/null >/dev/null 2>&1 # in a subshell, so that a `wait` of the job does not wait for it
   after_script:
-    - forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID"
+    - |
+      forgeyard_release() ( # also tells the sidecar of a cancel
+        cancel=${CI_PROJECT_DIR:-.}/.forgeyard-cancel-$CI_JOB_ID
+        trap 'rm -f "$cancel"' EXIT
+        if [ -e "$cancel" ]; then
+          export FORGEYARD_CANCELLED_AT="@$cancel"
+        elif [ "${CI_JOB_STATUS:-}" = canceled ]; then
+          export FORGEYARD_CANCELLED_AT=now
+        fi
+        forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID"
+      )
+      forgeyard_release

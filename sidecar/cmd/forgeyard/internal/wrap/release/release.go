@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
@@ -31,7 +32,10 @@ until that run ends. A scope that is kept between two jobs has no lease on this 
 ` + "`forgeyard give-back`" + ` ends that keep.
 
 The variables of ` + "`forgeyard acquire`" + ` name the job, or else those of the CI system. Without
-either, --lineage releases what this session has acquired, or else what one other job has.`
+either, --lineage releases what this session has acquired, or else what one other job has.
+
+After a cancel of the job, set FORGEYARD_CANCELLED_AT to now, or to @FILE for the time at which
+that file was written. Raw connections that were open then get an unknown outcome.`
 
 const helpEnd = `Exit codes:
   0     the scopes are released, or nothing was acquired and --succeeded is not given
@@ -43,14 +47,15 @@ const helpEnd = `Exit codes:
 
 // releaseRun is one call of the command.
 type releaseRun struct {
-	app       *cli.App
-	lineage   string
-	succeeded bool
-	reported  map[string]bool // by lease; the response for the first scope of a set repeats the others
-	repeats   map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
-	unkept    error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
-	lost      error           // a lease has ended while this command ran
-	alsoTried string          // names the sidecars of other sites, for the end of an error message
+	app         *cli.App
+	lineage     string
+	succeeded   bool
+	cancelledAt []*timestamppb.Timestamp
+	reported    map[string]bool // by lease; the response for the first scope of a set repeats the others
+	repeats     map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
+	unkept      error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
+	lost        error           // a lease has ended while this command ran
+	alsoTried   string          // names the sidecars of other sites, for the end of an error message
 }
 
 // NewCommand returns `forgeyard release`.
@@ -73,6 +78,7 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 	if r.lineage == "" {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: "--lineage: must be given, because " + wrap.LineageVariable + " of `forgeyard acquire` is not set"}
 	}
+	r.cancelledAt = readCancelTimes(r.app)
 	c, err := client.Dial(r.app.Socket)
 	if err == nil {
 		defer c.Close()
@@ -165,7 +171,7 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 	control.Flush(ctx, control.ParseAddresses(slices.Collect(maps.Values(h.GetAddresses()))))
 	var last *pb.HoldEvent
 	err := wrap.RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
-		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded})
+		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded, CancelledAt: r.cancelledAt})
 		if status.Code(err) == codes.NotFound { // it went with the first scope of its set, or with a try before
 			return nil
 		}

@@ -18,6 +18,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -34,7 +35,8 @@ const maxDetach = 24 * time.Hour
 type acquireFlags struct {
 	runFlags
 	limit cli.Period
-	pid   int32 // 0: none
+	since time.Time // zero: limit counts from the grant
+	pid   int32     // 0: none
 	out   exportFlags
 }
 
@@ -73,6 +75,7 @@ func (f *acquireFlags) addFlags(set *pflag.FlagSet) {
 	set.SortFlags = false
 	addFlagGroup(set, "For the following steps", func(set *pflag.FlagSet) {
 		set.Var(&f.limit, "for", "how long the lease lasts from its grant on, unless it is released; at most 24h (required)")
+		set.Func("since", "count --for from this `time` and not from the grant, such as from the start of the job", f.parseSince)
 		set.Func("pid", "also end the lease when the process with this `id` ends, such as the runner of the job", f.parsePID)
 		f.out.addFlags(set)
 	})
@@ -139,6 +142,7 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 	}
 	r.secrets.Out = a.Err // standard output has the variables, and standard error is never empty
+	endsAt := f.findEndOfLease(r)
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
 	defer signal.Stop(signals)
@@ -161,7 +165,7 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return acquireFailedError(r, err)
 	}
-	steps := stepHolds{before: r.markEndedInheritedLeases(holds), earlier: r.planExtension(holds)}
+	steps := stepHolds{before: r.markEndedInheritedLeases(holds), earlier: r.planExtension(holds), endsAt: endsAt}
 	if f.pid != 0 { // the extension must end with the process, so it is a hold of its own
 		steps.earlier = nil
 	}
@@ -181,6 +185,7 @@ type stepHolds struct {
 	hold    *client.Hold
 	before  map[string]string // the leases of earlier steps, by scope
 	earlier extension
+	endsAt  boottime.Instant // of --for with --since; 0: it counts from the grant
 }
 
 // leaveToSteps leaves the scopes to the sidecar, and prints the variables for the following steps. A repeat
@@ -193,20 +198,24 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 	if at := slices.IndexFunc(parts, func(p client.Part) bool { return p.Fence() == ownership.FenceNone }); at >= 0 {
 		return fmt.Errorf("%s allows several holders without units, so the following steps could not share its lease; give each step a `forgeyard run`", parts[at].Scope())
 	}
-	if ends := s.hold.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < f.limit.Time {
+	limit, err := f.remainingTime(r, s.endsAt)
+	if err != nil {
+		return err
+	}
+	if ends := s.hold.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < limit {
 		r.app.Say("%s: the lease expires before the end of --for, in %s", r.request, show.ShortDuration(ends.Sub(r.clock.Boot()).Round(time.Second)))
 	}
 	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout)
 	defer cancelWait()
 	variables := f.out.variablesToExport(r, parts, s.before)
-	lasts, err := s.earlier.extendHolds(ctx, c, parts, f.limit.Time)
+	lasts, err := s.earlier.extendHolds(ctx, c, parts, limit)
 	switch {
 	case err != nil:
 	case s.earlier.coversAll(parts) && !f.out.withKey:
 		s.earlier.useEarlierAddresses(variables, parts)
 		_, err = s.hold.Release(ctx)
 	default:
-		err = s.hold.DetachToProcess(ctx, f.limit.Time, f.pid)
+		err = s.hold.DetachToProcess(ctx, limit, f.pid)
 	}
 	if err == nil {
 		err = f.out.writeVariables(r.app, variables, parts)
