@@ -16,6 +16,7 @@ Not guaranteed: that work stops which neither calls Hold.check nor passes on_sto
 from __future__ import annotations
 
 import contextlib
+import datetime
 import http.client
 import json
 import logging
@@ -24,6 +25,7 @@ import signal
 import socket
 import threading
 import time
+import urllib.parse
 import warnings
 from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator
 
@@ -40,6 +42,10 @@ _CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wai
 _RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
 _RESPONSE_TIMEOUT = 60.0  # after the end of the wait, for a sidecar that is paused
 _RELEASE_TIMEOUT = 5.0  # after the hard deadline; without its authority, a sidecar responds only then
+_LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
+
+_MAX_CANCELS = 100  # in one release
+_NETLINK_SOCK_DIAG = 4
 
 _Message = dict[str, Any]
 
@@ -125,6 +131,14 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
 
 
+def _read_network_namespace() -> int:
+    """Return the inode of the network namespace of this process, or 0 without /proc."""
+    try:
+        return os.stat("/proc/self/ns/net").st_ino
+    except OSError:
+        return 0
+
+
 class _Sidecar:
     """The connections of one hold. Each call has its own."""
 
@@ -151,6 +165,24 @@ class _Sidecar:
         if not messages:
             raise self.build_unreachable_error("the response is empty")
         return messages[0]
+
+    def listen(self, hold_key: str, address: str, namespace: int) -> None:
+        """Ask the sidecar to listen on an address of a hold in the network of this process. Raise OSError."""
+        family = socket.AF_INET6 if address.startswith("[") else socket.AF_INET
+        request = json.dumps({"hold_key": hold_key, "address": address, "network_namespace": namespace})
+        with contextlib.ExitStack() as stack:
+            tcp = stack.enter_context(socket.socket(family))
+            diag = stack.enter_context(socket.socket(socket.AF_NETLINK, socket.SOCK_DGRAM, _NETLINK_SOCK_DIAG))
+            sock = stack.enter_context(self._connect()).sock
+            sock.settimeout(_LISTEN_TIMEOUT)
+            responses = stack.enter_context(sock.makefile("rb"))
+            sock.sendall(b"POST /listen HTTP/1.1\r\nHost: sidecar\r\nUpgrade: forgeyard-listen\r\n\r\n")
+            if not responses.readline().startswith(b"HTTP/1.1 101"):
+                raise OSError("it has refused the request")
+            http.client.parse_headers(responses)
+            socket.send_fds(sock, [request.encode()], [tcp.fileno(), diag.fileno()])
+            if (response := responses.read()) != b"ok":
+                raise OSError(response.decode(errors="replace") or "it closed the connection")
 
     def close(self) -> None:
         """Interrupt all calls, and fail later ones. The sidecar ends a hold that was not released."""
@@ -214,6 +246,7 @@ class Hold:
         self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
         self._pid, self._started_at = os.getpid(), _read_clock()
         self._claimed = ""  # the last lease that was claimed
+        self._cancelled_at: list[str] = []
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
@@ -255,6 +288,13 @@ class Hold:
                 self._changed.wait(min(left, _CLOCK_INTERVAL))
             self.check()
 
+    def note_cancel(self) -> None:
+        """Record that the work is told to end. Raw connections that are open now get an unknown outcome.
+
+        It takes no lock, so a signal handler may call it.
+        """
+        self._cancelled_at.append(datetime.datetime.now(datetime.timezone.utc).isoformat())
+
     def _check_process(self) -> None:
         if os.getpid() != self._pid:  # a fork has no threads, so it would not learn of a loss
             raise Error(f"{self.scope} is held by process {self._pid}: use the hold there, not in a fork", "forked")
@@ -272,9 +312,13 @@ class Hold:
         disconnected_at = None
         while request is not None:
             error: Error = self._sidecar.build_unreachable_error("it closed the connection")
+            listens = False  # the listeners end with their sidecar
             try:
                 for event in self._sidecar.stream("/v1/hold", request):
                     disconnected_at = None
+                    if not listens and event.get("state") == "owned":
+                        listens = True
+                        self._listen_in_container(event)
                     self._apply_event(event)
                     self._claim_grant(event)
             except Error as failure:
@@ -283,6 +327,29 @@ class Hold:
             self._handle_disconnect(error, disconnected_at)
             time.sleep(_RETRY_PAUSE)
             request = self._build_reconnect_request()
+
+    def _listen_in_container(self, event: _Message) -> None:
+        """Make the base URLs and addresses work in another network than the sidecar's, or log why they do not."""
+        log = logging.getLogger("forgeyard")
+        addresses = {urllib.parse.urlsplit(url).netloc for url in event.get("base_urls", {}).values()}
+        for address in event.get("addresses", {}).values():
+            if not os.path.isabs(address):
+                addresses.add(address)
+            elif not os.path.exists(address):
+                text = "%s: connections to %s fail. Mount its folder into the container, at the same path"
+                log.warning(text, self.scope, address)
+        namespace = _read_network_namespace()
+        if not namespace or int(event.get("network_namespace", namespace)) == namespace:
+            return
+        for address in sorted(addresses):
+            try:
+                self._sidecar.listen(event["hold_key"], address, namespace)
+            except OSError as error:
+                text = (
+                    "%s: this job has another network than its sidecar, and the sidecar cannot listen there on %s: %s. "
+                    "Connections to that address do not reach the provider. Use the network of the machine"
+                )
+                log.warning(text, self.scope, address, error)
 
     def _apply_event(self, event: _Message) -> None:
         state = event.get("state")
@@ -411,9 +478,12 @@ class Hold:
             raise self._ended
 
     def _send_release(self) -> _Message:
+        request = {"hold_key": self._event["hold_key"]}
+        if self._cancelled_at:
+            request["cancelled_at"] = self._cancelled_at[:_MAX_CANCELS]
         while True:
             try:
-                return self._sidecar.call("/v1/release", {"hold_key": self._event["hold_key"]})
+                return self._sidecar.call("/v1/release", request)
             except _UnknownHoldError:
                 return {"state": "lost", "detail": "the sidecar had ended the hold before its release"}
             except UnreachableError:
