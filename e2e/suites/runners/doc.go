@@ -1,6 +1,7 @@
 // Package runners runs the GitHub Action and the GitLab component of deploy/ against real programs:
 // under act, under gitlab-ci-local, and under a stand-in that sends the signals of GitHub's runner. It also
-// runs the steps that `forgeyard convert` prints under the first two.
+// runs the steps that `forgeyard convert` prints under the first two, and jobs and the guides' recipes in
+// containers, which are namespaces of `unshare`.
 //
 // `deploy/clients ready` installs act and gitlab-ci-local into bin/runners.
 package runners

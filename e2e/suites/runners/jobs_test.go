@@ -5,6 +5,7 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
@@ -153,9 +154,20 @@ func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
 	require.NotContains(t, j.log(), "> holds with epoch")
 }
 
-func TestAGitLabLeaseLastsForTheTimeoutOfItsJob(t *testing.T) {
+func TestAGitLabLeaseEndsWithTheTimeoutOfItsJob(t *testing.T) {
 	t.Parallel()
-	j := newSite(t).newJob(t).startGitLab(inputs{"scope": "acme/environment:prod"}, map[string]any{"variables": map[string]string{"CI_JOB_TIMEOUT": "600"}})
-	j.awaitLog("for at most 10m").finishWork(0)
-	require.True(t, j.awaitExit())
+	s := newSite(t)
+	before, _ := readComponent(t)
+	started := "CI_JOB_STARTED_AT=" + time.Now().Add(-90*time.Minute).Format(time.RFC3339)
+	for name, c := range map[string]struct{ variables, lasts string }{
+		"default": {"CI_JOB_TIMEOUT=7200", `(2\d|30)m`},
+		"input":   {"CI_JOB_TIMEOUT=7200 FORGEYARD_JOB_FOR=3h", "3h"},
+		"long":    {"CI_JOB_TIMEOUT=172800", "(24h|1d)"},
+	} {
+		j := s.newJob(t)
+		j.env = append(j.env, started, "CI_JOB_ID="+name, "FORGEYARD_JOB_SCOPE=acme/environment:"+name, "FORGEYARD_JOB_WAIT=1h")
+		j.env = append(j.env, strings.Fields(c.variables)...)
+		require.True(t, j.start("sh", "-ec", before).awaitExit())
+		require.Regexp(t, "for at most "+c.lasts, j.log())
+	}
 }

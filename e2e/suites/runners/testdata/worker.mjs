@@ -11,10 +11,12 @@ const [action, uses, ...scripts] = process.argv.slice(2);
 const env = { ...process.env, GITHUB_ACTIONS: "true", GITHUB_RUN_ID: "77", GITHUB_ENV: `${process.cwd()}/env` };
 let step;
 let failed = false;
+let status = "success";
 
 process.on("SIGINT", () => {
   const cancelled = step;
   failed = true;
+  status = "cancelled";
   cancelled.kill("SIGINT");
   setTimeout(() => cancelled.kill("SIGTERM"), 7500).unref();
 });
@@ -45,5 +47,5 @@ for (const script of scripts) {
   writeFileSync("step.sh", script);
   if (!failed) await runStep("bash", ["-e", "step.sh"], {});
 }
-for (const variables of posts) await runStep(process.execPath, [`${action}/post.mjs`], variables);
+for (const variables of posts) await runStep(process.execPath, [`${action}/post.mjs`], { ...variables, "INPUT_JOB-STATUS": status });
 process.exitCode = failed ? 1 : 0;

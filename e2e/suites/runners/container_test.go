@@ -1,0 +1,204 @@
+package runners_test
+
+import (
+	"bufio"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+)
+
+// functions are for the script of a job. talk sends one line on a raw connection, which stays open.
+const functions = `
+put() { curl -sS -X PUT -d "$1" "${2:-$FORGEYARD_URL_PLANS}/prod"; }
+talk() { local at=${2:-$FORGEYARD_ADDR_ECHO}; exec 3<>"/dev/tcp/${at%:*}/${at#*:}"; echo "$1" >&3; head -n 1 <&3; }
+await() { while [ ! -s "$CODE" ]; do sleep 0.1; done; }
+export -f put talk await
+`
+
+// newSiteWithProviders gives the runner the providers plans, which says whether a write has a token, and echo.
+func newSiteWithProviders(t *testing.T, more ...cluster.Provider) *site {
+	t.Helper()
+	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body) // the test sees a part that is missing
+		fmt.Fprintf(w, "%s has a token: %t\n", body, r.Header.Get("Fencing-Token") != "")
+	}))
+	t.Cleanup(plans.Close)
+	echo, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { echo.Close() })
+	go func() {
+		for c, err := echo.Accept(); err == nil; c, err = echo.Accept() {
+			go func() {
+				defer c.Close()
+				for lines := bufio.NewScanner(c); lines.Scan(); {
+					fmt.Fprintf(c, "%s is echoed\n", lines.Text())
+				}
+			}()
+		}
+	}()
+	s := newSite(t)
+	providers := append(more, cluster.Provider{Name: "plans", URL: plans.URL}, cluster.Provider{Name: "echo", URL: "tcp://" + echo.Addr().String()})
+	config := cluster.SidecarConfig{Node: "with-providers", Session: longSession, Providers: providers}
+	s.runner, err = cluster.StartSidecar(t.Context(), cluster.Options{Bin: s.bin, Dir: shortdir.New(t)}, s.authority, config)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = s.runner.Stop() })
+	return s
+}
+
+// startContainer runs a script as process 1 of a container. Flags such as --net give it further namespaces.
+func (j *job) startContainer(script string, flags ...string) *job {
+	j.t.Helper()
+	if os.Geteuid() != 0 {
+		require.Empty(j.t, os.Getenv("CI"), "namespaces need root, and CI=true makes this test required")
+		j.t.Skip("namespaces need root")
+	}
+	return j.start("unshare", append(flags, "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-ec", script)...)
+}
+
+func (j *job) startWithOwnNetwork(script string) *job {
+	j.t.Helper()
+	return j.startContainer("ip link set lo up"+functions+script, "--net")
+}
+
+func TestAJobInAContainerReachesItsProviders(t *testing.T) {
+	t.Parallel()
+	s := newSiteWithProviders(t)
+	const both = `bash -ec 'put v41; talk v41'`
+	for name, script := range map[string]string{
+		"run":      `forgeyard run --scope $S -- ` + both,
+		"confined": `forgeyard run --scope $S --confine -- ` + both,
+		"second":   `forgeyard run --scope $S --scope $S-2 -- bash -ec 'put v41 $FORGEYARD_2_URL_PLANS; talk v41 $FORGEYARD_2_ADDR_ECHO'`,
+		"acquire":  `eval "$(forgeyard acquire --scope $S --for 1h --with-key)"; forgeyard run --scope $S -- true; ` + both + `; forgeyard release`,
+		"python": `python3 -B -W error -c 'import forgeyard, os, subprocess
+with forgeyard.hold(os.environ["S"]) as h:
+    subprocess.check_call(["bash", "-ec", "put v41 $0; talk v41 $1", h.base_urls["plans"], h.addresses["echo"]])'`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			j, scope := s.newJob(t), "acme/environment:"+name
+			j.env = append(j.env, "S="+scope, "PYTHONPATH="+absolute(t, "sidecar/client/python"))
+			require.True(t, j.startWithOwnNetwork(script).awaitExit())
+			require.Contains(t, j.log(), "v41 has a token: true\nv41 is echoed\n")
+			require.NotContains(t, j.log(), "network")
+			s.requireFree(t, scope)
+		})
+	}
+}
+
+func TestI5_AContainerIsFencedLikeTheMachine(t *testing.T) {
+	t.Parallel()
+	s := newSiteWithProviders(t)
+	j := s.newJob(t).startWithOwnNetwork(`eval "$(forgeyard acquire --scope acme/environment:prod --for 1h --with-key)"
+		setpriv --reuid 65534 bash -c 'put intruder; talk intruder' || true
+		talk first
+		echo "epoch $FORGEYARD_EPOCH"
+		cat <&3 || true
+		put stale || true
+		(talk stale) || true`).awaitLog("first is echoed\nepoch ")
+	epoch := regexp.MustCompile(`(?m)^epoch (\d+)`).FindStringSubmatch(j.log())[1]
+	s.forgeyard(t, s.runner, 0, "concurrency", "force-release", "acme/environment:prod", "--epoch", epoch, "--reason", "test", "--config", s.authority.OperatorConfig)
+	require.True(t, j.awaitExit())
+	require.NotRegexp(t, "(intruder|stale) (has a token|is echoed)", j.log())
+}
+
+func TestARunInAContainerOutlivesARestartOfTheSidecar(t *testing.T) {
+	t.Parallel()
+	s := newSiteWithProviders(t)
+	j := s.newJob(t).startWithOwnNetwork(`forgeyard run --scope acme/environment:prod -- bash -ec 'put v41; await
+		until put v42 | grep token; do sleep 0.1; done
+		until (talk v42) | grep echoed; do sleep 0.1; done'`).awaitLog("v41 has a token")
+	require.NoError(t, s.runner.Stop())
+	require.NoError(t, s.runner.Restart(t.Context()))
+	j.finishWork(0)
+	require.True(t, j.awaitExit())
+}
+
+func TestAJobInAContainerLearnsWhatItCannotReach(t *testing.T) {
+	t.Parallel()
+	s := newSiteWithProviders(t, cluster.Provider{Name: "console", URL: "unix://" + filepath.Join(shortdir.New(t), "console")})
+	_, port, err := net.SplitHostPort(s.runner.Proxy)
+	require.NoError(t, err)
+	const run = `
+		forgeyard run --scope acme/environment:prod -- echo it runs`
+
+	j := s.newJob(t).startContainer("mount -t tmpfs none " + filepath.Join(s.runner.DataDir(), "holds") + run)
+	require.True(t, j.awaitExit())
+	require.Regexp(t, `socket of provider "console" is not in .* Mount .*/holds into the container.*\nit runs`, j.log())
+
+	j = s.newJob(t).startWithOwnNetwork(`python3 -m http.server --bind 127.0.0.1 ` + port + ` >/dev/null 2>&1 &
+		until (: <>/dev/tcp/127.0.0.1/` + port + `) 2>/dev/null; do sleep 0.1; done` + run)
+	require.True(t, j.awaitExit())
+	require.Regexp(t, `another network than its sidecar.*address already in use.*\nit runs`, j.log())
+}
+
+// readRecipe returns the block of a guide that contains a text.
+func readRecipe(t *testing.T, guide, text string) string {
+	t.Helper()
+	page, err := os.ReadFile(root + "docs/guides/" + guide)
+	require.NoError(t, err)
+	for _, block := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(string(page), -1) {
+		if strings.Contains(block[1], text) {
+			return block[1]
+		}
+	}
+	require.FailNow(t, "no such block", "%s: %s", guide, text)
+	return ""
+}
+
+func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	recipe := readRecipe(t, "kubernetes.md", "forgeyard-sidecar run")
+	for name, c := range map[string]struct {
+		script string
+		code   int
+	}{
+		"success": {`forgeyard run --scope $S -- true`, 0},
+		"failure": {`forgeyard run --scope $S -- sh -c 'exit 3'`, 3},
+		"cancel":  {`forgeyard run --scope $S -- true; kill $$; sleep 60`, 143},
+		"acquire": {`eval "$(forgeyard acquire --scope $S --for 1h)"`, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			scope := "acme/environment:" + name
+			j, with := s.newHostedJob(t, scope, s.authority.JoinTokenFile)
+			require.NoError(t, os.Rename(with["sidecar-config"], j.path("repo/sidecar.yaml")))
+			j.env = append(j.env, "S="+scope, "CI_JOB_ID="+name, "FORGEYARD_SIDECAR_JOB_ENABLED=true")
+			j.startContainer(recipe + c.script).awaitExit()
+			require.Equal(t, c.code, j.cmd.ProcessState.ExitCode())
+			s.requireFree(t, scope)
+			nodes, err := exec.Command(filepath.Join(s.bin, "forgeyard"), "nodes", "--config", s.authority.OperatorConfig).CombinedOutput()
+			require.NoError(t, err, "%s", nodes)
+			require.NotContains(t, string(nodes), "job-"+name)
+		})
+	}
+}
+
+// The first step gets no signal, as under `docker exec`.
+func TestTheRecipeForContainersPassesACancelOn(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	steps := regexp.MustCompile(`run: \|\n((?: {10}.*\n)+)`).FindAllStringSubmatch(readRecipe(t, "pipelines.md", "container:"), -1)
+	require.Len(t, steps, 2)
+	j := s.newJob(t)
+	require.NoError(t, os.WriteFile(j.path("repo/deploy"), []byte("#!/bin/sh\ntrap 'echo cleaned up; exit 143' TERM\n"+work), 0o700))
+	inOwnFolder := strings.NewReplacer("/tmp/", j.path("tmp")+"/")
+	j.start("sh", "-ec", inOwnFolder.Replace(steps[0][1])).awaitLog(holding)
+	require.True(t, s.newJob(t).start("sh", "-ec", inOwnFolder.Replace(steps[1][1])).awaitExit())
+	require.Contains(t, j.log(), "cleaned up")
+	require.False(t, j.awaitExit())
+	s.requireFree(t, "acme/environment:prod")
+}
