@@ -134,7 +134,7 @@ def _build_refusal(scope: str, event: _Message) -> Error:
 def _read_network_namespace() -> int:
     """Return the inode of the network namespace of this process, or 0 without /proc."""
     try:
-        return os.stat("/proc/self/ns/net").st_ino
+        return os.stat("/proc/thread-self/ns/net").st_ino
     except OSError:
         return 0
 

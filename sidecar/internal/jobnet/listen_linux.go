@@ -14,10 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Namespace returns the inode of the network namespace of this process, or 0 without /proc.
+// Namespace returns the inode of the network namespace of this process, or 0 without /proc. It asks for
+// the calling thread, because a locked main thread can have left that of all others.
 func Namespace() uint64 {
 	var stat unix.Stat_t
-	if unix.Stat("/proc/self/ns/net", &stat) != nil {
+	if unix.Stat("/proc/thread-self/ns/net", &stat) != nil {
 		return 0
 	}
 	return stat.Ino
