@@ -36,8 +36,8 @@ func enterTestMachine(t *testing.T, addresses ...string) {
 
 func TestConfineBlocksAndExplainsEverythingElse(t *testing.T) {
 	eachRunner(t, func(t *testing.T, r runner) {
-		s := sidecartest.Start(t, slow())
 		enterTestMachine(t, "192.0.2.1", "2001:db8::1")
+		s := sidecartest.Start(t, slow())
 		for _, address := range []string{"192.0.2.1:80", "[2001:db8::1]:80", "127.0.0.1:80", "[::1]:80"} {
 			startWeb(t, "tcp", address)
 		}
