@@ -82,7 +82,7 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "CONNECT needs HTTP/1.1", http.StatusBadRequest)
 		return
 	}
-	tcp, isTCP := c.(*net.TCPConn)
+	tcp, isTCP := c.(tcpConn)
 	if !isTCP || buffered.Reader.Buffered() > 0 { // a run waits for the response
 		c.Close()
 		return
@@ -102,7 +102,7 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		to.rejectCaller(tcp, refused)
 		return
 	}
-	f.serveInBackground(bufferedConn{TCPConn: tcp, read: bufio.NewReader(tcp)}, to)
+	f.serveInBackground(bufferedConn{tcpConn: tcp, read: bufio.NewReader(tcp)}, to)
 }
 
 // formatFencingHeader tells a run how a connection is fenced. It returns "" for other callers.
