@@ -23,7 +23,8 @@ func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	require.NoError(t, err)
 	examples := archtest.CodeBlocks(string(page), "python")
 	require.Len(t, examples, 2)
-	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "deploy.py"), []byte(examples[0]), 0o600))
+	const behindProxy = "import os\nos.environ.update(http_proxy='http://127.0.0.1:1', no_proxy='intranet')\n"
+	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "deploy.py"), []byte(behindProxy+examples[0]), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_apps.py"), []byte(examples[1]), 0o600))
 
 	tokens := make(chan string, 1)

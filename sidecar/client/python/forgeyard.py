@@ -131,6 +131,20 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
 
 
+def _add_to_no_proxy(base_urls: dict[str, str]) -> None:
+    """Keep urllib, requests and child processes from sending the hold key to a company's HTTP proxy."""
+    if not any(os.environ.get(name) for name in ("http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY")):
+        return
+    hosts = {urllib.parse.urlsplit(url).hostname or "" for url in base_urls.values()}
+    lower, upper = os.environ.get("no_proxy", ""), os.environ.get("NO_PROXY", "")
+    # A program that finds one of them empty reads the other.
+    for name, listed in (("no_proxy", lower or upper), ("NO_PROXY", upper or lower)):
+        known = listed.replace(",", " ").split()
+        missing = sorted(hosts.difference(known))
+        if missing and "*" not in known:
+            os.environ[name] = ",".join(known + missing)
+
+
 def _read_network_namespace() -> int:
     """Return the inode of the network namespace of this process, or 0 without /proc."""
     try:
@@ -541,6 +555,7 @@ def hold(
     held = Hold(_Sidecar(os.path.abspath(socket_path or _find_socket())), request, on_stop)
     try:
         held._acquire()
+        _add_to_no_proxy(held.base_urls)
         yield held
     except KeyboardInterrupt:
         with contextlib.suppress(Error):  # the user wants the program to end, whatever became of the hold
