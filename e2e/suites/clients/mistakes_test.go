@@ -2,7 +2,6 @@ package clients_test
 
 import (
 	"net/http"
-	"os/exec"
 	"slices"
 	"testing"
 
@@ -14,13 +13,11 @@ type mistake struct {
 	name   string
 	script string
 	prints string
-	needs  string // a program without which only this mistake is skipped
 }
 
 // mistakeGroup has the mistakes that are tried against one server.
 type mistakeGroup struct {
 	client   client
-	optional string // a program without which the group is skipped
 	define   string // functions and variables, at the start of each job
 	setUp    string // a job that runs first, and succeeds
 	mistakes []mistake
@@ -36,7 +33,6 @@ func TestEverydayMistakesLeaveTheScopeFree(t *testing.T) {
 		t.Run(group.client.server.profile, func(t *testing.T) {
 			t.Parallel()
 			need(t, false, slices.Concat(group.client.needs, group.client.server.needs)...)
-			skipUnlessInstalled(t, group.optional)
 			tr := newTrial(t, group.client)
 			code, printed := group.runJob(t, tr, group.setUp)
 			require.Zero(t, code, printed)
@@ -51,7 +47,6 @@ func TestEverydayMistakesLeaveTheScopeFree(t *testing.T) {
 }
 
 func (g mistakeGroup) try(t *testing.T, tr *trial, m mistake) {
-	skipUnlessInstalled(t, m.needs)
 	code, printed := g.runJob(t, tr, m.script)
 	require.NotZero(t, code, "the command reports success:\n%s", printed)
 	require.Contains(t, printed, m.prints)
@@ -65,17 +60,6 @@ func (g mistakeGroup) runJob(t *testing.T, tr *trial, script string) (code int, 
 	code, printed = holder.proceed()
 	holder.release()
 	return code, printed
-}
-
-// skipUnlessInstalled is like need, but skips in CI too. The name can be empty.
-func skipUnlessInstalled(t *testing.T, name string) {
-	t.Helper()
-	if name == "" {
-		return
-	}
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skip(name + " is not installed: conda-forge has it")
-	}
 }
 
 // kubernetesFunctions print manifests. The argument of deployment is one more field of its container.
@@ -181,7 +165,9 @@ rclone() {
 }`
 
 func s3Mistakes() mistakeGroup {
-	return mistakeGroup{client: s3Clients()[0], define: s3Functions, setUp: "aws s3 mb s3://plans", mistakes: []mistake{
+	both := s3Clients()[0]
+	both.needs = append(both.needs, "rclone")
+	return mistakeGroup{client: both, define: s3Functions, setUp: "aws s3 mb s3://plans", mistakes: []mistake{
 		{name: "a missing bucket", script: "aws s3 cp large s3://nothing/large", prints: "NoSuchBucket"},
 		{name: "a wrong key", script: "AWS_SECRET_ACCESS_KEY=wrong aws s3api delete-object $key", prints: "SignatureDoesNotMatch"},
 		{name: "a wrong checksum", script: "aws s3api put-object $key --body site/index.html --checksum-crc32 AAAAAA==", prints: "ChecksumMismatch"},
@@ -193,8 +179,8 @@ func s3Mistakes() mistakeGroup {
 				`aws s3api complete-multipart-upload $key --upload-id="$id" --multipart-upload 'Parts=[{ETag=a,PartNumber=1}]'`,
 			),
 		},
-		{name: "a bad name of a bucket", script: "rclone mkdir :s3:Bad_Name", prints: "InvalidBucketName", needs: "rclone"},
-		{name: "a bucket that is not empty", script: "rclone copy site :s3:plans; rclone rmdir :s3:plans", prints: "BucketNotEmpty", needs: "rclone"},
+		{name: "a bad name of a bucket", script: "rclone mkdir :s3:Bad_Name", prints: "InvalidBucketName"},
+		{name: "a bucket that is not empty", script: "rclone copy site :s3:plans; rclone rmdir :s3:plans", prints: "BucketNotEmpty"},
 	}}
 }
 
@@ -250,10 +236,10 @@ const lockState = `curl -sS --fail -X LOCK "$TF_HTTP_ADDRESS" -d '{"ID": "other"
 func vaultMistakes() mistakeGroup {
 	return mistakeGroup{
 		client: client{
+			program: program{needs: []string{"vault"}},
 			server:  server{profile: "vault", start: startVault},
 			connect: `export VAULT_ADDR="$FORGEYARD_URL_SERVICE" VAULT_TOKEN=dummy VAULT_MAX_RETRIES=0`,
 		},
-		optional: "vault",
 		setUp: lines(
 			"vault kv put secret/shop a=b",
 			"vault secrets enable database",
