@@ -42,17 +42,18 @@ func (f Folder) AddAnsibleVariable(env []string) []string {
 }
 
 // WrapClients returns env with a PATH on which the clients of OpenSSH lead to program. That must call
-// ExecIfWrapper. A client that is not installed gets no link.
+// ExecIfWrapper. A client that is not installed gets no link, and none does if ssh is another program.
 func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 	i := findVariable(env, "PATH")
 	if i < 0 {
 		return env, nil
 	}
 	path := strings.TrimPrefix(env[i], "PATH=")
-	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(filepath.SplitList(path), name) == "" })
-	if !slices.Contains(installed, "ssh") {
+	folders := slices.DeleteFunc(filepath.SplitList(path), isFolderOfRun)
+	if !isOpenSSH(findProgram(folders, "ssh")) { // a script that starts the next ssh on PATH would start our link again
 		return env, nil
 	}
+	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(folders, name) == "" })
 	if err := os.Mkdir(string(f), 0o700); err != nil {
 		return nil, err
 	}

@@ -74,3 +74,14 @@ func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
 	require.Equal(t, []string{ansibleVariable + "=" + string(folder)}, folder.AddAnsibleVariable(nil))
 	require.Empty(t, Folder("/nowhere/forgeyard-ssh-1").AddAnsibleVariable(nil))
 }
+
+func TestWrapClients_LeavesAScriptFirstOnThePath(t *testing.T) {
+	scripts := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(scripts, "ssh"), []byte("#!/bin/sh\n"), 0o755))
+	env := []string{"PATH=" + scripts + ":" + filepath.Dir(findSSH(t))}
+
+	wrapped, err := Folder(filepath.Join(t.TempDir(), folderPrefix)).WrapClients(env, "/bin/false")
+
+	require.NoError(t, err)
+	require.Equal(t, env, wrapped)
+}
