@@ -13,6 +13,22 @@ import (
 
 const folder = Folder("/tmp/forgeyard-ssh-1")
 
+// TestMain lets this program be the target of the links.
+func TestMain(m *testing.M) {
+	ExecIfWrapper(os.Args)
+	os.Exit(m.Run())
+}
+
+// wrapSSH returns the environment of a confined job.
+func wrapSSH(t *testing.T) []string {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
+	env, err := own.WrapClients([]string{"PATH=" + filepath.Dir(findSSH(t)) + ":/usr/bin:/bin"}, self)
+	require.NoError(t, err)
+	return env
+}
+
 func findSSH(t *testing.T) string {
 	ssh, err := exec.LookPath("ssh")
 	if err != nil && os.Getenv("CI") == "" {
@@ -84,4 +100,14 @@ func TestWrapClients_LeavesAScriptFirstOnThePath(t *testing.T) {
 
 	require.NoError(t, err)
 	require.Equal(t, env, wrapped)
+}
+
+func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
+	script := exec.Command("/bin/sh", "-c", `env -i "$(command -v ssh)" -V`)
+	script.Env = wrapSSH(t)
+
+	out, err := script.CombinedOutput()
+
+	require.NoError(t, err, string(out))
+	require.Contains(t, string(out), "OpenSSH")
 }

@@ -39,6 +39,7 @@ func execClient(args, path []string) error {
 	}
 	// What comes before the folder may be a wrapper that has called this one.
 	rest := slices.DeleteFunc(path[slices.Index(path, folder)+1:], isFolderOfRun)
+	rest = append(rest, "/usr/local/bin", "/usr/bin", "/bin") // the caller has found the link, and may have cleared PATH since
 	client, ssh := findProgram(rest, name), findProgram(rest, "ssh")
 	if client == "" {
 		return exec.ErrNotFound
