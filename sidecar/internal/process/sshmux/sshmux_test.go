@@ -111,3 +111,16 @@ func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
 	require.NoError(t, err, string(out))
 	require.Contains(t, string(out), "OpenSSH")
 }
+
+func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
+	const ssh = `ssh -F none -o 'ProxyCommand=sh -c "kill $PPID"' web1; echo "exit $?"`
+	for trap, want := range map[string]string{`trap "" TERM; `: "exit 255", "": "exit 143"} {
+		script := exec.Command("/bin/sh", "-c", trap+ssh)
+		script.Env = append(wrapSSH(t), "SHELL=/bin/sh")
+
+		out, err := script.Output()
+
+		require.NoError(t, err)
+		require.Contains(t, string(out), want, trap)
+	}
+}
