@@ -112,7 +112,11 @@ func mountOwnCopy(path string) error {
 	if err != nil {
 		return err
 	}
-	own, err := os.CreateTemp("", "forgeyard-ssh-config-")
+	const prefix = "forgeyard-ssh-config-"
+	own, err := os.CreateTemp("", prefix)
+	if err != nil { // the script may make its TMPDIR later
+		own, err = os.CreateTemp("/tmp", prefix)
+	}
 	if err != nil {
 		return err
 	}

@@ -25,7 +25,7 @@ type Folder string
 func NewFolder() Folder {
 	parent := os.TempDir()
 	isPlain := filepath.IsAbs(parent) && !strings.ContainsAny(parent, ":% \"'$")
-	if !isPlain || len(parent) > maxTempDirLength {
+	if !isPlain || len(parent) > maxTempDirLength || !isWritable(parent) {
 		parent = "/tmp"
 	}
 	return Folder(filepath.Join(parent, fmt.Sprintf("%s%016x", folderPrefix, rand.Uint64()))) // the runtime seeds it from the kernel
@@ -34,8 +34,7 @@ func NewFolder() Folder {
 // AddAnsibleVariable makes Ansible, which shares connections by default, use the folder. Ansible makes it
 // by itself. A value that is there already stays.
 func (f Folder) AddAnsibleVariable(env []string) []string {
-	isWritable := unix.Access(filepath.Dir(string(f)), unix.W_OK) == nil
-	if !isWritable || findVariable(env, ansibleVariable) >= 0 {
+	if !isWritable(filepath.Dir(string(f))) || findVariable(env, ansibleVariable) >= 0 {
 		return env
 	}
 	return append(slices.Clip(env), ansibleVariable+"="+string(f))
@@ -75,3 +74,5 @@ func (f Folder) Remove() {
 func findVariable(env []string, name string) int {
 	return slices.IndexFunc(env, func(line string) bool { return strings.HasPrefix(line, name+"=") })
 }
+
+func isWritable(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }

@@ -83,6 +83,12 @@ func TestNewFolder_LeavesRoomForTheSockets(t *testing.T) {
 	require.NotEqual(t, NewFolder(), NewFolder())
 }
 
+func TestNewFolder_AvoidsAMissingTMPDIR(t *testing.T) {
+	t.Setenv("TMPDIR", "/nowhere")
+
+	require.Equal(t, "/tmp", filepath.Dir(string(NewFolder())))
+}
+
 func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
 	own := []string{ansibleVariable + "=/run/mine"}
 
