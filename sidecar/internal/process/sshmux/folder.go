@@ -34,10 +34,41 @@ func NewFolder() Folder {
 // AddAnsibleVariable makes Ansible, which shares connections by default, use the folder. Ansible makes it
 // by itself. A value that is there already stays.
 func (f Folder) AddAnsibleVariable(env []string) []string {
-	if !isWritable(filepath.Dir(string(f))) || findVariable(env, ansibleVariable) >= 0 {
+	if findVariable(env, ansibleVariable) >= 0 {
 		return env
 	}
-	return append(slices.Clip(env), ansibleVariable+"="+string(f))
+	switch {
+	case f.findFolderInHome() != "":
+		return append(slices.Clip(env), ansibleVariable+"="+f.joinHome("~"))
+	case isWritable(filepath.Dir(string(f))):
+		return append(slices.Clip(env), ansibleVariable+"="+string(f))
+	}
+	return env
+}
+
+// findFolderInHome returns the folder for Ansible in a job of root, or "". Such a job can go on as another
+// user, who cannot write to a folder of root. Ansible expands "~" to the home of each.
+func (f Folder) findFolderInHome() string {
+	home := os.Getenv("HOME")
+	if f == "" || os.Geteuid() != 0 {
+		return ""
+	}
+	if !filepath.IsAbs(home) || len(home) > maxTempDirLength || !isWritable(home) {
+		return ""
+	}
+	return f.joinHome(home)
+}
+
+func (f Folder) joinHome(home string) string {
+	return filepath.Join(home, ".ansible", filepath.Base(string(f)))
+}
+
+// listFolders returns all that can have control sockets of the run.
+func (f Folder) listFolders() []string {
+	if inHome := f.findFolderInHome(); inHome != "" {
+		return []string{string(f), inHome}
+	}
+	return []string{string(f)}
 }
 
 // WrapClients returns env with a PATH on which the clients of OpenSSH lead to program. That must call
@@ -68,7 +99,9 @@ func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 
 // Remove deletes the folder. Call it when all processes of the run have ended.
 func (f Folder) Remove() {
-	_ = os.RemoveAll(string(f)) // what stays has no listener
+	for _, dir := range f.listFolders() {
+		_ = os.RemoveAll(dir) // what stays has no listener
+	}
 }
 
 func findVariable(env []string, name string) int {

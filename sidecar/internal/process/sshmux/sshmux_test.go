@@ -90,6 +90,7 @@ func TestNewFolder_AvoidsAMissingTMPDIR(t *testing.T) {
 }
 
 func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
+	t.Setenv("HOME", "/nowhere")
 	own := []string{ansibleVariable + "=/run/mine"}
 
 	require.Equal(t, own, folder.AddAnsibleVariable(own))
@@ -129,4 +130,23 @@ func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, string(out), want, trap)
 	}
+}
+
+func TestAddAnsibleVariable_WorksForEachUserOfAJobOfRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only a job of root can change its user")
+	}
+	home, err := os.MkdirTemp("/tmp", "home") // t.TempDir is too long for a socket
+	require.NoError(t, err)
+	defer os.RemoveAll(home)
+	t.Setenv("HOME", home)
+	made := filepath.Join(home, ".ansible", "forgeyard-ssh-1")
+	require.NoError(t, os.MkdirAll(made, 0o700))
+
+	require.Equal(t, []string{ansibleVariable + "=~/.ansible/forgeyard-ssh-1"}, folder.AddAnsibleVariable(nil))
+
+	Folder("").Remove()
+	require.DirExists(t, made)
+	folder.Remove()
+	require.NoDirExists(t, made)
 }

@@ -24,10 +24,12 @@ const stopTimeout = time.Second
 // further sessions ends. Call it when the command has ended. A master that stays is ended with the other
 // processes of the run, so failures are not reported.
 func (f Folder) StopMasters() {
-	entries, _ := os.ReadDir(string(f))
-	for _, entry := range entries {
-		if entry.Type() == os.ModeSocket {
-			_ = stopMaster(filepath.Join(string(f), entry.Name()))
+	for _, dir := range f.listFolders() {
+		entries, _ := os.ReadDir(dir)
+		for _, entry := range entries {
+			if entry.Type() == os.ModeSocket {
+				_ = stopMaster(filepath.Join(dir, entry.Name()))
+			}
 		}
 	}
 }
