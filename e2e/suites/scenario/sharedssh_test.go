@@ -69,6 +69,9 @@ func TestConfineSharesNoSSHConnection(t *testing.T) {
 			_, log := m.run(run + `sh -ec 'trap "" TERM; ssh web1.shop.test true; test ! -e /mnt/master-web1.shop.test'`)
 			require.NotContains(t, log, "KILL", "an idle master is asked to end")
 
+			_, log = m.run(run + "forgeyard run --scope acme/environment:inner -- ssh web1.shop.test true")
+			require.NotContains(t, log, "left processes", "a nested run has masters of its own")
+
 			outside := []string{m.startMaster(""), m.startMaster("-S /mnt/explicit")}
 			out, log := m.run(run + "sh -e shared-ssh.sh")
 			ports := strings.Fields(out)
@@ -79,7 +82,7 @@ func TestConfineSharesNoSSHConnection(t *testing.T) {
 			require.FileExists(t, "/mnt/copy")
 			require.NotContains(t, log, "--confine")
 
-			require.Equal(t, []string{"web", "web", "web", "web"}, m.listSucceededProviders())
+			require.Equal(t, []string{"web", "web", "web", "web", "web"}, m.listSucceededProviders())
 			left, err := filepath.Glob("/mnt/forgeyard-ssh-*")
 			require.NoError(t, err)
 			require.Empty(t, left)

@@ -32,10 +32,13 @@ func NewFolder() Folder {
 }
 
 // AddAnsibleVariable makes Ansible, which shares connections by default, use the folder. Ansible makes it
-// by itself. A value that is there already stays.
+// by itself. A value that is there already stays, unless it is that of a run around this one.
 func (f Folder) AddAnsibleVariable(env []string) []string {
-	if findVariable(env, ansibleVariable) >= 0 {
-		return env
+	if i := findVariable(env, ansibleVariable); i >= 0 {
+		if !isFolderOfRun(env[i]) {
+			return env
+		}
+		env = slices.Delete(slices.Clone(env), i, i+1)
 	}
 	switch {
 	case f.findFolderInHome() != "":

@@ -150,3 +150,9 @@ func TestAddAnsibleVariable_WorksForEachUserOfAJobOfRoot(t *testing.T) {
 	folder.Remove()
 	require.NoDirExists(t, made)
 }
+
+func TestAddAnsibleVariable_ReplacesTheFolderOfAnOuterRun(t *testing.T) {
+	outer := Folder("/tmp/forgeyard-ssh-2").AddAnsibleVariable(nil)
+
+	require.Equal(t, folder.AddAnsibleVariable(nil), folder.AddAnsibleVariable(outer))
+}

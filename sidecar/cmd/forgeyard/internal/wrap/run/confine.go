@@ -79,7 +79,7 @@ func (r *scopeRun) startInNetwork(parts []client.Part, env []string, keep uintpt
 func (r *scopeRun) separateSSH(env []string) []string {
 	r.sshFolder = sshmux.NewFolder()
 	env = r.sshFolder.AddAnsibleVariable(env)
-	if !r.needsNamespace() {
+	if !r.flags.confine && !control.IsConfined() {
 		return env
 	}
 	wrapped, err := r.sshFolder.WrapClients(env, wrap.FindSupervisorFile())
