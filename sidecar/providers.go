@@ -171,7 +171,7 @@ func (c ProviderConfig) parseProxy(p *conffile.Problems, at string) *url.URL {
 	}
 	parsed, err := httptunnel.ParseURL(c.Proxy)
 	if err != nil {
-		p.Addf(at+".proxy", "%q: %v", proxy.RedactURL(c.Proxy), err)
+		p.Addf(at+".proxy", "%v", err) // without the value: in a wrong one, the password can be anywhere
 	}
 	if strings.HasPrefix(c.URL, "unix://") {
 		p.Addf(at+".proxy", "cannot lead to a unix socket")

@@ -63,6 +63,16 @@ func TestWhatAProviderCannotBeIsRefused(t *testing.T) {
 }
 
 // TestProvidersOfOneScopeHaveVariablesOfTheirOwn: otherwise a command would call one of two services.
+func TestTheErrorForAWrongProxyShowsNoPassword(t *testing.T) {
+	t.Parallel()
+	for _, value := range []string{"proxy.test:3128:ci:hunter2", "http://ci:hunter2", "ci:hunter2://x@proxy.test"} {
+		err := config(t, sidecar.ProviderConfig{Name: "p", URL: "https://a", Proxy: value}).Validate()
+
+		require.ErrorContains(t, err, "[0].proxy: must")
+		require.NotContains(t, err.Error(), "hunter2")
+	}
+}
+
 func TestProvidersOfOneScopeHaveVariablesOfTheirOwn(t *testing.T) {
 	t.Parallel()
 	prod, test := []string{"acme/environment:prod"}, []string{"acme/environment:test"}
