@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -155,4 +156,16 @@ func TestAddAnsibleVariable_ReplacesTheFolderOfAnOuterRun(t *testing.T) {
 	outer := Folder("/tmp/forgeyard-ssh-2").AddAnsibleVariable(nil)
 
 	require.Equal(t, folder.AddAnsibleVariable(nil), folder.AddAnsibleVariable(outer))
+}
+
+func TestQueryControlPath_WaitsForNoDaemonOfMatchExec(t *testing.T) {
+	dir := t.TempDir()
+	config, fifo := filepath.Join(dir, "config"), filepath.Join(dir, "fifo")
+	require.NoError(t, syscall.Mkfifo(fifo, 0o600))
+	require.NoError(t, os.WriteFile(config, []byte(`Match exec "cat `+fifo+` &"`+"\nControlPath /run/a\n"), 0o600))
+	t.Setenv("SHELL", "/bin/sh")
+
+	require.Equal(t, "/run/a", queryControlPath(findSSH(t), []string{"-F", config, "web1"}))
+
+	require.NoError(t, os.WriteFile(fifo, nil, 0o600)) // ends the daemon
 }

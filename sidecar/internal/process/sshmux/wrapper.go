@@ -105,8 +105,11 @@ func (f Folder) replaceControlPath(ssh string, args []string) []string {
 // queryControlPath returns "" if there is none, or if ssh rejects the arguments. With -G, ssh prints its
 // configuration and connects to nothing.
 func queryControlPath(ssh string, args []string) string {
-	config, _ := exec.Command(ssh, append([]string{"-G"}, args...)...).Output()
-	for line := range strings.Lines(string(config)) {
+	var config strings.Builder
+	query := exec.Command(ssh, append([]string{"-G"}, args...)...)
+	query.Stdout = &config // Output would also wait for a daemon of `Match exec`, which inherits standard error
+	_ = query.Run()        // the real call reports a failure
+	for line := range strings.Lines(config.String()) {
 		if path, ok := strings.CutPrefix(line, "controlpath "); ok {
 			return strings.TrimSuffix(path, "\n")
 		}
