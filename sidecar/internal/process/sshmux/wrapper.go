@@ -26,6 +26,7 @@ func ExecIfWrapper(args []string) {
 	if len(args) == 0 || !slices.Contains(listClients(), filepath.Base(args[0])) {
 		return
 	}
+	keepTerminationIgnored()
 	err := execClient(args, filepath.SplitList(os.Getenv("PATH")))
 	fmt.Fprintf(os.Stderr, "forgeyard: start %s: %v\n", filepath.Base(args[0]), err)
 	os.Exit(exitNotFound)
@@ -55,7 +56,6 @@ func execClient(args, path []string) error {
 	case filepath.Dir(client) == filepath.Dir(ssh): // it would start ssh by its full path
 		args = slices.Insert(args, 1, "-S", link)
 	}
-	keepTerminationIgnored()
 	return syscall.Exec(client, args, os.Environ())
 }
 
