@@ -28,6 +28,9 @@ var programs = sync.OnceValues(func() (string, error) {
 		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
 			return "", err
 		}
+		if err := os.Chmod(dir, 0o755); err != nil { // some scenarios run as another user
+			return "", err
+		}
 	}
 	return cluster.Programs(dir)
 })
