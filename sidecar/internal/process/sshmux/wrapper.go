@@ -6,13 +6,10 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
 	"syscall"
-
-	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
 // exitNotFound is the exit code of a shell for a command that it cannot start.
@@ -57,16 +54,6 @@ func execClient(args, path []string) error {
 		args = slices.Insert(args, 1, "-S", link)
 	}
 	return syscall.Exec(client, args, os.Environ())
-}
-
-// keepTerminationIgnored passes on the `trap "" TERM` of a script. The Go runtime has replaced the inherited
-// setting by a handler, so the parent's stands for it. An interactive shell ignores SIGTERM only for itself,
-// and is known by SIGTSTP.
-func keepTerminationIgnored() {
-	parent := os.Getppid()
-	if observe.IgnoresSignal(parent, syscall.SIGTERM) && !observe.IgnoresSignal(parent, syscall.SIGTSTP) {
-		signal.Ignore(syscall.SIGTERM)
-	}
 }
 
 func isFolderOfRun(dir string) bool { return strings.HasPrefix(filepath.Base(dir), folderPrefix) }
