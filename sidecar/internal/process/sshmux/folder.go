@@ -25,34 +25,68 @@ type Folder string
 func NewFolder() Folder {
 	parent := os.TempDir()
 	isPlain := filepath.IsAbs(parent) && !strings.ContainsAny(parent, ":% \"'$")
-	if !isPlain || len(parent) > maxTempDirLength {
+	if !isPlain || len(parent) > maxTempDirLength || !isWritable(parent) {
 		parent = "/tmp"
 	}
 	return Folder(filepath.Join(parent, fmt.Sprintf("%s%016x", folderPrefix, rand.Uint64()))) // the runtime seeds it from the kernel
 }
 
 // AddAnsibleVariable makes Ansible, which shares connections by default, use the folder. Ansible makes it
-// by itself. A value that is there already stays.
+// by itself. A value that is there already stays, unless it is that of a run around this one.
 func (f Folder) AddAnsibleVariable(env []string) []string {
-	isWritable := unix.Access(filepath.Dir(string(f)), unix.W_OK) == nil
-	if !isWritable || findVariable(env, ansibleVariable) >= 0 {
-		return env
+	if i := findVariable(env, ansibleVariable); i >= 0 {
+		if !isFolderOfRun(env[i]) {
+			return env
+		}
+		env = slices.Delete(slices.Clone(env), i, i+1)
 	}
-	return append(slices.Clip(env), ansibleVariable+"="+string(f))
+	switch {
+	case f.findFolderInHome() != "":
+		return append(slices.Clip(env), ansibleVariable+"="+f.joinHome("~"))
+	case isWritable(filepath.Dir(string(f))):
+		return append(slices.Clip(env), ansibleVariable+"="+string(f))
+	}
+	return env
+}
+
+// findFolderInHome returns the folder for Ansible in a job of root, or "". Such a job can go on as another
+// user, who cannot write to a folder of root. Ansible expands "~" to the home of each.
+func (f Folder) findFolderInHome() string {
+	home := os.Getenv("HOME")
+	if f == "" || os.Geteuid() != 0 {
+		return ""
+	}
+	if !filepath.IsAbs(home) || len(home) > maxTempDirLength || !isWritable(home) {
+		return ""
+	}
+	return f.joinHome(home)
+}
+
+func (f Folder) joinHome(home string) string {
+	return filepath.Join(home, ".ansible", filepath.Base(string(f)))
+}
+
+// listFolders returns all that can have control sockets of the run.
+func (f Folder) listFolders() []string {
+	if inHome := f.findFolderInHome(); inHome != "" {
+		return []string{string(f), inHome}
+	}
+	return []string{string(f)}
 }
 
 // WrapClients returns env with a PATH on which the clients of OpenSSH lead to program. That must call
-// ExecIfWrapper. A client that is not installed gets no link.
+// ExecIfWrapper. A client that is not installed gets no link, and none does if ssh is another program.
 func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 	i := findVariable(env, "PATH")
 	if i < 0 {
 		return env, nil
 	}
 	path := strings.TrimPrefix(env[i], "PATH=")
-	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(filepath.SplitList(path), name) == "" })
-	if !slices.Contains(installed, "ssh") {
+	folders := slices.DeleteFunc(filepath.SplitList(path), isFolderOfRun)
+	if !isOpenSSH(findProgram(folders, "ssh")) { // a script that starts the next ssh on PATH would start our link again
 		return env, nil
 	}
+	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(folders, name) == "" })
 	if err := os.Mkdir(string(f), 0o700); err != nil {
 		return nil, err
 	}
@@ -68,9 +102,13 @@ func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 
 // Remove deletes the folder. Call it when all processes of the run have ended.
 func (f Folder) Remove() {
-	_ = os.RemoveAll(string(f)) // what stays has no listener
+	for _, dir := range f.listFolders() {
+		_ = os.RemoveAll(dir) // what stays has no listener
+	}
 }
 
 func findVariable(env []string, name string) int {
 	return slices.IndexFunc(env, func(line string) bool { return strings.HasPrefix(line, name+"=") })
 }
+
+func isWritable(dir string) bool { return unix.Access(dir, unix.W_OK) == nil }

@@ -6,12 +6,29 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
 
 const folder = Folder("/tmp/forgeyard-ssh-1")
+
+// TestMain lets this program be the target of the links.
+func TestMain(m *testing.M) {
+	ExecIfWrapper(os.Args)
+	os.Exit(m.Run())
+}
+
+// wrapSSH returns the environment of a confined job.
+func wrapSSH(t *testing.T) []string {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
+	env, err := own.WrapClients([]string{"PATH=" + filepath.Dir(findSSH(t)) + ":/usr/bin:/bin"}, self)
+	require.NoError(t, err)
+	return env
+}
 
 func findSSH(t *testing.T) string {
 	ssh, err := exec.LookPath("ssh")
@@ -67,10 +84,88 @@ func TestNewFolder_LeavesRoomForTheSockets(t *testing.T) {
 	require.NotEqual(t, NewFolder(), NewFolder())
 }
 
+func TestNewFolder_AvoidsAMissingTMPDIR(t *testing.T) {
+	t.Setenv("TMPDIR", "/nowhere")
+
+	require.Equal(t, "/tmp", filepath.Dir(string(NewFolder())))
+}
+
 func TestAddAnsibleVariable_KeepsTheUsersValue(t *testing.T) {
+	t.Setenv("HOME", "/nowhere")
 	own := []string{ansibleVariable + "=/run/mine"}
 
 	require.Equal(t, own, folder.AddAnsibleVariable(own))
 	require.Equal(t, []string{ansibleVariable + "=" + string(folder)}, folder.AddAnsibleVariable(nil))
 	require.Empty(t, Folder("/nowhere/forgeyard-ssh-1").AddAnsibleVariable(nil))
+}
+
+func TestWrapClients_LeavesAScriptFirstOnThePath(t *testing.T) {
+	scripts := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(scripts, "ssh"), []byte("#!/bin/sh\n"), 0o755))
+	env := []string{"PATH=" + scripts + ":" + filepath.Dir(findSSH(t))}
+
+	wrapped, err := Folder(filepath.Join(t.TempDir(), folderPrefix)).WrapClients(env, "/bin/false")
+
+	require.NoError(t, err)
+	require.Equal(t, env, wrapped)
+}
+
+func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
+	script := exec.Command("/bin/sh", "-c", `env -i "$(command -v ssh)" -V`)
+	script.Env = wrapSSH(t)
+
+	out, err := script.CombinedOutput()
+
+	require.NoError(t, err, string(out))
+	require.Contains(t, string(out), "OpenSSH")
+}
+
+func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
+	const ssh = `ssh -F none -o 'ProxyCommand=sh -c "kill $PPID"' web1; echo "exit $?"`
+	for trap, want := range map[string]string{`trap "" TERM; `: "exit 255", "": "exit 143"} {
+		script := exec.Command("/bin/sh", "-c", trap+ssh)
+		script.Env = append(wrapSSH(t), "SHELL=/bin/sh")
+
+		out, err := script.Output()
+
+		require.NoError(t, err)
+		require.Contains(t, string(out), want, trap)
+	}
+}
+
+func TestAddAnsibleVariable_WorksForEachUserOfAJobOfRoot(t *testing.T) {
+	if os.Geteuid() != 0 {
+		t.Skip("only a job of root can change its user")
+	}
+	home, err := os.MkdirTemp("/tmp", "home") // t.TempDir is too long for a socket
+	require.NoError(t, err)
+	defer os.RemoveAll(home)
+	t.Setenv("HOME", home)
+	made := filepath.Join(home, ".ansible", "forgeyard-ssh-1")
+	require.NoError(t, os.MkdirAll(made, 0o700))
+
+	require.Equal(t, []string{ansibleVariable + "=~/.ansible/forgeyard-ssh-1"}, folder.AddAnsibleVariable(nil))
+
+	Folder("").Remove()
+	require.DirExists(t, made)
+	folder.Remove()
+	require.NoDirExists(t, made)
+}
+
+func TestAddAnsibleVariable_ReplacesTheFolderOfAnOuterRun(t *testing.T) {
+	outer := Folder("/tmp/forgeyard-ssh-2").AddAnsibleVariable(nil)
+
+	require.Equal(t, folder.AddAnsibleVariable(nil), folder.AddAnsibleVariable(outer))
+}
+
+func TestQueryControlPath_WaitsForNoDaemonOfMatchExec(t *testing.T) {
+	dir := t.TempDir()
+	config, fifo := filepath.Join(dir, "config"), filepath.Join(dir, "fifo")
+	require.NoError(t, syscall.Mkfifo(fifo, 0o600))
+	require.NoError(t, os.WriteFile(config, []byte(`Match exec "cat `+fifo+` &"`+"\nControlPath /run/a\n"), 0o600))
+	t.Setenv("SHELL", "/bin/sh")
+
+	require.Equal(t, "/run/a", queryControlPath(findSSH(t), []string{"-F", config, "web1"}))
+
+	require.NoError(t, os.WriteFile(fifo, nil, 0o600)) // ends the daemon
 }

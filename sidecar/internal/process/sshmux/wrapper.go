@@ -23,6 +23,7 @@ func ExecIfWrapper(args []string) {
 	if len(args) == 0 || !slices.Contains(listClients(), filepath.Base(args[0])) {
 		return
 	}
+	keepTerminationIgnored()
 	err := execClient(args, filepath.SplitList(os.Getenv("PATH")))
 	fmt.Fprintf(os.Stderr, "forgeyard: start %s: %v\n", filepath.Base(args[0]), err)
 	os.Exit(exitNotFound)
@@ -39,6 +40,7 @@ func execClient(args, path []string) error {
 	}
 	// What comes before the folder may be a wrapper that has called this one.
 	rest := slices.DeleteFunc(path[slices.Index(path, folder)+1:], isFolderOfRun)
+	rest = append(rest, "/usr/local/bin", "/usr/bin", "/bin") // the caller has found the link, and may have cleared PATH since
 	client, ssh := findProgram(rest, name), findProgram(rest, "ssh")
 	if client == "" {
 		return exec.ErrNotFound
@@ -90,8 +92,11 @@ func (f Folder) replaceControlPath(ssh string, args []string) []string {
 // queryControlPath returns "" if there is none, or if ssh rejects the arguments. With -G, ssh prints its
 // configuration and connects to nothing.
 func queryControlPath(ssh string, args []string) string {
-	config, _ := exec.Command(ssh, append([]string{"-G"}, args...)...).Output()
-	for line := range strings.Lines(string(config)) {
+	var config strings.Builder
+	query := exec.Command(ssh, append([]string{"-G"}, args...)...)
+	query.Stdout = &config // Output would also wait for a daemon of `Match exec`, which inherits standard error
+	_ = query.Run()        // the real call reports a failure
+	for line := range strings.Lines(config.String()) {
 		if path, ok := strings.CutPrefix(line, "controlpath "); ok {
 			return strings.TrimSuffix(path, "\n")
 		}
