@@ -70,6 +70,7 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 	p := w.targets[i]
 	w.provider, w.networks, w.take, w.httpProxy = p.Name, p.Networks, p.Take, p.HTTPProxy
 	w.anyAddress, w.isReadOnly, w.isByPattern = p.anyAddress, p.ReadOnly, p.isPattern()
+	w.isByAnyHost = p.isAnyHost()
 	if refused := w.checkNotOfOtherScopes(host, port); refused != nil {
 		return refused
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/sha256"
 	"errors"
+	"fmt"
 	"net"
 	"sync"
 	"sync/atomic"
@@ -118,7 +119,11 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 }
 
 func (w destination) newConnectEffect() effect.Effect {
-	return effect.Effect{Provider: w.provider, Operation: "connect", Safety: effect.ManualOnly, Stream: true, Digest: sha256.Sum256([]byte(w.address))}
+	operation := "connect"
+	if w.isByAnyHost { // the provider does not tell an operator which host to check
+		operation = fmt.Sprintf("connect %.200s", w.address)
+	}
+	return effect.Effect{Provider: w.provider, Operation: operation, Safety: effect.ManualOnly, Stream: true, Digest: sha256.Sum256([]byte(w.address))}
 }
 
 // passToHandler passes a connection of the holder's user to the Take function of the provider.

@@ -249,6 +249,7 @@ type destination struct {
 	isNamed     bool // the caller is the run of a confined job
 	isReadOnly  bool
 	isByPattern bool // the configuration does not name this very host
+	isByAnyHost bool // that pattern is anyHostURL
 	isConnect   bool // the caller waits for an HTTP response
 }
 

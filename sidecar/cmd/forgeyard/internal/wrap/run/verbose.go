@@ -51,6 +51,9 @@ func (r *scopeRun) reportScopes(parts []client.Part) {
 	}
 }
 
+// connectProxyName is no provider, but the address for the CONNECT requests of several.
+const connectProxyName = "https_proxy"
+
 // formatProviders lists the providers of a scope with the variables that have their addresses.
 func formatProviders(p client.Part, prefix string) string {
 	variables := map[string][]string{}
@@ -65,7 +68,11 @@ func formatProviders(p client.Part, prefix string) string {
 	}
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
-		list = append(list, fmt.Sprintf("%s (%s)", name, strings.Join(variables[name], ", ")))
+		shown := name
+		if name == connectProxyName {
+			shown = "those with connect:// or intercept"
+		}
+		list = append(list, fmt.Sprintf("%s (%s)", shown, strings.Join(variables[name], ", ")))
 	}
 	return strings.Join(list, ", ")
 }
