@@ -50,7 +50,8 @@ func (c *Client) Extend(ctx context.Context, key string, d time.Duration) error 
 
 // detachHold retries until the deadline while the sidecar does not respond.
 func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline boottime.Instant) error {
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for {
 		_, err := c.holds.Detach(ctx, r)
 		switch code := status.Code(err); {
 		case err == nil:
@@ -60,7 +61,7 @@ func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline b
 		case code != codes.Unavailable || !c.clock.Boot().Before(deadline):
 			return toClientError(err)
 		}
-		if clock.Wait(ctx, c.clock, pause) != nil {
+		if clock.Wait(ctx, c.clock, pauses.NextBackOff()) != nil {
 			return ctx.Err()
 		}
 	}

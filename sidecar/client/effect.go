@@ -79,7 +79,8 @@ func (e *Effect) Finish(ctx context.Context, outcome effect.State, reason string
 }
 
 func (c *Client) retryWhileUnavailable(ctx context.Context, call func() error) error {
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for {
 		err := call()
 		if err == nil {
 			return nil
@@ -87,7 +88,7 @@ func (c *Client) retryWhileUnavailable(ctx context.Context, call func() error) e
 		if status.Code(err) != codes.Unavailable && ctx.Err() == nil {
 			return toClientError(err)
 		}
-		if err := clock.Wait(ctx, c.clock, pause); err != nil {
+		if err := clock.Wait(ctx, c.clock, pauses.NextBackOff()); err != nil {
 			return err
 		}
 	}
@@ -97,13 +98,14 @@ func (c *Client) retryWhileUnavailable(ctx context.Context, call func() error) e
 // also after a restart of the sidecar. It blocks until the hold has ended, and then returns
 // nil. Errors: ctx's.
 func (c *Client) Follow(ctx context.Context, holdKey string, f func(Event)) error {
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for {
 		stream, err := c.api.Watch(ctx, &pb.WatchRequest{HoldKey: holdKey})
 		for err == nil {
 			var m *pb.HoldEvent
 			if m, err = stream.Recv(); err == nil {
 				f(c.eventFromProto(m))
-				pause = firstPause
+				pauses.Reset()
 				if m.GetFinal() {
 					return nil
 				}
@@ -112,7 +114,7 @@ func (c *Client) Follow(ctx context.Context, holdKey string, f func(Event)) erro
 		if status.Code(err) == codes.NotFound {
 			return nil
 		}
-		if err := clock.Wait(ctx, c.clock, pause); err != nil {
+		if err := clock.Wait(ctx, c.clock, pauses.NextBackOff()); err != nil {
 			return err
 		}
 	}

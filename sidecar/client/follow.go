@@ -13,6 +13,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -141,7 +142,8 @@ func (h *Hold) buildReconnectRequest() (r *pb.HoldRequest, waits bool) {
 // reconnect opens a new event stream. It returns nil if the hold has ended.
 func (h *Hold) reconnect(life context.Context, notify func(Event)) eventStream {
 	since := h.c.clock.Boot()
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for {
 		request, waits := h.buildReconnectRequest()
 		stream, err := h.c.api.Hold(life, request)
 		if err == nil {
@@ -165,7 +167,7 @@ func (h *Hold) reconnect(life context.Context, notify func(Event)) eventStream {
 			h.endHold(ownership.Restarted, "the sidecar does not know the hold any more", nil)
 			return nil
 		}
-		timer := h.c.clock.NewTimer(pause)
+		timer := h.c.clock.NewTimer(pauses.NextBackOff())
 		select {
 		case <-timer.C():
 		case <-h.done:

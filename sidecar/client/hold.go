@@ -204,7 +204,8 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 	h.mu.Lock()
 	r.HoldKey = h.last.GetHoldKey()
 	h.mu.Unlock()
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for {
 		_, err := h.c.holds.Work(ctx, r)
 		if err == nil {
 			return nil
@@ -215,7 +216,7 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 		if status.Code(err) == codes.Unimplemented {
 			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
 		}
-		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pause) != nil {
+		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
 			return fmt.Errorf("name the work under %s: %w", h.scope, toClientError(err))
 		}
 	}
@@ -246,19 +247,20 @@ func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err erro
 	h.cancelContext(nil)
 	h.markEnded()
 	defer h.cancel()
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for ; ; repeat = true {
 		m, err := h.c.api.Release(ctx, r)
 		if err == nil {
 			unknown, err = h.readReleaseResult(m)
 			return unknown, cmp.Or(err, h.recordKeepResult(r, m), h.checkOrdinalRecorded(r))
 		}
-		if status.Code(err) == codes.NotFound && !repeat && pause == firstPause { // no earlier attempt has ended it
+		if status.Code(err) == codes.NotFound && !repeat { // no earlier attempt has ended it
 			h.lostBefore.Store(h.newLostError(h.unknownHoldEvent()))
 		}
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
 			return 0, fmt.Errorf("release %s: %w", h.scope, toClientError(err))
 		}
-		if clock.Wait(ctx, h.c.clock, pause) != nil {
+		if clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
 			return 0, fmt.Errorf("release %s: %w", h.scope, ctx.Err())
 		}
 	}

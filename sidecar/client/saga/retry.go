@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -38,7 +37,8 @@ func isDefiniteResponse(err error) bool { return !errors.Is(err, client.ErrUnrea
 // returns the last error.
 func (p *part) retryTransient(ctx context.Context, call func(context.Context) error) error {
 	var lastErr error
-	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0.5)
+	for {
 		callCtx, cancel := context.WithTimeout(ctx, callTimeout)
 		err := call(callCtx)
 		cancel()
@@ -49,7 +49,7 @@ func (p *part) retryTransient(ctx context.Context, call func(context.Context) er
 		if lastErr == nil || ctx.Err() == nil { // else the call was cancelled
 			lastErr = transient.error
 		}
-		if clock.Wait(ctx, p.clock, pause/2+rand.N(pause)) != nil {
+		if clock.Wait(ctx, p.clock, pauses.NextBackOff()) != nil {
 			return fmt.Errorf("%w: %w", context.Cause(ctx), lastErr)
 		}
 	}

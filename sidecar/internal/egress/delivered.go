@@ -31,12 +31,13 @@ func WaitDelivered(ctx context.Context, clk clock.Clock, provider syscall.Conn, 
 }
 
 func pollUntilDelivered(ctx context.Context, clk clock.Clock, provider syscall.Conn) error {
-	for pause := firstPollInterval; ; pause = min(2*pause, maxPollInterval) {
+	pauses := clock.NewBackoff(firstPollInterval, maxPollInterval, 0)
+	for {
 		left, err := unackedBytesOrError(provider)
 		if err != nil || left == 0 {
 			return err
 		}
-		if _ = clock.Wait(ctx, clk, pause); ctx.Err() != nil {
+		if _ = clock.Wait(ctx, clk, pauses.NextBackOff()); ctx.Err() != nil {
 			return ctx.Err()
 		}
 	}

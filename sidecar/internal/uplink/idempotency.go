@@ -5,9 +5,8 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/cenkalti/backoff/v4"
-
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -77,7 +76,7 @@ func (u *Uplink) InspectKey(ctx context.Context, r idempotency.Caller) (idempote
 // sendKeyRequestWithRetry retries until it gets a response. A retry names the same attempt, so
 // nothing happens twice. The session is that of the connection which carries the request.
 func (u *Uplink) sendKeyRequestWithRetry(ctx context.Context, r idempotency.Caller, action func(*pb.IdempotencyRequest)) (idempotency.Answer, error) {
-	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause), backoff.WithMaxElapsedTime(0))
+	pause := clock.NewBackoff(firstPause, u.cfg.MaxPause, 0.5)
 	for {
 		c, err := u.awaitConn(ctx, true)
 		if err != nil {

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/cenkalti/backoff/v4"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -166,7 +165,7 @@ func (u *Uplink) Send(ctx context.Context, cmd node.Command, done func(lease.Ans
 
 // retryCommand sends a command until it is decided. first is the response to an attempt before, or nil.
 func (u *Uplink) retryCommand(ctx context.Context, command *pb.Command, first *pb.DownFrame) (lease.Answer, error) {
-	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause), backoff.WithMaxElapsedTime(0))
+	pause := clock.NewBackoff(firstPause, u.cfg.MaxPause, 0.5)
 	var fast fastRetries
 	for down := first; ; down = nil {
 		var err error

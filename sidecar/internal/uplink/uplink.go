@@ -13,7 +13,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/cenkalti/backoff/v4"
 	"go.uber.org/zap"
 	"google.golang.org/grpc/status"
 
@@ -112,10 +111,7 @@ const firstPause = 50 * time.Millisecond
 
 // Run connects, and connects again, until ctx ends.
 func (u *Uplink) Run(ctx context.Context) error {
-	pause := backoff.NewExponentialBackOff(
-		backoff.WithInitialInterval(firstPause), backoff.WithMaxInterval(u.cfg.MaxPause),
-		backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5),
-	)
+	pause := clock.NewBackoff(firstPause, u.cfg.MaxPause, 0.5)
 	var fast fastRetries
 	for n, down := 0, 0; ctx.Err() == nil; n++ {
 		addr := u.cfg.Addresses[n%len(u.cfg.Addresses)]

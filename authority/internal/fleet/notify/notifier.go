@@ -5,7 +5,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/cenkalti/backoff/v4"
 	"github.com/prometheus/client_golang/prometheus"
 	"go.uber.org/zap"
 
@@ -123,8 +122,7 @@ func (f *Notifier) sendPending(ctx context.Context) {
 }
 
 func (f *Notifier) listenWithRetry(ctx context.Context) {
-	pause := backoff.NewExponentialBackOff(backoff.WithInitialInterval(firstBackoff),
-		backoff.WithMaxInterval(maxBackoff), backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5))
+	pause := clock.NewBackoff(firstBackoff, maxBackoff, 0.5)
 	for ctx.Err() == nil {
 		err := f.cfg.Notices.Listen(ctx, func() {
 			pause.Reset()

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -143,15 +144,14 @@ func (q *prober) startProbeLoop(id string) {
 	stop := q.p.watched.watch(q.resource, &q.changed)
 	q.p.probes.Go(func() {
 		defer stop()
-		pause := q.op.Probe.Window / firstPauseDivisor
+		pauses := clock.NewBackoff(q.op.Probe.Window/firstPauseDivisor, math.MaxInt64, 0)
 		for range maxProbes {
-			if clock.Wait(q.p.probeCtx, q.p.cfg.Clock, pause) != nil {
+			if clock.Wait(q.p.probeCtx, q.p.cfg.Clock, pauses.NextBackOff()) != nil {
 				return
 			}
 			if now, _ := q.p.cfg.Journal.Get(id); now.State != effect.Unknown || now.Repeats != e.Repeats || q.probeAndSettle() {
 				return
 			}
-			pause *= 2
 		}
 	})
 }

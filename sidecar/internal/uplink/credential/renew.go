@@ -9,6 +9,7 @@ import (
 	"github.com/cenkalti/backoff/v4"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -60,10 +61,7 @@ func (c *Credential) Run(ctx context.Context, from Issuer, redial func()) error 
 	if c.hasConfiguredCertificate() {
 		return nil
 	}
-	pause := backoff.NewExponentialBackOff(
-		backoff.WithInitialInterval(firstRetry), backoff.WithMaxInterval(longestRetry),
-		backoff.WithMaxElapsedTime(0), backoff.WithRandomizationFactor(0.5),
-	)
+	pause := clock.NewBackoff(firstRetry, longestRetry, 0.5)
 	timer := c.cfg.Clock.NewTimer(c.timeUntilRenewal())
 	defer timer.Stop()
 	for {
@@ -88,7 +86,7 @@ func (c *Credential) timeUntilRenewal() time.Duration {
 }
 
 // tryRenew makes one attempt and returns how long to wait for the next check.
-func (c *Credential) tryRenew(ctx context.Context, from Issuer, redial func(), pause *backoff.ExponentialBackOff) time.Duration {
+func (c *Credential) tryRenew(ctx context.Context, from Issuer, redial func(), pause backoff.BackOff) time.Duration {
 	bounded, cancel := context.WithTimeout(ctx, renewTimeout)
 	defer cancel()
 	byToken := c.renewsByToken()

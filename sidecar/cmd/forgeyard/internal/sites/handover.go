@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -125,7 +126,8 @@ func (h *handover) startAndFollow(ctx context.Context, c client) error {
 	if d := got.GetDomain(); d.GetHandoverTo() != "" && !h.noWait {
 		h.Say("%s goes from %s to %s. Ctrl-C does not stop that; this does: forgeyard handover %s --cancel", d.GetPattern(), d.GetSite(), d.GetHandoverTo(), show.QuoteForShell(d.GetPattern()))
 	}
-	for pause := firstPollPause; ; pause = min(2*pause, maxPollPause) {
+	pauses := clock.NewBackoff(firstPollPause, maxPollPause, 0)
+	for {
 		end, err := h.finalOutputIfDone(ctx, c, got.GetDomain())
 		if err != nil {
 			return err
@@ -134,7 +136,7 @@ func (h *handover) startAndFollow(ctx context.Context, c client) error {
 			return h.Print(got, end)
 		}
 		h.printIfChanged(describeHandoverProgress(got.GetDomain()))
-		if got, err = h.pollDomain(ctx, c, pause); err != nil {
+		if got, err = h.pollDomain(ctx, c, pauses.NextBackOff()); err != nil {
 			return err
 		}
 	}

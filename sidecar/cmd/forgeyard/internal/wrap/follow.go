@@ -109,17 +109,18 @@ func (f *SiteFollower) sendAndWatch(ctx context.Context, socket string, send fun
 
 // watchSite checks the current site until ctx ends, or the request has to be withdrawn.
 func (f *SiteFollower) watchSite(ctx context.Context) (found finding) {
-	for interval := firstCheckInterval; clock.Wait(ctx, f.Clock, interval) == nil && f.hasOtherSites(); {
+	pauses := clock.NewBackoff(firstCheckInterval, maxCheckInterval, 0)
+	for clock.Wait(ctx, f.Clock, pauses.NextBackOff()) == nil && f.hasOtherSites() {
 		down := f.Route.CheckCurrent(ctx)
 		if down == nil {
-			interval = min(2*interval, maxCheckInterval)
 			continue
 		}
-		interval, found.owner = firstCheckInterval, f.findOwner(ctx)
+		pauses.Reset()
+		found.owner = f.findOwner(ctx)
 		found.searched = found.searched || ctx.Err() == nil
 		if found.owner == nil && errors.Is(down, cli.ErrNoResponse) && f.Wait > 0 { // nobody else ends the wait
 			left := f.began.Add(max(f.Wait, minWait)).Sub(f.Clock.Boot())
-			found.frozen = left < interval+cli.OwnerCheckTimeout && clock.Wait(ctx, f.Clock, max(left, 0)) == nil
+			found.frozen = left < firstCheckInterval+cli.OwnerCheckTimeout && clock.Wait(ctx, f.Clock, max(left, 0)) == nil
 		}
 		if found.owner != nil || found.frozen {
 			break
