@@ -94,7 +94,7 @@ func (s *Store) renewOnPooledConn(ctx context.Context, beats []lease.Beat, wait 
 
 // renewOnNewConn bypasses the pool, which may be full of silent connections.
 func (s *Store) renewOnNewConn(ctx context.Context, beats []lease.Beat, wait bool) heartbeatResult {
-	conn, err := pgx.ConnectConfig(ctx, s.pool.Config().ConnConfig)
+	conn, err := s.connectOutsidePool(ctx)
 	if err != nil {
 		return heartbeatResult{err: fmt.Errorf("%w: %w", store.ErrUnavailable, err)}
 	}

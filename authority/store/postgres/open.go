@@ -73,6 +73,10 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		self:       replicaState{path: cfg.MemoryPath}, sql: newStatements(),
 	}
 	pc.ConnConfig.DialFunc, pc.AfterConnect = s.sockets.Dial, s.prepareConnection
+	pc.BeforeConnect = func(_ context.Context, c *pgx.ConnConfig) error {
+		s.refreshCredentials(c)
+		return nil
+	}
 	opened := make(chan struct{})
 	resetOnReadOnlyError(&pc.ConnConfig.Config, func() {
 		<-opened
