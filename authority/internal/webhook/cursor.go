@@ -18,6 +18,9 @@ type Status struct {
 	Failures   int    `json:"failures,omitzero"`   // attempts in a row
 	Rejections int    `json:"rejections,omitzero"` // those of them that the receiver rejected for their body
 	Error      string `json:"error,omitzero"`      // of the last attempt
+	// SentAhead is the audit line of a later event that the receiver has accepted while it rejected an
+	// earlier one. So it works, and what it rejects before that line is dropped.
+	SentAhead int64 `json:"sent_ahead,omitzero"`
 
 	DeliveredAt time.Time     `json:"delivered_at,omitzero"`
 	Took        time.Duration `json:"took,omitzero"` // of that delivery

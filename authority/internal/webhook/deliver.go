@@ -2,7 +2,6 @@ package webhook
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"go.uber.org/zap"
@@ -11,7 +10,6 @@ import (
 const (
 	maxBackoff    = 30 * time.Second
 	maxRetryAfter = 5 * time.Minute
-	maxRejections = 3 // then the message is dropped, so that later ones get through
 )
 
 // deliverNext sends at most one message, and reports whether more work may be waiting.
@@ -57,14 +55,17 @@ func (s *Sender) attemptDelivery(ctx context.Context, to Endpoint, r round) {
 	case ctx.Err() != nil: // another replica may continue at once
 		c.NotBefore = time.Time{}
 		return
-	case failure.rejected && c.Rejections+1 >= maxRejections:
-		c.DroppedAt, c.DropReason = c.Now, fmt.Sprintf("it was rejected %d times, and %s", maxRejections, failure.reason)
+	case failure.rejected && c.hasSentAhead():
+		c.DroppedAt, c.DropReason = c.Now, "a later one was accepted, and for this one "+failure.reason
 		s.reportDropped(to, r.events, c.DropReason)
 	default:
 		s.attempts.WithLabelValues(to.name, resultFailed).Inc()
 		delay := c.scheduleRetry(failure)
 		s.cfg.Log.Warn("a webhook delivery failed", zap.String("webhook", to.name), zap.String("id", r.id),
 			zap.String("reason", failure.reason), zap.Int("failures", c.Failures), zap.Duration("retry_in", delay))
+		if failure.rejected && s.sendAhead(ctx, to, r) {
+			c.NotBefore = time.Time{} // one more attempt decides, because the receiver may have just recovered
+		}
 		return
 	}
 	c.clearFailures()

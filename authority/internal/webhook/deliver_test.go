@@ -64,23 +64,6 @@ func TestRetryAfterDelaysTheNextAttempt(t *testing.T) {
 	})
 }
 
-func TestARejectedMessageIsDroppedSoThatLaterOnesPass(t *testing.T) {
-	runOnBothStores(t, func(t *testing.T, f *fixture) {
-		f.blockScope(prod)
-		f.blockScope(staging)
-		for _, code := range []int{http.StatusBadGateway, http.StatusBadGateway, http.StatusBadRequest, http.StatusBadRequest, http.StatusBadRequest} {
-			require.Zero(t, f.readHealth().DroppedAt)
-			f.receiver.respondWithStatus(code)
-			f.deliverOnce()
-			f.advanceClock(maxBackoff)
-		}
-		require.Len(t, f.receiver.takeRequests(), 5)
-		require.Contains(t, f.readHealth().DropReason, "status 400")
-		f.receiver.respondWith(nil)
-		require.Equal(t, []string{"blocked " + staging}, listEvents(deliverAll[message](f)))
-	})
-}
-
 func TestARedirectIsNotFollowed(t *testing.T) {
 	runOnBothStores(t, func(t *testing.T, f *fixture) {
 		other := newReceiver(t)

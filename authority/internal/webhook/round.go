@@ -31,6 +31,7 @@ type round struct {
 	events  []*event // of the message: none, one, or those of a summary
 	id      string
 	payload any
+	later   *round // is sent if the receiver rejects this message again; it has no cursor
 }
 
 // claimNext moves the cursor up to the next event, and claims it. The round is empty if the cursor
@@ -53,6 +54,9 @@ func (s *Sender) claimNext(ctx context.Context, to Endpoint) (round, error) {
 		err = s.skipBacklog(ctx, to, &r)
 	} else if err = s.collectEvents(ctx, to, &r, lines); err == nil {
 		err = s.buildPayload(ctx, to, &r)
+	}
+	if err == nil && r.mayBeUndeliverable() {
+		r.later, err = s.pickLaterMessage(ctx, to, r, lines)
 	}
 	if err != nil {
 		return round{}, fmt.Errorf("read event: %w", err)
@@ -91,7 +95,7 @@ func (s *Sender) collectEvents(ctx context.Context, to Endpoint, r *round, lines
 		switch {
 		case err != nil:
 			return err
-		case ev == nil:
+		case ev == nil || line.Seq == c.SentAhead:
 		case len(r.events) == 0 && c.Now.Sub(line.At) > maxEventAge:
 			r.expired, c.DroppedAt, c.DropReason = append(r.expired, ev), c.Now, expiredReason
 		case len(r.events) > 0 && ev.kind != r.events[0].kind:
