@@ -49,7 +49,7 @@ type Config struct {
 // AuthorityConfig says where the authority is and how this node proves itself.
 type AuthorityConfig struct {
 	Addresses       []string `config:"addresses"`        // host:port of `listen.nodes` of each replica, tried in random order; required
-	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, required for enrolment
+	PeopleAddress   string   `config:"people_address"`   // host:port of the operator API, required for enrolment. If its host is in `authority.addresses`, the others are tried at this port too
 	Site            string   `config:"site"`             // name of the only site to connect to; default: any
 	CAFile          string   `config:"ca_file"`          // PEM file that verifies the authority; required
 	JoinTokenFile   string   `config:"join_token_file"`  // file with a join token, or the identity token of a pod or CI job, required for enrolment

@@ -22,7 +22,7 @@ import (
 type JobConfig struct {
 	Enabled      bool          `config:"enabled"`       // serve one job, and exit with it
 	PIDFile      string        `config:"pid_file"`      // file to which the job writes its process id. Without it, only a signal stops the sidecar
-	StartTimeout time.Duration `config:"start_timeout"` // timeout for the job to write `job.pid_file`
+	StartTimeout time.Duration `config:"start_timeout"` // timeout for the enrolment during an outage, and for the job to write `job.pid_file`
 	StopTimeout  time.Duration `config:"stop_timeout"`  // timeout for the last requests of the job, after a signal or the exit of its process
 }
 

@@ -316,12 +316,25 @@ func (s *Sidecar) closeSession(ctx context.Context) {
 	}
 }
 
+func (s *Sidecar) newEnrolment() uplink.Enrolment {
+	a := s.cfg.Authority
+	e := uplink.Enrolment{
+		Node: s.cfg.Node, CAFile: a.CAFile, RootsFile: credential.RootsPath(s.cfg.DataDir),
+		OperatorAddresses: uplink.ListOperatorAddresses(a.PeopleAddress, a.Addresses),
+		TokenFile:         a.JoinTokenFile, OneJob: s.cfg.Job.Enabled, Site: a.Site, Clock: s.clock, Log: s.log,
+	}
+	if s.cfg.Job.Enabled { // nobody starts it again
+		e.Patience = s.cfg.Job.StartTimeout
+	}
+	return e
+}
+
 func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Credential, error) {
 	a := s.cfg.Authority
 	cred, err := credential.Open(ctx, credential.Config{
 		Node: s.cfg.Node, Dir: s.cfg.DataDir, CAFile: a.CAFile, CertificateFile: a.CertificateFile, KeyFile: a.KeyFile,
 		Clock: s.clock, Log: s.log, Metrics: s.reg,
-	}, uplink.Enrolment{Node: s.cfg.Node, CAFile: a.CAFile, OperatorAddress: a.PeopleAddress, TokenFile: a.JoinTokenFile, OneJob: s.cfg.Job.Enabled, Site: a.Site})
+	}, s.newEnrolment())
 	if err != nil {
 		return nil, nil, err
 	}

@@ -2,61 +2,137 @@ package uplink
 
 import (
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
+	"io/fs"
+	"net"
 	"regexp"
+	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials"
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
 )
 
-// issueTimeout bounds one request for a certificate.
-const issueTimeout = 10 * time.Second
+const (
+	// issueTimeout bounds one request for a certificate.
+	issueTimeout = 10 * time.Second
+	// connectTimeout leaves time for the next replica if one drops all packets.
+	connectTimeout = 5 * time.Second
+	// maxEnrolPause is the longest pause between two rounds over the replicas.
+	maxEnrolPause = 2 * time.Second
+)
 
 // Enrolment asks for a certificate with a join token or an identity token.
 type Enrolment struct {
-	Node            string
-	CAFile          string // trusted for the authority's certificate
-	OperatorAddress string // of the authority's operator API
-	TokenFile       string // read for each request, because an identity token is replaced
-	OneJob          bool   // as in Config
-	Site            string // as in Config
+	Node              string
+	CAFile            string   // trusted for the authority's certificate
+	RootsFile         string   // trusted too, if it exists: the CAs that the authority has named since
+	OperatorAddresses []string // of the operator API of each replica, at least one
+	TokenFile         string   // read for each request, because an identity token is replaced
+	OneJob            bool     // as in Config
+	Site              string   // as in Config
+	// Patience is how long it begins new rounds while no replica can decide. It is at least issueTimeout.
+	Patience time.Duration
+	Clock    clock.Clock
+	Log      *zap.Logger
 }
 
 var _ credential.Issuer = Enrolment{}
 
-// Issue implements credential.Issuer.
-func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued, error) {
-	answer, err := e.callEnroll(ctx, csrDER)
-	if err == nil && e.Site != "" && answer.GetSite() != e.Site { // of an authority that knows no sites
-		err = errors.New(lease.WrongSiteDetail(e.Site, answer.GetSite()))
+// ListOperatorAddresses returns the configured address of the operator API. If that is on the host of a
+// replica, it adds the same port on the hosts of the others.
+func ListOperatorAddresses(configured string, replicas []string) []string {
+	first, port, _ := net.SplitHostPort(configured)
+	addresses, isOfReplica := []string{configured}, false
+	for _, replica := range replicas {
+		host, _, _ := net.SplitHostPort(replica)
+		isOfReplica = isOfReplica || host == first
+		if address := net.JoinHostPort(host, port); !slices.Contains(addresses, address) {
+			addresses = append(addresses, address)
+		}
 	}
-	if err != nil {
-		return credential.Issued{}, fmt.Errorf("enrol node %s at %s: %w", e.Node, e.OperatorAddress, err)
+	if !isOfReplica {
+		return addresses[:1]
 	}
-	return credential.Issued{Chain: answer.GetCertificateChainDer(), Roots: answer.GetCaDer()}, nil
+	return addresses
 }
 
-func (e Enrolment) callEnroll(ctx context.Context, csr []byte) (*pb.EnrollResponse, error) {
+// Issue implements credential.Issuer. It gives up at once only if it is refused.
+func (e Enrolment) Issue(ctx context.Context, csrDER []byte) (credential.Issued, error) {
+	patience := max(e.Patience, issueTimeout)
+	deadline := e.Clock.Boot().Add(patience)
+	pauses := clock.NewBackoff(firstPause, maxEnrolPause, 0.5)
+	for round := 0; ; round++ {
+		issued, err := e.askEachReplica(ctx, csrDER)
+		if !mayPass(err) {
+			return issued, err
+		}
+		if round == 0 {
+			e.Log.Warn("no replica enrols this node yet", zap.String("node", e.Node), zap.Duration("retry_for", patience), zap.Error(err))
+		}
+		if !e.Clock.Boot().Before(deadline) || clock.Wait(ctx, e.Clock, pauses.NextBackOff()) != nil {
+			return issued, err
+		}
+	}
+}
+
+// askEachReplica returns the first decision. Without one, it prefers an error that may pass: one replica
+// with a wrong certificate says nothing about the others.
+func (e Enrolment) askEachReplica(ctx context.Context, csr []byte) (_ credential.Issued, failure error) {
+	for _, address := range e.OperatorAddresses {
+		answer, err := e.callEnroll(ctx, address, csr)
+		if err == nil && e.Site != "" && answer.GetSite() != e.Site { // of an authority that knows no sites
+			err = errors.New(lease.WrongSiteDetail(e.Site, answer.GetSite()))
+		}
+		if err == nil {
+			return credential.Issued{Chain: answer.GetCertificateChainDer(), Roots: answer.GetCaDer()}, nil
+		}
+		err = fmt.Errorf("enrol node %s at %s: %w", e.Node, address, err)
+		_, isUntrusted := errors.AsType[*tls.CertificateVerificationError](err)
+		if !mayPass(err) && !isUntrusted {
+			return credential.Issued{}, err
+		}
+		if !mayPass(failure) {
+			failure = err
+		}
+	}
+	return credential.Issued{}, failure
+}
+
+// mayPass reports whether an error is that of an outage.
+func mayPass(err error) bool {
+	code := status.Code(err)
+	return code == codes.Unavailable || code == codes.DeadlineExceeded || code == codes.ResourceExhausted
+}
+
+func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (*pb.EnrollResponse, error) {
 	token, err := conffile.ReadSecret(e.TokenFile)
 	if err != nil {
 		return nil, fmt.Errorf("read join token: %w", err)
 	}
-	pool, err := identity.LoadPool(e.CAFile)
+	pool, err := e.loadRoots()
 	if err != nil {
 		return nil, err
 	}
-	cc, err := grpc.NewClient(e.OperatorAddress, grpc.WithTransportCredentials(credentials.NewTLS(identity.ClientTLS(nil, pool, ""))))
+	transport := &observedTLS{TransportCredentials: credentials.NewTLS(identity.ClientTLS(nil, pool, ""))}
+	timing := grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: connectTimeout}
+	cc, err := grpc.NewClient(address, grpc.WithTransportCredentials(transport), grpc.WithConnectParams(timing))
 	if err != nil {
 		return nil, err
 	}
@@ -65,11 +141,44 @@ func (e Enrolment) callEnroll(ctx context.Context, csr []byte) (*pb.EnrollRespon
 	defer cancel()
 	answer, err := pb.NewEnrollmentServiceClient(cc).Enroll(ctx, &pb.EnrollRequest{
 		Token: token, Node: e.Node, CsrDer: csr, OneJob: e.OneJob, Site: e.Site,
-	}, grpc.WaitForReady(true))
+	})
+	if untrusted := transport.untrusted.Load(); err != nil && untrusted != nil {
+		return nil, fmt.Errorf("%w; check authority.people_address and authority.ca_file", untrusted)
+	}
 	if err != nil {
 		return nil, &callError{explainEnrolFailure(status.Convert(err), token), err}
 	}
 	return answer, nil
+}
+
+func (e Enrolment) loadRoots() (*x509.CertPool, error) {
+	pool, err := identity.LoadPool(e.CAFile)
+	if err != nil {
+		return nil, err
+	}
+	named, err := identity.LoadCertificates(e.RootsFile)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
+	}
+	for _, root := range named {
+		pool.AddCert(root)
+	}
+	return pool, nil
+}
+
+// observedTLS keeps the rejection of a server's certificate, which gRPC reports only as text.
+type observedTLS struct {
+	credentials.TransportCredentials
+	untrusted atomic.Pointer[tls.CertificateVerificationError]
+}
+
+// ClientHandshake implements credentials.TransportCredentials.
+func (o *observedTLS) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := o.TransportCredentials.ClientHandshake(ctx, authority, raw)
+	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		o.untrusted.Store(untrusted)
+	}
+	return conn, info, err
 }
 
 // callError is the error of a gRPC call, with a text for users.
@@ -91,11 +200,11 @@ var connectionCause = regexp.MustCompile(`desc = "(?:transport: )?(?:Error while
 func explainEnrolFailure(st *status.Status, token string) string {
 	text := st.Message()
 	switch {
-	case st.Code() == codes.DeadlineExceeded:
+	case st.Code() == codes.DeadlineExceeded || st.Code() == codes.Unavailable:
 		if cause := connectionCause.FindStringSubmatch(text); cause != nil {
 			text = strings.ReplaceAll(cause[1], `\"`, `"`)
 		}
-		return fmt.Sprintf("no response within %s (%s); check that the authority runs, and authority.people_address and authority.ca_file", issueTimeout, text)
+		return text + "; check that the authority runs, and authority.people_address"
 	case isOlderTokenRefusal(st) && strings.Count(token, ".") == 2:
 		return "this authority is too old for identity tokens; upgrade it, or write a join token into join_token_file"
 	case isOlderTokenRefusal(st):

@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -27,13 +28,17 @@ import (
 // enroller issues certificates for one join token.
 type enroller struct {
 	pb.UnimplementedEnrollmentServiceServer
-	ca    *identity.CA
-	asked chan *pb.EnrollRequest
+	ca      *identity.CA
+	asked   chan *pb.EnrollRequest
+	outages atomic.Int32 // how many more requests find the database away
 }
 
 // Enroll implements pb.EnrollmentServiceServer.
 func (e *enroller) Enroll(_ context.Context, r *pb.EnrollRequest) (*pb.EnrollResponse, error) {
 	e.asked <- r
+	if e.outages.Add(-1) >= 0 {
+		return nil, status.Error(codes.Unavailable, "the store is unavailable")
+	}
 	if r.GetToken() != "join-1" {
 		return nil, status.Error(codes.PermissionDenied, "no such token")
 	}
@@ -68,7 +73,10 @@ func serveEnrolment(t *testing.T, token string) (*enroller, enrolment) {
 	ca, join := filepath.Join(trusted, "ca.pem"), filepath.Join(trusted, "join-token")
 	require.NoError(t, os.WriteFile(ca, identity.EncodeCertificates([][]byte{pki.CA.DER()}), 0o644))
 	require.NoError(t, os.WriteFile(join, []byte(token+"\n"), 0o600))
-	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{Node: nodeName, CAFile: ca, OperatorAddress: l.Addr().String(), TokenFile: join}}
+	return e, enrolment{dir: dir, Enrolment: uplink.Enrolment{
+		Node: nodeName, CAFile: ca, OperatorAddresses: []string{l.Addr().String()}, TokenFile: join,
+		RootsFile: credential.RootsPath(dir), Patience: time.Hour, Clock: clock.System(), Log: zap.NewNop(),
+	}}
 }
 
 func TestANodeEnrolsOnceAndItsKeyIsItsOwn(t *testing.T) {
@@ -107,7 +115,7 @@ func TestARefusedEnrolmentLeavesNoFiles(t *testing.T) {
 	t.Parallel()
 	_, enrolment := serveEnrolment(t, "another")
 	_, err := enrolment.open(t)
-	require.EqualError(t, err, "enrol node node-a at "+enrolment.OperatorAddress+": no such token")
+	require.EqualError(t, err, "enrol node node-a at "+enrolment.OperatorAddresses[0]+": no such token")
 	require.NotContains(t, err.Error(), "another", "a token is never in a text")
 	files, err := os.ReadDir(enrolment.dir)
 	require.NoError(t, err)
@@ -119,8 +127,50 @@ func TestAnAuthorityThatIsNotTrustedIsExplainedInPlainWords(t *testing.T) {
 	_, enrolment := serveEnrolment(t, "join-1")
 	require.NoError(t, identity.WriteRoots(enrolment.CAFile, tunneltest.NewPKI(t).CA.Roots()))
 	_, err := enrolment.open(t)
-	require.ErrorContains(t, err, "no response within 10s")
+	require.ErrorContains(t, err, "certificate signed by unknown authority")
 	require.ErrorContains(t, err, "authority.ca_file")
 	require.NotContains(t, err.Error(), "desc =")
 	t.Log(err)
+}
+
+func TestEnrolment_TriesTheNextReplica(t *testing.T) {
+	t.Parallel()
+	_, enrolment := serveEnrolment(t, "join-1")
+	_, untrusted := serveEnrolment(t, "join-1")
+	const down = "127.0.0.1:1"
+	enrolment.OperatorAddresses = []string{down, untrusted.OperatorAddresses[0], enrolment.OperatorAddresses[0]}
+
+	_, err := enrolment.open(t)
+
+	require.NoError(t, err)
+}
+
+func TestEnrolment_OutlastsAnOutage(t *testing.T) {
+	t.Parallel()
+	e, enrolment := serveEnrolment(t, "join-1")
+	e.outages.Store(3)
+
+	_, err := enrolment.open(t)
+
+	require.NoError(t, err)
+	require.Len(t, e.asked, 4)
+}
+
+func TestEnrolment_TrustsTheCAsThatTheAuthorityHasNamed(t *testing.T) {
+	t.Parallel()
+	e, enrolment := serveEnrolment(t, "join-1")
+	require.NoError(t, identity.WriteRoots(enrolment.CAFile, tunneltest.NewPKI(t).CA.Roots()))
+	require.NoError(t, identity.WriteRoots(enrolment.RootsFile, e.ca.Roots()))
+
+	_, err := enrolment.open(t)
+
+	require.NoError(t, err)
+}
+
+func TestListOperatorAddresses_AddsTheOtherReplicasUnlessItNamesABalancer(t *testing.T) {
+	t.Parallel()
+	replicas := []string{"a:7400", "b:7400", "[::1]:7400", "b:7500"}
+
+	require.Equal(t, []string{"b:7401", "a:7401", "[::1]:7401"}, uplink.ListOperatorAddresses("b:7401", replicas))
+	require.Equal(t, []string{"balancer:443"}, uplink.ListOperatorAddresses("balancer:443", replicas))
 }

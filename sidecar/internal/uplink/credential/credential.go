@@ -83,7 +83,10 @@ func (c *Credential) hasConfiguredCertificate() bool { return c.cfg.CertificateF
 
 func (c *Credential) certificatePath() string { return filepath.Join(c.cfg.Dir, "node.pem") }
 
-func (c *Credential) rootsPath() string { return filepath.Join(c.cfg.Dir, "authority-ca.pem") }
+func (c *Credential) rootsPath() string { return RootsPath(c.cfg.Dir) }
+
+// RootsPath returns the file in Config.Dir with the CAs that the authority has named.
+func RootsPath(dir string) string { return filepath.Join(dir, "authority-ca.pem") }
 
 func (c *Credential) enrolIfNeeded(ctx context.Context) error {
 	expired := c.Problem()
