@@ -16,7 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
-	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
@@ -209,18 +208,6 @@ func replicaName(listen string, bound net.Addr) string {
 		}
 	}
 	return net.JoinHostPort(host, port)
-}
-
-func (a *Authority) loadSealer(ctx context.Context, s store.Store) (decide.Sealer, error) {
-	key, err := readReceiptKey(a.cfg.ReceiptKeyFile)
-	if err != nil {
-		return decide.Sealer{}, err
-	}
-	id, err := s.AuthorityID(ctx)
-	if err != nil {
-		return decide.Sealer{}, fmt.Errorf("read authority id: %w", err)
-	}
-	return decide.Sealer{Authority: id, Key: key}, nil
 }
 
 // serve runs the servers and the sweeper until ctx is done or one of them fails.

@@ -35,7 +35,7 @@ type Config struct {
 	Store          StoreConfig        `config:"store"`            // database of the leases
 	Listen         ListenConfig       `config:"listen"`           // addresses of the listeners
 	TLS            TLSConfig          `config:"tls"`              // certificates and keys, as PEM files
-	ReceiptKeyFile string             `config:"receipt_key_file"` // file with a secret of 64 hexadecimal digits, the same on all replicas; required
+	ReceiptKeyFile string             `config:"receipt_key_file"` // file with a secret of 64 hexadecimal digits, the same on all replicas. Keys on further lines only verify; required
 	Signing        SigningConfig      `config:"signing"`          // signed fencing tokens
 	Site           SiteConfig         `config:"site"`             // this authority as one of several sites, the same on all replicas
 	Timing         TimingConfig       `config:"timing"`           // timeouts and intervals

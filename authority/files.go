@@ -22,7 +22,7 @@ func (c Config) CheckFiles(now time.Time) error {
 		}
 		p.Add(l.field, err)
 	}
-	if _, err := readReceiptKey(c.ReceiptKeyFile); err != nil {
+	if _, err := readReceiptKeys(c.ReceiptKeyFile); err != nil {
 		p.Add("receipt_key_file", err)
 	}
 	if c.Store.Kind == StoreSQLite {

@@ -2,9 +2,7 @@ package authority
 
 import (
 	"context"
-	"encoding/hex"
 	"errors"
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -18,8 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/conffile"
-	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
 // checkedStore is a store that can tell whether it is the one that its restore marker is about.
@@ -119,17 +115,4 @@ func CheckStore(ctx context.Context, cfg Config) error {
 	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
 	return postgres.Check(ctx, cfg.Store.URL)
-}
-
-// readReceiptKey reads 64 hexadecimal digits.
-func readReceiptKey(path string) (epoch.ReceiptKey, error) {
-	text, err := conffile.ReadSecret(path)
-	if err != nil {
-		return epoch.ReceiptKey{}, fmt.Errorf("read receipt key: %w", err)
-	}
-	raw, err := hex.DecodeString(text)
-	if err != nil || len(raw) != len(epoch.ReceiptKey{}) {
-		return epoch.ReceiptKey{}, fmt.Errorf("read receipt key %s: must be 64 hexadecimal digits", path)
-	}
-	return epoch.ReceiptKey(raw), nil
 }

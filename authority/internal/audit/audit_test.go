@@ -40,7 +40,7 @@ func start(t *testing.T, s store.Store, c clock.Clock, name string) replica {
 	})
 	require.NoError(t, e.Start(t.Context()))
 	t.Cleanup(e.Close)
-	return replica{audit.New(audit.Config{Store: s, Engine: e, Key: chain.Key{1}, Retention: retention, Clock: c, Log: zap.NewNop()}), t, s}
+	return replica{audit.New(audit.Config{Store: s, Engine: e, Key: chain.Key{{1}}, Retention: retention, Clock: c, Log: zap.NewNop()}), t, s}
 }
 
 func inMemory(t *testing.T) (*memory.Database, *clocktest.Manual, replica) {

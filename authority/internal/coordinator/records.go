@@ -16,7 +16,7 @@ func (c *Core) Refusals() *refusals.Recorder { return c.refusals }
 
 func newAuditLog(cfg Config) *audit.Log {
 	return audit.New(audit.Config{
-		Store: cfg.Store, Engine: cfg.Engine, Key: chain.KeyOf(cfg.Sealer.Key, cfg.Sealer.Authority), Retention: cfg.Retention.Audit,
+		Store: cfg.Store, Engine: cfg.Engine, Key: chain.KeyOf(cfg.Sealer.Authority, cfg.Sealer.AllKeys()...), Retention: cfg.Retention.Audit,
 		Clock: cfg.Clock, Log: cfg.Log, Metrics: cfg.Metrics,
 	})
 }

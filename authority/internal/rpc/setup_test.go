@@ -134,7 +134,7 @@ func setup(t *testing.T) *bench {
 	b.store = hookedStore{b.store, b}
 	id, err := b.store.AuthorityID(t.Context())
 	require.NoError(t, err)
-	b.sealer = decide.Sealer{Authority: id, Key: epoch.ReceiptKey{9}}
+	b.sealer = decide.Sealer{Authority: id, Key: epoch.ReceiptKey{9}, OtherKeys: []epoch.ReceiptKey{{8}}}
 	key, err := signed.NewKeyFile()
 	require.NoError(t, err)
 	signer, err := signed.ParseSigner(key)

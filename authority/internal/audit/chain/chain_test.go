@@ -17,7 +17,7 @@ import (
 const retention = 24 * time.Hour
 
 var (
-	key   = chain.KeyOf(epoch.ReceiptKey{1}, "authority")
+	key   = chain.KeyOf("authority", epoch.ReceiptKey{1})
 	start = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
 )
 
@@ -52,7 +52,9 @@ func (l *log) write(k chain.Key, times ...time.Time) {
 	l.links = append(l.links, k.Seal(head, fresh, chain.Times{Sealed: l.now, Lapsed: l.now.Add(-retention)}))
 }
 
-func (l *log) walk(keep time.Duration) *chain.Walk {
+func (l *log) walk(keep time.Duration) *chain.Walk { return l.walkWith(key, keep) }
+
+func (l *log) walkWith(key chain.Key, keep time.Duration) *chain.Walk {
 	slices.SortFunc(l.lines, func(a, b store.AuditLine) int { return int(a.Seq - b.Seq) })
 	lapsed := slices.MaxFunc([]time.Time{l.now.Add(-keep), key.Times(l.links[len(l.links)-1]).Lapsed}, time.Time.Compare)
 	w := key.NewWalk(chain.Start(), lapsed)
@@ -100,7 +102,7 @@ func TestEveryKindOfTamperingIsFound(t *testing.T) {
 		"the start deleted": {func(l *log) { l.links, l.lines = l.links[1:], l.lines[3:] }, []string{"links-deleted 1"}},
 		"another key": {func(l *log) {
 			l.links, l.lines = l.links[:2], l.lines[:6]
-			l.write(chain.KeyOf(epoch.ReceiptKey{2}, "authority"), l.now)
+			l.write(chain.KeyOf("authority", epoch.ReceiptKey{2}), l.now)
 		}, []string{"link-changed 13"}},
 		"a link of another copy": {func(l *log) {
 			other := &log{now: l.now, links: slices.Clone(l.links[:1])}
@@ -173,4 +175,18 @@ func FuzzHead(f *testing.F) {
 			require.Equal(t, h, again)
 		}
 	})
+}
+
+func TestKey_KeepsTheChainWholeThroughARotation(t *testing.T) {
+	t.Parallel()
+	rotated := chain.KeyOf("authority", epoch.ReceiptKey{2}, epoch.ReceiptKey{1})
+	l := written()
+	l.write(rotated, l.now)
+
+	require.Empty(t, l.walkWith(rotated, retention).Found)
+	require.EqualValues(t, 10, l.walkWith(rotated, retention).Lines)
+	require.Equal(t, []string{"link-changed 19"}, l.problems(), "the new link has the new key")
+
+	l.lines[0].Reason = "agreed"
+	require.Len(t, l.walkWith(rotated, retention).Found, 1, "old lines are still checked")
 }

@@ -24,14 +24,18 @@ const (
 	digestLength = 16
 )
 
-// Key is the secret of a chain.
-type Key [sha256.Size]byte
+// Key has the secrets of a chain. The first one seals, and each verifies the links that were made with it.
+type Key [][]byte
 
-// KeyOf derives the key of an authority's chain from the key of its receipts.
-func KeyOf(receipts epoch.ReceiptKey, authority string) Key {
-	m := hmac.New(sha256.New, receipts[:])
-	m.Write([]byte("forgeyard-audit-chain-v1\x00" + authority))
-	return Key(m.Sum(nil))
+// KeyOf derives the key of an authority's chain from the keys of its receipts, of which there is at least one.
+func KeyOf(authority string, receipts ...epoch.ReceiptKey) Key {
+	var k Key
+	for _, secret := range receipts {
+		m := hmac.New(sha256.New, secret[:])
+		m.Write([]byte("forgeyard-audit-chain-v1\x00" + authority))
+		k = append(k, m.Sum(nil))
+	}
+	return k
 }
 
 // header begins the body of a link. Times are seconds since 1970.
@@ -58,7 +62,17 @@ type hasher struct {
 	buf []byte
 }
 
-func (k Key) newHasher() *hasher { return &hasher{mac: hmac.New(sha256.New, k[:])} }
+func newHasher(secret []byte) *hasher { return &hasher{mac: hmac.New(sha256.New, secret)} }
+
+// findHasher returns the hasher with which a link was made. If there is none, it returns one that rejects the link.
+func (k Key) findHasher(l store.AuditLink) *hasher {
+	for _, secret := range k[1:] {
+		if h := newHasher(secret); hmac.Equal(l.Hash, h.hashLink(l)) {
+			return h
+		}
+	}
+	return newHasher(k[0])
+}
 
 func (h *hasher) macOfFields(kind byte, numbers []int64, texts ...string) []byte {
 	h.buf = append(h.buf[:0], kind)
@@ -111,7 +125,7 @@ type Times struct {
 
 // Times returns the times of a link. They are zero unless the link was made with the key.
 func (k Key) Times(l store.AuditLink) Times {
-	head, _, ok := k.newHasher().verifyAndDecodeLink(l)
+	head, _, ok := k.findHasher(l).verifyAndDecodeLink(l)
 	if !ok {
 		return Times{}
 	}
@@ -121,13 +135,13 @@ func (k Key) Times(l store.AuditLink) Times {
 // Seal returns the link that follows last, which is the zero link for the first one. lines are the
 // next lines of the log. Fewer than MaxLines mean that there are no more for now.
 func (k Key) Seal(last store.AuditLink, lines []store.AuditLine, t Times) store.AuditLink {
-	h := k.newHasher()
+	h := newHasher(k[0])
 	head := header{
 		Format: format, Complete: len(lines) < MaxLines, After: last.Through, Before: last.Newest,
 		Earliest: math.MinInt64, Sealed: t.Sealed.Unix(), Lapsed: t.Lapsed.Unix(),
 	}
 	copy(head.Previous[:], last.Hash)
-	switch before, _, genuine := h.verifyAndDecodeLink(last); {
+	switch before, _, genuine := k.findHasher(last).verifyAndDecodeLink(last); {
 	case genuine && before.Complete:
 		head.Earliest = min(last.Newest, head.Sealed) - int64(MaxBackdating/time.Second)
 		fallthrough

@@ -70,13 +70,14 @@ type Walk struct {
 	Position
 	Found []Problem // the first MaxProblems since NewWalk
 
-	hasher *hasher
+	key    Key
+	hasher *hasher // of the link that is being checked
 	lapsed int64
 }
 
 // NewWalk continues at a position. Lines that are older than lapsed may be missing.
 func (k Key) NewWalk(from Position, lapsed time.Time) *Walk {
-	return &Walk{Position: from, hasher: k.newHasher(), lapsed: lapsed.Unix()}
+	return &Walk{Position: from, key: k, lapsed: lapsed.Unix()}
 }
 
 // Report adds a problem.
@@ -88,6 +89,7 @@ func (w *Walk) Report(kind Kind, line int64, format string, args ...any) {
 
 // Check compares the next link with the lines that it covers.
 func (w *Walk) Check(l store.AuditLink, lines Lines) {
+	w.hasher = w.key.findHasher(l)
 	head, entries, genuine := w.hasher.verifyAndDecodeLink(l)
 	if !genuine {
 		w.Report(LinkChanged, w.firstUncheckedLine(), "link %d was changed, or made with another receipt key; its lines from %d on cannot be checked", l.Number, w.firstUncheckedLine())

@@ -22,7 +22,7 @@ func newMetrics(r prometheus.Registerer) metrics {
 	}
 	return metrics{
 		nodeConflicts:   one("concurrency_node_conflicts_total", "Registrations that met a session of another process of the node."),
-		invalidReceipts: one("concurrency_invalid_receipts_total", "Registrations refused for a receipt that this authority has not issued."),
+		invalidReceipts: one("concurrency_invalid_receipts_total", "Registrations with a receipt that this authority has not issued."),
 		enrolRefused:    one("forgeyard_enrolments_refused_total", "Join tokens and identity tokens that were rejected."),
 		refusedNodes:    one("forgeyard_nodes_refused_total", "Registrations of nodes that were revoked or removed."),
 		denied:          one("forgeyard_node_requests_denied_total", "Requests for a scope that no grant of the node covers."),

@@ -29,7 +29,7 @@ func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.
 // ReclaimLostGrant stores a lease again whose grant a failover has lost. held is the node's copy of it.
 // It is idempotent, so no response is stored.
 func (c *Coordinator) ReclaimLostGrant(ctx context.Context, caller Caller, r Request, held lease.Lease, reservation string, seal epoch.Receipt) (lease.Answer, bool, error) {
-	_, forged := c.verifyReceipts(caller, []Receipt{{Scope: held.Scope.String(), Epoch: held.Epoch, Seal: seal}})
+	forged := c.checkSeal(caller, held.Scope, held.Epoch, seal)
 	named := lease.Use{Scope: held.Scope, Lease: held.ID, Holder: held.Holder, Origin: held.Origin, Lineage: held.Lineage}
 	if err := cmp.Or(checkUse(caller, named), forged); err != nil {
 		return coordinator.Refuse(lease.InvalidRequest, err.Error())

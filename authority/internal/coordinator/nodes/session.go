@@ -17,10 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// ReceiptInvalid is the reason of a registration whose receipts this authority
-// never issued to this node: it is not what it says, or its stored state is damaged.
-const ReceiptInvalid lease.Reason = "receipt-invalid"
-
 // MaxReceipts bounds the receipts of one registration.
 const MaxReceipts = 1024
 
@@ -48,7 +44,7 @@ type Registration struct {
 }
 
 // Register opens or resumes the session of a node. Valid receipts ahead of the
-// store raise the generation first; an invalid one refuses the node (FC-108).
+// store raise the generation first.
 func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registration) (lease.Answer, bool, error) {
 	if err := c.checkRegistration(r); err != nil {
 		return lease.Answer{}, false, err
@@ -56,12 +52,7 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if r.TTL < lease.TTLFloor || r.TTL > c.cfg.MaxTTL {
 		return coordinator.Refuse(lease.TTLOutOfBounds, fmt.Sprintf("session ttl %s: must be %s to %s with this authority", r.TTL, lease.TTLFloor, c.cfg.MaxTTL))
 	}
-	witnesses, err := c.verifyReceipts(caller, r.Receipts)
-	if err != nil {
-		c.metrics.invalidReceipts.Inc()
-		c.cfg.Log.Error("node refused: a receipt was not issued by this authority", zap.String("node", caller.Node), zap.Error(err))
-		return coordinator.Refuse(ReceiptInvalid, err.Error())
-	}
+	witnesses := c.verifyReceipts(caller, r.Receipts)
 	id, err := c.core.IdentifyCommand(caller.principal(), r.CommandID, coordinator.Digest("register", []any{
 		r.Nonce, r.BootID, r.LockFile, r.TTL, r.Resume, r.ResumeNonce,
 	}))
@@ -129,21 +120,33 @@ func (c *Coordinator) checkRegistration(r Registration) error {
 	return nil
 }
 
-// verifyReceipts turns receipts into witnesses. Only receipts that this authority has sealed count.
-func (c *Coordinator) verifyReceipts(caller Caller, receipts []Receipt) ([]decide.Witness, error) {
-	out := make([]decide.Witness, 0, len(receipts))
-	for i, r := range receipts {
-		s, err := input.ParseScope(fmt.Sprintf("receipts[%d].scope", i), r.Scope)
-		if err != nil {
-			return nil, err
+// verifyReceipts turns receipts into witnesses. One that this authority has not sealed is no evidence, and is
+// left out (FC-108). It does not speak against the node: the key or the store may be new.
+func (c *Coordinator) verifyReceipts(caller Caller, receipts []Receipt) []decide.Witness {
+	var witnesses []decide.Witness
+	for _, r := range receipts {
+		s, err := scope.Parse(r.Scope)
+		if err == nil && c.checkSeal(caller, s, r.Epoch, r.Seal) == nil {
+			witnesses = append(witnesses, decide.Witness{Scope: s, Witness: lease.Witness{Epoch: r.Epoch, Node: caller.Node}})
 		}
-		if !c.cfg.Sealer.Key.Verify(r.Seal, c.cfg.Sealer.Authority, s.ID(), r.Epoch, caller.Node) {
-			return nil, fmt.Errorf("receipts[%d]: %s epoch %d was not sealed by authority %s for node %s",
-				i, s, r.Epoch, c.cfg.Sealer.Authority, caller.Node)
-		}
-		out = append(out, decide.Witness{Scope: s, Witness: lease.Witness{Epoch: r.Epoch, Node: caller.Node}})
 	}
-	return out, nil
+	if ignored := len(receipts) - len(witnesses); ignored > 0 {
+		c.metrics.invalidReceipts.Inc()
+		c.cfg.Log.Warn("ignored receipts of another store or receipt key; they cannot reveal a restore",
+			zap.String("node", caller.Node), zap.Int("receipts", ignored))
+	}
+	return witnesses
+}
+
+// checkSeal rejects a receipt that none of the keys of this authority has made.
+func (c *Coordinator) checkSeal(caller Caller, s scope.Scope, e epoch.Epoch, seal epoch.Receipt) error {
+	authority := c.cfg.Sealer.Authority
+	for _, key := range c.cfg.Sealer.AllKeys() {
+		if key.Verify(seal, authority, s.ID(), e, caller.Node) {
+			return nil
+		}
+	}
+	return fmt.Errorf("receipt: %s epoch %d was not sealed by authority %s for node %s", s, e, authority, caller.Node)
 }
 
 // Close ends the caller's session: its process closed its gates and cut its

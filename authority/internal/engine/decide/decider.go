@@ -23,6 +23,12 @@ const Defect lease.Reason = "defect"
 type Sealer struct {
 	Authority string
 	Key       epoch.ReceiptKey
+	OtherKeys []epoch.ReceiptKey // that it has used before, or that another replica uses already
+}
+
+// AllKeys returns the keys that verify, with Key first.
+func (s Sealer) AllKeys() []epoch.ReceiptKey {
+	return append([]epoch.ReceiptKey{s.Key}, s.OtherKeys...)
 }
 
 // sealReceipt returns the authority's proof that it granted l.
