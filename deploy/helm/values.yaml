@@ -7,8 +7,9 @@ imagePullSecrets: []
 # The Secret with the keys and certificates of `forgeyard-authority init`.
 keysSecret: forgeyard-keys
 
-# The Secret whose key `url` has the address of a Postgres database. Empty: the embedded store.
+# The Secret with the address of a Postgres database, and its key. Empty: the embedded store.
 postgresSecret: ""
+postgresSecretKey: url
 
 # More than one needs Postgres.
 replicas: 1
@@ -35,3 +36,8 @@ resources:
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+
+# Keys for each pod, under metadata and spec, and for each container of the chart.
+# Lists are added to those of the chart. Any other key of spec or container replaces that of the chart.
+pod: {}
+container: {}

@@ -33,10 +33,10 @@ app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{/* What all containers have in common. */}}
 {{- define "forgeyard.container" -}}
 image: {{ required "image: must name the image of `make packages` in your registry" .Values.image | quote }}
-{{- with .Values.postgresSecret }}
+{{- if .Values.postgresSecret }}
 env:
   - name: FORGEYARD_AUTHORITY_STORE_URL
-    valueFrom: {secretKeyRef: {name: {{ quote . }}, key: url}}
+    valueFrom: {secretKeyRef: {name: {{ quote .Values.postgresSecret }}, key: {{ .Values.postgresSecretKey | default "url" | quote }}}}
 {{- end }}
 resources: {{ toJson .Values.resources }}
 terminationMessagePolicy: FallbackToLogsOnError
@@ -75,4 +75,30 @@ securityContext:
 {{- define "forgeyard.volumes" -}}
 - {name: keys, secret: {secretName: {{ .Values.keysSecret | quote }}, defaultMode: 288}}  # 0440
 - {name: tmp, emptyDir: {}}
+{{- end }}
+
+{{/* Renders the pod template that the second argument names, with the values pod and container. */}}
+{{- define "forgeyard.adaptPod" -}}
+{{- $root := first . }}
+{{- $pod := include (last .) $root | fromYaml }}
+{{- $wanted := deepCopy ($root.Values.pod | default dict) }}
+{{- range concat $pod.spec.containers ($pod.spec.initContainers | default list) }}
+{{- include "forgeyard.addKeys" (list . ($root.Values.container | default dict)) }}
+{{- end }}
+{{- include "forgeyard.addKeys" (list $pod.spec ($wanted.spec | default dict)) }}
+{{- with $wanted.metadata }}
+{{- $_ := set $pod "metadata" (merge ($pod.metadata | default dict) .) }}
+{{- end }}
+{{- toYaml $pod }}
+{{- end }}
+
+{{/* Adds the keys of the second map to the first. A list is appended, and any other value replaces the former one. */}}
+{{- define "forgeyard.addKeys" -}}
+{{- $into := first . }}
+{{- range $key, $value := last . }}
+{{- if kindIs "slice" $value }}
+{{- $value = concat (get $into $key | default list) $value }}
+{{- end }}
+{{- $_ := set $into $key $value }}
+{{- end }}
 {{- end }}

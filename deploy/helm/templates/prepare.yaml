@@ -19,22 +19,25 @@ metadata:
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
   backoffLimit: 0
-  template:
-    spec:
-      {{- include "forgeyard.pod" . | nindent 6 }}
-      restartPolicy: Never
-      {{ ternary "containers" "initContainers" (empty .Values.postgresSecret) }}:
-        - name: check-config
-          command: [forgeyard-authority, check-config, -c, /etc/forgeyard/config/authority.yaml]
-          {{- include "forgeyard.container" . | nindent 10 }}
-      {{- if .Values.postgresSecret }}
-      containers:
-        - name: migrate
-          command: [forgeyard-authority, migrate, -c, /etc/forgeyard/config/authority.yaml]
-          {{- include "forgeyard.container" . | nindent 10 }}
-      {{- end }}
-      volumes:
-        - {name: config, configMap: {name: {{ .Release.Name }}-prepare}}
-        - {name: memory, emptyDir: {}}
-        - {name: store, emptyDir: {}}
-        {{- include "forgeyard.volumes" . | nindent 8 }}
+  template: {{- include "forgeyard.adaptPod" (list . "forgeyard.preparePod") | nindent 4 }}
+
+{{- define "forgeyard.preparePod" -}}
+spec:
+  {{- include "forgeyard.pod" . | nindent 2 }}
+  restartPolicy: Never
+  {{ ternary "containers" "initContainers" (empty .Values.postgresSecret) }}:
+    - name: check-config
+      command: [forgeyard-authority, check-config, -c, /etc/forgeyard/config/authority.yaml]
+      {{- include "forgeyard.container" . | nindent 6 }}
+  {{- if .Values.postgresSecret }}
+  containers:
+    - name: migrate
+      command: [forgeyard-authority, migrate, -c, /etc/forgeyard/config/authority.yaml]
+      {{- include "forgeyard.container" . | nindent 6 }}
+  {{- end }}
+  volumes:
+    - {name: config, configMap: {name: {{ .Release.Name }}-prepare}}
+    - {name: memory, emptyDir: {}}
+    - {name: store, emptyDir: {}}
+    {{- include "forgeyard.volumes" . | nindent 4 }}
+{{- end }}

@@ -13,34 +13,7 @@ spec:
   podManagementPolicy: Parallel
   selector:
     matchLabels: {{- include "forgeyard.selector" . | nindent 6 }}
-  template:
-    metadata:
-      labels: {{- include "forgeyard.selector" . | nindent 8 }}
-      annotations:
-        checksum/config: {{ include "forgeyard.config" . | sha256sum | quote }}
-    spec:
-      {{- include "forgeyard.pod" . | nindent 6 }}
-      topologySpreadConstraints:
-        - topologyKey: kubernetes.io/hostname
-          maxSkew: 1
-          whenUnsatisfiable: ScheduleAnyway
-          labelSelector:
-            matchLabels: {{- include "forgeyard.selector" . | nindent 14 }}
-      containers:
-        - name: authority
-          command: [forgeyard-authority, serve, -c, /etc/forgeyard/config/authority.yaml]
-          {{- include "forgeyard.container" . | nindent 10 }}
-          ports:
-            - {name: nodes, containerPort: 7400}
-            - {name: people, containerPort: 7401}
-            - {name: ops, containerPort: 7402}
-          readinessProbe:
-            httpGet: {path: /readyz, port: ops}
-            periodSeconds: 1
-            timeoutSeconds: 3
-      volumes:
-        - {name: config, configMap: {name: {{ .Release.Name | quote }}}}
-        {{- include "forgeyard.volumes" . | nindent 8 }}
+  template: {{- include "forgeyard.adaptPod" (list . "forgeyard.replicaPod") | nindent 4 }}
   # The restore marker has a volume of its own: it must not be restored together with the store.
   volumeClaimTemplates:
     {{- $sizes := dict "memory" "1Gi" }}
@@ -56,3 +29,33 @@ spec:
         {{- end }}
         resources: {requests: {storage: {{ quote $size }}}}
     {{- end }}
+
+{{- define "forgeyard.replicaPod" -}}
+metadata:
+  labels: {{- include "forgeyard.selector" . | nindent 4 }}
+  annotations:
+    checksum/config: {{ include "forgeyard.config" . | sha256sum | quote }}
+spec:
+  {{- include "forgeyard.pod" . | nindent 2 }}
+  topologySpreadConstraints:
+    - topologyKey: kubernetes.io/hostname
+      maxSkew: 1
+      whenUnsatisfiable: ScheduleAnyway
+      labelSelector:
+        matchLabels: {{- include "forgeyard.selector" . | nindent 10 }}
+  containers:
+    - name: authority
+      command: [forgeyard-authority, serve, -c, /etc/forgeyard/config/authority.yaml]
+      {{- include "forgeyard.container" . | nindent 6 }}
+      ports:
+        - {name: nodes, containerPort: 7400}
+        - {name: people, containerPort: 7401}
+        - {name: ops, containerPort: 7402}
+      readinessProbe:
+        httpGet: {path: /readyz, port: ops}
+        periodSeconds: 1
+        timeoutSeconds: 3
+  volumes:
+    - {name: config, configMap: {name: {{ .Release.Name | quote }}}}
+    {{- include "forgeyard.volumes" . | nindent 4 }}
+{{- end }}

@@ -2,10 +2,14 @@ package clients_test
 
 import (
 	"net/http/httptest"
+	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
 // newChartSite defines render, which prints the objects of the chart. The suite packages installs it.
@@ -31,6 +35,33 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 	require.Contains(t, embedded, "statefulset.apps/forgeyard created")
 	require.NotContains(t, embedded, "poddisruptionbudget", "it would block the drain of a node for ever")
 	require.Contains(t, s.sh(render+"--set postgresSecret=db,replicas=3"+create), "poddisruptionbudget.policy/forgeyard created")
+	require.Contains(t, s.sh(render+adaptedValues(t)+create), "statefulset.apps/forgeyard created")
+}
+
+// adaptedValues returns the flags for the example under "Adapt the pods".
+func adaptedValues(t *testing.T) string {
+	blocks := archtest.CodeBlocks(readText("../../../deploy/helm/README.md"), "yaml")
+	require.Len(t, blocks, 1)
+	file := filepath.Join(t.TempDir(), "values.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(blocks[0]), 0o644))
+	return "--set postgresSecret=db,enabled=true -f " + file
+}
+
+func TestTheChartAdaptsEachPodAndContainer(t *testing.T) {
+	t.Parallel()
+	need(t, false, "helm")
+	s, render := newChartSite(t)
+
+	out := s.sh(render + adaptedValues(t))
+
+	const pods, containers = 2, 3
+	for text, want := range map[string]int{
+		"runAsUser": 0, "fsGroup": 0, "example.com/team: platform": pods, "serviceAccountName: forgeyard": pods, "checksum/config": 1,
+		"secretName: forgeyard-pgpass": pods, "secretName: forgeyard-keys": pods,
+		"name: HTTPS_PROXY": containers, "key: uri": containers, "mountPath: /etc/forgeyard/keys": containers,
+	} {
+		require.Equal(t, want, strings.Count(out, text), text)
+	}
 }
 
 func TestTheChartRendersTheAlerts(t *testing.T) {
