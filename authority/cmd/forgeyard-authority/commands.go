@@ -41,7 +41,7 @@ func newRootCommand(environ []string) *cobra.Command {
 	l := &configLoader{environ: environ}
 	cmdline.AddCommandGroup(root, "Set up", newInitCommand(), newAddUserCommand(), newCheckConfigCommand(l), newMigrateCommand(l))
 	cmdline.AddCommandGroup(root, "Run", newServeCommand(l), newDevCommand(l))
-	cmdline.AddCommandGroup(root, "Maintain", newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
+	cmdline.AddCommandGroup(root, "Maintain", newBackupCommand(l), newCACommand(l), newSiteKeyCommand(), newRecoverCommand(l), newSwitchoverCommand(l))
 	root.AddCommand(cmdline.NewVersionCommand())
 	return root
 }
