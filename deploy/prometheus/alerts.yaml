@@ -232,6 +232,12 @@ groups:
         annotations:
           summary: "A certificate of the authority expires within days, or has expired."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/authority.md#a-certificate-expires
+      - alert: ForgeyardEnrolmentsRefused
+        expr: sum by (job) (increase(forgeyard_enrolments_refused_total[15m])) > 2
+        labels: {severity: warning}
+        annotations:
+          summary: "The authority refuses the tokens of nodes. New jobs cannot start, and running ones lose their certificates."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#nodes-cannot-join
       - alert: ForgeyardWebhookFails
         expr: max by (job) (forgeyard_doctor_severity{check="webhooks"} == 1)
         for: 10m

@@ -350,6 +350,19 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardCertificateExpiresNow"}', value: 1}]
 
+  - name: ForgeyardEnrolmentsRefused
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x15}
+      - {series: 'forgeyard_enrolments_refused_total{job="forgeyard-authority",instance="authority-1"}', values: 0x4 1x4 2+1x5}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{alertname="ForgeyardEnrolmentsRefused"}', value: 1}]
+
   - name: ForgeyardWebhookFails
     interval: 1m
     input_series:
