@@ -86,6 +86,10 @@ func (m *machine) deploySuccessors(round string, jobs []*frozenJob) {
 		require.Equal(m.t, "blocked", m.scopeState(job.scope))
 	}
 	m.sh("forgeyard reopen 'acme/environment:" + round + "-*' --seen 'the machine is frozen'")
+	// A pattern skips a scope with an open connection, which the authority knows of if a heartbeat came in time.
+	if session := jobs[len(jobs)-1]; m.scopeState(session.scope) == "blocked" {
+		m.reopenAsPrinted(session.scope)
+	}
 	suffix := round + "-successor"
 	var successors []*scriptJob
 	for _, job := range jobs {

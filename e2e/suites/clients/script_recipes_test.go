@@ -114,7 +114,7 @@ func (m *machine) tryCrashedUpgrade() {
 func (m *machine) reopenAsPrinted(scope string) {
 	m.t.Helper()
 	require.Equal(m.t, "blocked", m.scopeState(scope))
-	blocked := m.sh("forgeyard blocked")
+	blocked := m.sh("forgeyard blocked --scope " + scope)
 	command := regexp.MustCompile(`forgeyard reopen ` + scope + ` .*`).FindString(blocked)
 	require.NotEmpty(m.t, command, blocked)
 	m.sh(strings.NewReplacer("succeeded|failed", "failed", "TEXT", "'the work has ended'").Replace(command))
