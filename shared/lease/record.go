@@ -172,6 +172,8 @@ type Lease struct {
 
 	// Labels are those of a device in the inventory. Only responses to its node have them.
 	Labels device.Labels `json:"labels,omitempty"`
+	// OnUncleanEnd is the present policy of the scope. It is never stored: only responses to its node have it.
+	OnUncleanEnd OnUncleanEnd `json:"-"`
 }
 
 // Units is how much of its scope the lease takes; 0: it runs beside others.

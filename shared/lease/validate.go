@@ -144,6 +144,8 @@ func findChangedFixedField(old, l *Lease) string {
 		return "Supersedable"
 	case l.Labels != old.Labels:
 		return "Labels"
+	case l.OnUncleanEnd != old.OnUncleanEnd:
+		return "OnUncleanEnd"
 	}
 	return ""
 }

@@ -55,7 +55,7 @@ func FromLease(m *pb.Lease) (lease.Lease, error) {
 		EndReason: lease.EndReason(m.GetEndReason()), EndedBy: m.GetEndedBy(), EndDetail: m.GetEndDetail(),
 		Unknown: int(m.GetUnknownEffects()), Unsettled: m.GetUnsettled(), Accounted: m.GetAccounted(), Confirm: m.GetConfirm(),
 		Lineage: m.GetLineage(), SupersededBy: FromSuperseding(m.GetSupersededByHolder(), m.GetSupersededBy()),
-		Origin: FromOrigin(m.GetOrigin()), Marks: convertMarks[lease.Mark](m.GetMarks()),
+		Origin: FromOrigin(m.GetOrigin()), Marks: convertMarks[lease.Mark](m.GetMarks()), OnUncleanEnd: lease.OnUncleanEnd(m.GetOnUncleanEnd()),
 	}
 	l.Supersedable = m.GetSupersedable() || m.Supersedable == nil // an older authority does not say
 	for _, slot := range m.GetSlots() {

@@ -44,8 +44,10 @@ func (c *Coordinator) Claim(ctx context.Context, caller Caller, r Ref) (lease.An
 
 // PlanClaim prepares Claim.
 func (c *Coordinator) PlanClaim(caller Caller, r Ref) Plan {
-	return c.planScopeCommand(caller, r.Request, r.Scope, coordinator.Digest("claim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
+	p := c.planScopeCommand(caller, r.Request, r.Scope, coordinator.Digest("claim", []any{r.Session, r.Scope, r.Lease, r.Epoch}),
 		func(s scope.Scope) decide.Action { return decide.Claim(s, r.toLeaseRef()) })
+	p.isClaim = true
+	return p
 }
 
 // Renew moves the lease's own limit to extend from now.

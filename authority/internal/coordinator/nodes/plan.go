@@ -14,6 +14,7 @@ import (
 type Plan struct {
 	command *decide.Command
 	after   func(a lease.Answer, replayed bool, err error) // of the command; may be nil
+	isClaim bool                                           // its response names the policy
 	ifKept  *waitqueue.Waiter                              // the request, if it demands a keep
 	answer  lease.Answer
 	err     error
@@ -38,7 +39,7 @@ func (c *Coordinator) Run(ctx context.Context, p Plan) (a lease.Answer, replayed
 	if p.isRefusedAsNotKept(a) {
 		a = c.explainMissingKeep(ctx, p.ifKept, a)
 	}
-	return a, replayed, err
+	return c.addPolicy(p, a), replayed, err
 }
 
 // Send does not block, and the requests are decided in the order of the calls. done must not block either.
@@ -55,6 +56,18 @@ func (c *Coordinator) Send(ctx context.Context, p Plan, done func(a lease.Answer
 			go func() { done(c.explainMissingKeep(ctx, p.ifKept, r.Result.Answer), r.Result.Replayed, r.Err) }()
 			return
 		}
-		done(r.Result.Answer, r.Result.Replayed, r.Err)
+		done(c.addPolicy(p, r.Result.Answer), r.Result.Replayed, r.Err)
 	})
+}
+
+// addPolicy tells a node what follows an unclean end of the lease that it has claimed (DESIGN 4.9). Only a
+// grant under free needs no claim.
+func (c *Coordinator) addPolicy(p Plan, a lease.Answer) lease.Answer {
+	if !p.isClaim || a.Lease == nil {
+		return a
+	}
+	claimed := *a.Lease // the engine may still use the original
+	claimed.OnUncleanEnd = c.cfg.Policies.Find(claimed.Scope).Policy.OnUncleanEnd
+	a.Lease = &claimed
+	return a
 }

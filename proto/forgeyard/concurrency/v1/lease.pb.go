@@ -225,7 +225,9 @@ type Lease struct {
 	Supersedable *bool             `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
 	Labels       map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
 	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
-	Marks         map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Marks map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// The present policy of the scope: reconcile, free or clean. Only its node gets it, in grants and sets.
+	OnUncleanEnd  string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3" json:"on_unclean_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -468,6 +470,13 @@ func (x *Lease) GetMarks() map[string]string {
 		return x.Marks
 	}
 	return nil
+}
+
+func (x *Lease) GetOnUncleanEnd() string {
+	if x != nil {
+		return x.OnUncleanEnd
+	}
+	return ""
 }
 
 // Summary describes the present holder of a scope.
@@ -1748,8 +1757,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\xda\n" +
-	"\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x80\v\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -1784,7 +1792,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\x12'\n" +
 	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01\x12C\n" +
 	"\x06labels\x18\x1d \x03(\v2+.forgeyard.concurrency.v1.Lease.LabelsEntryR\x06labels\x12@\n" +
-	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x1a9\n" +
+	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x12$\n" +
+	"\x0eon_unclean_end\x18\x1f \x01(\tR\fonUncleanEnd\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +

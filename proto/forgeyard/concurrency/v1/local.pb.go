@@ -166,7 +166,12 @@ type HoldRequest struct {
 	// The id of the job on this machine, such as FORGEYARD_JOB_ID. Jobs with one lineage have different
 	// ids, and share a lease only by parent. A job includes its parts: ci-7 includes ci-7/a. Two requests
 	// count as one job if neither has an id and the later one has no parent. An older sidecar ignores it.
-	Job           string `protobuf:"bytes,1041,opt,name=job,proto3" json:"job,omitempty"`
+	Job string `protobuf:"bytes,1041,opt,name=job,proto3" json:"job,omitempty"`
+	// The hold asks for session.grace. In an outage of the authority it is then suspended at its hard deadline,
+	// and not lost: its writes and its release wait until the authority has confirmed it. Nothing stops what the
+	// caller does without the sidecar. While the hold has work, only paused work has a grace. An older sidecar
+	// ignores this field.
+	Grace         bool `protobuf:"varint,1042,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -425,6 +430,13 @@ func (x *HoldRequest) GetJob() string {
 	return ""
 }
 
+func (x *HoldRequest) GetGrace() bool {
+	if x != nil {
+		return x.Grace
+	}
+	return false
+}
+
 // HoldAsk is one more scope of a request.
 type HoldAsk struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
@@ -556,8 +568,8 @@ type HoldEvent struct {
 	FencedRequests *int64 `protobuf:"varint,54,opt,name=fenced_requests,json=fencedRequests,proto3,oneof" json:"fenced_requests,omitempty"`
 	Job            string `protobuf:"bytes,55,opt,name=job,proto3" json:"job,omitempty"`     // in Status, for the caller's own holds: the id of the job that has asked for it
 	Site           string `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"` // with the reason other-site: the one whose sidecar to ask
-	// For a hold with pausable work:
-	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // paused work may wait this long after the hard deadline; absent: not at all
+	// For a hold that has asked for the grace, or has pausable work:
+	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // it may stay suspended this long after the hard deadline; absent: not at all
 	UncertainSince int64                `protobuf:"varint,1002,opt,name=uncertain_since,json=uncertainSince,proto3" json:"uncertain_since,omitempty"` // opaque; names the present period of uncertainty
 	// For `forgeyard run --confine`, while owned:
 	Hosts      []string `protobuf:"bytes,1003,rep,name=hosts,proto3" json:"hosts,omitempty"`                             // the real addresses of the providers, as host:port or *.domain:port
@@ -1658,8 +1670,11 @@ func (x *StatusResponse) GetSite() string {
 }
 
 type WatchRequest struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // required
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"` // required
+	// The caller accepts the grace for which the hold has asked. Without this, only the events of a hold with
+	// pausable work have a grace.
+	Grace         bool `protobuf:"varint,1000,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1699,6 +1714,13 @@ func (x *WatchRequest) GetHoldKey() string {
 		return x.HoldKey
 	}
 	return ""
+}
+
+func (x *WatchRequest) GetGrace() bool {
+	if x != nil {
+		return x.Grace
+	}
+	return false
 }
 
 type EffectsRequest struct {
@@ -2805,7 +2827,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\xba\b\n" +
+	"\x13TakeOfflineResponse\"\xd1\b\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2840,7 +2862,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06waited\x18\xf2\a \x01(\v2\x19.google.protobuf.DurationR\x06waited\x12&\n" +
 	"\x0eformer_request\x18\xf3\a \x01(\tR\rformerRequest\x12\x1b\n" +
 	"\bconfined\x18\x90\b \x01(\bR\bconfined\x12\x11\n" +
-	"\x03job\x18\x91\b \x01(\tR\x03jobB\x13\n" +
+	"\x03job\x18\x91\b \x01(\tR\x03job\x12\x15\n" +
+	"\x05grace\x18\x92\b \x01(\bR\x05graceB\x13\n" +
 	"\x11_expected_version\"\x9c\x01\n" +
 	"\aHoldAsk\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
@@ -2964,9 +2987,10 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\awarning\x18\v \x01(\tR\awarning\x12\x1c\n" +
 	"\tabilities\x18\f \x03(\tR\tabilities\x12\x1c\n" +
 	"\tproviders\x18\r \x03(\tR\tproviders\x12\x13\n" +
-	"\x04site\x18\xe8\a \x01(\tR\x04site\")\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\"@\n" +
 	"\fWatchRequest\x12\x19\n" +
-	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"R\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x15\n" +
+	"\x05grace\x18\xe8\a \x01(\bR\x05grace\"R\n" +
 	"\x0eEffectsRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +

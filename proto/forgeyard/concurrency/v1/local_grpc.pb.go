@@ -49,7 +49,8 @@ type LocalServiceClient interface {
 	// Acquire acquires a scope and binds the hold to the process pid or to the time
 	// detach. With neither, it lasts as long as the caller's process.
 	Acquire(ctx context.Context, in *HoldRequest, opts ...grpc.CallOption) (*HoldEvent, error)
-	// Release ends a hold cleanly. It returns when running effects have an outcome.
+	// Release ends a hold cleanly. It returns when running effects have an outcome. If the hold has asked for
+	// the grace and is suspended, the call first waits until it is confirmed or lost.
 	Release(ctx context.Context, in *LocalReleaseRequest, opts ...grpc.CallOption) (*HoldEvent, error)
 	// Settle ends a cancelled operation cleanly. From now on no effect starts under
 	// the hold, and the call returns when running ones have an outcome. The scope
@@ -286,7 +287,8 @@ type LocalServiceServer interface {
 	// Acquire acquires a scope and binds the hold to the process pid or to the time
 	// detach. With neither, it lasts as long as the caller's process.
 	Acquire(context.Context, *HoldRequest) (*HoldEvent, error)
-	// Release ends a hold cleanly. It returns when running effects have an outcome.
+	// Release ends a hold cleanly. It returns when running effects have an outcome. If the hold has asked for
+	// the grace and is suspended, the call first waits until it is confirmed or lost.
 	Release(context.Context, *LocalReleaseRequest) (*HoldEvent, error)
 	// Settle ends a cancelled operation cleanly. From now on no effect starts under
 	// the hold, and the call returns when running ones have an outcome. The scope
