@@ -12,6 +12,7 @@
 //     FC-22, FC-23).
 //   - Cut runs all functions that are registered for a hold. Functions that are registered
 //     later run at once (FC-65).
+//   - A request that waits in AwaitVerdict passes the same checks afterwards as any other.
 //   - Admission takes no lock, does no I/O and allocates nothing.
 //
 // Not guaranteed: that the gate catches a process that is paused between the third check

@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -23,6 +24,7 @@ type Gate struct {
 	cuts, finalCuts, releases, forgets holdCallbacks
 
 	counters leaseCounters
+	verdicts verdictWaiters
 }
 
 // New returns a gate without holds: nothing is admitted.
@@ -33,6 +35,7 @@ func New(c clock.Clock) *Gate {
 		forgets: holdCallbacks{sets: map[ownership.Key]*callbackSet{}}, finalCuts: holdCallbacks{sets: map[ownership.Key]*callbackSet{}},
 	}
 	g.counters.byLease = map[string]*leaseCounter{}
+	g.verdicts.byHold = map[ownership.Key]map[chan struct{}]bool{}
 	g.Trust(node.Trust{})
 	return g
 }
@@ -47,14 +50,25 @@ type Permit struct {
 
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
 // caller must call Done on the Permit, once.
-func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
+func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) { return g.admit(key, false) }
+
+// AdmitOrDefer is Admit for a request that can wait. It also returns a Permit if the refusal is one for which
+// the request MayWait. That Permit lets the caller read the request: its checks fail until the hold is
+// confirmed, and it does not count as admitted.
+func (g *Gate) AdmitOrDefer(key ownership.Key) (Permit, *Refusal) { return g.admit(key, true) }
+
+func (g *Gate) admit(key ownership.Key, canWait bool) (Permit, *Refusal) {
 	h := g.findHold(key)
 	if h == nil {
 		return Permit{}, noHoldRefusal()
 	}
 	h.inFlight.Add(1) // before the check that decides
 	p := Permit{gate: g, key: key, hold: h}
-	if r := p.Check(); r != nil {
+	r := p.Check()
+	if canWait && r.MayWait() {
+		return p, nil
+	}
+	if r != nil {
 		p.Done()
 		return Permit{}, r
 	}
@@ -96,6 +110,18 @@ func (p Permit) CheckRunning() *Refusal {
 	return nil
 }
 
+// KeepsResponse reports whether a request that has left in full may read its response beyond the hard
+// deadline. Only under reconcile does no successor start while that request has no outcome (DESIGN 4.9).
+func (p Permit) KeepsResponse() bool {
+	return p.Term().OnUncleanEnd == lease.ReconcileAfter && p.IsInGrace()
+}
+
+// IsInGrace reports whether the hold may still be confirmed, also if its hard deadline has passed.
+func (p Permit) IsInGrace() bool {
+	t := p.Term()
+	return t.State != ownership.Lost && p.gate.clock.Boot().Before(t.GraceUntil)
+}
+
 // Key returns the key of the hold.
 func (p Permit) Key() ownership.Key { return p.key }
 
@@ -117,7 +143,7 @@ func (p Permit) Done() {
 func checkAdmission(t *ownership.Term, now boottime.Instant) *Refusal {
 	switch t.State {
 	case ownership.Owned, ownership.Uncertain:
-		if !now.Before(t.Deadline) {
+		if !now.Before(max(t.Deadline, t.GraceUntil)) {
 			return lostRefusal(t)
 		}
 		if t.SupersededBy != "" && !t.MayCleanUp {

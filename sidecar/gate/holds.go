@@ -24,11 +24,15 @@ func (g *Gate) Publish(entries ...node.Entry) {
 		}
 		g.counters.assignLease(h, e.Term.Lease, e.Restored)
 		h.entry.Store(&e)
+		g.verdicts.wakeHold(e.Term.Key)
 	}
 }
 
 // Trust moves the deadlines of all renewed holds. Publish those first that it must not extend.
-func (g *Gate) Trust(t node.Trust) { g.trust.Store(&t) }
+func (g *Gate) Trust(t node.Trust) {
+	g.trust.Store(&t)
+	g.verdicts.wakeAll()
+}
 
 // Forget drops a hold.
 func (g *Gate) Forget(key ownership.Key) {
@@ -36,6 +40,7 @@ func (g *Gate) Forget(key ownership.Key) {
 		h.(*hold).entry.Store(nil)
 		g.counters.assignLease(h.(*hold), "", false)
 	}
+	g.verdicts.wakeHold(key)
 	g.cuts.forget(key)
 	g.finalCuts.forget(key)
 	g.releases.forget(key)

@@ -57,7 +57,15 @@ type Refusal struct {
 	Detail string // for users
 	Term   ownership.Term
 	Effect string // id, where an intent was recorded
+	// Unanswered says that the request needs a response of the authority, and that none has come.
+	Unanswered bool
+
+	mayWait bool
 }
+
+// MayWait reports whether the request lacks only a confirmation of its hold, and the hold has a grace. It is
+// false for nil.
+func (r *Refusal) MayWait() bool { return r != nil && r.mayWait }
 
 // Error implements error, so that a refusal can travel through a connection's
 // Write.
@@ -73,7 +81,7 @@ func uncertainRefusal(t *ownership.Term) *Refusal {
 		why = ownership.AuthorityUnreachable
 	}
 	return &Refusal{
-		Code: CodeUncertain, Term: *t,
+		Code: CodeUncertain, Term: *t, mayWait: t.GraceUntil != 0 && !t.Settling,
 		Detail: "ownership of " + t.Scope.String() + " cannot be confirmed (" + string(why) + "); nothing was sent",
 	}
 }

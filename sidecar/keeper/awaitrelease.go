@@ -16,7 +16,7 @@ func (k *Keeper) awaitReleased(ctx context.Context, notices <-chan node.Notice, 
 	expiry := k.cfg.Clock.NewTimer(time.Hour) // until the first notice, which is there already
 	defer expiry.Stop()
 	for {
-		if at := k.sessionExpiry(last); at != 0 && !k.cfg.Clock.Boot().Before(at) {
+		if at := k.lastResponseTime(last); at != 0 && !k.cfg.Clock.Boot().Before(at) {
 			last.Detail = "the authority has not confirmed the release, and the lease has ended by its own time"
 			return last, nil
 		}
@@ -38,8 +38,18 @@ func (k *Keeper) awaitReleased(ctx context.Context, notices <-chan node.Notice, 
 			}
 			last = n
 		}
-		expiry.Reset(max(k.sessionExpiry(last).Sub(k.cfg.Clock.Boot()), time.Second))
+		expiry.Reset(max(k.lastResponseTime(last).Sub(k.cfg.Clock.Boot()), time.Second))
 	}
+}
+
+// lastResponseTime is until when a release waits for the authority. A keep needs its response, so a caller
+// that has asked for the grace waits that long too.
+func (k *Keeper) lastResponseTime(n node.Notice) boottime.Instant {
+	expiry := k.sessionExpiry(n)
+	if expiry != 0 && n.Keeps && n.Grace {
+		return expiry.Add(k.cfg.Grace)
+	}
+	return expiry
 }
 
 // sessionExpiry is when the session of a hold expires if nothing more is confirmed. It is zero if

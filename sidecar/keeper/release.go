@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -18,14 +19,52 @@ import (
 // which no authority has to confirm. Releasing a Lost hold forgets it. The first key of a request
 // for several scopes releases all. With NoWait it returns when the release is stored and being
 // sent. It returns ErrSuccessNotStored if the success of an ordinal cannot be stored.
+//
+// If the hold has asked for the grace and is suspended, Release first waits until it is confirmed or lost.
 func (k *Keeper) Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
+	for {
+		n, err := k.tryRelease(ctx, key, e)
+		if !errors.Is(err, node.ErrSuspended) {
+			return n, err
+		}
+		if err := k.awaitVerdict(ctx, key); err != nil {
+			return node.Notice{}, err
+		}
+	}
+}
+
+// awaitVerdict returns when no hold of a key is uncertain any more.
+func (k *Keeper) awaitVerdict(ctx context.Context, key ownership.Key) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	notices, err := k.Watch(ctx, key)
+	if err != nil {
+		return err
+	}
+	isUncertain := func(t ownership.Term) bool { return t.State == ownership.Uncertain }
+	for {
+		select {
+		case <-k.stopped:
+			return ErrStopped
+		case n, open := <-notices:
+			if !open || !isUncertain(n.Term) && !slices.ContainsFunc(n.More, isUncertain) {
+				return ctx.Err()
+			}
+		}
+	}
+}
+
+func (k *Keeper) tryRelease(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error) {
 	var notices chan node.Notice
 	written := make(result, 1)
 	e.NoWait = e.NoWait && e.HandOnTo == ""
 	err := k.tickAndRun(ctx, func() (err error) {
 		notices, err = k.watchers.watchHold(k.core, key)
 		k.stored = written
-		k.stepNode(node.Release{Hold: key, Ending: e})
+		if answer := k.stepNode(node.Release{Hold: key, Ending: e}); errors.Is(answer.Err, node.ErrSuspended) {
+			k.watchers.remove(key, notices)
+			return answer.Err
+		}
 		return err
 	})
 	if err != nil {

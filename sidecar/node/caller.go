@@ -27,6 +27,9 @@ type Request struct {
 	Job       ownership.Job // of the caller; empty: unknown
 	Callers   []Binding     // PID and StartTime of the calling process, then of its ancestors; empty: unknown
 	Claims    bool          // the caller responds to a grant with Claim; otherwise the grant is released
+	// Grace asks for a suspension in which only the gate stops the caller (DESIGN 4.9). It does not count
+	// while the Binding has Work.
+	Grace bool
 	Manner
 }
 
@@ -127,6 +130,7 @@ type Notice struct {
 	Final bool // no further notice follows
 	Offer bool // a grant waits for the caller's Claim
 	Keeps bool // the release asks for a keep, so its caller needs the response of the authority
+	Grace bool // its request has asked for the grace
 	Sent  bool // nothing acts under any of the holds, and their releases are on their way
 	// CarriesSuccess says that the release carries the success of an ordinal. The authority can lose that, so
 	// it is acknowledged only if the Write of the Release has succeeded.
@@ -161,3 +165,8 @@ func (e *CommandIDError) Error() string {
 
 // ErrNoHold is returned for an event whose hold does not exist, or is in the wrong state for it.
 var ErrNoHold = errors.New("no such hold")
+
+// ErrSuspended is returned for the Release of a hold that has asked for the grace and is suspended. Nothing
+// has changed. Only the authority knows whether the caller has had the scope all the time, so retry when the
+// hold is no longer uncertain.
+var ErrSuspended = errors.New("the hold is suspended")

@@ -24,11 +24,11 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 		return
 	}
 	n.timers.cancel(r.holds[0], callerTimeout, callerRecheck)
-	wasPausable := r.Binding.Pausable
+	wasPausable, wasGated := r.Binding.Pausable, r.isGated()
 	r.Binding = e.Binding
 	for _, h := range r.holds {
-		if wasPausable != e.Binding.Pausable {
-			n.suspension.onPausableChanged(h)
+		if wasPausable != r.Binding.Pausable || wasGated != r.isGated() {
+			n.suspension.onWorkChanged(h)
 		}
 		n.survivors.trackCommand(h)
 		if h.stage >= storing && h.stage <= silencing {
@@ -54,6 +54,10 @@ func (n *callers) startSettling(named *hold) {
 }
 
 func (n *callers) handleRelease(named *hold, e Ending) {
+	if named.request.isGated() && slices.ContainsFunc(named.holdsForKey(), (*hold).isSuspended) {
+		n.work.Answer.Err = ErrSuspended
+		return
+	}
 	for _, h := range named.holdsForKey() {
 		if repeat := h.activity == finished && e == (Ending{}); h.stage <= silencing && !repeat {
 			h.activity, h.ending = finished, e

@@ -150,6 +150,9 @@ func (n *claims) handleClaimReply(r *Reply) {
 		n.sets.requestFetch()
 	case a.Code == lease.Claimed:
 		n.markClaimed(h)
+		if a.Lease != nil {
+			n.suspension.notePolicy(h, a.Lease.OnUncleanEnd)
+		}
 		n.applyClaimConfirmation(h, a, newConfirmation(r.To, a.Version, a.Remaining))
 	case a.Code == lease.Lost: // the set says why
 		n.sets.requestFetch()

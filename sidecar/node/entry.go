@@ -18,7 +18,7 @@ type Trust struct {
 	Doubt       ownership.Reason // why the session is uncertain; empty: it is not
 	Detail      string           // of the doubt
 
-	Grace time.Duration    // after the deadline, for paused work; zero: the authority cannot resume it
+	Grace time.Duration    // after the deadline, for suspended holds; zero: the authority cannot resume it
 	Since boottime.Instant // the doubt began; zero: there is none, or no grace is configured
 }
 
@@ -28,7 +28,7 @@ type Entry struct {
 	Renewed bool             // its instants are those of the Trust, not those of Term
 	Limit   boottime.Instant // its latest deadline; zero: none
 
-	Pausable bool // its caller pauses its work while it is not confirmed
+	Pausable bool // it can be suspended: its caller pauses its work, or has asked for the grace
 	Restored bool // its lease is from the previous process
 }
 

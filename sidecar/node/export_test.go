@@ -15,5 +15,5 @@ func (n *Node) Remembered() int {
 
 // RememberedOfSharing counts the entries of the indexes for shared leases.
 func (n *Node) RememberedOfSharing() int {
-	return len(n.sharing.byLineage) + len(n.turns.byOccupant) + len(n.turns.byEnclosing) + len(n.ties.byProcess) + len(n.ties.byJob)
+	return len(n.sharing.byLineage) + len(n.turns.byOccupant) + len(n.turns.byEnclosing) + len(n.turns.unconfirmed) + len(n.ties.byProcess) + len(n.ties.byJob)
 }

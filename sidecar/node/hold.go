@@ -91,7 +91,11 @@ func (h *hold) isFinal() bool {
 func (h *hold) leaseRef() LeaseRef { return RefOf(h.term) }
 
 func (h *hold) gateEntry() Entry {
-	return Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit, Pausable: h.hasGrace(), Restored: h.fromRestart}
+	e := Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit, Pausable: h.hasGrace(), Restored: h.fromRestart}
+	if e.Pausable && h.isPausable() {
+		e.Term.PausedCommand = h.request.Binding.commandID()
+	}
+	return e
 }
 
 // holdsForKey lists the holds that the key of h stands for. The key of the first hold stands for

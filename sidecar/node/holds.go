@@ -64,6 +64,7 @@ func (n *holds) unassignLease(h *hold) {
 		n.accounts.coverUnopened(h.lease)
 	}
 	h.grant = grant{}
+	n.timers.cancel(h, refreshPolicy)
 }
 
 // finishHold ends a hold for which the authority counts nothing any more.
@@ -153,6 +154,7 @@ func (n *holds) publishChanges() {
 
 func (n *holds) buildNotice(h *hold) Notice {
 	out := Notice{Term: n.currentTerm(h), Final: h.isFinal(), Offer: h.stage == offered, Sent: h.stage >= returning, Keeps: h.keeps}
+	out.Grace = h.request.Grace
 	out.CarriesSuccess = slices.ContainsFunc(h.holdsForKey(), (*hold).carriesSuccess)
 	if h != h.request.holds[0] {
 		return out

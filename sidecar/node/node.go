@@ -91,7 +91,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.requests = requests{Node: n, byKey: map[ownership.Key]*request{}, byID: map[string]*request{}, byCommand: map[commandid.Key]*request{}}
 	n.queue = queue{Node: n, cancelling: map[string]bool{}}
 	n.sharing = sharing{Node: n, byLineage: map[lineageKey]holdSet{}}
-	n.turns = turns{Node: n, byOccupant: map[*hold]holdSet{}, byEnclosing: map[ownership.Key]holdSet{}}
+	n.turns = turns{Node: n, byOccupant: map[*hold]holdSet{}, byEnclosing: map[ownership.Key]holdSet{}, unconfirmed: holdSet{}}
 	n.claims = claims{Node: n, unopened: holdSet{}}
 	n.limits = limits{Node: n, pending: holdSet{}}
 	n.callers = callers{Node: n}

@@ -32,6 +32,7 @@ func (n *releases) startRelease(h *hold, shown ownership.State, why ownership.Re
 		h.setStage(silencing)
 	}
 	n.ties.reviewGraces(h.request)
+	n.turns.onVerdict()
 	h.endReason = lease.CallerGone
 	if why == ownership.ReleasedByCaller {
 		h.endReason = h.releaseReason()

@@ -120,7 +120,7 @@ func (n restart) restoreCovers() {
 func (n restart) restoreRequest(c HoldRecord) *request {
 	r := &request{storedDigest: c.Asked, Request: Request{
 		Holder: c.Holder, Purpose: c.Purpose, CommandID: c.CommandID, UID: c.UID, Binding: c.Binding, Callers: []Binding{c.Caller}, Job: c.Job,
-		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
+		Grace: c.Grace, Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
 	}}
 	r.callerChain = strings.Fields(c.Callers)
 	if !n.isSameBoot() {

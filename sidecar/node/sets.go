@@ -173,6 +173,7 @@ func (n *sets) onLeaseListed(h *hold, fetch Message, v lease.SetVersion, l *SetL
 	h.since = l.AcquiredAt
 	n.claims.recordGrant(h, &l.Lease, v, "")
 	n.limits.updateFromSet(h, fetch.SentAt, l)
+	n.suspension.notePolicy(h, l.OnUncleanEnd)
 	n.resetHooks.onLeaseListed(h, fetch.Number)
 	if h.stage == claiming && l.State == lease.Live { // the set is faster than the response
 		n.claims.markClaimed(h)

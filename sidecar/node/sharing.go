@@ -70,7 +70,7 @@ func (n *sharing) findEnclosingHold(h *hold) *hold {
 	return n.findRelatedHold(h, func(other *hold) bool {
 		t := &other.term
 		isWorking := other.stage.isHeld() && !t.Settling && t.SupersededBy == ""
-		usable := isWorking && t.Purpose == h.term.Purpose && !other.isSuspended()
+		usable := isWorking && t.Purpose == h.term.Purpose
 		enough := t.Grant.Fence == ownership.FenceToken && h.wanted.Units <= 1 || t.Grant.Fence == ownership.FenceSlot && len(t.Grant.Slots.List()) >= h.wanted.Units
 		return usable && enough && h.request.isInside(other)
 	})
@@ -96,9 +96,9 @@ func (n *sharing) findShareableHold(h *hold) *hold {
 }
 
 // rejectOrWaitForTurn reports whether r cannot go on, because of a lease that it would share: that
-// lacks one of its options, or another nested hold uses it.
+// lacks one of its options, another nested hold uses it, or it is not confirmed.
 func (n *sharing) rejectOrWaitForTurn(r *request) bool {
-	var occupant *hold
+	var occupant, unconfirmed *hold
 	for _, h := range r.holds {
 		outer := n.findEnclosingHold(h)
 		if outer == nil {
@@ -111,11 +111,17 @@ func (n *sharing) rejectOrWaitForTurn(r *request) bool {
 		if occupant == nil {
 			occupant = n.findOccupant(r, outer)
 		}
+		if n.suspension.awaitsVerdict(outer) {
+			unconfirmed = outer
+		}
 	}
-	if occupant != nil {
+	switch {
+	case occupant != nil:
 		n.turns.awaitTurn(r, occupant)
+	case unconfirmed != nil:
+		n.turns.awaitVerdict(r, unconfirmed)
 	}
-	return occupant != nil
+	return occupant != nil || unconfirmed != nil
 }
 
 // shareLease gives h the lease of a hold that encloses it.

@@ -125,6 +125,7 @@ type HoldRecord struct {
 	SharerSucceeded bool         `json:"sharer_succeeded,omitempty"` // a hold that has left its lease has succeeded
 
 	Job     ownership.Job `json:"job,omitempty"`
+	Grace   bool          `json:"grace,omitempty"`   // its request has asked for it
 	Callers string        `json:"callers,omitempty"` // with a grace: the process that has asked and its ancestors, as in Binding.Ancestors
 
 	Delegation      string      `json:"delegation,omitempty"` // the lease under which this node has granted it

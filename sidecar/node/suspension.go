@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -13,13 +14,18 @@ import (
 // paused itself, at the hard deadline.
 const pauseReportTimeout = 2 * time.Second
 
+// policyRefreshInterval is how long a connected node relies on the policy reconcile without a new set. A
+// reload of the policies changes no set version.
+const policyRefreshInterval = 5 * time.Minute
+
 // Why a suspended hold is lost.
 const (
 	graceOver  = "not confirmed by the authority within session.grace"
-	historyGap = "the authority cannot rule out that the scope was granted while the command was paused: " + dataLossHint
+	historyGap = "the authority cannot rule out that the scope was granted while the hold was suspended: " + dataLossHint
 )
 
-// suspension keeps holds with paused work beyond the hard deadline of the session (DESIGN 4.9).
+// suspension keeps two kinds of holds beyond the hard deadline of the session (DESIGN 4.9): those whose work is
+// paused, and gated ones, whose caller accepts that only the gate stops it.
 //
 // A suspended hold stays open and renewed, under a trust whose deadline has passed, so its gate admits
 // nothing. Only a set extends that trust, after it has ended the holds that may not continue.
@@ -34,8 +40,16 @@ func (h *hold) isPausable() bool {
 	return b.Pausable && b.Work != "" && h.stage.isHeld()
 }
 
-// hasGrace reports whether h and all that its command needs can be suspended.
-func (h *hold) hasGrace() bool { return h.isPausable() && !h.request.lacksGrace }
+// isGated reports whether h can be suspended without a pause, because its caller has named no work.
+func (h *hold) isGated() bool { return h.request.isGated() && h.stage.isHeld() }
+
+func (r *request) isGated() bool { return r.Grace && r.Binding.Work == "" }
+
+// hasGrace reports whether h can be suspended, together with all that its command needs.
+func (h *hold) hasGrace() bool { return h.isGated() || h.isPausable() && !h.request.lacksGrace }
+
+// commandID tells the supervised commands of one hold apart: a later one spares what an earlier one has left.
+func (b *Binding) commandID() string { return b.ProcessID() + " " + b.Spared }
 
 func (h *hold) isSuspended() bool { return h.suspended }
 
@@ -54,6 +68,11 @@ func (n *suspension) usableGrace() time.Duration {
 	return n.cfg.Grace
 }
 
+// awaitsVerdict reports whether h is not confirmed, and can wait for that beyond its hard deadline.
+func (n *suspension) awaitsVerdict(h *hold) bool {
+	return h.isSuspended() || !n.trust.isCertain() && n.holds.currentTerm(h).GraceUntil != 0
+}
+
 func (n *suspension) suspendedHolds() []*hold { return n.suspended.oldestFirst() }
 
 // onWorkPaused ignores a report for an earlier period of uncertainty: the work has continued since.
@@ -63,9 +82,25 @@ func (n *suspension) onWorkPaused(h *hold, period boottime.Instant) {
 	}
 }
 
-func (n *suspension) onPausableChanged(h *hold) {
-	if n.holds.markChanged(h); h.isSuspended() {
+// onWorkChanged loses a suspended hold: it was suspended for other work, or for none.
+func (n *suspension) onWorkChanged(h *hold) {
+	n.holds.markChanged(h)
+	if h.isSuspended() {
 		n.losses.expireHold(h)
+	}
+}
+
+// notePolicy records the policy that the authority has named for the lease of h.
+func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
+	if n.cfg.Grace == 0 {
+		return
+	}
+	if policy == lease.ReconcileAfter {
+		n.timers.set(h, refreshPolicy, n.fromNow(policyRefreshInterval))
+	}
+	if h.term.OnUncleanEnd != policy {
+		h.term.OnUncleanEnd = policy
+		n.holds.markChanged(h)
 	}
 }
 
@@ -115,6 +150,9 @@ func (n *suspension) newPauseCheck() func(*hold) bool {
 		}
 	}
 	return func(h *hold) bool {
+		if h.isGated() { // it has nothing to pause
+			return true
+		}
 		chain := h.request.Binding.processChain()
 		for i, process := range chain {
 			if except, reported := spared[process]; reported && (i == 0 && h.request.pausedFor == n.trust.Since || i > 0 && !slices.Contains(except, chain[i-1])) {
@@ -142,7 +180,7 @@ func (n *suspension) loseAllHolds(detail string) {
 	}
 }
 
-// onHoldLost also loses the suspended holds of the commands that need h. That happens before a set
+// onHoldLost also loses the suspended holds that need h. That happens before a set
 // extends the trust, so none of their gates admits anything in between.
 func (n *suspension) onHoldLost(h *hold, wasHeld bool, why ownership.Reason) {
 	if n.suspended[h] {
@@ -153,7 +191,7 @@ func (n *suspension) onHoldLost(h *hold, wasHeld bool, why ownership.Reason) {
 	}
 	for _, other := range n.ties.listDependentHolds(h) {
 		if other.isSuspended() {
-			n.losses.markLost(other, lapsed, why, "the job of the paused command has lost "+h.term.Scope.String())
+			n.losses.markLost(other, lapsed, why, "its job has lost "+h.term.Scope.String())
 		}
 	}
 }

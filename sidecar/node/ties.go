@@ -159,7 +159,8 @@ func (n *ties) reviewGrace(r *request) {
 func (n *ties) needsUnpausableHold(r *request) bool {
 	for first := range r.tied {
 		for _, h := range first.request.holds {
-			if h.stage.isHeld() && !h.isPausable() && n.needsHold(r, h) {
+			canBeSuspended := h.isPausable() || h.isGated()
+			if h.stage.isHeld() && !canBeSuspended && n.needsHold(r, h) {
 				return true
 			}
 		}
@@ -176,11 +177,12 @@ func (n *ties) needsHold(r *request, h *hold) bool {
 	return !h.request.isDetached() || !slices.ContainsFunc(n.holds.byLease[h.term.Lease], keepsLease)
 }
 
-// listDependentHolds returns the holds of the commands that may not resume without h, the oldest first.
+// listDependentHolds returns the holds that may not resume without h, the oldest first: those of its request,
+// and those of paused commands. A gated hold needs no other request, as it needs none without an outage.
 func (n *ties) listDependentHolds(h *hold) []*hold {
 	dependent := slices.Clone(h.request.holds)
 	for _, first := range h.request.tied.oldestFirst() {
-		if n.needsHold(first.request, h) {
+		if !first.request.isGated() && n.needsHold(first.request, h) {
 			dependent = append(dependent, first.request.holds...)
 		}
 	}

@@ -40,6 +40,7 @@ const (
 	workTimeout
 	forgetLoss
 	useTimeout
+	refreshPolicy
 )
 
 // fireTimers does everything that is due, the earliest first.
@@ -99,6 +100,8 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 		n.holds.expireLostHold(h)
 	case useTimeout:
 		n.delegations.closeDelegation(h.delegation)
+	case refreshPolicy:
+		n.sets.fetchAfterHeartbeat()
 	}
 }
 

@@ -153,6 +153,7 @@ func (n *trust) setTrust(next Trust) {
 	if n.isCertain() == wasCertain {
 		return
 	}
+	n.turns.onVerdict()
 	for _, h := range n.holds.oldestFirst() {
 		e := h.gateEntry()
 		n.holds.reportChange(h, e.Under(&before).State)

@@ -14,6 +14,7 @@ type turns struct {
 	*Node
 	byOccupant  map[*hold]holdSet         // the first holds of the requests that wait for it
 	byEnclosing map[ownership.Key]holdSet // the first holds of the requests inside it that are not granted yet
+	unconfirmed holdSet                   // the first holds of the requests that wait for the verdict on a lease
 }
 
 func (n *turns) onRequestStarted(r *request) {
@@ -62,17 +63,42 @@ func (n *turns) waitForHold(r *request, occupant *hold, why string) {
 	}
 }
 
+// awaitVerdict makes r wait until the lease of outer is confirmed or has ended. Its own wait does not limit
+// that, because r asks for nothing that others hold. The grace of outer does.
+func (n *turns) awaitVerdict(r *request, outer *hold) {
+	n.requests.abortAttempt(r)
+	n.unconfirmed[r.holds[0]] = true
+	n.timers.cancel(r.holds[0], waitTimeout)
+	n.requests.notifyWaiting(r, nil, "the authority has not confirmed the lease of "+outer.term.Holder.String()+", which this request shares", nil)
+}
+
+// onVerdict decides the requests that wait for a verdict again, in this step.
+func (n *turns) onVerdict() {
+	for h := range n.unconfirmed {
+		n.wakeRequest(h)
+	}
+}
+
 func (n *turns) stopWaitingForHold(r *request) {
+	if first := r.holds[0]; n.unconfirmed[first] {
+		delete(n.unconfirmed, first)
+		n.timers.set(first, waitTimeout, max(r.startedAt.Add(r.Wait), n.fromNow(responseTimeout)))
+	}
 	removeFromSet(n.byOccupant, r.occupant, r.holds[0])
 	r.occupant = nil
 }
 
-// wakeWaiters decides the requests that wait for a hold again, in this step. Timers that are due fire
-// by their instant and then by age, so each level of priority is one nanosecond earlier.
+// wakeWaiters decides the requests that wait for a hold again, in this step.
 func (n *turns) wakeWaiters(occupant *hold) {
 	for h := range n.byOccupant[occupant] {
-		n.timers.set(h, retryAcquire, n.fromNow(-time.Duration(h.request.Priority)))
+		n.wakeRequest(h)
 	}
+}
+
+// wakeRequest keeps the order of priority. Timers that are due fire by their instant and then by age, so
+// each level of priority is one nanosecond earlier.
+func (n *turns) wakeRequest(first *hold) {
+	n.timers.set(first, retryAcquire, n.fromNow(-time.Duration(first.request.Priority)))
 }
 
 // sendUntilOpened notes that r goes to the authority, although it will share the lease of outer.

@@ -143,9 +143,12 @@ type Term struct {
 	EndsAt      boottime.Instant // the lease's own end, whatever is confirmed; zero: none
 	EndsWhy     string           // when known
 
-	// Of a hold whose caller can pause its work (DESIGN 4.9):
-	GraceUntil     boottime.Instant // paused work may wait for a confirmation until then; zero: not beyond Deadline
+	// Of a hold that can be suspended (DESIGN 4.9):
+	GraceUntil     boottime.Instant // it may wait for a confirmation until then; zero: not beyond Deadline
 	UncertainSince boottime.Instant // names the present period of uncertainty; zero: none
+	PausedCommand  string           // identifies the command that its caller pauses; empty: only the gate stops it
+	// OnUncleanEnd is the policy that the authority has named last. Empty: it has named none.
+	OnUncleanEnd lease.OnUncleanEnd
 
 	RetryAt boottime.Instant // of a request that a quota or a rate limit has rejected: an earlier retry is useless
 	Site    string           // with OtherSite: the one to ask

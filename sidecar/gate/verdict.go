@@ -1,0 +1,109 @@
+package gate
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"sync/atomic"
+
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// maxWaiting is how many requests may wait for a verdict on one node.
+const maxWaiting = 1024
+
+// AwaitVerdict waits while requests of a hold MayWait. It returns nil if the gate is open, and else the
+// refusal. That is one with CodeUncertain if ctx has ended during the wait, or too many requests wait.
+func (g *Gate) AwaitVerdict(ctx context.Context, key ownership.Key) *Refusal {
+	p := Permit{gate: g, key: key, hold: g.findHold(key)}
+	refused := p.Check()
+	if !refused.MayWait() {
+		return refused
+	}
+	giveUp := *refused
+	giveUp.mayWait = false
+	changed := g.verdicts.add(key)
+	if changed == nil {
+		giveUp.Detail += fmt.Sprintf("; %d requests wait for the authority already", maxWaiting)
+		return &giveUp
+	}
+	defer g.verdicts.remove(key, changed)
+	for {
+		refused = p.Check() // after add, so that no change is missed
+		if ctx.Err() != nil {
+			return &giveUp
+		}
+		if !refused.MayWait() {
+			return refused
+		}
+		graceEnd := g.clock.NewTimer(refused.Term.GraceUntil.Sub(g.clock.Boot())) // the keeper may be stuck
+		select {
+		case <-changed:
+		case <-graceEnd.C():
+		case <-ctx.Done():
+		}
+		graceEnd.Stop()
+	}
+}
+
+// verdictWaiters has a channel for each request in AwaitVerdict.
+type verdictWaiters struct {
+	count  atomic.Int64 // lets the keeper skip the lock
+	mu     sync.Mutex
+	byHold map[ownership.Key]map[chan struct{}]bool
+}
+
+// add returns nil if too many requests wait.
+func (v *verdictWaiters) add(key ownership.Key) chan struct{} {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	if v.count.Load() >= maxWaiting {
+		return nil
+	}
+	if v.byHold[key] == nil {
+		v.byHold[key] = map[chan struct{}]bool{}
+	}
+	changed := make(chan struct{}, 1)
+	v.byHold[key][changed] = true
+	v.count.Add(1)
+	return changed
+}
+
+func (v *verdictWaiters) remove(key ownership.Key, changed chan struct{}) {
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	delete(v.byHold[key], changed)
+	if len(v.byHold[key]) == 0 {
+		delete(v.byHold, key)
+	}
+	v.count.Add(-1)
+}
+
+func (v *verdictWaiters) wakeHold(key ownership.Key) {
+	if v.count.Load() == 0 {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	v.wakeLocked(key)
+}
+
+func (v *verdictWaiters) wakeAll() {
+	if v.count.Load() == 0 {
+		return
+	}
+	v.mu.Lock()
+	defer v.mu.Unlock()
+	for key := range v.byHold {
+		v.wakeLocked(key)
+	}
+}
+
+func (v *verdictWaiters) wakeLocked(key ownership.Key) {
+	for changed := range v.byHold[key] {
+		select {
+		case changed <- struct{}{}:
+		default: // it has not seen the last change yet
+		}
+	}
+}
