@@ -356,7 +356,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Node: s.cfg.Node, Software: buildinfo.Software(Software), Keeper: s.keeper, Effects: journalAdapter{s.journal}, Declared: s.newDeclaredEffects(), Keys: s.once, BaseURLs: s.proxy.BaseURLs, Addresses: s.forward.Addresses, Hosts: s.forward.Hosts,
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 		Explain: up.Explain, ListenForJob: s.listenForJob,
-		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term,
+		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term, AwaitVerdict: s.gate.AwaitVerdict,
 		Providers: providers, NoGrace: s.cfg.Session.Grace == 0,
 	})
 	s.woken.setCallback(func() {

@@ -2,8 +2,11 @@ package egress
 
 import (
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/cenkalti/backoff/v4"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -22,9 +25,11 @@ type DeadlineGuard struct {
 
 // GuardedConn is one connection under a DeadlineGuard.
 type GuardedConn struct {
-	clock       clock.Clock
-	cancelOnCut func()
-	stop        func() // cancels the cut at the deadline
+	clock   clock.Clock
+	permit  gate.Permit
+	stop    func()                       // cancels the cut
+	written atomic.Pointer[syscall.Conn] // nil until the whole request is written
+	wasCut  atomic.Bool
 
 	mu          sync.Mutex
 	unwatch     func() // nil once the watchdog is disarmed
@@ -32,16 +37,28 @@ type GuardedConn struct {
 }
 
 // Guard calls cut when the hold of permit is lost or reaches its hard deadline, whichever comes
-// first. It arms the watchdog before anything is written.
+// first. A request that has left in full may keep its response. Guard arms the watchdog before anything is
+// written.
 func (l DeadlineGuard) Guard(permit gate.Permit, cut func()) *GuardedConn {
-	t := &GuardedConn{clock: l.Clock, unwatch: l.Watchdog.Watch(permit.Key(), func() boottime.Instant { return permit.Term().Deadline })}
-	all := func() {
+	t := &GuardedConn{clock: l.Clock, permit: permit}
+	t.unwatch = l.Watchdog.Watch(permit.Key(), func() boottime.Instant { return permit.Term().Deadline })
+	t.stop = CutWithHold(l.Gate, l.Clock, permit, t.KeepsResponse, func() {
+		t.wasCut.Store(true)
 		cut()
 		t.disarmWatchdog()
-	}
-	t.cancelOnCut, t.stop = l.Gate.OnCut(permit.Key(), all), CutAtDeadline(l.Clock, permit, all)
+	})
 	return t
 }
+
+// KeepsResponse reports whether the connection outlasts a suspension of its hold. Nothing more can leave then:
+// the provider has acknowledged the whole request.
+func (t *GuardedConn) KeepsResponse() bool {
+	c := t.written.Load()
+	return c != nil && t.permit.KeepsResponse() && !HasUnackedBytes(*c)
+}
+
+// WasCut reports whether the guard has ended the connection. Its hold may have resumed since.
+func (t *GuardedConn) WasCut() bool { return t.wasCut.Load() }
 
 func (t *GuardedConn) disarmWatchdog() {
 	t.mu.Lock()
@@ -52,13 +69,14 @@ func (t *GuardedConn) disarmWatchdog() {
 	}
 }
 
-// firstAckPollInterval is the first pause of Written. Most short calls have ended by then.
+// firstAckPollInterval is the first pause of UnwatchWhenAcked. Most short calls have ended by then.
 const firstAckPollInterval = 10 * time.Millisecond
 
-// UnwatchWhenAcked ends the watch when the provider has acknowledged all data. A paused process can send
-// nothing more then, and need not be killed. Written does not block.
+// UnwatchWhenAcked notes that the whole request is written, and ends the watch when the provider has
+// acknowledged it. A paused process can send nothing more then, and need not be killed. It does not block.
 func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
-	pause := firstAckPollInterval / 2
+	t.written.Store(&c)
+	var pauses backoff.BackOff // most calls need none
 	poll := func() time.Duration {
 		switch left, err := unackedBytes(c); {
 		case err != nil:
@@ -67,10 +85,13 @@ func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
 			t.disarmWatchdog()
 			return 0
 		}
-		pause = min(2*pause, maxPollInterval)
-		return pause
+		if pauses == nil {
+			pauses = clock.NewBackoff(firstAckPollInterval, maxPollInterval, 0)
+		}
+		return pauses.NextBackOff()
 	}
-	if poll() == 0 {
+	pause := poll()
+	if pause == 0 {
 		return
 	}
 	t.mu.Lock()
@@ -82,7 +103,6 @@ func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
 
 // Release stops guarding the connection.
 func (t *GuardedConn) Release() {
-	t.cancelOnCut()
 	t.stop()
 	t.disarmWatchdog()
 	if t.stopPolling != nil { // nobody sets it after the end of the watch

@@ -18,7 +18,7 @@
 //   - A socket that was made with Control is reset when it is closed, so the kernel
 //     drops what it has buffered (sidecar/internal/egress/proxy, sidecar/internal/egress/forward:
 //     FC-102). A provider may pause for as long as the hold lasts (TestAProviderMayPauseForLongerThanALease).
-//   - CutAtDeadline works without the keeper
+//   - CutWithHold works without the keeper
 //     (sidecar/internal/egress/proxy: TestI5_FC21_TheDeadlineCutsWithoutTheKeeper).
 //   - CallerUID names only the owner of an open socket
 //     (TestBothWaysNameOnlyTheOwnerOfAnOpenSocket).

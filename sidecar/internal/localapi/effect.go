@@ -3,6 +3,8 @@ package localapi
 import (
 	"context"
 	"errors"
+	"slices"
+	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -16,7 +18,7 @@ import (
 
 // Declared is what the server needs for effects that no proxy sees.
 type Declared interface {
-	Begin(a declared.Declaration) (effect.Effect, error)
+	Begin(ctx context.Context, a declared.Declaration) (effect.Effect, error)
 	Finish(f declared.OutcomeReport) (effect.Effect, error)
 	Abandon(id string)
 }
@@ -43,8 +45,8 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 		by = withSupervision(by)
 		kill = v.s.newEffectKiller(by, held.Term)
 	}
-	e, err := v.s.cfg.Declared.Begin(declared.Declaration{
-		CommandID: r.GetCommandId(), Lease: held.Term.Lease, Kill: kill,
+	e, err := v.s.cfg.Declared.Begin(ctx, declared.Declaration{
+		CommandID: r.GetCommandId(), Lease: held.Term.Lease, Kill: kill, PartOf: findPausedCommand(held, by),
 		Hold: key, UID: held.UID, Provider: r.GetProvider(), Operation: r.GetOperation(), Key: r.GetKey(),
 		Safety: effect.Safety(r.GetRetrySafety()), Content: r.GetContent(), Trace: tracing.Parent(ctx),
 	})
@@ -57,6 +59,21 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 		}
 	}
 	return &pb.BeginEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node), Token: effect.Token(e.ID, effect.TokenLength)}, nil
+}
+
+// findPausedCommand returns the command of a hold if that is paused in an outage, and process is a part of it.
+func findPausedCommand(held node.Held, process node.Binding) string {
+	if held.Term.PausedCommand == "" {
+		return ""
+	}
+	ancestry := toBindings(toProcess(process).Ancestry())
+	for i := 1; i < len(ancestry); i++ {
+		isSpared := slices.Contains(strings.Fields(held.Binding.Spared), ancestry[i-1].ProcessID())
+		if ancestry[i].ProcessID() == held.Binding.ProcessID() && !isSpared {
+			return held.Term.PausedCommand
+		}
+	}
+	return ""
 }
 
 // watchEffect ends an effect with its process. The hold of a supervised one waits for its command, also

@@ -25,7 +25,7 @@ const maxWait = lease.MaxWait
 
 // parseHoldRequest validates the fields that Hold and Acquire share.
 func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldRequest) (node.Request, error) {
-	out := node.Request{Wait: r.GetWait().AsDuration(), CommandID: r.GetCommandId(), UID: peer.UID}
+	out := node.Request{Wait: r.GetWait().AsDuration(), CommandID: r.GetCommandId(), UID: peer.UID, Grace: r.GetGrace()}
 	if out.Wait < 0 || out.Wait > maxWait {
 		return out, &inputError{"wait", out.Wait.String(), "must be between 0 and 168h"}
 	}

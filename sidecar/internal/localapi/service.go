@@ -213,7 +213,8 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())
 	}
 	if err == nil {
-		n, err = v.releaseTraced(ctx, term, e)
+		// It may wait for a verdict, and a caller that gives up meanwhile still wants the release.
+		n, err = v.releaseTraced(context.WithoutCancel(ctx), term, e)
 	}
 	if errors.Is(err, node.ErrNoHold) {
 		return v.replayRelease(ctx, key, e)
@@ -264,11 +265,11 @@ func (v *service) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRe
 
 // Watch implements pb.LocalServiceServer.
 func (v *service) Watch(r *pb.WatchRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
-	return toStatus(v.streamHoldEvents(stream.Context(), r.GetHoldKey(), stream.Send))
+	return toStatus(v.streamHoldEvents(stream.Context(), r, stream.Send))
 }
 
-func (v *service) streamHoldEvents(ctx context.Context, text string, send func(*pb.HoldEvent) error) error {
-	key, _, err := v.findCallerHold(ctx, text)
+func (v *service) streamHoldEvents(ctx context.Context, r *pb.WatchRequest, send func(*pb.HoldEvent) error) error {
+	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
 		return err
 	}
@@ -277,6 +278,9 @@ func (v *service) streamHoldEvents(ctx context.Context, text string, send func(*
 		return err
 	}
 	for n := range notices {
+		if !r.GetGrace() {
+			n = withoutGatedGrace(n)
+		}
 		if err := send(v.noticeToEvent(n)); err != nil {
 			return err
 		}

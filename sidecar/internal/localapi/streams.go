@@ -36,7 +36,9 @@ func newNDJSONWriter[M proto.Message](w http.ResponseWriter) func(M) error {
 
 // handleWatchJSON is Watch for curl.
 func (v *service) handleWatchJSON(w http.ResponseWriter, r *http.Request) {
-	writeErrorIfUnstarted(w, v.streamHoldEvents(r.Context(), r.URL.Query().Get("hold_key"), newNDJSONWriter[*pb.HoldEvent](w)))
+	query := r.URL.Query()
+	watch := &pb.WatchRequest{HoldKey: query.Get("hold_key"), Grace: query.Get("grace") == "true"}
+	writeErrorIfUnstarted(w, v.streamHoldEvents(r.Context(), watch, newNDJSONWriter[*pb.HoldEvent](w)))
 }
 
 // handleHoldJSON is Hold for curl: the hold lives as long as the request.

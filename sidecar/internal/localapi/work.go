@@ -28,6 +28,11 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	if text := r.GetWork(); len(text) > lease.MaxName || !utf8.ValidString(text) {
 		return nil, toStatus(&inputError{"work", text, fmt.Sprintf("must be a text of at most %d bytes", lease.MaxName)})
 	}
+	if r.GetWork() != "" {
+		if held, err = v.s.awaitVerdictBeforeWork(ctx, held); err != nil {
+			return nil, toStatus(err)
+		}
+	}
 	b := held.Binding
 	peer, err := peerFromContext(ctx)
 	if err != nil {

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/x509"
-	"errors"
 	"fmt"
 	"sync"
 
@@ -18,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
@@ -29,7 +29,7 @@ const (
 )
 
 // errStreamEnded fails what was in flight when a stream ended.
-var errStreamEnded = errors.New("stream ended")
+var errStreamEnded = fmt.Errorf("%w: stream ended", keeper.ErrUnreachable)
 
 // conn is one stream of frames.
 type conn struct {

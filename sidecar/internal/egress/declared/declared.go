@@ -77,6 +77,9 @@ type Declaration struct {
 	CommandID string        // a ULID with which a retry gets the same effect; empty: none
 	Lease     string        // of the hold, within which CommandID counts
 	Kill      func()        // ends the work if the hold is cut before the effect has ended; may be nil
+	// PartOf is the ownership.Term.PausedCommand whose processes do the work, or empty. The effect then outlasts
+	// a suspension together with that command.
+	PartOf string
 }
 
 // InputError describes an invalid field.
@@ -105,9 +108,9 @@ func (a Declaration) validate() error {
 }
 
 // Begin makes the intent durable. An effect in another state than Started is the
-// stored outcome of its key, and is not to be done. Errors: *InputError,
-// *idempotency.InvalidError, *gate.Refusal.
-func (d *Effects) Begin(a Declaration) (effect.Effect, error) {
+// stored outcome of its key, and is not to be done. If the hold has a grace, Begin waits until it is confirmed
+// or ctx ends. Errors: *InputError, *idempotency.InvalidError, *gate.Refusal.
+func (d *Effects) Begin(ctx context.Context, a Declaration) (effect.Effect, error) {
 	if a.Safety == "" {
 		a.Safety = effect.ManualOnly
 	}
@@ -120,20 +123,36 @@ func (d *Effects) Begin(a Declaration) (effect.Effect, error) {
 			return first, a.checkIsRetryOf(first)
 		}
 	}
+	return d.admitAndBegin(ctx, a)
+}
+
+func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effect, error) {
+	lifecycle, e := d.lifecycle.WithTraceParent(a.Trace), a.toEffect()
+	waiting := egress.WaitingRequest{Gate: d.cfg.Gate, Clock: d.cfg.Clock, Key: a.Hold, TTL: d.cfg.Intents.TTL}
 	permit, refused := d.cfg.Gate.Admit(a.Hold)
-	if refused != nil {
-		d.lifecycle.WithTraceParent(a.Trace).Refuse(a.toEffect(), refused)
-		return effect.Effect{}, refused
+	for {
+		if refused != nil {
+			permit, refused = waiting.Readmit(ctx, refused)
+		}
+		if refused != nil {
+			lifecycle.Refuse(e, refused)
+			return effect.Effect{}, refused
+		}
+		var life *egress.RunningEffect
+		var prior *effect.Effect
+		life, prior, refused = lifecycle.Begin(permit, e, egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}})
+		switch {
+		case egress.CanWait(refused):
+			e.ID = "" // the journal has the id as not sent. A retry of the call finds the new effect by its alias
+		case refused != nil:
+			return effect.Effect{}, refused
+		case prior != nil:
+			return *prior, nil
+		default:
+			d.trackRunning(a, life)
+			return life.Effect, nil
+		}
 	}
-	life, prior, refused := d.lifecycle.WithTraceParent(a.Trace).Begin(permit, a.toEffect(), egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}})
-	switch {
-	case refused != nil:
-		return effect.Effect{}, refused
-	case prior != nil:
-		return *prior, nil
-	}
-	d.trackRunning(a, life)
-	return life.Effect, nil
 }
 
 func (a Declaration) toEffect() effect.Effect {
@@ -163,9 +182,10 @@ func (d *Effects) trackRunning(a Declaration, life *egress.RunningEffect) {
 		}
 		r.end(effect.Unknown, "the hold ended while it ran")
 	}
-	uncut := d.cfg.Gate.OnCut(a.Hold, cut)
-	context.AfterFunc(ctx, uncut)
-	context.AfterFunc(ctx, egress.CutAtDeadline(d.cfg.Clock, life.Permit, cut))
+	isPaused := func() bool {
+		return a.PartOf != "" && a.PartOf == life.Permit.Term().PausedCommand && life.Permit.IsInGrace()
+	}
+	context.AfterFunc(ctx, egress.CutWithHold(d.cfg.Gate, d.cfg.Clock, life.Permit, isPaused, cut))
 }
 
 // ErrNoEffect says that no declared effect of the caller's has that id.

@@ -81,7 +81,7 @@ func (b *bench) push(key string, safety effect.Safety) declared.Declaration {
 
 func (b *bench) begin(a declared.Declaration) effect.Effect {
 	b.t.Helper()
-	e, err := b.effects.Begin(a)
+	e, err := b.effects.Begin(context.Background(), a)
 	require.NoError(b.t, err)
 	return e
 }
@@ -123,12 +123,12 @@ func TestI4_NothingIsBegunThatIsNotDurable(t *testing.T) {
 		gate.CodeNoHold:    func(x *ownership.Term) { x.State = ownership.Releasing },
 	} {
 		b.publish(change)
-		_, err := b.effects.Begin(b.push("", ""))
+		_, err := b.effects.Begin(context.Background(), b.push("", ""))
 		refused(t, err, code)
 	}
 	b.publish(func(*ownership.Term) {})
 	broken.Store(true)
-	_, err := b.effects.Begin(b.push("", ""))
+	_, err := b.effects.Begin(context.Background(), b.push("", ""))
 	refused(t, err, gate.CodeUncertain)
 	require.Zero(t, b.gate.InFlight(b.hold.Term.Key))
 }
@@ -141,7 +141,7 @@ func TestEffectsCountWithThoseOfTheProxy(t *testing.T) {
 	proxy.Ended.WithLabelValues("succeeded").Inc()
 	b.finish(b.begin(b.push("", "")).ID, effect.Succeeded)
 	b.begin(b.push("v1", ""))
-	_, err := b.effects.Begin(b.push("v1", ""))
+	_, err := b.effects.Begin(context.Background(), b.push("v1", ""))
 	refused(t, err, gate.CodeEffectRunning)
 	require.Equal(t, map[string]float64{
 		"forgeyard_sidecar_effects_total succeeded": 2, "forgeyard_sidecar_refused_calls_total effect-running": 1, "forgeyard_sidecar_running_effects": 1,
@@ -170,7 +170,7 @@ func TestI7_WhatSucceededUnderAKeyStands(t *testing.T) {
 	t.Parallel()
 	b := setup(t, nil)
 	first := b.begin(b.push("v1", ""))
-	_, err := b.effects.Begin(b.push("v1", ""))
+	_, err := b.effects.Begin(context.Background(), b.push("v1", ""))
 	refused(t, err, gate.CodeEffectRunning)
 	b.finish(first.ID, effect.Failed)
 	second := b.begin(b.push("v1", ""))
@@ -181,13 +181,13 @@ func TestI7_WhatSucceededUnderAKeyStands(t *testing.T) {
 	require.Equal(t, effect.Succeeded, third.State)
 	another := b.push("v1", "")
 	another.Content = "release"
-	_, err = b.effects.Begin(another)
+	_, err = b.effects.Begin(context.Background(), another)
 	refused(t, err, gate.CodeKeyConflict)
 
 	for safety, again := range map[effect.Safety]bool{effect.ManualOnly: false, effect.InspectBeforeRetry: false, effect.Idempotent: true} {
 		declaration := b.push(string(safety), safety)
 		b.finish(b.begin(declaration).ID, effect.Unknown)
-		e, err := b.effects.Begin(declaration)
+		e, err := b.effects.Begin(context.Background(), declaration)
 		if !again {
 			refused(t, err, gate.CodeEffectUnknown)
 			continue

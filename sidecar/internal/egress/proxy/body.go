@@ -109,6 +109,17 @@ func (c call) streamingBody(r *http.Request) *body {
 	return &b
 }
 
+// limitMemory moves a body to a file if it takes more memory than limit.
+func (b *body) limitMemory(cfg Config, limit int) error {
+	if len(b.memory) <= limit {
+		b.memory = bytes.Clone(b.memory) // its buffer can be twice as large
+		return nil
+	}
+	content := bytes.NewBuffer(b.memory)
+	b.memory = nil
+	return b.spoolToFile(cfg, content, http.NoBody)
+}
+
 func (b *body) spoolToFile(cfg Config, head *bytes.Buffer, rest io.Reader) error {
 	f, err := os.CreateTemp(cfg.SpoolDir, "forgeyard-body-*")
 	if err != nil {

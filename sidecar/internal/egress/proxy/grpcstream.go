@@ -54,7 +54,7 @@ func (s *mutation) relayGRPCResponse(w http.ResponseWriter, resp *http.Response)
 	h := w.Header()
 	filterResponseHeaders(resp.Header)
 	h.Set(HeaderEffect, s.life.Effect.ID)
-	defer s.p.setWriteDeadlineOnCut(w, s.life.Permit.Key())()
+	defer runAtEvent(s.p.cfg.Gate.OnCut, s.life.Permit.Key(), func() { s.p.limitWriting(w) })()
 	status, alone := resp.Header.Get(rpcStatus), resp.Header.Get(rpcStatus) != ""
 	if err := s.p.relayResponse(w, egress.IgnoreWriteErrors(flushWriter{w}), resp, describeGRPCHead(resp)); err != nil {
 		s.writeInterruptedTrailers(h, err)

@@ -13,23 +13,20 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// handleMutation admits the request, reads its body and checks its preconditions. beginAndSend does
-// the rest.
+// handleMutation admits the request, reads its body and checks its preconditions. sendOrWait does the rest.
+//
+// The body is read before any wait. Until then net/http would not notice a caller that has left.
 func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
-	permit, refused := p.cfg.Gate.Admit(c.key)
+	permit, refused := p.cfg.Gate.AdmitOrDefer(c.key)
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)
 		return
 	}
 	release := permit.Done // until the attempt has the permit
 	defer func() { release() }()
-	token, refused := p.signedToken(c, permit)
-	if refused != nil {
-		p.rejectRequest(w, r, c, refused)
-		return
-	}
 	content, refused := p.receiveBody(w, r, c, permit)
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)
@@ -41,48 +38,75 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 		p.rejectRequest(w, r, c, refused)
 		return
 	}
-	release = func() {} // beginAndSend owns the permit now
-	p.beginAndSend(w, r, permit, &mutation{p: p, call: c, token: token, content: content, incoming: r})
+	release = func() {}
+	p.sendOrWait(w, r, c, permit, content)
 }
 
-// beginAndSend makes the intent of s durable and sends it, unless an earlier effect with its key
-// provides the response. It takes ownership of the permit and the body.
-func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate.Permit, s *mutation) {
+// sendOrWait sends the request at most once. If its hold has a grace, the request waits whenever it is refused
+// before its first byte has left (DESIGN 4.9). It takes ownership of the permit and the body.
+func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit gate.Permit, content *body) {
+	waiting := p.newWaitingRequest(c)
+	for {
+		refused := p.beginAndSend(w, r, permit, &mutation{p: p, call: c, content: content, incoming: r})
+		if refused == nil {
+			return
+		}
+		if egress.CanWait(refused) {
+			permit, refused = p.readmitWrite(r, &waiting, content, refused)
+		}
+		if refused != nil {
+			content.close()
+			p.rejectRequest(w, r, c, refused)
+			return
+		}
+	}
+}
+
+// beginAndSend makes the intent of s durable and sends it, unless an earlier effect with its key provides the
+// response. It takes ownership of the permit. If it returns a refusal, nothing was sent, and the response and
+// the body are left to the caller.
+func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate.Permit, s *mutation) *gate.Refusal {
 	e := s.call.newEffect(r)
 	e.Digest = s.content.digest
 	e.Stream = isUpgradeRequest(r) && e.Key == "" && !s.call.op.Harmless
 	repeat := p.retryPolicy(r, s.call, &e, permit)
-	if (repeat.Library || repeat.Replays) && p.waitForRunningAttempt(r, permit, e) {
-		var refused *gate.Refusal
-		if s.token, refused = p.signedToken(s.call, permit); refused != nil { // the first token may have expired
-			s.content.close()
-			p.rejectRequest(w, r, s.call, refused)
-			permit.Done()
-			return
-		}
+	if repeat.Library || repeat.Replays {
+		p.waitForRunningAttempt(r, permit, e)
+	}
+	refused := permit.Check()
+	if refused == nil {
+		s.token, refused = p.signedToken(s.call, permit)
+	}
+	if refused != nil {
+		permit.Done()
+		return refused
 	}
 	life, stands, refused := p.effects.WithTraceParent(tracing.ParentOf(r)).Begin(permit, e, repeat)
-	if life == nil {
+	switch {
+	case egress.CanWait(refused):
+		return refused
+	case stands != nil:
 		s.content.close()
-		if stands != nil {
-			p.replayOutcome(w, r, *stands, repeat.Library)
-			return
-		}
+		p.replayOutcome(w, r, *stands, repeat.Library)
+		return nil
+	case refused != nil:
+		s.content.close()
 		if refused.Code == gate.CodeEffectUnknown {
 			refused.Detail += s.call.formatRouteNote()
 		}
 		p.writeRefusal(w, r, refused)
-		return
+		return nil
 	}
 	if s.life = life; life.First != nil {
 		p.metrics.repeats.WithLabelValues(repeatProvider).Inc()
 	}
 	if !p.tryTrackCall() {
 		s.failUnsent(w, r)
-		return
+		return nil
 	}
 	defer p.calls.Done()
 	s.sendAndRespond(w, r)
+	return s.deferred
 }
 
 // failUnsent ends an effect that has begun while the proxy was stopping.
@@ -99,12 +123,13 @@ func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request) {
 // They are compared as a whole, so an interactive stream cannot have a key.
 const keyedGRPCReadTimeout = 5 * time.Second
 
-// receiveBody stops at the cut of the hold, so that a slow caller cannot keep the hold in flight.
+// receiveBody stops when the hold is lost, so that a slow caller cannot keep the hold in flight. It goes on
+// while the hold is suspended, because nothing leaves.
 func (p *Proxy) receiveBody(w http.ResponseWriter, r *http.Request, c call, permit gate.Permit) (*body, *gate.Refusal) {
 	if isGRPC(r) && c.idempotencyKey(r) == "" {
 		return c.streamingBody(r), c.checkNotKeylessRetry(r)
 	}
-	uncut := p.stopReadingOnCut(w, permit.Key())
+	uncut := runAtEvent(p.cfg.Gate.OnLoss, permit.Key(), func() { stopReading(w) })
 	if isGRPC(r) {
 		_ = http.NewResponseController(w).SetReadDeadline(p.cfg.Clock.Now().Add(keyedGRPCReadTimeout))
 	}
@@ -113,16 +138,20 @@ func (p *Proxy) receiveBody(w http.ResponseWriter, r *http.Request, c call, perm
 	if err == nil {
 		return content, nil
 	}
-	if refused := permit.Check(); refused != nil {
+	if refused := permit.Check(); refused != nil && !refused.MayWait() {
 		return nil, refused
 	}
 	if errors.Is(err, errSpool) {
-		p.cfg.Log.Error("spool body", zap.String("node", p.cfg.Node), zap.Error(err))
-		return nil, egress.DiskRefusal(err, permit.Term())
+		return nil, p.refuseForDisk(err, permit.Term())
 	}
 	detail := err.Error()
 	if isGRPC(r) && errors.Is(err, os.ErrDeadlineExceeded) {
 		detail = fmt.Sprintf("the messages of a call with an idempotency-key must end within %s: conversations cannot have one", keyedGRPCReadTimeout)
 	}
 	return nil, &gate.Refusal{Code: gate.CodeBadRequest, Detail: detail, Term: permit.Term()}
+}
+
+func (p *Proxy) refuseForDisk(err error, t ownership.Term) *gate.Refusal {
+	p.cfg.Log.Error("spool body", zap.String("node", p.cfg.Node), zap.Error(err))
+	return egress.DiskRefusal(err, t)
 }

@@ -42,9 +42,9 @@ type Proxy struct {
 	origins      *http.CrossOriginProtection
 	calls        sync.WaitGroup // started effects, also those without a caller
 	callCtx      context.Context
-	cancelCalls  context.CancelFunc // cancels callCtx
-	probes       sync.WaitGroup     // running probe loops
-	probeCtx     context.Context
+	cancelCalls  context.CancelFunc    // cancels callCtx
+	probes       sync.WaitGroup        // running probe loops
+	probeCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
 	cancelProbes context.CancelFunc    // cancels probeCtx
 	handedOver   *egress.QueueListener // connections to the dedicated addresses of holds
 	probeSlots   chan struct{}         // one element for each running probe

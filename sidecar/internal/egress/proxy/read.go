@@ -17,10 +17,13 @@ import (
 )
 
 // handleRead forwards an operation that changes nothing. Most reads pass in any state of the hold.
-// A gated one needs a permit and is cut with the hold.
+// A gated one needs a permit, waits for it as a write does, and is cut with the hold.
 func (p *Proxy) handleRead(w http.ResponseWriter, r *http.Request, c call) {
 	if c.op.Fenced() {
 		permit, refused := p.cfg.Gate.Admit(c.key)
+		if refused.MayWait() {
+			permit, refused = p.readmit(r, new(p.newWaitingRequest(c)), refused)
+		}
 		if refused != nil {
 			p.rejectRequest(w, r, c, refused)
 			return
@@ -30,7 +33,7 @@ func (p *Proxy) handleRead(w http.ResponseWriter, r *http.Request, c call) {
 		defer cancel()
 		defer p.cfg.Gate.OnCut(c.key, cancel)()
 		if r.ContentLength != 0 {
-			defer p.stopReadingOnCut(w, c.key)()
+			defer runAtEvent(p.cfg.Gate.OnCut, c.key, func() { stopReading(w) })()
 		}
 		r = r.WithContext(cut)
 	} else if _, refused := p.cfg.Gate.AdmitRead(c.key); refused != nil {

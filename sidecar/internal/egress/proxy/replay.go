@@ -55,28 +55,27 @@ func hashHeaders(header http.Header, names []string) string {
 
 // waitForRunningAttempt blocks while an earlier attempt with the key of e runs. A client that has
 // given up on that attempt would take a refusal for the failure of its call. The wait ends early if the caller
-// disconnects or the hold is cut. It reports whether it has waited.
-func (p *Proxy) waitForRunningAttempt(r *http.Request, permit gate.Permit, e effect.Effect) bool {
+// disconnects or the hold is lost.
+func (p *Proxy) waitForRunningAttempt(r *http.Request, permit gate.Permit, e effect.Effect) {
 	scope := permit.Term().Scope.String()
 	ended := p.effects.Keys.Running(scope, e.Provider, e.Key)
 	if ended == nil {
-		return false
+		return
 	}
 	p.metrics.repeats.WithLabelValues(repeatWaited).Inc()
 	p.cfg.Log.Info("a retry waits for the running attempt", zap.String("scope", scope), zap.String("node", p.cfg.Node),
 		zap.String("provider", e.Provider), zap.String("operation", e.Operation))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer p.cfg.Gate.OnCut(permit.Key(), cancel)()
+	defer p.cfg.Gate.OnLoss(permit.Key(), cancel)()
 	for ended != nil {
 		select {
 		case <-ended:
 			ended = p.effects.Keys.Running(scope, e.Provider, e.Key)
 		case <-ctx.Done():
-			return true
+			return
 		}
 	}
-	return true
 }
 
 // replayOutcome responds to a retry with the outcome in the journal, which has no body of the

@@ -6,14 +6,12 @@ import (
 	"errors"
 	"net/http"
 	"sync"
-	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // mutation is one started effect. It runs on the goroutine of its caller's handler, which stays until
@@ -40,6 +38,7 @@ type mutation struct {
 	tunnel       halfCloser // the caller's connection, which ends when the outcome is recorded
 	guard        *egress.GuardedConn
 	refused      *gate.Refusal // the third check's
+	deferred     *gate.Refusal // not nil: nothing was sent, and the request waits with its body
 	dialErr      error         // why no connection to the provider was made
 	state        effect.State
 	attempt      effect.Attempt
@@ -67,7 +66,9 @@ func (s *mutation) sendAndRespond(w http.ResponseWriter, r *http.Request) {
 		s.recordOutcome()
 	}
 	if s.resp == nil {
-		if s.settleAndRelease(false); !s.begun {
+		s.deferred = s.findReasonToWait()
+		s.settleAndRelease(false)
+		if !s.begun && s.deferred == nil {
 			s.p.writeSendFailure(w, r, s)
 		}
 		return
@@ -78,8 +79,25 @@ func (s *mutation) sendAndRespond(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// probeIfUnknown does not make the caller wait. It closes the body in any case.
+// findReasonToWait returns the refusal of an attempt that the gate has stopped before its first byte, if the
+// request can wait. A body that is forwarded while it arrives cannot be sent again.
+func (s *mutation) findReasonToWait() *gate.Refusal {
+	isUnsent := s.attempt.Sent == effect.NotSent && s.state == effect.Failed
+	if !isUnsent || s.begun || s.content.stream != nil {
+		return nil
+	}
+	refused := cmp.Or(s.refused, s.life.Permit.Check())
+	if !refused.MayWait() {
+		return nil
+	}
+	return refused
+}
+
+// probeIfUnknown does not make the caller wait. It closes the body, unless the request waits.
 func (s *mutation) probeIfUnknown(req *http.Request) {
+	if s.deferred != nil {
+		return
+	}
 	if s.state != effect.Unknown {
 		s.content.close()
 		return
@@ -194,9 +212,9 @@ func (s *mutation) forwardResponse(w http.ResponseWriter, r *http.Request) error
 	h := w.Header()
 	h.Set(HeaderEffect, cmp.Or(s.life.First, &s.life.Effect).ID)
 	if why := s.life.Permit.Check(); why != nil {
-		h.Set(HeaderOwnership, string(why.Code)) // the hold was lost while the provider worked
+		h.Set(HeaderOwnership, string(why.Code)) // the hold became uncertain or was lost while the provider worked
 	}
-	defer s.p.setWriteDeadlineOnCut(w, s.life.Permit.Key())()
+	defer runAtEvent(s.p.cfg.Gate.OnLoss, s.life.Permit.Key(), func() { s.p.limitWriting(w) })() // a paused caller reads on
 	return s.p.relayResponse(w, egress.IgnoreWriteErrors(flushWriter{w}), s.resp, s.pooled.client.Head())
 }
 
@@ -218,8 +236,11 @@ func (p *Proxy) writeSendFailure(w http.ResponseWriter, r *http.Request, s *muta
 // localAbortReason is why the proxy ended a response early. It is "" if the provider did, and then
 // the status counts.
 func (s *mutation) localAbortReason() string {
-	if why := s.life.Permit.CheckRunning(); why != nil {
+	if why := s.life.Permit.CheckRunning(); why != nil && !s.life.Permit.IsInGrace() {
 		return why.Detail
+	}
+	if s.guard != nil && s.guard.WasCut() {
+		return "the hold has reached its hard deadline"
 	}
 	if err := s.ctx.Err(); err != nil {
 		return describeAttemptError(s.ctx, err)
@@ -241,43 +262,4 @@ func (s *mutation) settleAndRelease(whole bool) {
 		return
 	}
 	s.releaseConnAndPermit(false)
-}
-
-// runOnCut runs f at the cut of a hold, but never after stop has returned: a request must not be
-// touched after its handler has ended.
-func (p *Proxy) runOnCut(key ownership.Key, f func()) (stop func()) {
-	var mu sync.Mutex
-	over := false
-	uncut := p.cfg.Gate.OnCut(key, func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if !over {
-			f()
-		}
-	})
-	return func() {
-		uncut()
-		mu.Lock()
-		defer mu.Unlock()
-		over = true
-	}
-}
-
-// stopReadingOnCut ends the wait for the body of a request at the cut of its hold.
-func (p *Proxy) stopReadingOnCut(w http.ResponseWriter, key ownership.Key) (stop func()) {
-	return p.runOnCut(key, func() { stopReading(w) })
-}
-
-func stopReading(w http.ResponseWriter) {
-	_ = http.NewResponseController(w).SetReadDeadline(time.Unix(1, 0)) // in the past; a closed connection needs none
-}
-
-// readGraceAfterCut is how long a caller has to read the rest of a response after the cut.
-const readGraceAfterCut = time.Second
-
-// setWriteDeadlineOnCut lets a caller read slowly, but not for longer than its hold lasts.
-func (p *Proxy) setWriteDeadlineOnCut(w http.ResponseWriter, key ownership.Key) (stop func()) {
-	return p.runOnCut(key, func() {
-		_ = http.NewResponseController(w).SetWriteDeadline(p.cfg.Clock.Now().Add(readGraceAfterCut)) // a closed connection needs none
-	})
 }

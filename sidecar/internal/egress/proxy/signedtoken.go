@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -33,7 +34,8 @@ func (p *Proxy) signedToken(c call, permit gate.Permit) (string, *gate.Refusal) 
 	}
 	p.cfg.Log.Warn("no signed token", zap.Stringer("scope", t.Scope), zap.String("node", p.cfg.Node), zap.Stringer("epoch", t.Epoch), zap.Error(err))
 	return "", &gate.Refusal{
-		Code: gate.CodeUncertain, Term: t, Detail: "the provider requires a signed token, and the authority signed none; nothing was sent",
+		Code: gate.CodeUncertain, Term: t, Unanswered: egress.IsUnanswered(err),
+		Detail: "the provider requires a signed token, and the authority signed none; nothing was sent",
 	}
 }
 

@@ -1,0 +1,91 @@
+package egress
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"github.com/cenkalti/backoff/v4"
+
+	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// The pauses before a request asks a silent authority again.
+const (
+	firstUnansweredPause   = 250 * time.Millisecond
+	longestUnansweredPause = 2 * time.Second
+)
+
+// IsUnanswered reports whether err says that the authority has not responded.
+func IsUnanswered(err error) bool {
+	return errors.Is(err, keeper.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)
+}
+
+// CanWait reports whether a refused request can outlast an outage of the authority, because its hold has a
+// grace (DESIGN 4.9). It is false for nil.
+func CanWait(refused *gate.Refusal) bool {
+	return refused.MayWait() || refused != nil && refused.Unanswered && refused.Term.GraceUntil != 0
+}
+
+// WaitingRequest is a request of which nothing has been sent.
+type WaitingRequest struct {
+	Gate  *gate.Gate
+	Clock clock.Clock
+	Key   ownership.Key
+	// TTL is that of the session. A hold becomes uncertain sooner if the authority is away, so a request that
+	// stays unanswered for longer is refused.
+	TTL time.Duration
+
+	pauses   backoff.BackOff // nil unless the last refusal was for a missing response
+	giveUpAt boottime.Instant
+}
+
+// Readmit waits for as long as the request CanWait, and returns a new permit or the final refusal. It returns
+// no permit if ctx has ended during the wait.
+func (w *WaitingRequest) Readmit(ctx context.Context, refused *gate.Refusal) (gate.Permit, *gate.Refusal) {
+	for CanWait(refused) {
+		if final := w.await(ctx, refused); final != nil {
+			return gate.Permit{}, final
+		}
+		var permit gate.Permit
+		if permit, refused = w.Gate.Admit(w.Key); refused == nil {
+			return permit, nil
+		}
+	}
+	return gate.Permit{}, refused
+}
+
+// await returns nil if the request should try again.
+func (w *WaitingRequest) await(ctx context.Context, refused *gate.Refusal) *gate.Refusal {
+	if refused.Unanswered {
+		if !w.pause(ctx) {
+			return refused
+		}
+		return nil
+	}
+	w.pauses = nil
+	final := w.Gate.AwaitVerdict(ctx, w.Key)
+	if ctx.Err() != nil {
+		return cmp.Or(final, refused)
+	}
+	return final
+}
+
+// pause reports whether the request should ask the authority again.
+func (w *WaitingRequest) pause(ctx context.Context) bool {
+	now := w.Clock.Boot()
+	if w.pauses == nil {
+		w.pauses = clock.NewBackoff(firstUnansweredPause, longestUnansweredPause, 0)
+		w.giveUpAt = now.Add(w.TTL)
+	}
+	if !now.Before(w.giveUpAt) {
+		return false
+	}
+	_ = clock.Wait(ctx, w.Clock, w.pauses.NextBackOff()) // ctx has the error
+	return ctx.Err() == nil
+}
