@@ -61,6 +61,7 @@ func (a *author) drawJobFeatures() {
 	a.drawFeature("grace", 70, a.useGrace)
 	a.drawFeature("survivors", 60, a.leaveSurvivors)
 	a.drawFeature("jobs with steps", 60, a.useJobsWithSteps)
+	a.drawFeature("gated holds", 70, a.useGatedHolds)
 }
 
 // drawAuthorityFeatures draws what the authorities offer, their releases, and their failovers.

@@ -29,3 +29,22 @@ func (a *author) useGrace() {
 		}
 	}
 }
+
+// useGatedHolds lets jobs without a command ask for the grace, and gives jobs slow responses. It cuts some of
+// them off.
+func (a *author) useGatedHolds() {
+	for i, line := range a.lines {
+		v, isRun := line.Do.(story.Run)
+		if !isRun || v.Key != "" || v.Loop > 0 || !a.OneIn(2) {
+			continue
+		}
+		v.Gated, v.Short = !v.Command, a.OneIn(2)
+		if line.At < a.busy && a.OneIn(3) {
+			v.Calls = max(v.Calls, 1+a.IntN(3))
+			v.Each += a.UpTo(oneOf(a, time.Second, 25*time.Second))
+			v.Rest += a.UpTo(oneOf(a, 6*time.Second, 20*time.Second))
+			a.add(min(line.At+a.UpTo(5*time.Second), a.busy), story.Partition{Node: v.On, For: 10*time.Second + a.span(), Answers: a.OneIn(3)})
+		}
+		a.lines[i].Do = v
+	}
+}

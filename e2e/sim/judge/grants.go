@@ -81,3 +81,8 @@ func (j *Judge) checkWhole(g *Grant, with []lease.Lease) {
 
 // AllowsCleanup reports whether the policy of a scope lets a superseded holder call until it releases.
 func (j *Judge) AllowsCleanup(s scope.Scope) bool { return j.policy(s).SupersedeCleanup }
+
+// Reconciles reports whether an unclean end blocks s until somebody has checked it.
+func (j *Judge) Reconciles(s scope.Scope) bool {
+	return j.policy(s).OnUncleanEnd == lease.ReconcileAfter
+}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -17,16 +18,28 @@ type call struct {
 	permit gate.Permit
 	grant  *judge.Grant
 	id     string
-	endsAt time.Duration // of its last byte; zero: none has left
+	sentAt time.Duration // of its last byte; zero: none has left
 	slept  bool          // the machine has slept since it began
+	isKept bool          // it has outlasted a suspension
 	uncut  func()
 }
 
-// forward admits a call, records its intent, and sends it. It reports false if the gate refuses.
-func (p *process) forward(j *Job, key ownership.Key) bool {
+// waitingCall is a request that waits in the proxy until its hold is confirmed or has ended.
+type waitingCall struct {
+	job *Job
+	key ownership.Key
+}
+
+// forward admits a call, records its intent, and sends it.
+func (p *process) forward(j *Job, key ownership.Key) {
 	permit, refused := p.gate.Admit(key)
+	if refused.MayWait() {
+		p.waiting = append(p.waiting, waitingCall{j, key})
+		return
+	}
 	if refused != nil {
-		return false
+		j.actor.After(retryAfter, j.rest)
+		return
 	}
 	t := permit.Term()
 	c := &call{process: p, job: j, permit: permit, grant: p.judge.Grant(t.Lease, t.Epoch), id: p.dice.ULID(p.clocks.Now())}
@@ -34,11 +47,36 @@ func (p *process) forward(j *Job, key ownership.Key) bool {
 	p.journal.begin(effect.Effect{
 		ID: c.id, Key: c.id, Lease: t.Lease, Scope: t.Scope, Epoch: t.Epoch, Provider: "cloud", Operation: "write", Safety: effect.ManualOnly, State: effect.Started,
 	}, c.send)
-	return true
+}
+
+// wakeWaitingCalls follows each change of the gate. A call whose job has exited is dropped.
+func (p *process) wakeWaitingCalls() {
+	if len(p.waiting) == 0 {
+		return
+	}
+	p.After(0, func() {
+		woken := p.waiting
+		p.waiting = nil
+		for _, c := range woken {
+			if c.job.actor.Dead() {
+				continue
+			}
+			if p.watch.admits(c.key) {
+				p.notes.Count(story.CallWaited)
+			}
+			p.forward(c.job, c.key)
+		}
+	})
 }
 
 func (c *call) send(err error) {
-	if err != nil || c.permit.Check() != nil {
+	refused := c.permit.Check()
+	if err == nil && refused.MayWait() {
+		c.settle(effect.Failed)
+		c.waiting = append(c.waiting, waitingCall{c.job, c.permit.Key()})
+		return
+	}
+	if err != nil || refused != nil {
 		c.end(effect.Failed)
 		return
 	}
@@ -46,30 +84,63 @@ func (c *call) send(err error) {
 	c.notes.Say("%s sends a call under %s", c.job, c.grant)
 	c.watch.checkConfirmed(c)
 	c.grant.Began(c.id)
-	c.endsAt, c.slept = c.agenda.Now()+c.job.plan.Each+time.Millisecond, false
-	c.After(c.endsAt-c.agenda.Now(), func() { c.end(effect.Succeeded) })
-	c.uncut = c.gate.OnCut(c.permit.Key(), func() { c.end(effect.Unknown) })
+	takes := c.job.plan.Each + time.Millisecond
+	c.sentAt, c.slept = c.agenda.Now()+takes, false
+	if c.job.plan.Short {
+		c.sentAt = c.agenda.Now() + time.Millisecond
+	}
+	c.After(takes, func() { c.end(effect.Succeeded) })
+	c.guard()
 	c.job.actor.After(0, c.job.sent)
+}
+
+// guard cuts the call with its hold. If it has left in full, the gate decides whether it outlasts a suspension.
+func (c *call) guard() {
+	stopAtLoss := c.gate.OnLoss(c.permit.Key(), func() { c.end(effect.Unknown) })
+	var onSuspension, stopAtSuspension func()
+	onSuspension = func() {
+		if c.agenda.Now() < c.sentAt || !c.permit.KeepsResponse() {
+			c.end(effect.Unknown)
+			return
+		}
+		c.isKept = true
+		c.After(0, func() { stopAtSuspension = c.gate.OnCut(c.permit.Key(), onSuspension) })
+	}
+	stopAtSuspension = c.gate.OnCut(c.permit.Key(), onSuspension)
+	c.uncut = func() {
+		stopAtLoss()
+		stopAtSuspension()
+	}
 }
 
 // sends reports whether bytes of the call still leave. The kernel sends until the connection is cut.
 // After a sleep of the machine only what the gate lets the process write counts (I3).
-func (c *call) sends() bool {
-	return c.agenda.Now() < c.endsAt && (!c.slept || c.permit.CheckRunning() == nil)
+func (c *call) sends() bool { return c.agenda.Now() < c.sentAt && c.isConnected() }
+
+// isConnected reports whether the provider has a client, without which it may stop its work.
+func (c *call) isConnected() bool {
+	return c.sentAt != 0 && (!c.slept || c.permit.CheckRunning() == nil)
 }
 
 func (c *call) end(outcome effect.State) {
-	if !slices.Contains(c.calls, c) {
-		return
+	if slices.Contains(c.calls, c) {
+		c.settle(outcome)
+		c.job.actor.After(0, c.job.rest)
 	}
-	if c.calls = without(c.calls, c); outcome == effect.Succeeded {
+}
+
+func (c *call) settle(outcome effect.State) {
+	c.calls = without(c.calls, c)
+	if outcome == effect.Succeeded {
 		c.uncut()
 		c.grant.Answered(c.id)
 	} else {
 		c.notes.Say("the call of %s ends as %s", c.job, outcome)
 	}
+	if outcome == effect.Succeeded && c.isKept {
+		c.notes.Count(story.ResponseKept)
+	}
 	c.journal.move(c.id, effect.Started, outcome)
 	c.permit.Done()
 	c.reportDrained()
-	c.job.actor.After(0, c.job.rest)
 }

@@ -55,6 +55,7 @@ type Job struct {
 	calling  bool
 	command  command
 	pause    pause
+	gated    gated
 	check    check
 }
 
@@ -155,6 +156,7 @@ func (j *Job) hear(from *stream, n news) {
 		j.deadline.set(n.deadline)
 	}
 	j.updatePause()
+	j.followVerdict(n)
 	switch {
 	case j.State == Done && !n.given:
 	case j.State == Done && n.unstored:

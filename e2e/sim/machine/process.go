@@ -34,6 +34,7 @@ type process struct {
 
 	streams     []*stream
 	calls       []*call
+	waiting     []waitingCall
 	resets      []*reset
 	draining    []ownership.Key
 	pausedUntil time.Duration // by a freeze, or a sleep of the machine
@@ -109,7 +110,10 @@ func (p *process) exit(pause time.Duration) {
 	for _, c := range p.calls {
 		c.job.actor.After(0, c.job.rest)
 	}
-	p.calls = nil
+	for _, c := range p.waiting {
+		c.job.actor.After(0, c.job.rest)
+	}
+	p.calls, p.waiting = nil, nil
 	for _, r := range p.resets {
 		p.leaveHookSurvivor(r)
 	}

@@ -33,6 +33,7 @@ func (j *Job) request() node.Start {
 	}
 	r.KeepFor, r.IfKept, r.Ordinal = plan.KeepFor, plan.IfKept, uint64(plan.Ordinal)
 	r.CheckFor = j.checkedRequest()
+	r.Grace = j.isGated() || plan.Command && !plan.Bound
 	if plan.Rollback {
 		r.Operation = lease.OpRollback
 	}

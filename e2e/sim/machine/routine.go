@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"errors"
 	"slices"
 	"time"
 
@@ -45,9 +46,7 @@ func (j *Job) call(s *stream) {
 		return
 	}
 	j.calling = true
-	if !s.forward(j, j.keys[j.todo%len(j.keys)]) {
-		j.actor.After(retryAfter, j.rest)
-	}
+	s.forward(j, j.keys[j.todo%len(j.keys)])
 }
 
 // sent counts a call whose first byte has left.
@@ -114,8 +113,11 @@ func (j *Job) end(e node.Event, how string) {
 				j.acknowledgeSuccess()
 			}
 		}
-		if s.stepThen(e, stored).Err == nil {
+		switch err := s.stepThen(e, stored).Err; {
+		case err == nil:
 			s.watch.shut(j.keys, how)
+		case errors.Is(err, node.ErrSuspended):
+			j.deferRelease()
 		}
 	})
 }

@@ -101,6 +101,7 @@ type news struct {
 	owned      bool
 	superseded bool
 	over       bool // any of its holds
+	lost       bool // the same
 	given      bool // all of them
 	unstored   bool // the keeper acknowledges its success only after the write
 	endedEarly bool // by the authority
@@ -115,7 +116,7 @@ type leaseToken struct {
 func terms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
 
 func newsOf(n *node.Notice) news {
-	out := news{owned: true, given: n.Given(), unstored: n.CarriesSuccess}
+	out := news{owned: true, lost: n.Lost(), given: n.Given(), unstored: n.CarriesSuccess}
 	out.add(&n.Term)
 	for i := range n.More {
 		out.add(&n.More[i])

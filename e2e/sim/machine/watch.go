@@ -48,8 +48,12 @@ func (m *Machine) Watch() {
 
 func (w *watch) checkSilent() {
 	for _, c := range w.calls {
-		if c.grant.IsInvalid() && c.sends() {
+		switch {
+		case !c.grant.IsInvalid():
+		case c.sends():
 			w.judge.Acts(c.grant, c.job.plan.Job, "sends a call")
+		case c.isConnected() && !w.judge.Reconciles(c.grant.Scope()): // else somebody has checked the provider
+			w.judge.Acts(c.grant, c.job.plan.Job, "keeps a provider working")
 		}
 	}
 	for _, r := range w.resets {

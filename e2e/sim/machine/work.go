@@ -69,6 +69,9 @@ func (p *process) doGate(w *node.Work) {
 		p.gate.Forget(key)
 	}
 	p.watch.published(w)
+	if len(w.Publish) > 0 || len(w.Forget) > 0 || w.Trust != nil {
+		p.wakeWaitingCalls()
+	}
 }
 
 func (p *process) reportDrained() {

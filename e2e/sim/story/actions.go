@@ -54,6 +54,10 @@ const (
 	HoldSuspended    = "hold suspended"
 	CommandResumed   = "suspended, resumed"
 	PausedKilled     = "suspended, killed"
+	GatedResumed     = "gated hold resumed"
+	CallWaited       = "call waited"
+	ResponseKept     = "response kept"
+	ReleaseWaited    = "release waited"
 	ProcessSurvived  = "process survived"
 	SurvivorReported = "survivor reported"
 	DeviceChosen     = "device chosen"
@@ -79,6 +83,7 @@ func Actions() []string {
 		OrdinalSucceeded, OrdinalRejected, RolledBack, FreezeRejected, FreezeOverridden, DrainRejected, RefusalJudged, Lifted, ReservationUsed,
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
+		GatedResumed, CallWaited, ResponseKept, ReleaseWaited,
 		CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

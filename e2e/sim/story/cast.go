@@ -61,7 +61,9 @@ type (
 		Reservation string        // for the first scope
 		Calls       int           // one after another
 		Each        time.Duration // that a call takes
+		Short       bool          // its requests leave at once, and Each is the wait for the response
 		Rest        time.Duration // after each call
+		Gated       bool          // it asks for the grace, as a leader or a library does. Acquire and Command always ask
 		Early       bool          // it releases while its last call runs
 		Settles     bool          // it asks its sidecar to settle before it releases
 		Stubborn    bool          // it ignores that it is superseded
