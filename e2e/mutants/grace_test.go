@@ -21,6 +21,32 @@ func graceGuards() []mutant {
 	}
 }
 
+// gatedGuards let a hold without a command outlast its hard deadline, with its writes (DESIGN 4.9).
+func gatedGuards() []mutant {
+	const suspension, gateFile, waiting = "sidecar/node/suspension.go", "sidecar/gate/gate.go", "sidecar/internal/egress/proxy/waiting.go"
+	const proxy, declared = "./sidecar/internal/egress/proxy", "./sidecar/internal/egress/declared"
+	return []mutant{
+		{"only a caller that asks is suspended", suspension, `return r.Grace && r.Binding.Work == ""`, `return r.Binding.Work == ""`, story("grace-gated-write-waits")},
+		{"named work cancels the grace", suspension, `return r.Grace && r.Binding.Work == ""`, "return r.Grace", node + " -run=TestGatedHold_HasNoGraceWhile"},
+		{"a waiting write needs the same history token", suspension, "n.loseAllHolds(historyGap)", "", storyBreaks("grace-gated-forgotten-successor", "I5")},
+		{"a gated hold is lost by request", "sidecar/node/ties.go", "!first.request.isGated() && ", "", story("grace-gated-is-lost-by-request")},
+		{"a release waits for the verdict", "sidecar/node/callers.go", "named.request.isGated() &&", "false &&", story("grace-gated-release-waits")},
+		{"a step waits for the verdict", "sidecar/node/turns.go", "n.timers.cancel(r.holds[0], waitTimeout)", "", story("grace-gated-step-waits")},
+		{"a watcher that has not asked sees no grace", "sidecar/internal/localapi/service.go", "if !r.GetGrace() {", "if false {", "./sidecar/internal/localapi -run=TestWatch_ShowsTheGrace"},
+		{"a write waits only with a grace", "sidecar/gate/refusal.go", "t.GraceUntil != 0 && ", "", gate + " -run=TestAdmitOrDefer"},
+		{"a waiting write ends with its caller", waiting, "final == nil && hasCallerLeft(r)", "false", proxy + " -run=TestWaitingWrite_NeverLeavesAfterAClose"},
+		{"a response is kept only under reconcile", gateFile, "p.Term().OnUncleanEnd == lease.ReconcileAfter", "p.Term().OnUncleanEnd != lease.CleanAfter", storyBreaks("grace-cuts-response-under-free", "I5")},
+		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.isClaim = true", "", story("grace-keeps-response")},
+		{"a request with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", " && !HasUnackedBytes(*c)", "", proxy + " -run=TestUpload_IsCut"},
+		{"a raw connection is not stalled", "sidecar/internal/egress/deadlineguard.go", "return c != nil && t.permit.KeepsResponse() && !HasUnackedBytes(*c)", "return c == nil || t.permit.KeepsResponse()", "./sidecar/internal/egress/forward -run=TestConnection_IsCutWhenItsHoldIsSuspended"},
+		{"an effect pauses only with its own command", "sidecar/internal/egress/declared/declared.go", " && a.PartOf == life.Permit.Term().PausedCommand", "", declared + " -run=TestEffect_Outlasts"},
+	}
+}
+
+func TestEveryMutantOfGatedHoldsIsKilled(t *testing.T) {
+	build(t, gatedGuards()).killAll(t, gatedGuards())
+}
+
 func TestEveryMutantOfTheGraceIsKilled(t *testing.T) {
 	build(t, graceGuards()).killAll(t, graceGuards())
 }

@@ -76,6 +76,14 @@ func (b *bench) step(e node.Event) {
 	b.perform(&w)
 }
 
+// tryStep is step for an event that the node may reject.
+func (b *bench) tryStep(e node.Event) error {
+	w := b.node.Step(b.now, e)
+	err := w.Answer.Err
+	b.perform(&w)
+	return err
+}
+
 func (b *bench) perform(w *node.Work) {
 	b.pieces += len(w.Publish) + len(w.Cut) + len(w.Count) + len(w.Write.Changes) + len(w.Send) + len(w.Tell) + len(w.Reports)
 	b.sent, b.left, b.hooks = append(b.sent, w.Send...), append(b.left, w.Leave...), b.hooks+len(w.Reset)

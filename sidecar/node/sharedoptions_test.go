@@ -93,7 +93,7 @@ var otherFields = map[string]string{
 	"Priority": "TestFC33_NestedRequestsTakeTurns",
 	"Labels":   "it shares no lease: TestAnAcquiredDeviceKeepsItsLabelsThroughARestart",
 	"CheckFor": "it goes with the purpose reconcile, which shares no lease of a job",
-	"Holder":   "each hold has its own", "Binding": "the same", "CommandID": "the same",
+	"Holder":   "each hold has its own", "Binding": "the same", "CommandID": "the same", "Grace": "the same",
 	"Claims": "only the authority makes offers", "Waited": "only the queues of the authority replace requests",
 	"FormerRequest": "it names a position in the queues of the authority",
 	"Origin":        "it describes a lease to operators, and decides nothing", "Trace": "it decides nothing",

@@ -1,6 +1,8 @@
 package draw
 
 import (
+	"cmp"
+	"fmt"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -46,5 +48,44 @@ func (a *author) useGatedHolds() {
 			a.add(min(line.At+a.UpTo(5*time.Second), a.busy), story.Partition{Node: v.On, For: 10*time.Second + a.span(), Answers: a.OneIn(3)})
 		}
 		a.lines[i].Do = v
+	}
+	if withGrace := a.listNodesWithLongGrace(); len(withGrace) > 0 {
+		a.cutOffGatedJobs(oneOf(a, withGrace...))
+	}
+}
+
+func (a *author) listNodesWithLongGrace() (found []story.Node) {
+	for _, line := range a.lines {
+		if v, ok := line.Do.(story.Node); ok && v.Grace > 30*time.Second {
+			found = append(found, v)
+		}
+	}
+	return found
+}
+
+// cutOffGatedJobs draws an outage that the grace of a node outlasts. One job waits for a response meanwhile,
+// one writes, and one releases. Each has a rival.
+func (a *author) cutOffGatedJobs(node story.Node) {
+	at, ttl := a.begin+a.UpTo(a.busy-a.begin), cmp.Or(node.TTL, 15*time.Second)
+	cutAt := min(at+time.Second+a.UpTo(3*time.Second), a.busy)
+	a.add(cutAt, story.Partition{Node: node.Name, For: ttl + 10*time.Second + a.UpTo(25*time.Second)})
+	for _, calls := range []story.Run{
+		{Calls: 1, Short: !a.OneIn(4), Each: ttl + a.UpTo(20*time.Second)},
+		{Calls: 2, Rest: ttl},
+		{Calls: 1, Rest: ttl + 5*time.Second},
+	} {
+		s := story.Scope{Name: fmt.Sprint("test-account:g", len(a.lines)), Reconcile: !a.OneIn(3)}
+		a.add(0, s)
+		j := a.extraJob(at, s.Name)
+		j.On, j.Command, j.Gated = node.Name, false, true
+		j.Calls, j.Short, j.Each, j.Rest = calls.Calls, calls.Short, calls.Each, calls.Rest
+		if a.OneIn(2) {
+			a.holdByAcquire(&j)
+		}
+		a.addJob(j)
+		a.addJob(a.extraJob(cutAt+a.UpTo(10*time.Second), s.Name))
+		if a.OneIn(6) {
+			a.add(min(cutAt+a.UpTo(ttl), a.busy), story.ForceRelease{Scope: s.Name})
+		}
 	}
 }

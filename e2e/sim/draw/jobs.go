@@ -13,13 +13,7 @@ func (a *author) useJobsWithSteps() {
 	for range 1 + a.IntN(2) {
 		a.acquireSideBySide(oneOf(a, a.jobs...))
 	}
-	var withGrace []story.Node
-	for _, line := range a.lines {
-		if v, ok := line.Do.(story.Node); ok && v.Grace > 30*time.Second {
-			withGrace = append(withGrace, v)
-		}
-	}
-	if len(withGrace) > 0 {
+	if withGrace := a.listNodesWithLongGrace(); len(withGrace) > 0 {
 		a.cutOffNestedJobs(oneOf(a, withGrace...))
 	}
 }

@@ -255,3 +255,66 @@ func TestI11_AFinishedEffectSurvivesAKill(t *testing.T) {
 	b.finish(b.begin(b.push("", effect.ManualOnly)).ID, effect.Succeeded)
 	require.Equal(t, []effect.State{effect.Succeeded}, egresstest.ListStatesAfterKill(t, b.path))
 }
+
+// giveGrace lets the hold outlast its hard deadline with a paused command.
+func (b *bench) giveGrace(command string) {
+	b.hold.Term.GraceUntil, b.hold.Term.PausedCommand = b.hold.Term.Deadline.Add(time.Hour), command
+	b.publish(func(*ownership.Term) {})
+}
+
+func (b *bench) suspend() {
+	now := clock.System().Boot()
+	b.publish(func(x *ownership.Term) { x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now })
+	b.gate.Suspend(b.hold.Term.Key)
+}
+
+func TestEffect_OutlastsASuspensionOnlyWithItsPausedCommand(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		partOf, paused string
+		isKilled       bool
+	}{
+		"in the command":        {"10@1", "10@1", false},
+		"beside it":             {"", "10@1", true},
+		"of an earlier command": {"10@1", "10@1 11@1", true},
+		"nothing is paused":     {"", "", true},
+	} {
+		b := setup(t, nil)
+		b.giveGrace(c.paused)
+		var isKilled atomic.Bool
+		a := b.push("", "")
+		a.PartOf, a.Kill = c.partOf, func() { isKilled.Store(true) }
+		b.begin(a)
+		b.suspend()
+		require.Equal(t, c.isKilled, isKilled.Load(), name)
+		b.gate.Cut(b.hold.Term.Key)
+		require.True(t, isKilled.Load(), name)
+	}
+}
+
+func TestBegin_WaitsIfTheHoldIsSuspendedWhileTheIntentIsWritten(t *testing.T) {
+	t.Parallel()
+	var isArmed atomic.Bool
+	var b *bench
+	b = setup(t, func(commit func() error) error {
+		if isArmed.Swap(false) {
+			b.suspend()
+		}
+		return commit()
+	})
+	b.giveGrace("")
+	isArmed.Store(true)
+	a := b.push("", "")
+	a.CommandID, a.Lease = clock.ULID(clock.System()), "L1"
+	begun := make(chan effect.Effect)
+	go func() {
+		e, _ := b.effects.Begin(t.Context(), a)
+		begun <- e
+	}()
+	isRefused := func() bool { return len(b.journal.List(journal.Filter{State: effect.Failed})) == 1 }
+	require.Eventually(t, isRefused, time.Minute, time.Millisecond)
+	b.publish(func(*ownership.Term) {})
+	e := <-begun
+	require.Equal(t, effect.Started, e.State)
+	require.Equal(t, e.ID, b.begin(a).ID, "a retry of the call")
+}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -215,4 +216,26 @@ func TestACallerWhoEndsWithTheProviderHasFinished(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, d.Close())
 	require.Equal(t, effect.Succeeded, b.only().State)
+}
+
+// A stalled shell would go on beside the job that gets the device after a force release.
+func TestConnection_IsCutWhenItsHoldIsSuspended(t *testing.T) {
+	t.Parallel()
+	url, conns := device(t)
+	b := setup(t, url, nil)
+	c := b.dial()
+	write(t, c, "x")
+	d := <-conns
+	read(t, d, 1)
+	now := clock.System().Boot()
+	b.publish(func(x *ownership.Term) {
+		x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now
+		x.GraceUntil, x.OnUncleanEnd = now.Add(time.Hour), lease.ReconcileAfter
+	})
+	b.gate.Suspend(b.hold.Term.Key)
+	require.NoError(t, d.SetReadDeadline(time.Now().Add(30*time.Second)))
+	_, err := io.Copy(io.Discard, d)
+	require.ErrorIs(t, err, syscall.ECONNRESET)
+	b.idle()
+	require.Equal(t, effect.Unknown, b.only().State)
 }

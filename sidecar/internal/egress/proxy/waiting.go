@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"syscall"
 
+	"go.uber.org/zap"
+
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
@@ -29,6 +31,8 @@ func (p *Proxy) readmitWrite(r *http.Request, waiting *egress.WaitingRequest, co
 
 // readmit waits until the hold is confirmed or has ended, the caller leaves, or the proxy stops.
 func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused *gate.Refusal) (gate.Permit, *gate.Refusal) {
+	p.cfg.Log.Info("a request waits for the authority", zap.Stringer("scope", refused.Term.Scope), zap.String("node", p.cfg.Node),
+		zap.Stringer("epoch", refused.Term.Epoch))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
 	defer context.AfterFunc(p.probeCtx, cancel)()

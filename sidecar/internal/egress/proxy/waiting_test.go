@@ -1,0 +1,310 @@
+package proxy_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+const waitLog = "a request waits for the authority"
+
+// giveGrace lets the hold outlast its hard deadline, under a policy.
+func (b *bench) giveGrace(policy lease.OnUncleanEnd) {
+	b.hold.Term.GraceUntil, b.hold.Term.OnUncleanEnd = b.hold.Term.Deadline.Add(time.Hour), policy
+	b.resume()
+}
+
+// suspend does what the keeper does at the hard deadline.
+func (b *bench) suspend() {
+	now := clock.System().Boot()
+	b.publish(func(x *ownership.Term) { x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now })
+	b.gate.Suspend(b.hold.Term.Key)
+}
+
+func (b *bench) resume() { b.publish(func(*ownership.Term) {}) }
+
+func (b *bench) lose(why ownership.Reason) {
+	b.publish(func(x *ownership.Term) { x.State, x.Reason = ownership.Lost, why })
+	b.gate.Cut(b.hold.Term.Key)
+}
+
+// caller is a connection to the proxy with one request.
+type caller struct {
+	net.Conn
+	t testing.TB
+}
+
+func (b *bench) startRequest(method, body string) caller {
+	conn, err := net.Dial("tcp", b.addr)
+	require.NoError(b.t, err)
+	b.t.Cleanup(func() { conn.Close() })
+	go fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n%s", method, b.path("/plan"), b.addr, len(body), body)
+	return caller{conn, b.t}
+}
+
+func (c caller) response() *http.Response {
+	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
+	require.NoError(c.t, err)
+	return resp
+}
+
+func (b *bench) listStates() (states []effect.State) {
+	require.NoError(b.t, b.journal.WaitSettled(b.t.Context(), "L1"))
+	for _, e := range b.journal.List(journal.Filter{}) {
+		states = append(states, e.State)
+	}
+	return states
+}
+
+func TestWaitingWrite_LeavesOnceAfterTheConfirmation(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{1, 100 << 10, 2 << 20} {
+		up := record(t, nil)
+		b := setup(t, up.addr, options{})
+		b.giveGrace(lease.FreeAfter)
+		b.suspend()
+		body := strings.Repeat("x", size)
+		c := b.startRequest("PUT", body)
+		b.logged(waitLog, 1)
+		require.Zero(t, b.gate.InFlight(b.hold.Term.Key), "it holds up no release")
+		require.Empty(t, b.listStates(), "a crash leaves nothing unknown")
+		up.nothing(t)
+		b.resume()
+		require.Equal(t, http.StatusOK, c.response().StatusCode)
+		require.Equal(t, body, (<-up.got).body)
+		up.nothing(t)
+		require.Equal(t, []effect.State{effect.Succeeded}, b.listStates())
+	}
+}
+
+func TestWaitingWrite_NeverLeavesAfterALoss(t *testing.T) {
+	t.Parallel()
+	for _, why := range []ownership.Reason{ownership.Revoked, ownership.Superseded, ownership.Expired} {
+		up := record(t, nil)
+		b := setup(t, up.addr, options{})
+		b.giveGrace(lease.ReconcileAfter)
+		b.suspend()
+		c := b.startRequest("PUT", "v")
+		b.logged(waitLog, 1)
+		b.lose(why)
+		require.Equal(t, http.StatusPreconditionFailed, c.response().StatusCode)
+		up.nothing(t)
+	}
+}
+
+func TestWaitingWrite_EndsWhenItsCallerLeaves(t *testing.T) {
+	t.Parallel()
+	up := record(t, nil)
+	b := setup(t, up.addr, options{})
+	b.giveGrace(lease.ReconcileAfter)
+	b.suspend()
+	c := b.startRequest("PUT", "v")
+	b.logged(waitLog, 1)
+	c.Close()
+	b.logged("effect refused", 1)
+	b.resume()
+	require.Equal(t, http.StatusOK, b.startRequest("PUT", "later").response().StatusCode)
+	require.Equal(t, "later", (<-up.got).body)
+	up.nothing(t)
+}
+
+func TestWaitingWrite_NeverLeavesAfterACloseThatTheServerHasMissed(t *testing.T) {
+	t.Parallel()
+	up := record(t, nil)
+	b := setup(t, up.addr, options{})
+	b.giveGrace(lease.ReconcileAfter)
+	b.suspend()
+	c := b.startRequest("PUT", "v")
+	b.logged(waitLog, 1)
+	_, err := io.WriteString(c, "\r\n") // net/http stops watching a connection at its next byte
+	require.NoError(t, err)
+	require.NoError(t, c.Conn.(*net.TCPConn).CloseWrite())
+	b.resume()
+	require.Equal(t, http.StatusLocked, c.response().StatusCode)
+	up.nothing(t)
+}
+
+func TestWrite_OfAHoldWithoutAGraceIsRefusedAtOnce(t *testing.T) {
+	t.Parallel()
+	b := setup(t, record(t, nil).addr, options{})
+	b.publish(func(x *ownership.Term) { x.State = ownership.Uncertain })
+	require.Equal(t, http.StatusLocked, b.startRequest("PUT", "v").response().StatusCode)
+}
+
+func TestWaitingWrite_KeepsALargeBodyOutOfMemory(t *testing.T) {
+	t.Parallel()
+	full := func(*os.File) (int64, error) { return 0, nil }
+	b := setup(t, record(t, nil).addr, options{free: full})
+	b.giveGrace(lease.ReconcileAfter)
+	b.suspend()
+	small := b.startRequest("PUT", strings.Repeat("x", 32<<10))
+	b.logged(waitLog, 1)
+	resp, text := b.send("PUT", "/plan", strings.Repeat("x", 32<<10+1))
+	b.refused(resp, text, "uncertain")
+	require.Contains(t, text, "disk of the sidecar is full")
+	b.resume()
+	require.Equal(t, http.StatusOK, small.response().StatusCode)
+}
+
+func TestWrite_WaitsIfALaterCheckRefusesIt(t *testing.T) {
+	t.Parallel()
+	for name, hook := range map[string]func(suspend func()) options{
+		"after the intent": func(suspend func()) options {
+			return options{confirm: func(context.Context, ownership.Term, effect.Effect) error { suspend(); return nil }}
+		},
+		"after the dial": func(suspend func()) options {
+			confirm := func(context.Context, ownership.Term, effect.Effect) error { return nil }
+			return options{confirm: confirm, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+				suspend()
+				return new(net.Dialer).DialContext(ctx, network, address)
+			}}
+		},
+		"before the intent is checked": func(suspend func()) options {
+			confirm := func(context.Context, ownership.Term, effect.Effect) error { return nil }
+			return options{confirm: confirm, signer: func(ownership.Term) (string, time.Duration, error) {
+				suspend()
+				return "token", time.Hour, nil
+			}}
+		},
+	} {
+		up := record(t, nil)
+		var b *bench
+		b = setup(t, up.addr, hook(sync.OnceFunc(func() { b.suspend() })))
+		b.hold.Term.Confirm = true
+		b.giveGrace(lease.ReconcileAfter)
+		c := b.startRequest("PUT", "v")
+		b.logged(waitLog, 1)
+		require.Equal(t, []effect.State{effect.Failed}, b.listStates(), name)
+		up.nothing(t)
+		b.resume()
+		require.Equal(t, http.StatusOK, c.response().StatusCode, name)
+		require.Equal(t, "v", (<-up.got).body, name)
+		up.nothing(t)
+	}
+}
+
+func TestWrite_AsksASilentAuthorityAgain(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		first    error
+		hasGrace bool
+		want     int
+	}{
+		"silent":        {keeper.ErrUnreachable, true, http.StatusOK},
+		"without grace": {keeper.ErrUnreachable, false, http.StatusLocked},
+		"rejected":      {errors.New("no"), true, http.StatusLocked},
+	} {
+		for _, isConfirmed := range []bool{true, false} {
+			var calls atomic.Int64
+			ask := func() error { return map[bool]error{true: c.first}[calls.Add(1) == 1] }
+			o := options{confirm: func(context.Context, ownership.Term, effect.Effect) error { return ask() }}
+			if !isConfirmed {
+				o.signer = func(ownership.Term) (string, time.Duration, error) { return "token", time.Hour, ask() }
+			}
+			b := setup(t, record(t, nil).addr, o)
+			b.hold.Term.Confirm = isConfirmed
+			b.resume()
+			if c.hasGrace {
+				b.giveGrace(lease.ReconcileAfter)
+			}
+			require.Equal(t, c.want, b.startRequest("PUT", "v").response().StatusCode, "%s, confirm: %t", name, isConfirmed)
+		}
+	}
+}
+
+// respondSlowly sends the head of its response at once, and the body when finish is closed.
+func respondSlowly(finish <-chan struct{}) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		io.WriteString(w, "working\n")
+		w.(http.Flusher).Flush()
+		select {
+		case <-finish:
+			io.WriteString(w, "done\n")
+		case <-r.Context().Done():
+		}
+	}
+}
+
+func TestSentWrite_KeepsItsResponseOnlyUnderReconcile(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []lease.OnUncleanEnd{lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter, ""} {
+		finish := make(chan struct{})
+		b := setup(t, record(t, respondSlowly(finish)).addr, options{})
+		b.giveGrace(policy)
+		resp := b.startRequest("PUT", "v").response()
+		b.suspend()
+		close(finish)
+		text, err := io.ReadAll(resp.Body)
+		if policy != lease.ReconcileAfter {
+			require.Error(t, err, policy)
+			continue
+		}
+		require.NoError(t, err)
+		require.Equal(t, "working\ndone\n", string(text))
+		require.Equal(t, []effect.State{effect.Succeeded}, b.listStates())
+	}
+}
+
+func TestSentWrite_IsCutWhenItsSuspendedHoldIsLost(t *testing.T) {
+	t.Parallel()
+	b := setup(t, record(t, respondSlowly(nil)).addr, options{})
+	b.giveGrace(lease.ReconcileAfter)
+	resp := b.startRequest("PUT", "v").response()
+	b.suspend()
+	b.lose(ownership.Revoked)
+	_, err := io.ReadAll(resp.Body)
+	require.Error(t, err)
+}
+
+func TestUpload_IsCutWhenItsHoldIsSuspended(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{8 << 20, 1 << 20} { // the kernel takes the whole of the second one
+		accepted := make(chan *net.TCPConn, 1)
+		up := listen(t, func(_ int64, c *net.TCPConn) {
+			c.Read(make([]byte, 1))
+			accepted <- c
+		})
+		b := setup(t, up.addr, options{})
+		b.giveGrace(lease.ReconcileAfter)
+		c := b.startRequest("PUT", strings.Repeat("x", size))
+		provider := <-accepted
+		b.suspend()
+		require.Equal(t, http.StatusGatewayTimeout, c.response().StatusCode)
+		_, err := io.Copy(io.Discard, provider)
+		require.Error(t, err, "reset, not closed cleanly")
+		require.Equal(t, effect.Unknown, b.settled().State)
+	}
+}
+
+func TestGatedRead_WaitsForTheConfirmation(t *testing.T) {
+	t.Parallel()
+	up := record(t, nil)
+	b := setup(t, up.addr, options{routes: []route.Route{{Name: "plan", Path: "/plan", Kind: route.Read, Gate: route.GateAll}}})
+	b.giveGrace(lease.ReconcileAfter)
+	b.suspend()
+	c := b.startRequest("GET", "")
+	b.logged(waitLog, 1)
+	up.nothing(t)
+	b.resume()
+	require.Equal(t, http.StatusOK, c.response().StatusCode)
+}
