@@ -6,5 +6,6 @@
 //
 // After SIGTERM the leases stay valid, and the next process resumes the session
 // if it starts within uncertain_after. With ReleaseOnStop the sidecar releases
-// all scopes before it ends.
+// all scopes before it ends. That sidecar, and that of one job, wait out an outage
+// of the authority within the grace, because no later process reports for them.
 package sidecar

@@ -9,7 +9,6 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
@@ -92,9 +91,7 @@ func (s *Sidecar) awaitJob(ctx context.Context, stop <-chan struct{}) error {
 		return nil
 	}
 	if s.isServing.Load() && ctx.Err() == nil {
-		if err := s.endDetachedHolds(ctx); err != nil {
-			s.log.Warn("the authority has not confirmed the end of the job, and its leases expire by their own time", zap.Error(err))
-		}
+		s.endDetachedHolds(ctx)
 	}
 	return err
 }
@@ -103,7 +100,8 @@ func (s *Sidecar) newJob(ctx context.Context) onejob.Job {
 	c := s.cfg.Job
 	return onejob.Job{
 		PIDFile: c.PIDFile, StartTimeout: c.StartTimeout, StopTimeout: c.StopTimeout, Clock: s.clock, Log: s.log,
-		Busy: func() bool { return s.hasActiveCallers(ctx) },
+		Busy:     func() bool { return s.hasActiveCallers(ctx) },
+		IsOutage: s.isOutageInGrace,
 		Follow: func(pid int) func() bool {
 			job, _ := observe.Identify(pid) // one that /proc hides runs while its pid is in use
 			return func() bool { return job.State() != observe.Gone }
@@ -125,29 +123,22 @@ func (s *Sidecar) hasActiveCallers(ctx context.Context) bool {
 }
 
 // endDetachedHolds ends the detached holds, as the end of their time would. It blocks until the authority has
-// every release and every outcome, for at most settle_timeout. A lease that has expired needs no release.
-func (s *Sidecar) endDetachedHolds(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.SettleTimeout)
+// every release and every outcome, or cannot get them any more.
+func (s *Sidecar) endDetachedHolds(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.lastReportTimeout())
 	defer cancel()
-	for {
-		held, err := s.keeper.Holds(ctx)
-		if err != nil {
-			return err
-		}
-		held = slices.DeleteFunc(held, func(h node.Held) bool {
-			expired := h.Term.Deadline != 0 && !s.clock.Boot().Before(h.Term.Deadline)
-			return expired || h.Term.State == ownership.Lost
-		})
-		if len(held) == 0 && !s.once.Busy() {
-			return nil
-		}
-		for _, h := range held {
-			if h.Binding.Detach > 0 && h.Term.State != ownership.Releasing {
-				s.keeper.Abandon(h.Term.Key)
-			}
-		}
-		if err := clock.Wait(ctx, s.clock, confirmationPause); err != nil {
-			return err
+	s.awaitReports(ctx, func(ctx context.Context) bool {
+		s.abandonDetachedHolds(ctx) // each time, because one may have been granted since
+		return !s.once.Busy() && s.hasReportedLeases(ctx)
+	})
+}
+
+func (s *Sidecar) abandonDetachedHolds(ctx context.Context) {
+	held, _ := s.keeper.Holds(ctx) // it fails only when the wait is over
+	for _, h := range held {
+		isEnding := h.Term.State == ownership.Releasing || h.Term.State == ownership.Lost
+		if h.Binding.Detach > 0 && !isEnding {
+			s.keeper.Abandon(h.Term.Key)
 		}
 	}
 }

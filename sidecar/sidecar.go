@@ -66,6 +66,7 @@ type Sidecar struct {
 	resetHooks    *resethook.Runner
 	former        formerTargets
 	once          *once.Attempts
+	uplink        *uplink.Uplink // nil until the node has enrolled
 	woken         wakeRelay
 	signer        uplinkSigner
 	serving       chan Ready
@@ -221,6 +222,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	s.uplink = up
 	s.signer.up.Store(up)
 	if s.once, err = s.newAttemptTracker(up); err != nil {
 		return err
@@ -284,14 +286,6 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	s.closeSession(inner)
 	stopInner()
 	return errors.Join(err, core.Wait())
-}
-
-func (s *Sidecar) releaseAll(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, s.cfg.SettleTimeout)
-	defer cancel()
-	if err := s.keeper.ReleaseAll(ctx); err != nil {
-		s.log.Warn("release on stop", zap.Error(err))
-	}
 }
 
 // watchClockSteps wakes the keeper when the wall clock was set or the machine woke

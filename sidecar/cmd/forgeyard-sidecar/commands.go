@@ -136,7 +136,26 @@ func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups
 		case <-ctx.Done():
 		}
 	}()
-	return s.Run(ctx)
+	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	defer stop()
+	defer context.AfterFunc(ctx, func() {
+		extendStopTimeout(cfg.Config, environ, log)
+		stop()
+	})()
+	return s.Run(serving)
+}
+
+// extendStopTimeout asks systemd for the time that a last stop can take in an outage. The unit's own timeout
+// stays short, so that a restart does not wait for a sidecar that hangs.
+func extendStopTimeout(cfg sidecar.Config, environ []string, log *zap.Logger) {
+	if !cfg.ReleaseOnStop && !cfg.Job.Enabled {
+		return
+	}
+	longest := cfg.Job.StopTimeout + cfg.SettleTimeout + cfg.Session.TTL + cfg.Session.Grace
+	err := sdnotify.Send(environ, fmt.Sprintf("EXTEND_TIMEOUT_USEC=%d", longest.Microseconds()))
+	if err != nil {
+		log.Warn("systemd was not asked for more time, and may kill the sidecar before it has released its leases", zap.Error(err))
+	}
 }
 
 // publishSocketPath lets callers find a sidecar whose socket is not configured.

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -49,4 +50,40 @@ func TestOnlyTheSidecarTellsSystemdThatItIsReady(t *testing.T) {
 	require.Contains(t, out.String(), `"node":"n1"`)
 	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	require.NoError(t, cmd.Wait())
+}
+
+func TestServe_OnlyALastStopAsksSystemdForMoreTime(t *testing.T) {
+	t.Parallel()
+	for releaseOnStop, want := range map[string][]string{"true": {"EXTEND_TIMEOUT_USEC=195000000"}, "false": nil} {
+		dir := t.TempDir()
+		notifySocket := "NOTIFY_SOCKET=" + filepath.Join(dir, "n")
+		systemd, err := net.ListenPacket("unixgram", filepath.Join(dir, "n"))
+		require.NoError(t, err)
+		defer systemd.Close()
+		require.NoError(t, systemd.SetDeadline(time.Now().Add(time.Minute)))
+		readUntil := func(last string) (extensions []string) {
+			for {
+				message := make([]byte, 200)
+				n, _, err := systemd.ReadFrom(message)
+				require.NoError(t, err)
+				switch text := string(message[:n]); {
+				case text == last:
+					return extensions
+				case strings.HasPrefix(text, "EXTEND"):
+					extensions = append(extensions, text)
+				}
+			}
+		}
+		cmd := exec.CommandContext(t.Context(), os.Args[0], "serve", "-c", certified(t, dir))
+		cmd.Env = append(os.Environ(), asProgram+"=1", "XDG_RUNTIME_DIR="+dir, notifySocket,
+			"FORGEYARD_SIDECAR_SESSION_GRACE=2m", "FORGEYARD_SIDECAR_RELEASE_ON_STOP="+releaseOnStop)
+		require.NoError(t, cmd.Start())
+		readUntil("READY=1")
+
+		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
+		require.NoError(t, cmd.Wait())
+
+		require.NoError(t, sdnotify.Send([]string{notifySocket}, "EXITED"))
+		require.Equal(t, want, readUntil("EXITED"))
+	}
 }

@@ -86,6 +86,7 @@ type Uplink struct {
 	cfg           Config
 	needed        ability.Fields // what an authority must be able to do for a request with these fields
 	timeoutFactor atomic.Int64   // multiplies the timeouts at present; 0 is 1
+	isRevoked     atomic.Bool    // according to the last attempt to register
 
 	mu      sync.Mutex
 	current *conn
@@ -127,7 +128,9 @@ func (u *Uplink) Run(ctx context.Context) error {
 		} else {
 			down = 0
 		}
-		if refused, ok := errors.AsType[*registrationRefusedError](err); ok && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
+		refused, isRefusal := errors.AsType[*registrationRefusedError](err)
+		u.isRevoked.Store(isRefusal && refused.answer.Reason == lease.NodeRevoked)
+		if isRefusal && refused.answer.RetryAfter > 0 { // else it is refused for good, as after a revocation
 			wait = min(max(refused.answer.RetryAfter, firstPause), u.cfg.MaxPause)
 		}
 		if err != nil && !registered && ctx.Err() == nil {
@@ -148,6 +151,9 @@ func (u *Uplink) Run(ctx context.Context) error {
 	}
 	return nil
 }
+
+// IsRevoked reports whether the authority refuses this node until an operator restores it.
+func (u *Uplink) IsRevoked() bool { return u.isRevoked.Load() }
 
 // reportConnectFailure gives the keeper the reason why there is no session.
 func (u *Uplink) reportConnectFailure(err error) {
@@ -214,6 +220,7 @@ func (u *Uplink) runConnection(ctx context.Context, addr string) (registered boo
 		u.setCurrentConn(nil)
 		return false, err
 	}
+	u.isRevoked.Store(false)
 	u.failOverIfNotRenewing(c, true)
 	u.setCurrentConn(c)
 	defer u.setCurrentConn(nil)

@@ -5,7 +5,8 @@
 //   - The job ends when its process has ended, however that happened and whatever it has held
 //     (TestTheJobIsOverWithItsProcess).
 //   - After a request to stop, the job has until a timeout to end
-//     (TestAStopWaitsForTheJob, TestAStopWaitsNoLongerThanItsLimit).
+//     (TestAStopWaitsForTheJob, TestAStopWaitsNoLongerThanItsLimit). An outage of the authority does not
+//     count (TestAwait_AnOutageDoesNotCountTowardsTheStopTimeout).
 //   - A job that never names its process keeps the sidecar for a limited time, unless it is busy
 //     (TestAJobThatNeverStartsIsAnError).
 //

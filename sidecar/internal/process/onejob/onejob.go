@@ -30,14 +30,18 @@ type Job struct {
 
 	Follow func(pid int) (runs func() bool) // runs reports whether that very process still runs
 	Busy   func() bool                      // reports whether a caller holds, waits for or executes something
-	Clock  clock.Clock
-	Log    *zap.Logger
+	// IsOutage reports whether the authority is away. StopTimeout does not run meanwhile, because the
+	// job may be paused, or wait for its release.
+	IsOutage func() bool
+	Clock    clock.Clock
+	Log      *zap.Logger
 }
 
 // jobWatch is what is known of a Job.
 type jobWatch struct {
 	Job
 	began      boottime.Instant
+	polledAt   boottime.Instant
 	runs       func() bool // nil until the job has named its process
 	pidFileErr error       // why it has not
 	ending     bool
@@ -49,6 +53,7 @@ type jobWatch struct {
 func (j Job) Await(ctx context.Context, stop <-chan struct{}) error {
 	w := &jobWatch{Job: j, began: j.Clock.Boot()}
 	for {
+		w.extendStopTimeoutInOutage()
 		select {
 		case <-stop:
 			w.startStopTimeout("the sidecar was asked to stop")
@@ -78,6 +83,14 @@ func (w *jobWatch) pollJob() (over bool, err error) {
 		return true, fmt.Errorf("job.pid_file: no job has written the id of its process within job.start_timeout (%s): %w", w.StartTimeout, w.pidFileErr)
 	}
 	return false, nil
+}
+
+func (w *jobWatch) extendStopTimeoutInOutage() {
+	now := w.Clock.Boot()
+	if w.ending && w.IsOutage() {
+		w.deadline = w.deadline.Add(now.Sub(w.polledAt))
+	}
+	w.polledAt = now
 }
 
 // startStopTimeout does nothing if the timeout runs already.

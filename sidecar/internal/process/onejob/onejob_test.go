@@ -19,6 +19,7 @@ type bench struct {
 	clock      *clocktest.Manual
 	file       string
 	runs, busy atomic.Bool
+	outage     atomic.Bool
 	stop       chan struct{}
 	over       chan error
 }
@@ -30,7 +31,8 @@ func await(t *testing.T) *bench {
 	b.runs.Store(true)
 	job := onejob.Job{
 		PIDFile: b.file, StartTimeout: 10 * time.Minute, StopTimeout: 25 * time.Second, Busy: b.busy.Load, Clock: b.clock, Log: zap.NewNop(),
-		Follow: func(pid int) func() bool { return func() bool { return pid == 42 && b.runs.Load() } },
+		IsOutage: b.outage.Load,
+		Follow:   func(pid int) func() bool { return func() bool { return pid == 42 && b.runs.Load() } },
 	}
 	go func() { b.over <- job.Await(t.Context(), b.stop) }()
 	b.clock.WaitForTimers(1)
@@ -80,6 +82,19 @@ func TestAStopWaitsNoLongerThanItsLimit(t *testing.T) {
 	b.stays(time.Second)
 	b.stays(24 * time.Second)
 	require.ErrorIs(t, b.endsAfter(time.Second), onejob.ErrStillAtWork)
+}
+
+func TestAwait_AnOutageDoesNotCountTowardsTheStopTimeout(t *testing.T) {
+	b := await(t)
+	b.busy.Store(true)
+	close(b.stop)
+	b.stays(time.Second)
+	b.stays(10 * time.Second)
+	b.outage.Store(true)
+	b.stays(90 * time.Second)
+	b.outage.Store(false)
+	b.stays(13 * time.Second)
+	require.ErrorIs(t, b.endsAfter(2*time.Second), onejob.ErrStillAtWork)
 }
 
 func TestAJobThatNeverStartsIsAnError(t *testing.T) {
