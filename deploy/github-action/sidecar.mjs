@@ -13,8 +13,8 @@ import { fetchIdentityToken } from "./token.mjs";
 /** @import {Process} from "./processes.mjs" */
 
 const startTimeout = "2m";
-/** Above the defaults of job.stop_timeout and settle_timeout together. */
-const stopTimeoutMs = 90_000;
+/** Above job.stop_timeout, settle_timeout, session.ttl and a session.grace of 2m together. */
+const stopTimeoutMs = 300_000;
 
 /**
  * Starts a sidecar, and returns when the authority has confirmed its session.

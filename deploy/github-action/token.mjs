@@ -4,11 +4,13 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { printCommand, StepError } from "./step.mjs";
 
-const attempts = 4;
+const retryForMs = 120_000;
+const longestPauseMs = 5_000;
 const attemptTimeoutMs = 20_000;
 
 /**
- * Returns the token, which the log masks from then on. It retries after a network error, 429 and 5xx.
+ * Returns the token, which the log masks from then on. It retries after a network error, 429 and 5xx,
+ * for two minutes.
  * @param {string} audience
  * @param {AbortSignal} cancel
  * @returns {Promise<string>}
@@ -20,13 +22,15 @@ export async function fetchIdentityToken(audience, cancel) {
   }
   const url = new URL(address);
   url.searchParams.set("audience", audience);
+  const deadline = performance.now() + retryForMs;
   for (let attempt = 1; ; attempt++) {
     const { status, text } = await sendRequest(url, bearer, cancel);
     if (status === 200) return parseToken(text);
-    if (attempt === attempts || (status > 0 && status < 500 && status !== 429)) {
+    const isRefusal = status > 0 && status < 500 && status !== 429;
+    if (isRefusal || performance.now() > deadline) {
       throw new StepError(`fetch the identity token from ${url.host}: ${status ? `status ${status}` : text}; check the permissions of the job, and run it again`);
     }
-    await delay(attempt * 1000, undefined, { signal: cancel });
+    await delay(Math.min(attempt * 1000, longestPauseMs), undefined, { signal: cancel });
   }
 }
 

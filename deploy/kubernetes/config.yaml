@@ -20,7 +20,7 @@ data:
       socket: /run/forgeyard/sidecar.sock
     job:
       enabled: true
-      stop_timeout: 60s   # terminationGracePeriodSeconds of the pods
+      stop_timeout: 60s   # for the last requests of a job. Keep terminationGracePeriodSeconds 3 minutes above it
     providers:
       - name: plans
         url: http://plans.example.com

@@ -9,7 +9,8 @@ spec:
     spec:
       restartPolicy: Never
       serviceAccountName: deployer
-      terminationGracePeriodSeconds: 60
+      # In an outage of the authority, the sidecar needs this long to release the scope.
+      terminationGracePeriodSeconds: 240
       # The sidecar has to see the processes of the job, and serves its own user only.
       shareProcessNamespace: true
       securityContext:

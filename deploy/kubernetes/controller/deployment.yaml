@@ -12,6 +12,8 @@ data:
       people_address: authority.example.com:7401
       ca_file: /etc/forgeyard-join/ca.pem
       join_token_file: /etc/forgeyard-join/join.token
+    session:
+      grace: 2m
     job:
       enabled: true   # the authority forgets the node of a pod that is gone
     providers:
@@ -39,6 +41,8 @@ spec:
       labels: {app: shop}
     spec:
       serviceAccountName: shop
+      # In an outage of the authority, the sidecar needs this long to release the scope.
+      terminationGracePeriodSeconds: 240
       # The sidecar has to see which process has opened a connection.
       shareProcessNamespace: true
       securityContext:
