@@ -32,7 +32,7 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	}
 	switch verb := fs.Arg(0); verb {
 	case "":
-		return demo(ctx, *bin, out)
+		return tellStoryTwice(ctx, *bin, out)
 	case "up":
 		return up(ctx, *bin, *dir, out)
 	case "down":

@@ -48,8 +48,8 @@ func baseURLMode() mode {
 	}
 }
 
-// demo tells the story twice: with a lock alone, and with the fence.
-func demo(ctx context.Context, bin string, out io.Writer) error {
+// tellStoryTwice tells the story twice: with a lock alone, and with the fence.
+func tellStoryTwice(ctx context.Context, bin string, out io.Writer) error {
 	if _, err := exec.LookPath("curl"); err != nil {
 		return fmt.Errorf("the deploy script needs curl: %w", err)
 	}
@@ -64,7 +64,7 @@ func demo(ctx context.Context, bin string, out io.Writer) error {
 		fmt.Fprint(out, "    "+line)
 	}
 	for _, fenced := range []bool{false, true} {
-		err := temporary(func(dir string) error {
+		err := inTempDir(func(dir string) error {
 			return tellStory(ctx, cluster.Options{Bin: bin, Dir: dir}, fenced, out)
 		})
 		if err != nil {
@@ -223,8 +223,8 @@ func (s *story) judge(staleWrites int) error {
 	return nil
 }
 
-// temporary runs f with a directory that is removed unless f fails.
-func temporary(f func(dir string) error) error {
+// inTempDir runs f with a directory that is removed unless f fails.
+func inTempDir(f func(dir string) error) error {
 	dir, err := os.MkdirTemp("", "forgeyard-demo-")
 	if err != nil {
 		return fmt.Errorf("make directory: %w", err)
