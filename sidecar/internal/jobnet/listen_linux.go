@@ -43,7 +43,7 @@ func Listen(ctx context.Context, dial func(context.Context) (net.Conn, error), r
 		return errors.New("the connection to the sidecar is no unix socket")
 	}
 	in := bufio.NewReader(c)
-	if err := upgrade(c, in); err != nil {
+	if err := switchProtocol(c, in); err != nil {
 		return err
 	}
 	if err := sendSockets(local, r); err != nil {
@@ -61,7 +61,7 @@ func Listen(ctx context.Context, dial func(context.Context) (net.Conn, error), r
 	return errors.New(string(response))
 }
 
-func upgrade(c net.Conn, in *bufio.Reader) error {
+func switchProtocol(c net.Conn, in *bufio.Reader) error {
 	const head = "POST " + Path + " HTTP/1.1\r\nHost: sidecar\r\nConnection: Upgrade\r\nUpgrade: " + Protocol + "\r\n\r\n"
 	if _, err := io.WriteString(c, head); err != nil {
 		return err
