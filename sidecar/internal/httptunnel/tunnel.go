@@ -102,14 +102,14 @@ const maxResponseBytes = 16 << 10
 // Request sends CONNECT, and reads the head of the response. It closes c if ctx ends before that.
 func Request(ctx context.Context, c net.Conn, target string, header http.Header) (*http.Response, error) {
 	stop := context.AfterFunc(ctx, func() { c.Close() })
-	response, err := exchange(c, target, header)
+	response, err := sendConnect(c, target, header)
 	if !stop() {
 		return nil, ctx.Err()
 	}
 	return response, err
 }
 
-func exchange(c net.Conn, target string, header http.Header) (*http.Response, error) {
+func sendConnect(c net.Conn, target string, header http.Header) (*http.Response, error) {
 	request := &http.Request{Method: http.MethodConnect, URL: &url.URL{Opaque: target}, Host: target, Header: header}
 	if err := request.Write(c); err != nil {
 		return nil, err
