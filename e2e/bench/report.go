@@ -36,8 +36,8 @@ func ratios(rounds, others []result, f figure) (each []float64) {
 	return each
 }
 
-// difference subtracts round by round, and returns the median.
-func difference(rounds, others []result, f figure) float64 {
+// differenceToPeer subtracts round by round, and returns the median.
+func differenceToPeer(rounds, others []result, f figure) float64 {
 	var each []float64
 	for i := range others {
 		each = append(each, f(rounds[i])-f(others[i]))
@@ -64,7 +64,7 @@ func printTargets(w io.Writer, rows []row, got results) {
 			compare("operations a second", rate, t.rate)
 			compare("duration", p50, t.duration)
 			if others := got[r.turnName(r.peer)]; t.added != (measure.Target{}) && len(others) > 0 {
-				added := difference(got[name], others, p50)
+				added := differenceToPeer(got[name], others, p50)
 				lines = append(lines, append([]string{name, "ms more than " + r.peer}, t.added.Cells(added)...))
 			}
 		}

@@ -113,7 +113,7 @@ func (w *work) measure(ctx context.Context, callers int, length time.Duration, p
 	if warm == nil {
 		warm = w.do
 	}
-	first, err := w.repeat(ctx, callers, min(warmUp, length), warm)
+	first, err := w.repeatFor(ctx, callers, min(warmUp, length), warm)
 	if err != nil {
 		return result{}, err
 	}
@@ -142,7 +142,7 @@ func (w *work) metered(ctx context.Context, callers int, length time.Duration) (
 		return res, 0, err
 	}
 	others, began := watchOtherWork(), time.Now()
-	delays, failure := w.repeat(ctx, callers, length, w.do)
+	delays, failure := w.repeatFor(ctx, callers, length, w.do)
 	elapsed := time.Since(began)
 	after, err := readAll(meters)
 	if err != nil {
@@ -169,9 +169,9 @@ func readAll(meters []meter) (times []time.Duration, err error) {
 	return times, nil
 }
 
-// repeat lets each caller do one operation after the other, and returns their delays. Operations that
+// repeatFor lets each caller do one operation after the other, and returns their delays. Operations that
 // have begun in time are completed. The first error ends all callers.
-func (w *work) repeat(ctx context.Context, callers int, length time.Duration, do func(context.Context, int) (time.Duration, error)) ([]time.Duration, error) {
+func (w *work) repeatFor(ctx context.Context, callers int, length time.Duration, do func(context.Context, int) (time.Duration, error)) ([]time.Duration, error) {
 	fewest := fewestOperations
 	if w.slow {
 		fewest = 1
