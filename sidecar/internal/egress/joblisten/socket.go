@@ -153,7 +153,7 @@ func (l *listener) acceptLoop(s *jobSocket) {
 		c, err := s.tcp.AcceptTCP()
 		switch {
 		case err == nil:
-			l.enqueue(s.identify(c))
+			l.enqueue(s.identifyCaller(c))
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
@@ -162,8 +162,8 @@ func (l *listener) acceptLoop(s *jobSocket) {
 	}
 }
 
-// identify never names another user than the job's, because the job has chosen diag and its user namespace.
-func (s *jobSocket) identify(c *net.TCPConn) jobConn {
+// identifyCaller never names another user than the job's, because the job has chosen diag and its user namespace.
+func (s *jobSocket) identifyCaller(c *net.TCPConn) jobConn {
 	from := c.RemoteAddr().(*net.TCPAddr)
 	caller := egress.IdentifiedAddr{TCPAddr: from, UID: noUser}
 	owner, ok := s.diag.FindOwner(from, c.LocalAddr().(*net.TCPAddr))
