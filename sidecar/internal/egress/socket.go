@@ -2,6 +2,7 @@ package egress
 
 import (
 	"errors"
+	"io"
 	"syscall"
 	"time"
 
@@ -22,6 +23,12 @@ func ResetOnClose(time.Duration) func(network, address string, c syscall.RawConn
 		})
 		return errors.Join(ctl, err)
 	}
+}
+
+// ResetConn closes a connection so that the peer sees an error.
+func ResetConn(c io.Closer) {
+	SetLinger(c, 0)
+	c.Close()
 }
 
 // SetLinger sets how a connection ends when it is closed. With 0 the peer sees an error, also when

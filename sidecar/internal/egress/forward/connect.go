@@ -98,7 +98,7 @@ func (w destination) acknowledgeConnect(caller socketConn) {
 // rejectCaller sends the reason in response to CONNECT, and resets other connections.
 func (w destination) rejectCaller(caller socketConn, why *gate.Refusal) {
 	if !w.isConnect {
-		resetConn(caller)
+		egress.ResetConn(caller)
 		return
 	}
 	disableResetOnClose(caller) // or the reason would not arrive

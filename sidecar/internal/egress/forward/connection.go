@@ -48,11 +48,6 @@ func (p cleanCloseConn) CloseWrite() error {
 	return p.socketConn.CloseWrite()
 }
 
-func resetConn(c socketConn) {
-	enableResetOnClose(c)
-	c.Close()
-}
-
 // connection links a holder to a provider. It is one effect, from the dial to the end of both
 // halves.
 type connection struct {
@@ -212,7 +207,7 @@ func (c *connection) resetBothSides() {
 	if c.provider != nil {
 		c.provider.Close()
 	}
-	resetConn(c.caller)
+	egress.ResetConn(c.caller)
 }
 
 // closeAtRelease gives the provider a moment to end its half.

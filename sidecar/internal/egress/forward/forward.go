@@ -276,7 +276,7 @@ func (f *Forwarder) serveInBackground(c socketConn, w destination) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.stopping {
-		resetConn(c)
+		egress.ResetConn(c)
 		return
 	}
 	f.running.Go(func() { f.serveConn(c, w) })

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
 // Listeners are the TCP listeners of a sidecar. Use New.
@@ -82,7 +83,7 @@ func (l *listener) enqueue(c net.Conn) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.isClosed {
-		reset(c)
+		egress.ResetConn(c)
 		return
 	}
 	l.accepted = append(l.accepted, c)
@@ -106,7 +107,7 @@ func (l *listener) Close() error {
 		s.tcp.Close()
 	}
 	for _, c := range l.accepted {
-		reset(c)
+		egress.ResetConn(c)
 	}
 	l.sockets, l.accepted, l.isClosed = nil, nil, true
 	return l.own.Close()

@@ -181,8 +181,3 @@ type jobConn struct {
 
 // RemoteAddr implements net.Conn.
 func (c jobConn) RemoteAddr() net.Addr { return c.caller }
-
-func reset(c net.Conn) {
-	egress.SetLinger(c, 0)
-	c.Close()
-}
