@@ -135,6 +135,7 @@ func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
 
 func TestAddAnsibleVariable_WorksForEachUserOfAJobOfRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("only a job of root can change its user")
 	}
 	home, err := os.MkdirTemp("/tmp", "home") // t.TempDir is too long for a socket
