@@ -3,6 +3,7 @@ package joblisten
 import (
 	"net"
 	"net/netip"
+	"os"
 	"runtime"
 	"testing"
 
@@ -32,6 +33,7 @@ func startSidecarAndLeave(t *testing.T) sidecar {
 	t.Cleanup(func() { s.listener.Close() })
 	runtime.LockOSThread() // for good: the thread ends with the test
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
+		require.Empty(t, os.Getenv("CI"), "this test needs a network namespace: %v", err)
 		t.Skipf("needs a network namespace: %v", err)
 	}
 	require.NoError(t, netlink.LinkSetUp(&netlink.Device{LinkAttrs: netlink.LinkAttrs{Index: 1}}))
