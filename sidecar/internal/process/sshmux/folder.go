@@ -16,6 +16,8 @@ const (
 	// maxTempDirLength leaves room for our names and the suffix of ssh in the 107 bytes of a socket's address.
 	maxTempDirLength = 32
 	ansibleVariable  = "ANSIBLE_SSH_CONTROL_PATH_DIR"
+	// checkedLink leads to the ssh that WrapClients has found to be that of OpenSSH.
+	checkedLink = ".openssh"
 )
 
 // Folder is the path of the folder with the control sockets of one run. The empty one is none.
@@ -83,11 +85,15 @@ func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 	}
 	path := strings.TrimPrefix(env[i], "PATH=")
 	folders := slices.DeleteFunc(filepath.SplitList(path), isFolderOfRun)
-	if !isOpenSSH(findProgram(folders, "ssh")) { // a script that starts the next ssh on PATH would start our link again
+	ssh := findProgram(folders, "ssh")
+	if !isOpenSSH(ssh) { // a script that starts the next ssh on PATH would start our link again
 		return env, nil
 	}
 	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(folders, name) == "" })
 	if err := os.Mkdir(string(f), 0o700); err != nil {
+		return nil, err
+	}
+	if err := os.Symlink(ssh, filepath.Join(string(f), checkedLink)); err != nil {
 		return nil, err
 	}
 	for _, name := range installed {

@@ -110,6 +110,17 @@ func TestWrapClients_LeavesAScriptFirstOnThePath(t *testing.T) {
 	require.Equal(t, env, wrapped)
 }
 
+func TestWrapClients_RemembersOnlyTheProgramThatItHasChecked(t *testing.T) {
+	ssh := findSSH(t)
+	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
+
+	_, err := own.WrapClients([]string{"PATH=" + filepath.Dir(ssh)}, "/bin/false")
+
+	require.NoError(t, err)
+	require.True(t, own.hasChecked(ssh))
+	require.False(t, own.hasChecked("/opt/other/ssh"))
+}
+
 func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
 	script := exec.Command("/bin/sh", "-c", `env -i "$(command -v ssh)" -V`)
 	script.Env = wrapSSH(t)

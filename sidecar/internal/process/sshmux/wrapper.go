@@ -47,7 +47,7 @@ func execClient(args, path []string) error {
 	}
 	link := filepath.Join(folder, "ssh")
 	switch {
-	case !isOpenSSH(ssh):
+	case !Folder(folder).hasChecked(ssh) && !isOpenSSH(ssh):
 	case name == "ssh": // it starts its own first argument for a jump host
 		args = append([]string{link}, Folder(folder).replaceControlPath(ssh, args[1:])...)
 	case filepath.Dir(client) == filepath.Dir(ssh): // it would start ssh by its full path
@@ -66,6 +66,12 @@ func findProgram(folders []string, name string) string {
 		}
 	}
 	return ""
+}
+
+// hasChecked spares each call the reading of the whole program, unless the job has put another ssh on its PATH.
+func (f Folder) hasChecked(ssh string) bool {
+	checked, err := os.Readlink(filepath.Join(string(f), checkedLink))
+	return err == nil && checked == ssh
 }
 
 // isOpenSSH looks at the file instead of starting it. A script or another client may ignore the option -G,
