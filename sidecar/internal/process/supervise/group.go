@@ -15,6 +15,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
@@ -338,12 +339,13 @@ func (g *Group) Kill() (names string) {
 	}
 	t := time.NewTimer(0)
 	defer t.Stop()
-	for pause := firstKillPause; ; pause = min(2*pause, longestKillPause) {
+	pauses := clock.NewBackoff(firstKillPause, longestKillPause, 0)
+	for {
 		if g.cgroup != nil {
 			g.cgroup.kill()
 		}
 		g.Signal(syscall.SIGKILL)
-		t.Reset(pause)
+		t.Reset(pauses.NextBackOff())
 		select {
 		case <-g.done:
 			return names
