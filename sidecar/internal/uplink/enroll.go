@@ -3,10 +3,8 @@ package uplink
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"regexp"
 	"slices"
@@ -41,8 +39,8 @@ const (
 // Enrolment asks for a certificate with a join token or an identity token.
 type Enrolment struct {
 	Node              string
-	CAFile            string   // trusted for the authority's certificate
-	RootsFile         string   // trusted too, if it exists: the CAs that the authority has named since
+	CAFile            string   // as in credential.LoadRoots
+	RootsFile         string   // the same
 	OperatorAddresses []string // of the operator API of each replica, at least one
 	TokenFile         string   // read for each request, because an identity token is replaced
 	OneJob            bool     // as in Config
@@ -126,7 +124,7 @@ func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (
 	if err != nil {
 		return nil, fmt.Errorf("read join token: %w", err)
 	}
-	pool, err := e.loadRoots()
+	pool, err := credential.LoadRoots(e.RootsFile, e.CAFile)
 	if err != nil {
 		return nil, err
 	}
@@ -149,21 +147,6 @@ func (e Enrolment) callEnroll(ctx context.Context, address string, csr []byte) (
 		return nil, &callError{explainEnrolFailure(status.Convert(err), token), err}
 	}
 	return answer, nil
-}
-
-func (e Enrolment) loadRoots() (*x509.CertPool, error) {
-	pool, err := identity.LoadPool(e.CAFile)
-	if err != nil {
-		return nil, err
-	}
-	named, err := identity.LoadCertificates(e.RootsFile)
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
-	}
-	for _, root := range named {
-		pool.AddCert(root)
-	}
-	return pool, nil
 }
 
 // observedTLS keeps the rejection of a server's certificate, which gRPC reports only as text.

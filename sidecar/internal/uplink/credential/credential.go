@@ -119,20 +119,26 @@ func (c *Credential) loadFromDisk() error {
 	return nil
 }
 
-// loadRoots reads the roots that the authority has sent, or those of the configuration if there
-// are none. It also trusts a ca_file that is newer than the sent roots, so that an operator can
-// move to another PKI.
 func (c *Credential) loadRoots() (*x509.CertPool, error) {
-	named, err := os.Stat(c.rootsPath())
-	if c.hasConfiguredCertificate() || errors.Is(err, fs.ErrNotExist) {
+	if c.hasConfiguredCertificate() {
 		return identity.LoadPool(c.cfg.CAFile)
+	}
+	return LoadRoots(c.rootsPath(), c.cfg.CAFile)
+}
+
+// LoadRoots reads the roots that the authority has sent, or those of caFile if there are none. It also
+// trusts a caFile that is newer than the sent roots, so that an operator can move to another PKI.
+func LoadRoots(rootsFile, caFile string) (*x509.CertPool, error) {
+	named, err := os.Stat(rootsFile)
+	if errors.Is(err, fs.ErrNotExist) {
+		return identity.LoadPool(caFile)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("load roots: %w", err)
 	}
-	files := []string{c.rootsPath()}
-	if configured, err := os.Stat(c.cfg.CAFile); err == nil && configured.ModTime().After(named.ModTime()) {
-		files = append(files, c.cfg.CAFile)
+	files := []string{rootsFile}
+	if configured, err := os.Stat(caFile); err == nil && configured.ModTime().After(named.ModTime()) {
+		files = append(files, caFile)
 	}
 	pool := x509.NewCertPool()
 	for _, file := range files {
