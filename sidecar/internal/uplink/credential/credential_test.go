@@ -1,6 +1,7 @@
 package credential_test
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -27,9 +28,11 @@ const (
 
 // authority issues what a test says.
 type authority struct {
-	clock *clocktest.Manual
-	ca    *identity.CA
-	node  identity.Node
+	life   time.Duration // of its certificates; 0: the default
+	behind time.Duration // the clock of the node
+	clock  *clocktest.Manual
+	ca     *identity.CA
+	node   identity.Node
 
 	mu     sync.Mutex
 	err    error
@@ -45,7 +48,7 @@ func (a *authority) Issue(_ context.Context, csr []byte) (credential.Issued, err
 	if a.err != nil {
 		return credential.Issued{}, a.err
 	}
-	chain, err := a.ca.IssueNode(csr, a.node, a.clock.Now(), life)
+	chain, err := a.ca.IssueNode(csr, a.node, a.clock.Now().Add(-a.behind), cmp.Or(a.life, life))
 	got := credential.Issued{Chain: chain, Roots: a.ca.Roots()}
 	if a.change != nil {
 		a.change(&got)
@@ -137,15 +140,15 @@ func leaf(t *testing.T, c *credential.Credential) *x509.Certificate {
 	return cert
 }
 
-func TestACertificateRenewsItselfAtTwoThirds(t *testing.T) {
+func TestRenew_LeavesMostOfALongLife(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	first := leaf(t, b.Credential)
 	b.run()
-	b.pass(20*day, time.Hour)
+	b.pass(3*day-time.Hour, time.Hour)
 	require.Len(t, b.authority.calls(), 1, "the enrolment")
 	require.Empty(t, b.redialled)
-	b.pass(day+2*time.Hour, time.Hour) // a tenth of the last third is jitter
+	b.pass(day+2*time.Hour, time.Hour) // a day is jitter
 	require.Len(t, b.authority.calls(), 2)
 	<-b.redialled
 	second := leaf(t, b.Credential)
@@ -162,12 +165,53 @@ func TestACertificateRenewsItselfAtTwoThirds(t *testing.T) {
 	require.InDelta(t, life.Seconds(), b.expires(), (2 * day).Seconds())
 }
 
+// enrolAgain replaces the credential by that of a new node, after a test has changed the authority.
+func (b *bench) enrolAgain() {
+	b.cfg.Dir = b.t.TempDir()
+	var err error
+	b.Credential, err = b.reopen()
+	require.NoError(b.t, err)
+}
+
+func TestACertificateRenewsItselfAtTwoThirds(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		life    time.Duration
+		byToken bool
+	}{"short": {life: time.Hour}, "of an identity token": {life: life, byToken: true}} {
+		t.Run(name, func(t *testing.T) {
+			b := setup(t)
+			b.authority.life, b.authority.node.RenewsByToken = c.life, c.byToken
+			b.enrolAgain()
+			b.run()
+
+			b.pass(c.life*19/30, c.life/30)
+			require.Empty(t, b.redialled)
+			b.pass(c.life*3/30, c.life/30)
+			require.Len(t, b.redialled, 1)
+		})
+	}
+}
+
+func TestRenew_AClockThatIsDaysAheadRenewsOnceADay(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.clock.Advance(5 * day)
+	b.authority.behind = 5 * day
+	b.run()
+	<-b.redialled
+
+	b.pass(day+12*time.Hour, time.Hour)
+
+	require.Len(t, b.redialled, 1)
+}
+
 func TestARenewalThatFailsIsTriedAgainWithBackoff(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.authority.fail(errors.New("away"))
 	b.run()
-	b.pass(22*day, time.Hour) // jitter may put the first attempt at the end of the 21st
+	b.pass(5*day, time.Hour) // jitter may put the first attempt at the end of the fourth
 	before := len(b.authority.calls())
 	require.Greater(t, before, 1)
 	b.pass(3*time.Hour, time.Second)
@@ -217,7 +261,7 @@ func TestACertificateOfAnotherNodeIsNotTakenOver(t *testing.T) {
 	}
 	b.run()
 	b.authority.change = another(b.authority.node) // of another key
-	b.pass(21*day, time.Hour)
+	b.pass(4*day, time.Hour)
 	require.Equal(t, own.SerialNumber, leaf(t, b.Credential).SerialNumber)
 	b.authority.mu.Lock()
 	b.authority.change, b.authority.node.Tenants = nil, []string{"acme", "beta", "umbrella"}
@@ -251,7 +295,7 @@ func TestRootsThatWouldLockTheNodeOutAreNotTakenOver(t *testing.T) {
 	b.run()
 	server := serve(b.authority.ca)
 	b.authority.change = func(got *credential.Issued) { got.Roots, got.Server = other.Roots(), server }
-	b.pass(22*day, time.Hour)
+	b.pass(5*day, time.Hour)
 	<-b.redialled
 	require.True(t, trusts(b.authority.ca))
 	require.False(t, trusts(other))
@@ -261,7 +305,7 @@ func TestRootsThatWouldLockTheNodeOutAreNotTakenOver(t *testing.T) {
 		got.Roots, got.Server = append(other.Roots(), b.authority.ca.Roots()...), server
 	}
 	b.authority.mu.Unlock()
-	b.pass(22*day, time.Hour)
+	b.pass(5*day, time.Hour)
 	<-b.redialled
 	require.True(t, trusts(b.authority.ca))
 	require.True(t, trusts(other))
@@ -297,7 +341,7 @@ func TestThePairOfAnEarlierVersionIsReadAndReplaced(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, chain[0], leaf(t, b.Credential).Raw)
 	b.run()
-	b.pass(22*day, time.Hour)
+	b.pass(5*day, time.Hour)
 	<-b.redialled
 	require.NoFileExists(t, filepath.Join(b.cfg.Dir, "node-key.pem"))
 	info, err := os.Stat(filepath.Join(b.cfg.Dir, "node.pem"))

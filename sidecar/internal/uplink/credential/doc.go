@@ -5,9 +5,10 @@
 //   - The key never leaves the node. One file of mode 0600 holds it with the
 //     certificate and is replaced as a whole, so a crash leaves a working pair
 //     (TestANodeEnrolsOnceAndItsKeyIsItsOwn).
-//   - A certificate is renewed after two thirds of its life, with jitter. A failed
-//     renewal is retried with backoff (TestACertificateRenewsItselfAtTwoThirds,
-//     TestARenewalThatFailsIsTriedAgainWithBackoff).
+//   - A certificate is renewed after a tenth of its life, with jitter. A short one, and one of
+//     an identity token, is renewed after two thirds (TestRenew_LeavesMostOfALongLife,
+//     TestACertificateRenewsItselfAtTwoThirds).
+//   - A failed renewal is retried with backoff (TestARenewalThatFailsIsTriedAgainWithBackoff).
 //   - A node that joined with an identity token renews by enrolling again, also after its
 //     certificate has expired (TestANodeOfAnIdentityTokenRenewsByEnrolling).
 //   - A new certificate is accepted only for the same key, node and tenants

@@ -22,6 +22,8 @@ const (
 	// minRenewalGap keeps a node whose replicas issue by different CAs for a while from
 	// renewing at each of them in turn.
 	minRenewalGap = time.Minute
+	// minRenewalAge bounds the load of early renewals. Only a certificate that would not last is renewed sooner.
+	minRenewalAge = 24 * time.Hour
 	// renewTimeout bounds one attempt, the wait for a connection included.
 	renewTimeout = time.Minute
 
@@ -31,11 +33,20 @@ const (
 	longestTokenRetry = 30 * time.Second
 )
 
-// renewalTime is when a certificate is renewed: at two thirds of its life, plus up to
-// a tenth of the rest, so that nodes enrolled together do not renew together.
+// renewalTime is when a certificate is renewed. Up to a thirtieth of its life is added, so that nodes
+// enrolled together do not renew together.
+//
+// A machine can be off for what is left, so a certificate of 30 days is renewed after 3. One that needs an
+// identity token is renewed late, because a CI job may have no fresh token. It can be replaced after its expiry.
 func renewalTime(leaf *x509.Certificate) time.Time {
+	issued := identity.IssuedAt(leaf)
+	life := leaf.NotAfter.Sub(issued)
 	at := identity.RenewAt(leaf)
-	return at.Add(rand.N(leaf.NotAfter.Sub(at)/10 + 1))
+	early := issued.Add(max(life/10, minRenewalAge))
+	if early.Before(at) && !identity.RenewsByToken(leaf) {
+		at = early
+	}
+	return at.Add(rand.N(life/30 + 1))
 }
 
 // RenewSoon asks for a renewal before its time: the authority has a new CA.
@@ -111,6 +122,9 @@ func (c *Credential) tryRenew(ctx context.Context, from Issuer, redial func(), p
 	c.metrics.renewals.WithLabelValues("renewed").Inc()
 	c.cfg.Log.Info("node certificate renewed", zap.String("node", c.cfg.Node), zap.Duration("expires_in", c.remainingValidity().Round(time.Second)))
 	redial()
+	if c.timeUntilRenewal() <= 0 { // this clock is ahead of the authority's, so each new certificate looks old
+		c.postponeRenewal(min(minRenewalAge, c.remainingValidity()/2))
+	}
 	return c.timeUntilRenewal()
 }
 
