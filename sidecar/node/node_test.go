@@ -3,6 +3,7 @@ package node_test
 import (
 	"errors"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,6 +28,18 @@ func TestAFullDiskOpensNoGateAndIsNamed(t *testing.T) {
 	require.False(t, b.pendingMessages(beats))
 	require.Equal(t, ownership.Lost, b.told[held].State)
 	require.Contains(t, b.told[held].Detail, "no space left")
+}
+
+func TestOnWaitTimeout_NamesAFullDisk(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.diskErr = errors.New("no space left on device")
+	b.advance(b.cfg.Budget.TTL)
+	key := b.start()
+
+	b.advance(2 * time.Hour)
+
+	require.Equal(t, "the sidecar cannot write to its data directory: no space left on device", b.told[key].Detail)
 }
 
 func withHook(c *node.Config) { c.Resets = func(scope.Scope) bool { return true } }

@@ -94,6 +94,8 @@ func (n *requests) onWaitTimeout(r *request) {
 	switch noResponse := r.queueState == unqueued && !r.behindQueued && holder == nil; {
 	case r.hasAnyGrant() && r.Claims && !r.callerClaimed:
 		n.failRequest(r, ownership.WaitTimeout, "its turn came, but the waiting process was paused and did not claim the scope in time", nil)
+	case n.records.writeError != "" && (noResponse || r.hasAnyGrant()): // without a write, the session is not renewed
+		n.failRequest(r, ownership.AuthorityUnreachable, n.records.writeError, nil)
 	case r.hasAnyGrant():
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority granted the scope and did not confirm the claim in time"+reasonSuffix(n.session.siteWaitReason), nil)
 	case n.session.siteWaitReason != "": // not busy: a replica without its database says the same
