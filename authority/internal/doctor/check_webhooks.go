@@ -40,6 +40,9 @@ func checkWebhooks(f *facts) verdict {
 	v := verdict{public: true, err: f.webhooks.err, summary: "Checked " + formatCount(len(f.webhooks.health), "webhook") + "."}
 	for _, h := range f.webhooks.health {
 		switch {
+		case h.Disabled:
+			v.addFinding(Warning, "Webhook %s is disabled, because its receiver has responded with status 410.", h.Name).
+				setAdvice("Correct url_file or remove the webhook, and reload. Events wait for a day.", logCommand)
 		case h.Failures >= webhookFailures:
 			v.addFinding(Warning, "Webhook %s has failed %d times in a row, and is %s behind: %s.", h.Name, h.Failures, formatDuration(h.Lag), h.Error).
 				setAdvice("Repair the receiver, or correct url_file and reload. Events are retried for a day.", logCommand)
@@ -48,7 +51,7 @@ func checkWebhooks(f *facts) verdict {
 				setAdvice("Check whether the receiver is slow or limits its rate, or send it fewer events.", logCommand)
 		case h.Took > slowWebhook && h.Now.Sub(h.DeliveredAt) < slowWebhookShownFor:
 			v.addFinding(Warning, "The receiver of webhook %s took %s to respond.", h.Name, formatDuration(h.Took)).
-				setAdvice("Let the receiver respond before it processes a message. After 10s, the message is sent again.", logCommand)
+				setAdvice("Let the receiver respond before it processes a message. After 15s, the message is sent again.", logCommand)
 		}
 		if age := h.Now.Sub(h.DroppedAt); age < droppedShownFor {
 			v.addFinding(Warning, "Webhook %s dropped an event %s ago: %s.", h.Name, formatDuration(age), h.DropReason).

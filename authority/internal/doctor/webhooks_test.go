@@ -26,6 +26,7 @@ func webhookFaults() []fault {
 	}
 	return []fault{
 		{"a dead receiver", "webhooks", Warning, "chat has failed 2 times in a row", plant(time.Second, webhook.Status{Failures: 2, Error: "connection refused"})},
+		{"a receiver that is gone", "webhooks", Warning, "chat is disabled", plant(0, webhook.Status{Disabled: true})},
 		{"a slow receiver", "webhooks", Warning, "chat took 8s", plant(0, webhook.Status{Took: 8 * time.Second, DeliveredAt: now})},
 		{"a webhook that lags", "webhooks", Warning, "chat is 5m behind", plant(5*time.Minute, webhook.Status{})},
 		{"a dropped event", "webhooks", Warning, "ago: too old", plant(0, webhook.Status{DroppedAt: now.Add(-time.Minute), DropReason: "too old"})},

@@ -22,6 +22,8 @@ type Status struct {
 	// earlier one. So it works, and what it rejects before that line is dropped.
 	SentAhead int64 `json:"sent_ahead,omitzero"`
 
+	Disabled bool `json:"disabled,omitzero"` // by the status 410, until a replica starts or reloads
+
 	DeliveredAt time.Time     `json:"delivered_at,omitzero"`
 	Took        time.Duration `json:"took,omitzero"` // of that delivery
 
@@ -58,6 +60,22 @@ func (s *Sender) readCursor(ctx context.Context, name string) (*cursor, error) {
 		return nil, fmt.Errorf("read cursor: %w", err)
 	}
 	return c, nil
+}
+
+// enableWebhook makes the cursor of a new webhook, and lets a disabled one send again.
+func (s *Sender) enableWebhook(ctx context.Context, name string) error {
+	for {
+		c, err := s.readCursor(ctx, name)
+		if err != nil || !c.Disabled {
+			return err
+		}
+		c.Disabled = false
+		c.clearFailures()
+		swapped, err := s.swapCursor(ctx, c)
+		if err != nil || swapped {
+			return err
+		}
+	}
 }
 
 // swapCursor stores c, and reports false if another replica was faster.

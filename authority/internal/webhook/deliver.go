@@ -55,6 +55,13 @@ func (s *Sender) attemptDelivery(ctx context.Context, to Endpoint, r round) {
 	case ctx.Err() != nil: // another replica may continue at once
 		c.NotBefore = time.Time{}
 		return
+	case failure.gone:
+		s.attempts.WithLabelValues(to.name, resultFailed).Inc()
+		c.scheduleRetry(failure)
+		c.Disabled = true
+		s.cfg.Log.Error("a webhook is disabled, because its receiver has responded with 410. Events wait for a day: correct url_file, and reload",
+			zap.String("webhook", to.name), zap.String("id", r.id))
+		return
 	case failure.rejected && c.hasSentAhead():
 		c.DroppedAt, c.DropReason = c.Now, "a later one was accepted, and for this one "+failure.reason
 		s.reportDropped(to, r.events, c.DropReason)

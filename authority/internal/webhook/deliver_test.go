@@ -44,6 +44,39 @@ func TestAFailedMessageIsRetriedWithBackoffForADay(t *testing.T) {
 	})
 }
 
+func TestDeliver_StopsAt410UntilAReload(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		f.receiver.respondWithStatus(http.StatusGone)
+		f.blockScope(prod)
+		require.Len(t, deliverAll[message](f), 1)
+		f.advanceClock(time.Hour)
+		require.Empty(t, deliverAll[message](f))
+		require.True(t, f.readHealth().Disabled)
+
+		f.receiver.respondWithStatus(http.StatusNoContent)
+		f.applyEndpoints(f.endpoint)
+
+		require.Equal(t, []string{"blocked " + prod}, listEvents(deliverAll[message](f)))
+		require.False(t, f.readHealth().Disabled)
+	})
+}
+
+func TestDeliver_CountsWhatADisabledWebhookDrops(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		f.receiver.respondWithStatus(http.StatusGone)
+		f.blockScope(prod)
+		require.Len(t, deliverAll[message](f), 1)
+
+		for range 2 {
+			f.advanceClock(maxEventAge/2 + time.Hour)
+			require.Empty(t, deliverAll[message](f))
+		}
+
+		require.EqualValues(t, 1, f.Sum("forgeyard_webhook_messages_total", "result", resultDropped))
+		require.True(t, f.readHealth().Disabled)
+	})
+}
+
 func TestRetryAfterDelaysTheNextAttempt(t *testing.T) {
 	runOnBothStores(t, func(t *testing.T, f *fixture) {
 		f.blockScope(prod)

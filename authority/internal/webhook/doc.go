@@ -13,6 +13,8 @@
 //     (TestOneReplicaSendsAndAnotherTakesOver).
 //   - A failed message is retried with backoff under the same id, for a day
 //     (TestAFailedMessageIsRetriedWithBackoffForADay).
+//   - After the status 410 nothing is sent until a reload, and events wait for a day
+//     (TestDeliver_StopsAt410UntilAReload).
 //   - A receiver that hangs delays no grant, no other webhook and no shutdown (TestAHangingReceiverDelaysNothing).
 //   - No error, log line or status has a part of the URL or the key (TestSecretsAreNeverShown).
 //   - In the format slack, users' text is inside code that it cannot end (TestUsersTextStaysInItsCodeBlock).

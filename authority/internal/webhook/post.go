@@ -17,13 +17,15 @@ import (
 	"time"
 )
 
-const requestTimeout = 10 * time.Second
+// requestTimeout is within the 15 to 30 s that Standard Webhooks recommends.
+const requestTimeout = 15 * time.Second
 
 // deliveryError is why an attempt has failed. It has no part of the URL or of the response body.
 type deliveryError struct {
 	reason     string
 	retryAfter time.Duration // that the receiver has asked for
 	rejected   bool          // for its body, so that other messages may pass
+	gone       bool          // the receiver wants no more messages
 }
 
 // newHTTPClient follows no redirect: it would turn the POST into a GET, or send it to another host.
@@ -52,6 +54,7 @@ func (s *Sender) postMessage(ctx context.Context, to Endpoint, id string, payloa
 	return &deliveryError{
 		reason: fmt.Sprintf("the response has status %d", code), retryAfter: parseRetryAfter(s.core.Clock.Now(), resp.Header.Get("Retry-After")),
 		rejected: code == http.StatusBadRequest || code == http.StatusRequestEntityTooLarge || code == http.StatusUnprocessableEntity,
+		gone:     code == http.StatusGone,
 	}
 }
 

@@ -62,10 +62,14 @@ func (s *Sender) claimNext(ctx context.Context, to Endpoint) (round, error) {
 		return round{}, fmt.Errorf("read event: %w", err)
 	}
 	c.Now = c.Now.Add(s.core.Clock.Boot().Sub(began))
-	if len(r.events) > 0 {
-		c.NotBefore = c.Now.Add(claimTime)
-	} else { // an event that failed is too old by now, or no longer wanted
+	switch {
+	case len(r.events) == 0: // an event that failed is too old by now, or no longer wanted
 		c.clearFailures()
+	case c.Disabled: // later rounds only drop what has become too old
+		c.NotBefore = c.Now.Add(maxBackoff)
+		r.events, r.more = nil, false
+	default:
+		c.NotBefore = c.Now.Add(claimTime)
 	}
 	if swapped, err := s.swapCursor(ctx, c); err != nil || !swapped {
 		return round{}, err

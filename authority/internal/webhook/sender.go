@@ -73,23 +73,24 @@ func New(cfg Config) *Sender {
 }
 
 // ReplaceEndpoints applies the endpoints, and reports whether they differ from the former ones.
-// Events after its return are sent, unless the store did not respond.
+// Events after its return are sent, also to a webhook that was disabled, unless the store did not respond.
 func (s *Sender) ReplaceEndpoints(ctx context.Context, endpoints []Endpoint) (changed bool, err error) {
-	if reflect.DeepEqual(endpoints, s.currentEndpoints()) {
-		return false, nil
-	}
-	if s.cursors == nil {
+	if s.cursors == nil && len(endpoints) > 0 {
 		return false, ErrUnsupportedStore
 	}
+	changed = !reflect.DeepEqual(endpoints, s.currentEndpoints())
 	ctx, cancel := context.WithTimeout(ctx, storeTimeout)
 	defer cancel()
 	for _, e := range endpoints {
 		for _, result := range []string{resultDelivered, resultFailed, resultDropped} {
 			s.attempts.WithLabelValues(e.name, result)
 		}
-		if _, err := s.readCursor(ctx, e.name); err != nil {
-			s.cfg.Log.Warn("a new webhook starts only when the store responds", zap.String("webhook", e.name), zap.Error(err))
+		if err := s.enableWebhook(ctx, e.name); err != nil {
+			s.cfg.Log.Warn("a new webhook starts only when the store responds, and a disabled one needs another reload", zap.String("webhook", e.name), zap.Error(err))
 		}
+	}
+	if !changed {
+		return false, nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
