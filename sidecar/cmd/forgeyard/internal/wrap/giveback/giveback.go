@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/spf13/cobra"
 
@@ -25,13 +24,7 @@ acquire the scopes. It also ends the keeps of the parts of the lineage, such as
 pipeline-77/eu. A job of the pipeline that runs or waits is not ended, but keeps nothing.
 
 Exit codes: 0 also if nothing was kept, 116 if the sidecar or the authority did not
-answer, 117 if the request was refused.`
-
-// A job often starts its sidecar just before this command, so the first tries can fail.
-const (
-	retryTimeout = 20 * time.Second
-	retryPause   = 250 * time.Millisecond
-)
+respond within 3 minutes, 117 if the request was refused.`
 
 // NewCommand returns `forgeyard give-back`.
 func NewCommand(a *cli.App) *cobra.Command {
@@ -89,25 +82,21 @@ func giveBackAtOwningSite(ctx context.Context, a *cli.App, s scope.Scope, lineag
 	follower := wrap.SiteFollower{Route: a.SidecarRoute(s.String()), Say: a.Say, Clock: clock.System()}
 	err = follower.Do(ctx, a.Socket, func(ctx context.Context, socket string) (err error) {
 		a.Socket = socket
-		given, err = giveBackWithRetry(ctx, socket, s, lineage)
+		given, err = giveBackWithRetry(ctx, a, s, lineage)
 		return err
 	})
 	return given, err
 }
 
-// giveBackWithRetry retries until the authority responds, for at most retryTimeout.
-func giveBackWithRetry(ctx context.Context, socket string, s scope.Scope, lineage string) (bool, error) {
-	c, err := client.Dial(socket)
+func giveBackWithRetry(ctx context.Context, a *cli.App, s scope.Scope, lineage string) (given bool, err error) {
+	c, err := client.Dial(a.Socket)
 	if err != nil {
 		return false, err
 	}
 	defer c.Close()
-	ctx, cancel := context.WithTimeout(ctx, retryTimeout)
-	defer cancel()
-	for {
-		given, err := c.GiveBack(ctx, s, lineage)
-		if !errors.Is(err, client.ErrUnreachable) || clock.Wait(ctx, clock.System(), retryPause) != nil {
-			return given, err
-		}
-	}
+	err = wrap.RetryThroughOutage(ctx, clock.System(), a.Say, a.Socket, func(ctx context.Context) (err error) {
+		given, err = c.GiveBack(ctx, s, lineage)
+		return err
+	})
+	return given, err
 }

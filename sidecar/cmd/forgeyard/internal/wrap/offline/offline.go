@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -54,9 +55,10 @@ func takeOffline(ctx context.Context, a *cli.App, name, reason string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
-	defer cancel()
-	switch err := c.TakeOffline(ctx, key, reason); {
+	err = wrap.RetryThroughOutage(ctx, clock.System(), a.Say, a.Socket, func(ctx context.Context) error {
+		return c.TakeOffline(ctx, key, reason)
+	})
+	switch {
 	case errors.As(err, new(*client.RefusedError)):
 		return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s was not taken offline: %v", name, err)}
 	case err != nil:
