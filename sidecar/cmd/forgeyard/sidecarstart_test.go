@@ -2,8 +2,10 @@ package main
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"testing"
@@ -73,4 +75,22 @@ func TestTheWaitForASidecarEnds(t *testing.T) {
 		require.Contains(t, last, prod+" was not granted: no sidecar responds")
 		require.Contains(t, last, "Start one with")
 	}
+}
+
+func TestSidecarStatus_SaysWhatItWaitsForAndEndsWithTheSidecar(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	sidecar := exec.CommandContext(t.Context(), "sleep", "3600")
+	require.NoError(t, sidecar.Start())
+	defer sidecar.Wait()
+	p := startProgram(t, []string{self, "sidecar", "status", "--socket", "/nowhere/s", "--wait", "1h", "--pid", strconv.Itoa(sidecar.Process.Pid)})
+	said := p.hear(p.errs)
+
+	require.NoError(t, sidecar.Process.Kill())
+
+	require.Contains(t, said, "waiting up to 1h for the sidecar")
+	code, last := p.end()
+	require.Equal(t, cli.ExitUnreachable, code)
+	require.Contains(t, last, "has exited before it was ready")
 }
