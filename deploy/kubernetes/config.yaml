@@ -25,7 +25,8 @@ data:
       - name: plans
         url: http://plans.example.com
 ---
-# The pods join with a token of this account. A rule under `join` of the authority names it.
+# The pods join with a token of this account. A rule under `join` of the authority names it, and the
+# `issuer` of the cluster, from which the authority fetches each new key.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

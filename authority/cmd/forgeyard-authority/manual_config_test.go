@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/join/jointest"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/shared/archtest"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
@@ -62,7 +61,6 @@ func writeKeys(t *testing.T, dir string) {
 	signing, err := signed.NewKeyFile()
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "signing.pem"), signing, 0o600))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "cluster.jwks"), jointest.NewKey(t, "one").Set(), 0o600))
 	require.NoError(t, setup.MakeSiteKey(filepath.Join(dir, setup.SiteKeyFile), nil))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "receipt.key"), []byte(strings.Repeat("ab", 32)), 0o600))
 }

@@ -14,7 +14,7 @@ func TestAFormerLeaderInAPodCreatesNoPod(t *testing.T) {
 		return
 	}
 	k := startKubernetes(t)
-	k.sh("IMAGE=localhost/forgeyard:1\n" + readCommands(t, chartGuide, "Make the keys") +
+	k.sh("IMAGE=localhost/forgeyard:1\n" + readKeyCommands(t) +
 		"sed -i 's/:deployer/:shop/; s/deploy-/shop-/' values.yaml\n" + readCommands(t, chartGuide, "Install"))
 	k.startControllers()
 

@@ -18,12 +18,18 @@ import (
 
 const chartGuide = "../../../deploy/helm/README.md"
 
+// readKeyCommands returns the first steps of the guide, for a cluster whose API server is the issuer.
+func readKeyCommands(t *testing.T) string {
+	t.Helper()
+	return readCommands(t, chartGuide, "Make the keys") + readCommands(t, chartGuide, "Trust the API server as the issuer")
+}
+
 func TestHelmChartOnTheEmbeddedStore(t *testing.T) {
 	if !needCluster(t) {
 		return
 	}
 	k := startKubernetes(t)
-	k.sh("IMAGE=localhost/forgeyard:1\n" + readCommands(t, chartGuide, "Make the keys"))
+	k.sh("IMAGE=localhost/forgeyard:1\n" + readKeyCommands(t))
 	k.installAndRunJob()
 }
 
@@ -39,7 +45,7 @@ func TestHelmChartOnPostgres(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
 	k.sh(fmt.Sprintf("IMAGE=localhost/forgeyard:1 DATABASE_URL=postgres://postgres@$NODE:%d/postgres\n", db.Port) +
-		readCommands(t, chartGuide, "Make the keys") + readCommands(t, chartGuide, "Use Postgres"))
+		readKeyCommands(t) + readCommands(t, chartGuide, "Use Postgres"))
 	k.installAndRunJob()
 	require.Equal(t, "2 1", k.await(`kubectl -n forgeyard get poddisruptionbudget forgeyard -o 'jsonpath={.status.currentHealthy} {.status.disruptionsAllowed}' | grep '^2'`))
 }

@@ -62,7 +62,7 @@ func startKubernetes(t *testing.T) kubernetes {
 		kubectl config use-context test`)
 	k.buildImages()
 	k.start(`exec unshare --mount --pid --uts --ipc --fork --kill-child --mount-proc "$REPOSITORY/e2e/suites/packages/testdata/cluster.sh" "$NODE" >cluster.log 2>&1`)
-	k.await(`test -e started && kubectl wait --for=condition=Ready node/one --timeout=0 && kubectl get serviceaccount default`)
+	k.await(`test -e started && kubectl wait --for=condition=Ready node/one --timeout=0 && kubectl get serviceaccount/default configmap/kube-root-ca.crt`)
 	return k
 }
 

@@ -187,6 +187,43 @@ func TestTheRecipeForHostedRunnersEndsItsSidecarInAContainer(t *testing.T) {
 	}
 }
 
+func TestRecipeForHostedRunners_FailsAtOnceIfItsSidecarIsRefused(t *testing.T) {
+	t.Parallel()
+	s := newSite(t)
+	token := filepath.Join(t.TempDir(), "join.token")
+	require.NoError(t, os.WriteFile(token, []byte("wrong"), 0o600))
+	j, with := s.newHostedJob(t, "", token)
+	require.NoError(t, os.Rename(with["sidecar-config"], j.path("repo/sidecar.yaml")))
+	j.env = append(j.env, "CI_JOB_ID=1", "FORGEYARD_SIDECAR_JOB_ENABLED=true")
+
+	j.startContainer(readRecipe(t, "kubernetes.md", "forgeyard-sidecar run") + "true").awaitExit()
+
+	require.Equal(t, 116, j.cmd.ProcessState.ExitCode())
+	require.Contains(t, j.log(), "has exited before it was ready")
+	require.Contains(t, j.log(), "join token unknown")
+}
+
+func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
+	t.Parallel()
+	workflow := readRecipe(t, "kubernetes.md", "actions/setup-go")
+	find := func(pattern string) string { return regexp.MustCompile(pattern).FindStringSubmatch(workflow)[1] }
+	workspace, programs := t.TempDir(), t.TempDir()
+	checkout, err := filepath.Abs(root)
+	require.NoError(t, err)
+	require.NoError(t, os.Symlink(checkout, filepath.Join(workspace, find(`path: ([^}]+)`))))
+	install := exec.CommandContext(t.Context(), "sh", "-ec", find(`run: (go .*)`))
+	install.Dir, install.Env = workspace, append(os.Environ(), "GOBIN="+programs)
+
+	out, err := install.CombinedOutput()
+
+	require.NoError(t, err, "%s", out)
+	for _, name := range []string{"forgeyard", "forgeyard-sidecar"} {
+		require.NoError(t, exec.Command(filepath.Join(programs, name), "--help").Run(), name)
+	}
+	require.FileExists(t, filepath.Join(workspace, find(`go-version-file: ([^,]+)`)))
+	require.FileExists(t, filepath.Join(workspace, find(`uses: (\./.*)`), "action.yml"))
+}
+
 // The first step gets no signal, as under `docker exec`.
 func TestTheRecipeForContainersPassesACancelOn(t *testing.T) {
 	t.Parallel()

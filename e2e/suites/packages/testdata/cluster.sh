@@ -31,8 +31,9 @@ start_control_plane() {
     start etcd --data-dir /run/etcd
     start kube-apiserver --etcd-servers http://127.0.0.1:2379 --advertise-address "$node" --cert-dir certificates \
         --service-account-issuer "https://$node:6443" --service-account-key-file accounts.pem --service-account-signing-key-file accounts.pem \
-        --token-auth-file tokens.csv --authorization-mode AlwaysAllow --service-cluster-ip-range 10.96.0.0/24 --kubelet-preferred-address-types InternalIP
+        --token-auth-file tokens.csv --authorization-mode RBAC --service-cluster-ip-range 10.96.0.0/24 --kubelet-preferred-address-types InternalIP
     until kubectl get --raw /readyz >/dev/null 2>&1; do sleep 1; done
+    kubectl create clusterrolebinding pods --clusterrole cluster-admin --group system:serviceaccounts
     start kube-scheduler --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false
     # A test runs the controller that is left out, in pods.
     start kube-controller-manager --kubeconfig "$KUBECONFIG" --secure-port 0 --leader-elect=false --controllers '*,-replicationcontroller-controller' \
