@@ -20,12 +20,13 @@ data:
       socket: /run/forgeyard/sidecar.sock
     job:
       enabled: true
-      stop_timeout: 60s   # terminationGracePeriodSeconds of the pods
+      stop_timeout: 60s   # for the last requests of a job. Keep terminationGracePeriodSeconds 3 minutes above it
     providers:
       - name: plans
         url: http://plans.example.com
 ---
-# The pods join with a token of this account. A rule under `join` of the authority names it.
+# The pods join with a token of this account. A rule under `join` of the authority names it, and the
+# `issuer` of the cluster, from which the authority fetches each new key.
 apiVersion: v1
 kind: ServiceAccount
 metadata:

@@ -110,6 +110,17 @@ func TestWrapClients_LeavesAScriptFirstOnThePath(t *testing.T) {
 	require.Equal(t, env, wrapped)
 }
 
+func TestWrapClients_RemembersOnlyTheProgramThatItHasChecked(t *testing.T) {
+	ssh := findSSH(t)
+	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
+
+	_, err := own.WrapClients([]string{"PATH=" + filepath.Dir(ssh)}, "/bin/false")
+
+	require.NoError(t, err)
+	require.True(t, own.hasChecked(ssh))
+	require.False(t, own.hasChecked("/opt/other/ssh"))
+}
+
 func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
 	script := exec.Command("/bin/sh", "-c", `env -i "$(command -v ssh)" -V`)
 	script.Env = wrapSSH(t)
@@ -135,6 +146,7 @@ func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
 
 func TestAddAnsibleVariable_WorksForEachUserOfAJobOfRoot(t *testing.T) {
 	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("only a job of root can change its user")
 	}
 	home, err := os.MkdirTemp("/tmp", "home") // t.TempDir is too long for a socket
