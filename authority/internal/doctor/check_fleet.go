@@ -136,7 +136,7 @@ func checkCertificates(f *facts) verdict {
 }
 
 // hasMissedCertRenewal reports whether a node was running when it should have renewed its certificate. A
-// sidecar renews with a third of the life left. A node that has been gone for a day does not count.
+// sidecar renews with about a third of the life left, or earlier. A node that has been gone for a day does not count.
 func hasMissedCertRenewal(f *facts, s lease.Session, c store.Certificate) bool {
 	late := c.ExpiresAt.Add(-min(c.ExpiresAt.Sub(c.IssuedAt)/5, f.limits.Certificate))
 	return s.ExpiresAt.After(late) && f.Now.After(late) && f.Now.Sub(s.ExpiresAt) < 24*time.Hour
