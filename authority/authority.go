@@ -50,6 +50,9 @@ type Authority struct {
 	serving  chan Addresses
 	reloads  chan func() (Config, error)
 	state    opsState
+
+	stopDelay     context.Context // until it is done, a stop may wait for the database
+	skipStopDelay context.CancelFunc
 }
 
 // Addresses are where the listeners are.
@@ -70,7 +73,9 @@ func New(cfg Config, log *zap.Logger) (*Authority, error) {
 	if err != nil {
 		return nil, err
 	}
+	stopDelay, skipStopDelay := context.WithCancel(context.Background())
 	return &Authority{
+		stopDelay: stopDelay, skipStopDelay: skipStopDelay,
 		cfg: cfg, log: log, clock: clock.System(), registry: telemetry.NewRegistry(), users: users,
 		serving: make(chan Addresses, 1), reloads: make(chan func() (Config, error), 1),
 	}, nil
@@ -85,7 +90,8 @@ func (a *Authority) Serving() <-chan Addresses { return a.serving }
 func (a *Authority) Prefer(former ...Addresses) { a.former = former }
 
 // Run serves until ctx is done, then stops gracefully. It returns nil after a
-// stop that was asked for.
+// stop that was asked for. While Postgres is away or fails over, the stop waits for it, at most for
+// 0.8 × (max_ttl + lock_delay): see SkipStopDelay.
 func (a *Authority) Run(ctx context.Context) error {
 	a.log.Info("starting", zap.String("software", buildinfo.Software(Software)))
 	listeners, err := openListeners(a.cfg.Listen, a.former, a.log)
@@ -116,7 +122,8 @@ func (a *Authority) Run(ctx context.Context) error {
 	if err := startEngine(ctx, p.engine.Start, a.log); err != nil {
 		return err
 	}
-	defer a.stopEngine(p.engine)
+	serving, stopEngine := a.delayStop(ctx, p.engine)
+	defer stopEngine()
 	if err := a.startSite(ctx, p.site.service); err != nil {
 		return err
 	}
@@ -125,7 +132,7 @@ func (a *Authority) Run(ctx context.Context) error {
 		return err
 	}
 	p.core.RecheckQueues() // policies may have changed while nobody served
-	return a.serve(ctx, p, listeners)
+	return a.serve(serving, p, listeners)
 }
 
 // components are what Run serves.
@@ -252,17 +259,4 @@ func wrapError(what string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", what, err)
-}
-
-// leaveTimeout bounds how long a replica that stops waits for its database.
-const leaveTimeout = 2 * time.Second
-
-// stopEngine completes the queued commands, and retires the replica.
-func (a *Authority) stopEngine(e *engine.Engine) {
-	e.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), leaveTimeout)
-	defer cancel()
-	if err := e.Leave(ctx); err != nil {
-		a.log.Warn("a failover counts as a data loss until another replica has retired this one", zap.Error(err))
-	}
 }

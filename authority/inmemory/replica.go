@@ -137,10 +137,14 @@ func (r *Replica) Kill() {
 	r.engine.Close()
 }
 
-// Stop retires the replica, as the program does when it stops cleanly, and then closes it.
+// Stop retires the replica, as the program does when it stops cleanly, and then closes it. With
+// Config.Recovers it first waits while the database is away or fails over, unless ctx is done. Keep
+// calling Sweep meanwhile.
 func (r *Replica) Stop(ctx context.Context) error {
 	defer r.Close()
-	return r.engine.Leave(ctx)
+	stop := r.engine.BeginStop()
+	stop.AwaitRecovery(ctx)
+	return stop.Retire(ctx)
 }
 
 // Close is Kill, but writes the restore marker first.

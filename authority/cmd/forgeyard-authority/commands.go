@@ -97,7 +97,9 @@ func newServeCommand(l *configLoader) *cobra.Command {
 		Long: "Serve sidecars, the operator API and the dashboard until SIGTERM.\n\n" +
 			"On SIGHUP the authority reloads its configuration. It applies the new policies, roles,\n" +
 			"join rules, quotas, devices and webhooks if they are valid, and keeps the present ones\n" +
-			"otherwise. Other changes need a restart.",
+			"otherwise. Other changes need a restart.\n\n" +
+			"While Postgres is away or fails over, a stop waits for it, so that running jobs go on.\n" +
+			"With the default times that takes up to 65 s. A second SIGTERM or SIGINT ends the wait.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // from here to the exit: a reload during the start or the stop must not end the process
@@ -139,6 +141,7 @@ func (l *configLoader) serve(ctx context.Context, cfg authority.Config, h serveH
 	a.Prefer(h.former...)
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
+	defer onSecondStopSignal(a.SkipStopDelay)()
 	if h.announced != nil {
 		go func() {
 			select {
@@ -162,6 +165,22 @@ func (l *configLoader) serve(ctx context.Context, cfg authority.Config, h serveH
 		return cause
 	}
 	return err
+}
+
+// onSecondStopSignal calls f when SIGINT or SIGTERM comes for the second time, until stop is called.
+func onSecondStopSignal(f func()) (stop func()) {
+	signals := make(chan os.Signal, 2)
+	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	go func() {
+		<-signals
+		if _, isOpen := <-signals; isOpen {
+			f()
+		}
+	}()
+	return func() {
+		signal.Stop(signals)
+		close(signals)
+	}
 }
 
 func reloadOnSignal(ctx context.Context, hangups <-chan os.Signal, a *authority.Authority, read func() (authority.Config, error)) {

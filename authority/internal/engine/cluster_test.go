@@ -19,6 +19,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
+// maxAbsence is how long a replica can be without its database, and still complete a recovery.
+const maxAbsence = (maxTTL + lockDelay) / 5 * 4
+
 // cluster is replicas that recover from failovers, on one database in memory, with a clock by hand.
 // They sweep whenever time passes.
 type cluster struct {
@@ -145,7 +148,7 @@ func (c *cluster) failOver(standby memory.Snapshot) (lost bool) {
 func (c *cluster) awaitDecision() (lost bool) {
 	c.t.Helper()
 	for sweeps := 0; ; sweeps++ {
-		require.Less(c.t, sweeps, 15, "the failover is never decided")
+		require.Less(c.t, sweeps, int(maxAbsence/time.Second), "the failover is never decided")
 		if r := c.roster(); r.Registered == r.Identity {
 			break
 		}

@@ -21,6 +21,8 @@ type driver interface {
 	backOff(d time.Duration)
 	// txContext returns the context of one transaction.
 	txContext() (context.Context, context.CancelFunc)
+	// withTimeout returns the context of another call of the store.
+	withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc)
 
 	// lockGenerationRaise admits one raise of the generation at a time.
 	lockGenerationRaise() error

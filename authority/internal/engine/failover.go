@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
@@ -53,12 +54,12 @@ func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error
 	if recovery.OwesCheckIn(m.cfg, r) {
 		r, err = e.checkIn(ctx, r)
 	}
-	waited := m.waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep())
+	waited := m.advanceWait(r, e.opts.Clock.Boot())
 	p := recovery.Judge(m.cfg, r, waited)
 	m.checkedIn = p.Lost
 	if p.Complete {
 		err = e.replayLost(ctx, r, p.Lost)
-		keepsFailing := err != nil && waited >= m.cfg.Live
+		keepsFailing := err != nil && waited.Watched >= m.cfg.Live
 		if errors.Is(err, recovery.ErrGap) || keepsFailing {
 			p.Failure = err.Error()
 		}
@@ -73,6 +74,16 @@ func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error
 	inc.Recovered = store.Recovered{Identity: r.Identity, Generation: r.Generation}
 	e.opts.Log.Info("the recovery from a failover is complete", zap.Int("checked_in", len(p.Lost)), zap.Strings("missing", p.Missing))
 	return e.registerReplica(ctx, inc, storeclock.NoCause)
+}
+
+// advanceWait returns how long this replica has waited for the recovery. The replay gets its own time, so
+// that its first failure after a late check-in is no data loss.
+func (m *membership) advanceWait(r store.Roster, now boottime.Instant) recovery.Wait {
+	watch := &m.waited
+	if recovery.HaveAllCheckedIn(r) {
+		watch = &m.waitedForReplay
+	}
+	return recovery.Wait{Watched: watch.advance(now, m.cfg.Sweep()), Absent: m.absence(now)}
 }
 
 // declareFailoverLost ends a recovery as a data loss.
@@ -111,7 +122,7 @@ func (e *Engine) sealLog(r store.Roster) {
 		return
 	}
 	m.state = m.state.After(recovery.FailedOver)
-	m.sealedAt, m.waited = now, stopwatch{}
+	m.sealedAt, m.waited, m.waitedForReplay = now, stopwatch{}, stopwatch{}
 	m.log.Abandon(now)
 	e.opts.Log.Warn("the database has failed over: no request is served until the replicas have checked in",
 		zap.String("timeline", r.Identity.Timeline), zap.String("was", r.Registered.Timeline), zap.Stringer("state", m.state))

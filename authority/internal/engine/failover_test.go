@@ -279,7 +279,23 @@ func TestAnAnnouncedSwitchoverPausesNobodyAlsoWithoutAReplica(t *testing.T) {
 	first, second, a, _ := c.pair()
 	require.NoError(t, c.reader.PrepareSwitchover(t.Context(), "nonce"))
 	c.silence(second)
+	began := c.clock.Now()
 	require.False(t, c.failOver(c.db.Snapshot()))
+	require.Less(t, c.clock.Now().Sub(began), 15*time.Second, "nobody waits for a late replica")
 	beat(t, first.Engine, a)
 	require.Equal(t, lease.Acquired, acquire(t, first.Engine, a, environment(t, "prod")).Code)
+}
+
+func TestRecovery_RetriesTheReplayAfterALateCheckIn(t *testing.T) {
+	c := newCluster(t)
+	first, second, _, _ := c.pair()
+	c.silence(second)
+	c.db.Restore(c.db.Snapshot(), memory.Failover)
+	c.pass(15 * time.Second)
+
+	first.hook, second.hook = rejectDuringFailover(c, "Transact"), rejectDuringFailover(c, "Transact")
+	c.sweeping = append(c.sweeping, second)
+	c.pass(2 * time.Second)
+	first.hook, second.hook = nil, nil
+	require.False(t, c.awaitDecision())
 }

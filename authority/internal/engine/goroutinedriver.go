@@ -111,6 +111,10 @@ func (l *goroutineDriver) txContext() (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.Background(), l.e.opts.Timeout)
 }
 
+func (l *goroutineDriver) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+	return context.WithTimeout(ctx, d)
+}
+
 func (l *goroutineDriver) lockGenerationRaise() error {
 	l.raising.Lock()
 	return nil

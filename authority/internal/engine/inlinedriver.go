@@ -71,6 +71,11 @@ func (d *inlineDriver) txContext() (context.Context, context.CancelFunc) {
 	return context.Background(), func() {}
 }
 
+// withTimeout sets none either.
+func (d *inlineDriver) withTimeout(ctx context.Context, _ time.Duration) (context.Context, context.CancelFunc) {
+	return ctx, func() {}
+}
+
 func (d *inlineDriver) lockGenerationRaise() error {
 	if d.waitUntil(func() bool { return !d.raising }); d.raising {
 		return context.DeadlineExceeded

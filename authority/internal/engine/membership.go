@@ -36,10 +36,11 @@ type membership struct {
 	sealedAt   boottime.Instant // when it has seen the failover, while its state is sealed
 
 	// The lock of a raise guards these.
-	application recovery.Application
-	waited      stopwatch         // for the admission, or for the recovery
-	failed      recovery.Progress // of the recovery, in the state DeclaringLoss
-	checkedIn   []recovery.Lost   // as last read during a recovery
+	application     recovery.Application
+	waited          stopwatch         // for the admission, or for the check-ins
+	waitedForReplay stopwatch         // since the last replica has checked in
+	failed          recovery.Progress // of the recovery, in the state DeclaringLoss
+	checkedIn       []recovery.Lost   // as last read during a recovery
 }
 
 // newMembership returns nil if the replica takes no part.
@@ -97,19 +98,19 @@ func (e *Engine) startAsMember(ctx context.Context) error {
 // awaitRecoveryOfOthers lets the members complete a recovery. A registration would make it a data loss.
 func (e *Engine) awaitRecoveryOfOthers(ctx context.Context) error {
 	m := e.members
-	for waited := (stopwatch{}); waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep()) < m.cfg.Live+m.cfg.ShortWait(); {
+	var waited stopwatch
+	for {
 		r, err := m.store.ReadRoster(ctx)
 		if err != nil {
 			return fmt.Errorf("read the replicas: %w", err)
 		}
-		if !recovery.IsFailover(r) || !recovery.MayHaveSurvivor(r) {
-			break
+		if waited.advance(e.opts.Clock.Boot(), m.cfg.Sweep()) >= recovery.StartDelay(m.cfg, r) {
+			return nil
 		}
-		m.checkedIn = recovery.Judge(m.cfg, r, 0).Lost
+		m.checkedIn = recovery.Judge(m.cfg, r, recovery.Wait{}).Lost
 		e.reportEndedPredecessor(ctx, r)
 		e.driver.backOff(m.cfg.Sweep() / 5)
 	}
-	return nil
 }
 
 // reportEndedPredecessor only shortens the wait of others, so its failure does not stop the start.
@@ -226,6 +227,13 @@ func (m *membership) hasServed() bool {
 	return m.wasMember
 }
 
+// absence returns for how long this replica has read no roster of its own history.
+func (m *membership) absence(now boottime.Instant) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.peers.Absence(now)
+}
+
 func (m *membership) wasSealedBefore(at boottime.Instant) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -248,22 +256,4 @@ func (m *membership) forgetPeers() {
 		defer m.mu.Unlock()
 		m.peers = recovery.Peers{}
 	}
-}
-
-// Leave retires this replica, so that no recovery waits for it. Call it after Close.
-func (e *Engine) Leave(ctx context.Context) error {
-	m, asked := e.members, e.opts.Clock.Boot()
-	if m == nil {
-		return nil
-	}
-	err := m.store.ChangeRoster(ctx, func(r store.Roster) []store.ReplicaRow {
-		if !e.observeRoster(r, asked) {
-			return nil
-		}
-		return recovery.PlanLeave(m.cfg, r)
-	})
-	if err != nil {
-		return fmt.Errorf("retire this replica: %w", err)
-	}
-	return nil
 }

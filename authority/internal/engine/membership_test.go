@@ -24,7 +24,7 @@ func TestFC97_ANewcomerServesAtOnceOnlyIfSomethingCoversTheDatabase(t *testing.T
 		}},
 		"it replaces a member that has stopped": {start: func(c *cluster, first *member) *member {
 			c.silence(first)
-			require.NoError(c.t, first.Leave(c.t.Context()))
+			require.NoError(c.t, first.BeginStop().Retire(c.t.Context()))
 			return c.start(first.marker)
 		}},
 		"an earlier release commits": {start: func(c *cluster, first *member) *member {
@@ -43,14 +43,14 @@ func TestFC97_ANewcomerServesAtOnceOnlyIfSomethingCoversTheDatabase(t *testing.T
 		}},
 		"nobody is left": {pauses: true, start: func(c *cluster, first *member) *member {
 			c.silence(first)
-			require.NoError(c.t, first.Leave(c.t.Context()))
+			require.NoError(c.t, first.BeginStop().Retire(c.t.Context()))
 			return c.start(nil)
 		}},
 		"its marker says nothing about a silent member": {pauses: true, start: func(c *cluster, first *member) *member {
 			second := c.start(nil)
 			c.silence(first)
 			c.silence(second)
-			require.NoError(c.t, first.Leave(c.t.Context()))
+			require.NoError(c.t, first.BeginStop().Retire(c.t.Context()))
 			return c.start(first.marker)
 		}},
 	} {

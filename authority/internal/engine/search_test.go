@@ -72,7 +72,7 @@ func lostEvents() []lostEvent {
 		}},
 		{"the newest replica stops", func(p *lostPart) {
 			if len(p.replicas) > 1 {
-				require.NoError(p.t, p.newest().Leave(p.t.Context()))
+				require.NoError(p.t, p.newest().BeginStop().Retire(p.t.Context()))
 				p.end(p.newest())
 			}
 		}},

@@ -37,6 +37,8 @@ metadata:
     checksum/config: {{ include "forgeyard.config" . | sha256sum | quote }}
 spec:
   {{- include "forgeyard.pod" . | nindent 2 }}
+  # While Postgres fails over, a stop waits up to 0.8 * (max_ttl + lock_delay), and then needs 15 s.
+  terminationGracePeriodSeconds: 65
   topologySpreadConstraints:
     - topologyKey: kubernetes.io/hostname
       maxSkew: 1

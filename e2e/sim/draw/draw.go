@@ -71,6 +71,7 @@ func (a *author) drawAuthorityFeatures() {
 	a.drawFeature("lost grants", 25, a.loseGrants)
 	a.drawFeature("lost restrictions", 25, a.loseRestrictions)
 	a.drawFeature("checks", 50, a.useChecks)
+	a.drawFeature("slow failovers", 35, a.slowFailover)
 	a.drawFeature("older replicas", 15, a.useOlderReplicas)
 }
 

@@ -1,6 +1,7 @@
 package draw
 
 import (
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -36,6 +37,33 @@ func (a *author) failovers() {
 			a.add(max(at+a.UpTo(f.Lag+f.For+4*time.Second)-2*time.Second, a.begin, time.Second), a.replicaFault(t.authority))
 		}
 	}
+}
+
+// slowFailover draws a failover that a replica finds late, or during which replicas are restarted.
+func (a *author) slowFailover() {
+	t := a.target()
+	f := story.Failover{Authority: t.authority.Name, For: a.UpTo(oneOf(a, 3*time.Second, 15*time.Second, 40*time.Second))}
+	if !a.isLossless() {
+		f.Lag = a.UpTo(oneOf(a, 0, 3*time.Second))
+	}
+	at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
+	if a.OneIn(2) {
+		f.Late = 10*time.Second + a.span()
+	}
+	a.add(at, f)
+	for replica := range t.authority.Replicas {
+		if f.Late == 0 || a.OneIn(3) {
+			restart := story.ReplaceReplica{Authority: t.authority.Name, Replica: replica, For: a.UpTo(3 * time.Second)}
+			a.add(min(at+f.Lag+a.UpTo(f.For+f.Late), a.busy), restart)
+		}
+	}
+}
+
+func (a *author) isLossless() bool {
+	return slices.ContainsFunc(a.lines, func(l story.Line) bool {
+		s, ok := l.Do.(story.Authority)
+		return ok && s.Lossless
+	})
 }
 
 // loseGrants draws a short failover that takes a replica along, and loses the grants of jobs that outlast it.

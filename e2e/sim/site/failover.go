@@ -15,6 +15,7 @@ import (
 type promotion struct {
 	copiedAt time.Duration
 	lostAt   time.Time // the last data loss, as the standby knew it
+	isLate   bool      // a replica finds it after the shortest wait of a recovery
 }
 
 // storedUntil returns the time up to which a copy that is made now has the history. Before the recovery
@@ -38,7 +39,14 @@ func (s *Site) failOver(v story.Failover) {
 			s.Replica(0).crash(v.Kills)
 		}
 		db.awayUntil = max(db.awayUntil, s.agenda.Now()+v.For)
+		if v.Late > 0 {
+			late := s.Replica(len(s.replicas) - 1)
+			late.cutOffUntil = max(late.cutOffUntil, db.awayUntil+v.Late)
+		}
 		s.putBack(standby, memory.Failover, copiedAt)
+		if db.promotion != nil && len(s.replicas) > 1 {
+			db.promotion.isLate = v.Late > s.timing.Live()
+		}
 	}
 	if v.Lag == 0 {
 		promote()
@@ -59,7 +67,7 @@ func (s *Site) putBack(copied memory.Snapshot, how memory.Method, copiedAt time.
 	}
 	records := must(db.reader.ReadSites(ctx))
 	if how == memory.Failover && s.old < len(s.replicas) {
-		db.promotion = &promotion{copiedAt, records.CutAt}
+		db.promotion = &promotion{copiedAt: copiedAt, lostAt: records.CutAt}
 	} else {
 		s.judgeDataLoss(copiedAt)
 	}
@@ -87,6 +95,9 @@ func (s *Site) judgePromotion() {
 		return
 	}
 	s.notes.Count(story.FailoverRecovered)
+	if p.isLate && !s.lossless {
+		s.notes.Count(story.LateReplicaAwaited)
+	}
 	s.notes.Say("%s has recovered", s.Name)
 	s.Judge.Recovered(p.copiedAt, must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Promises(ctx, store.PromiseFilter{})))
 }
@@ -98,7 +109,7 @@ func isReplay(c memory.Commit) bool {
 
 func (r *Replica) replace(v story.ReplaceReplica) {
 	s := r.site
-	if !r.Up() {
+	if !r.Up() || r.cancelStop != nil {
 		return
 	}
 	s.notes.Struck(v)
@@ -109,8 +120,18 @@ func (r *Replica) replace(v story.ReplaceReplica) {
 		r.crash(v.For)
 		return
 	}
-	r.Serve(func(ctx context.Context) {
-		_ = r.Stop(ctx) // a replica that cannot retire itself stops all the same
-		r.crash(v.For)
-	})
+	r.Serve(func(ctx context.Context) { r.stop(ctx, v.For) })
+}
+
+// stop is SIGTERM. The replica serves until it has stopped.
+func (r *Replica) stop(ctx context.Context, down time.Duration) {
+	s, began := r.site, r.site.agenda.Now()
+	ctx, r.cancelStop = context.WithCancel(ctx)
+	isAway := began < s.database.awayUntil
+	err := r.Stop(ctx) // a replica that cannot retire itself stops all the same
+	if isAway && err == nil && r.number >= s.old {
+		s.notes.Count(story.StopDelayed)
+	}
+	s.notes.Say("replica %d of %s has stopped after %s", r.number, s.Name, (s.agenda.Now() - began).Round(time.Millisecond))
+	r.crash(down)
 }

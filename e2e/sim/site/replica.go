@@ -24,7 +24,8 @@ type Replica struct {
 	started     bool
 	renewedAt   time.Duration // of the commit of its last sweep
 	cutOffUntil time.Duration
-	ambush      func() // a fault that waits for a transaction
+	ambush      func()             // a fault that waits for a transaction
+	cancelStop  context.CancelFunc // nil until a clean stop begins
 	custody
 }
 

@@ -23,8 +23,13 @@ func (r scheduler) pause(d time.Duration) bool {
 	return !r.actor.Dead()
 }
 
-// Sleep implements inmemory.Scheduler.
-func (r scheduler) Sleep(d time.Duration) { r.pause(d) }
+// Sleep implements inmemory.Scheduler. No time passes for a dead replica, so its stop must not wait.
+func (r scheduler) Sleep(d time.Duration) {
+	isAlive := r.pause(d)
+	if !isAlive && r.cancelStop != nil {
+		r.cancelStop()
+	}
+}
 
 // Wait implements inmemory.Scheduler.
 func (r scheduler) Wait(ready func() bool) { r.poll(ready, callTimeout) }

@@ -10,8 +10,9 @@ type (
 		Lag       time.Duration // the primary works on for so long, and the standby gets nothing of that
 		For       time.Duration // no server responds for so long
 		Kills     time.Duration // replica 0 dies with the primary, and starts again after so long
+		Late      time.Duration // the last replica finds the new primary so much later than the others
 	}
-	// ReplaceReplica ends a replica, and starts a new one later.
+	// ReplaceReplica ends a replica, and starts a new one For after its end. A clean stop may wait for the database.
 	ReplaceReplica struct {
 		Authority string
 		Replica   int
@@ -32,6 +33,8 @@ const (
 	FailoverRecovered   = "failover recovered"
 	FailoverReplayed    = "lost grant replayed"
 	FailoverLostData    = "failover with data loss"
+	LateReplicaAwaited  = "late replica awaited"
+	StopDelayed         = "stop delayed"
 	LeaseReclaimed      = "lease reclaimed"
 	LostGrantReclaimed  = "lost grant reclaimed"
 	RestrictionRestored = "restriction restored"
@@ -49,5 +52,5 @@ func FailoverFaults() []Verb { return []Verb{Failover{}, ReplaceReplica{}, CutOf
 // Failovers lists the names under which they and their results are counted.
 func Failovers() []string {
 	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed, LostGrantReclaimed,
-		RestrictionRestored, SomeOlderReplicas, OnlyOlderReplicas)
+		LateReplicaAwaited, StopDelayed, RestrictionRestored, SomeOlderReplicas, OnlyOlderReplicas)
 }

@@ -72,7 +72,7 @@ func Lasts(verb Verb) (d time.Duration, fault bool) {
 	case StepStoreClock: // after a step back a dead session seems alive, for at most the longest ttl
 		d = min(v.By.Abs(), time.Minute)
 	case Failover:
-		d = v.Lag + v.Kills
+		d = v.Lag + max(v.Kills, v.Late)
 	case Repeat:
 		d = v.After
 	case DelayLetters:

@@ -48,13 +48,6 @@ func IsFailover(r store.Roster) bool {
 
 func hasMembers(r store.Roster) bool { return slices.ContainsFunc(r.Replicas, isMember) }
 
-// MayHaveSurvivor reports whether a replica may be there to complete a recovery, or to allow reclaims.
-func MayHaveSurvivor(r store.Roster) bool {
-	return hasMembers(r) && slices.ContainsFunc(r.Replicas, func(row store.ReplicaRow) bool {
-		return isAwaited(row) && row.ID != r.Ended && row.CheckIn != endedWithoutCheckIn
-	})
-}
-
 // endedWithoutCheckIn is stored in place of a check-in that will never come. The replica counts as missing.
 const endedWithoutCheckIn = "ended"
 
@@ -136,7 +129,7 @@ type Partial struct {
 
 // Judge returns the state of a recovery that this replica has waited for so long. Only a member
 // completes it, because no other replica can write.
-func Judge(c Config, r store.Roster, waited time.Duration) Progress {
+func Judge(c Config, r store.Roster, w Wait) Progress {
 	var p Progress
 	var problem string
 	var short bool
@@ -160,20 +153,23 @@ func Judge(c Config, r store.Roster, waited time.Duration) Progress {
 	}
 	own, _ := FindReplica(r, c.Replica)
 	declared := c.Lossless && !short
+	canSucceed := problem == "" && len(p.Lost) > 0 // if the missing replicas check in
 	switch {
 	case isMember(own) && len(p.Missing) == 0 && problem == "":
 		p.Complete = true
 	case isMember(own) && declared:
-		p.Complete = len(p.Missing) == 0 || waited >= c.ShortWait()
+		p.Complete = len(p.Missing) == 0 || w.Watched >= c.ShortWait()
 	case problem != "" && !declared:
 		p.Failure = problem
 	case !hasMembers(r):
 		p.Failure = "no replica was serving when the stored history ended"
-	case waited >= c.Live && len(p.Missing) == 0:
+	case w.Watched < c.Live:
+	case len(p.Missing) == 0:
 		p.Failure = fmt.Sprintf("no member has completed the recovery within %s", c.Live)
-	case waited >= c.Live:
-		p.Failure = fmt.Sprintf("replica %s has not checked in within %s", strings.Join(p.Missing, ", "), c.Live)
-		if problem == "" && len(p.Lost) > 0 {
+	case canSucceed && mayAwaitLateReplica(c, r, w):
+	default:
+		p.Failure = fmt.Sprintf("replica %s has not checked in within %s", strings.Join(p.Missing, ", "), w.Watched.Round(time.Second))
+		if canSucceed {
 			p.Partial = Partial{StoredUntil: earliestRenewal(r), MayReclaim: !slices.ContainsFunc(p.Lost, Lost.endsWork)}
 		}
 	}

@@ -6,6 +6,7 @@
 //	membership.go   who may serve, so that every replica that has served is known
 //	log.go          what one replica has committed and told
 //	checkin.go      what it tells a recovery, and when the recovery is complete
+//	wait.go         how long a recovery, a start and a stop wait for each other
 //	replay.go       the transaction that writes the lost commits; digest.go and nodes.go serve it
 //	restrictions.go what a recovery that fails still takes from the check-ins
 //	legacy.go       what replicas of the release before need in digests and check-ins

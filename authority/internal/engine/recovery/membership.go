@@ -13,7 +13,7 @@ import (
 // Config of one replica.
 type Config struct {
 	Replica  string        // its id
-	Live     time.Duration // a replica that is silent for so long is retired, or given up by a recovery
+	Live     time.Duration // a replica that is silent for so long is retired, and no recovery gives it up sooner
 	Pause    time.Duration // max_ttl + lock_delay: no replica pauses for less after a data loss
 	Lossless bool          // the operator has declared that no failover loses a commit
 }
@@ -130,7 +130,7 @@ func (p *Peers) describeUnknownServer(c Config, r store.Roster, now boottime.Ins
 	if p.lostAt != 0 && now.Sub(p.lostAt) < c.maxAbsence() { // so nothing has been granted since
 		return "the pause after the last data loss has not ended"
 	}
-	if away := now.Sub(p.askedAt); away > c.maxAbsence() {
+	if away := p.Absence(now); away > c.maxAbsence() {
 		return fmt.Sprintf("replica %s has not reached the database for %s, which is longer than %s", c.Replica, away.Round(time.Second), c.maxAbsence())
 	}
 	for _, id := range slices.Sorted(maps.Keys(p.rows)) {

@@ -129,7 +129,7 @@ func TestJudge_DecidesByTheCheckIns(t *testing.T) {
 	} {
 		cfg := ownConfig()
 		cfg.Lossless = c.lossless
-		p := recovery.Judge(cfg, c.roster, c.waited)
+		p := recovery.Judge(cfg, c.roster, recovery.Wait{Watched: c.waited, Absent: cfg.Pause})
 		require.Equal(t, c.complete, p.Complete, name)
 		require.Equal(t, c.failure == "", p.Failure == "", name)
 		require.Contains(t, p.Failure, c.failure, name)
@@ -144,5 +144,5 @@ func TestJudge_CompletesNoRecoveryDuringThePauseOfADataLoss(t *testing.T) {
 	peers.RecordDataLoss(1)
 	r, _, err := recovery.Witness{Peers: &peers, Log: &recovery.Log{}, Now: 2}.CheckIn(ownConfig(), newRoster(retireOtherRow, failOver))
 	require.NoError(t, err)
-	require.Contains(t, recovery.Judge(ownConfig(), r, 0).Failure, "the pause after the last data loss")
+	require.Contains(t, recovery.Judge(ownConfig(), r, recovery.Wait{}).Failure, "the pause after the last data loss")
 }
