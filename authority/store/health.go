@@ -141,6 +141,7 @@ type Database struct {
 
 	Standbys     int           // servers that stream from this one
 	Managed      bool          // a managed service, which may replicate in a way that the server does not show
+	Pooled       bool          // the store reaches it through a pooler
 	Unvacuumed   []string      // tables for which autovacuum is switched off
 	Transactions []Transaction // of other connections, which keep old row versions alive
 

@@ -1,13 +1,18 @@
 package doctor
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // usualFailover is Patroni's default ttl of 30 s, and time for the promotion and the next heartbeat.
 const usualFailover = 45 * time.Second
+
+// installedGrace is the session.grace that `forgeyard-sidecar init` writes.
+const installedGrace = 2 * time.Minute
 
 // FailoverSettings are the settings of a replica that decide what a failover of Postgres costs.
 type FailoverSettings struct {
@@ -18,20 +23,19 @@ type FailoverSettings struct {
 // checkFailover judges only a Postgres with a sign that it can fail over.
 func checkFailover(f *facts) verdict {
 	d := f.database
-	v := verdict{public: true, summary: "The store has no standby that streams, and store.failover is not set."}
-	if d.Standbys == 0 && !f.failover.Lossless {
+	v := verdict{public: true, summary: describeFailover(f)}
+	if !canFailOver(f) {
 		return v
 	}
-	if v.err = f.recordsErr; v.err != nil {
-		return v
+	if f.recordsErr != nil {
+		return verdict{err: f.recordsErr}
 	}
-	v.summary = "Compared the settings with a failover of " + formatDuration(usualFailover) + "."
 	if f.failover.Lossless && !d.Managed && !waitsForStandby(d) {
 		v.addFinding(Critical, "store.failover is lossless, but commits wait for no standby. A failover can then give a scope two holders.").
 			setAdvice("Make replication synchronous, with synchronous_mode_strict under Patroni, or remove store.failover.",
 				psqlCommand("SHOW synchronous_standby_names")+` -c "SHOW synchronous_commit"`)
 	}
-	if longest := (f.rules.MaxTTL + f.rules.LockDelay) / 5 * 4; !f.failover.Lossless && longest < usualFailover {
+	if longest := maxRecoverable(f); !f.failover.Lossless && longest < usualFailover {
 		v.addFinding(Warning, "With a timing.max_ttl of %s, a failover that takes more than %s counts as a data loss.", formatDuration(f.rules.MaxTTL), formatDuration(longest)).
 			setAdvice("Raise timing.max_ttl to 1m, then restart the replica.", restartCommand)
 	}
@@ -47,9 +51,37 @@ func checkFailover(f *facts) verdict {
 	}
 	if impatient > 0 {
 		v.addFinding(Warning, "On %s, session.ttl and session.grace add up to less than %s, so a usual failover ends their jobs.", formatCount(impatient, "node"), formatDuration(usualFailover)).
-			setAdvice("Set session.grace to 2m in the configuration of each sidecar, then restart it.", "systemctl restart forgeyard-sidecar")
+			setAdvice("Set session.grace to 2m in the configuration of each sidecar, then restart it. Raw connections need a longer session.ttl instead.", "systemctl restart forgeyard-sidecar")
 	}
 	return v
+}
+
+func canFailOver(f *facts) bool { return f.database.Standbys > 0 || f.failover.Lossless }
+
+// maxRecoverable is the longest failover that is no data loss, without store.failover.
+func maxRecoverable(f *facts) time.Duration { return (f.rules.MaxTTL + f.rules.LockDelay) / 5 * 4 }
+
+// describeFailover says which jobs outlast which outage. A pooler's settings cannot be read without its
+// admin console, so it gets a note and no finding.
+func describeFailover(f *facts) string {
+	text := "The store has no standby that streams, and store.failover is not set."
+	if canFailOver(f) {
+		text = describeOutlastedOutage(f)
+	}
+	if f.database.Pooled {
+		text += " Postgres is behind a pooler: in PgBouncer set server_login_retry = 1, or an outage can last 15s longer."
+	}
+	return text
+}
+
+func describeOutlastedOutage(f *facts) string {
+	deadline := lease.DefaultBudget().HardDeadline()
+	longest := deadline + installedGrace
+	if !f.failover.Lossless {
+		longest = min(longest, maxRecoverable(f))
+	}
+	return fmt.Sprintf("With sidecars as installed, run (without a free scope), acquire, leaders and holds that ask for the grace outlast a failover of %s. "+
+		"Other holds, raw connections, streams and uploads end after %s, unless session.ttl is longer.", longest.Round(time.Second), deadline)
 }
 
 func waitsForStandby(d store.Database) bool {

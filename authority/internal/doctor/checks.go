@@ -36,7 +36,7 @@ func allChecks() []check {
 		{"idempotency-store", "The idempotency store responds in time", checkKeyStore},
 		{"durability", "A commit survives a power loss", requireDatabase(checkDurability)},
 		{"standby", "A commit survives a failover", requireDatabase(checkPostgresStandby)},
-		{"failover", "Jobs outlast a failover", requireDatabase(checkFailover)},
+		{"failover", "Jobs with a grace outlast a failover", requireDatabase(checkFailover)},
 		{"vacuum", "The database removes old rows", requireDatabase(checkVacuum)},
 		{"disk", "The store has free disk space", requireDatabase(checkDisks)},
 		{"notifications", "Replicas receive notifications", checkNotifications},

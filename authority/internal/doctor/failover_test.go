@@ -49,3 +49,22 @@ func TestTheDoctorNamesEachSettingThatWouldNotOutlastAFailover(t *testing.T) {
 		})
 	}
 }
+
+func TestCheckFailover_SaysWhichJobsOutlastWhichOutage(t *testing.T) {
+	t.Parallel()
+	f := &facts{rules: lease.Facts{MaxTTL: time.Minute, LockDelay: 2500 * time.Millisecond}, database: store.Database{Standbys: 2}}
+	require.Contains(t, checkFailover(f).summary, "outlast a failover of 50s.")
+	require.Contains(t, checkFailover(f).summary, "end after 14s, unless session.ttl is longer.")
+
+	f.failover.Lossless = true
+	require.Contains(t, checkFailover(f).summary, "outlast a failover of 2m14s.")
+}
+
+func TestCheckFailover_NamesTheSettingOfAPooler(t *testing.T) {
+	t.Parallel()
+	require.NotContains(t, checkFailover(&facts{}).summary, "server_login_retry")
+
+	v := checkFailover(&facts{database: store.Database{Pooled: true}})
+	require.Contains(t, v.summary, "server_login_retry = 1")
+	require.Empty(t, v.findings, "no change of the pooler could clear one")
+}

@@ -117,9 +117,14 @@ func (s *Store) ProbeKeys(ctx context.Context) error {
 // session, its database, its user, its application and its transaction ids, but not the start
 // of its transaction (Postgres manual, "Viewing Statistics", and pg_stat_get_activity).
 func (s *Store) Database(ctx context.Context) (store.Database, error) {
-	var d store.Database
+	conn, err := s.pool.Acquire(ctx)
+	if err != nil {
+		return store.Database{}, translateError(err)
+	}
+	defer conn.Release()
+	d := store.Database{Pooled: !isDirect(conn.Conn())}
 	// A standby's sender has no database. A logical subscriber's has one.
-	err := s.pool.QueryRow(ctx, `SELECT split_part(current_setting('server_version'), ' ', 1),
+	err = conn.QueryRow(ctx, `SELECT split_part(current_setting('server_version'), ' ', 1),
 		(SELECT json_object_agg(n, current_setting(n)) FROM unnest($1::text[]) n),
 		(SELECT count(*) FROM pg_stat_replication r JOIN pg_stat_activity a USING (pid)
 		  WHERE a.datid IS NULL AND r.application_name NOT IN ('pg_basebackup', 'pg_receivewal')),
@@ -133,7 +138,7 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 		return d, translateError(err)
 	}
 	// Workers of autovacuum have no user, and hold nothing back.
-	rows, err := s.pool.Query(ctx, `SELECT pid, coalesce(backend_xid, backend_xmin)::text, coalesce(clock_timestamp() - xact_start, interval '0')
+	rows, err := conn.Query(ctx, `SELECT pid, coalesce(backend_xid, backend_xmin)::text, coalesce(clock_timestamp() - xact_start, interval '0')
 		FROM pg_stat_activity WHERE datname = current_database() AND usesysid IS NOT NULL AND pid <> pg_backend_pid()
 		 AND coalesce(backend_xid, backend_xmin) IS NOT NULL ORDER BY pid`)
 	d.Transactions, err = collectRows(rows, err, func(r sqlread.Row) (t store.Transaction, err error) {

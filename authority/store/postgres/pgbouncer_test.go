@@ -39,6 +39,17 @@ func TestPgBouncerInSessionModeWorksToo(t *testing.T) {
 	}
 }
 
+func TestDatabase_ReportsAPooler(t *testing.T) {
+	for want, s := range map[bool]store.Store{
+		true:  harnessBehind(t, pgtest.Bouncer)(t).Open(t),
+		false: open(t, newMigratedDatabase(t)),
+	} {
+		d, err := s.Database(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, want, d.Pooled)
+	}
+}
+
 func harnessBehind(t *testing.T, start func(testing.TB, uint16) int) func(testing.TB) storetest.DB {
 	t.Helper()
 	cfg, err := pgx.ParseConfig(newMigratedDatabase(t))

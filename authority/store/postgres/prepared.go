@@ -27,9 +27,11 @@ func detectPooler(ctx context.Context, conn *pgx.Conn) error {
 	return err
 }
 
+func isDirect(conn *pgx.Conn) bool { return conn.PgConn().CustomData()[directConnKey] != nil }
+
 // prepareIfDirect makes pgx use a prepared statement for a text from now on, unless there is a pooler.
 func prepareIfDirect(ctx context.Context, conn *pgx.Conn, sql string) error {
-	if conn.PgConn().CustomData()[directConnKey] == nil {
+	if !isDirect(conn) {
 		return nil
 	}
 	_, err := conn.Prepare(ctx, sql, sql)
