@@ -80,7 +80,7 @@ func (a *author) loseGrants() {
 	a.deployTwoBuilds("environment:lost", at+a.UpTo(f.Lag/2), t.job.On)
 }
 
-// jobOutlastingRecovery returns a job that still works when a recovery has given up, after ten sweeps.
+// jobOutlastingRecovery returns a job that still works when a recovery has given up.
 func (a *author) jobOutlastingRecovery(at time.Duration, scope string) job {
 	j := a.extraJob(at, scope)
 	j.Calls, j.Each = 10+a.IntN(10), 4*time.Second
