@@ -48,7 +48,9 @@ func (a *author) slowFailover() {
 	}
 	at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
 	if a.OneIn(2) {
-		f.Late = 10*time.Second + a.span()
+		// With these times a recovery waits for at least 10 s, and for a late replica up to 24 s.
+		a.changeAuthorities(func(s *story.Authority) { s.Sweep, s.MaxTTL = time.Second, max(s.MaxTTL, 30*time.Second) })
+		f.For, f.Late = a.UpTo(4*time.Second), 11*time.Second+a.span()
 	}
 	a.add(at, f)
 	for replica := range t.authority.Replicas {
