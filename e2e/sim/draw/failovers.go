@@ -1,6 +1,7 @@
 package draw
 
 import (
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -38,6 +39,35 @@ func (a *author) failovers() {
 	}
 }
 
+// slowFailover draws a failover that a replica finds late, or during which replicas are restarted.
+func (a *author) slowFailover() {
+	t := a.target()
+	f := story.Failover{Authority: t.authority.Name, For: a.UpTo(oneOf(a, 3*time.Second, 15*time.Second, 40*time.Second))}
+	if !a.isLossless() {
+		f.Lag = a.UpTo(oneOf(a, 0, 3*time.Second))
+	}
+	at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
+	if a.OneIn(2) {
+		// With these times a recovery waits for at least 10 s, and for a late replica up to 24 s.
+		a.changeAuthorities(func(s *story.Authority) { s.Sweep, s.MaxTTL = time.Second, max(s.MaxTTL, 30*time.Second) })
+		f.For, f.Late = a.UpTo(4*time.Second), 11*time.Second+a.span()
+	}
+	a.add(at, f)
+	for replica := range t.authority.Replicas {
+		if f.Late == 0 || a.OneIn(3) {
+			restart := story.ReplaceReplica{Authority: t.authority.Name, Replica: replica, For: a.UpTo(3 * time.Second)}
+			a.add(min(at+f.Lag+a.UpTo(f.For+f.Late), a.busy), restart)
+		}
+	}
+}
+
+func (a *author) isLossless() bool {
+	return slices.ContainsFunc(a.lines, func(l story.Line) bool {
+		s, ok := l.Do.(story.Authority)
+		return ok && s.Lossless
+	})
+}
+
 // loseGrants draws a short failover that takes a replica along, and loses the grants of jobs that outlast it.
 func (a *author) loseGrants() {
 	t := a.target()
@@ -52,7 +82,7 @@ func (a *author) loseGrants() {
 	a.deployTwoBuilds("environment:lost", at+a.UpTo(f.Lag/2), t.job.On)
 }
 
-// jobOutlastingRecovery returns a job that still works when a recovery has given up, after ten sweeps.
+// jobOutlastingRecovery returns a job that still works when a recovery has given up.
 func (a *author) jobOutlastingRecovery(at time.Duration, scope string) job {
 	j := a.extraJob(at, scope)
 	j.Calls, j.Each = 10+a.IntN(10), 4*time.Second
