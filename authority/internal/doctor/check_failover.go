@@ -80,7 +80,7 @@ func describeOutlastedOutage(f *facts) string {
 	if !f.failover.Lossless {
 		longest = min(longest, maxRecoverable(f))
 	}
-	return fmt.Sprintf("With sidecars as installed, run (without a free scope), acquire, leaders and holds that ask for the grace outlast a failover of %s. "+
+	return fmt.Sprintf("With sidecars as installed, run, acquire, leaders and holds that ask for the grace outlast a failover of %s. "+
 		"Other holds, raw connections, streams and uploads end after %s, unless session.ttl is longer.", longest.Round(time.Second), deadline)
 }
 
