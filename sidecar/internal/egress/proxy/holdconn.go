@@ -69,7 +69,7 @@ type uidLookup func() (uid uint32, err error)
 
 // newConnContext is the http.Server's ConnContext.
 func newConnContext(ctx context.Context, c net.Conn) context.Context {
-	ctx = withCallerSocket(ctx, c)
+	ctx = WithCallerSocket(ctx, c)
 	if r, ok := c.(boundConn); ok {
 		return context.WithValue(ctx, bindingKey{}, r.binding)
 	}

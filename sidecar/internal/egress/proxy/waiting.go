@@ -42,8 +42,8 @@ func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused
 
 type callerSocketKey struct{}
 
-// withCallerSocket lets the requests of a connection find its socket.
-func withCallerSocket(ctx context.Context, c net.Conn) context.Context {
+// WithCallerSocket lets the requests of a connection find its socket.
+func WithCallerSocket(ctx context.Context, c net.Conn) context.Context {
 	if bound, ok := c.(boundConn); ok {
 		c = bound.Conn
 	}
