@@ -107,7 +107,13 @@ func (bareNode) Waiting(lease.Answer)                              {}
 func (bareNode) ConnectFailed(string)                              {}
 func (bareNode) Disconnected()                                     {}
 
+// awaitRegistration returns at once while the authority is silent.
 func (a *Authority) awaitRegistration() {
+	var silent bool
+	a.update(func() { silent = a.silent })
+	if silent {
+		return
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	require.NoError(a.t, a.Connected(ctx), "the node has not registered")
