@@ -2,6 +2,7 @@ package sidecar
 
 import (
 	"fmt"
+	"net"
 	"path/filepath"
 
 	"github.com/forgeyard/concurrency/shared/conffile"
@@ -42,7 +43,7 @@ func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
 		server, err := leader.Open(leader.Config{
 			Settings: *conf.Leader, Provider: conf.Name, CAFile: filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
 			Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.interception,
-			Listen: s.sockets.Listen, Clock: s.clock, Log: s.log,
+			Listen: s.listenForLeader, Clock: s.clock, Log: s.log,
 		})
 		if err != nil {
 			return nil, fmt.Errorf("provider %q: %w", conf.Name, err)
@@ -50,4 +51,13 @@ func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
 		servers = append(servers, server)
 	}
 	return servers, nil
+}
+
+// listenForLeader accepts at once if holds have a grace. A leader must renew soon after a restart, also while
+// the authority is away, and its other writes wait in the proxy.
+func (s *Sidecar) listenForLeader(network, address string) (net.Listener, error) {
+	if s.cfg.Session.Grace == 0 {
+		return s.sockets.Listen(network, address)
+	}
+	return s.sockets.listen(network, address, func() {})
 }

@@ -59,6 +59,11 @@ func (s *sockets) inheritListeners(path string) {
 // Listen returns an inherited listener with this address, or a new one. Port 0 stands for any
 // port.
 func (s *sockets) Listen(network, address string) (net.Listener, error) {
+	return s.listen(network, address, s.awaitReady)
+}
+
+// listen is Listen for a listener that calls awaitReady before it accepts a connection.
+func (s *sockets) listen(network, address string, awaitReady func()) (net.Listener, error) {
 	l := s.takeInherited(address)
 	if l == nil {
 		var err error
@@ -74,7 +79,7 @@ func (s *sockets) Listen(network, address string) (net.Listener, error) {
 	if !s.enabled {
 		return l, nil
 	}
-	return &keptListener{Listener: l, sockets: s}, s.keepForNextProcess(t)
+	return &keptListener{Listener: l, sockets: s, awaitReady: awaitReady}, s.keepForNextProcess(t)
 }
 
 func (s *sockets) takeInherited(address string) net.Listener {
@@ -162,12 +167,13 @@ func (s *sockets) passToNextProcess(path string, limit time.Duration) {
 // keptListener is a listener whose socket the next process gets.
 type keptListener struct {
 	net.Listener
-	sockets *sockets
+	sockets    *sockets
+	awaitReady func()
 }
 
 // Accept implements net.Listener.
 func (l *keptListener) Accept() (net.Conn, error) {
-	l.sockets.awaitReady()
+	l.awaitReady()
 	return l.Listener.Accept()
 }
 

@@ -94,6 +94,8 @@ type Binding struct {
 	// what it starts is not nested in the hold.
 	WatchedPID   int    `json:"watched_pid,omitempty"`
 	WatchedStart uint64 `json:"watched_start,omitempty"`
+	// Elected says that the process is a Kubernetes controller that has led under this hold.
+	Elected bool `json:"elected,omitempty"`
 }
 
 // Ending holds the options of Release.

@@ -22,6 +22,9 @@
 //   - After a loss the renewals of a process are rejected for one duration of the Lease
 //     (TestAfterALossRenewalsAreRejectedForOneDuration).
 //   - A leader keeps its epoch over a restart of the sidecar (TestALeaderKeepsItsHoldOverARestart).
+//   - With session.grace, a leader renews while the authority is away, and its other writes wait
+//     (TestElection_LeaderOutlastsAnOutage). A candidate needs a confirmed hold
+//     (TestElection_OnlyALeaderRenewsAfterARestartInAnOutage).
 //   - A standby keeps its reads and the declared routes (TestAStandbyKeepsReadsAndDeclaredRoutes).
 //   - Calls to other providers are fenced in the same way (TestOtherProvidersAreFencedByTheLease).
 //   - A process that the sidecar cannot see writes nothing (TestAnInvisibleProcessOnlyReads).

@@ -43,7 +43,8 @@ type leadership struct {
 	identity string
 	key      ownership.Key
 	resumed  bool             // the hold is from before a restart of the sidecar
-	elected  bool             // the API server has accepted a write of the Lease under this hold
+	elected  bool             // the API server has accepted a write of the Lease through this sidecar process
+	hasLed   bool             // it is elected, or was before the restart
 	expires  boottime.Instant // the Lease's duration after the arrival of the last accepted write
 }
 
@@ -93,14 +94,32 @@ func (e *election) admitLeaseWrite(ctx context.Context, p process, w leaseWrite)
 	if refused != nil {
 		return nil, refused
 	}
-	finish = func(accepted bool) { e.recordLeaseWrite(l, expires, accepted) }
-	permit, refused := e.gate.Admit(l.key)
-	if refused != nil {
+	finish = func(accepted bool) {
+		beginsToLead := e.recordLeaseWrite(l, expires, accepted)
+		if beginsToLead {
+			e.storeElection(l)
+		}
+	}
+	if refused := e.checkHoldForLeaseWrite(l); refused != nil {
 		finish(false)
 		return nil, refused
 	}
-	permit.Done() // a renewal is no effect, and the API server rejects a late one by its resourceVersion
 	return finish, nil
+}
+
+// checkHoldForLeaseWrite lets a leader renew during the grace of its hold. A candidate needs a confirmed hold.
+func (e *election) checkHoldForLeaseWrite(l *leadership) *gate.Refusal {
+	permit, refused := e.gate.Admit(l.key)
+	if refused == nil {
+		permit.Done() // a renewal is no effect, and the API server rejects a late one by its resourceVersion
+		return nil
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if refused.MayWait() && l.hasLed {
+		return nil
+	}
+	return refused
 }
 
 // findOrReserve returns the leadership of p. If it returns neither that nor a refusal, the caller must
@@ -146,7 +165,8 @@ func (e *election) checkNotFormerLocked(p process, w leaseWrite) *gate.Refusal {
 // acquire makes l the current leadership, if it gets a hold for it.
 func (e *election) acquire(ctx context.Context, l *leadership) (*leadership, *gate.Refusal) {
 	var refused *gate.Refusal
-	if l.key, l.resumed = e.resumeHold(ctx, l); !l.resumed {
+	e.resumeHold(ctx, l)
+	if !l.resumed {
 		l.key, refused = e.acquireHold(ctx, l)
 	}
 	e.mu.Lock()
@@ -159,7 +179,7 @@ func (e *election) acquire(ctx context.Context, l *leadership) (*leadership, *ga
 }
 
 // recordLeaseWrite never revives a leadership that has expired while the write was in flight.
-func (e *election) recordLeaseWrite(l *leadership, expires boottime.Instant, accepted bool) {
+func (e *election) recordLeaseWrite(l *leadership, expires boottime.Instant, accepted bool) (beginsToLead bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.endIfLostLocked()
@@ -169,10 +189,13 @@ func (e *election) recordLeaseWrite(l *leadership, expires boottime.Instant, acc
 		if !l.elected {
 			e.logLeadership("controller leads", l)
 		}
-		l.elected, l.expires = true, max(l.expires, expires)
+		beginsToLead = !l.hasLed
+		l.elected, l.hasLed = true, true
+		l.expires = max(l.expires, expires)
 	case !l.elected && !l.resumed:
 		e.endLocked("the write of the Lease has failed")
 	}
+	return beginsToLead
 }
 
 // stepDown closes the gate before the Lease is free. Only the leader may clear the holder.
@@ -239,9 +262,7 @@ func (e *election) endLocked(why string) {
 	l := e.current
 	e.current = nil
 	e.logLeadership("controller does not lead", l, zap.String("why", why))
-	if !e.stopped {
-		e.releases.Go(func() { e.releaseHold(l.key) })
-	}
+	e.startReleaseLocked(l.key)
 }
 
 func (e *election) logLeadership(message string, l *leadership, more ...zap.Field) {

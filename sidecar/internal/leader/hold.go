@@ -21,6 +21,7 @@ type Keeper interface {
 	Held(ctx context.Context, key ownership.Key) (node.Held, error)
 	Reattach(ctx context.Context, key ownership.Key, uid uint32, b node.Binding) error
 	Release(ctx context.Context, key ownership.Key, e node.Ending) (node.Notice, error)
+	Settle(ctx context.Context, key ownership.Key) (node.Notice, error)
 }
 
 func (l *leadership) holder() lease.Holder {
@@ -29,30 +30,56 @@ func (l *leadership) holder() lease.Holder {
 
 // binding is stored with the hold. As that of a stream, it makes a restarted sidecar release the hold
 // unless the process renews within session.uncertain_after.
-func (l *leadership) binding() node.Binding {
-	return node.Binding{PID: l.process.pid, StartTime: l.process.startTime, Stream: true}
+func (l *leadership) binding(elected bool) node.Binding {
+	return node.Binding{PID: l.process.pid, StartTime: l.process.startTime, Stream: true, Elected: elected}
 }
 
-// resumeHold finds the hold that the same process had with the same identity before a restart.
-func (e *election) resumeHold(ctx context.Context, l *leadership) (ownership.Key, bool) {
+// storeElection lets the next sidecar process tell a leader from a candidate.
+func (e *election) storeElection(l *leadership) {
+	err := e.keeper.Reattach(e.releaseCtx, l.key, l.process.uid, l.binding(true))
+	if err != nil && !errors.Is(err, node.ErrNoHold) {
+		e.log.Warn("store the election of a controller", zap.Stringer("scope", e.scope), zap.Error(err))
+	}
+}
+
+// resumeHold gives l the hold that the same process had with the same identity before a restart, if there is one.
+func (e *election) resumeHold(ctx context.Context, l *leadership) {
 	for i, key := range e.restored {
 		h, err := e.keeper.Held(ctx, key)
-		if err != nil || h.Binding != l.binding() || h.Term.Holder != l.holder() {
+		if err != nil || h.Term.Settling {
+			continue
+		}
+		if h.Binding != l.binding(h.Binding.Elected) || h.Term.Holder != l.holder() {
 			continue
 		}
 		// A hold that is reattached and not resumed would have nobody to release it.
-		if e.keeper.Reattach(context.WithoutCancel(ctx), key, l.process.uid, l.binding()) == nil {
+		if e.keeper.Reattach(context.WithoutCancel(ctx), key, l.process.uid, h.Binding) == nil {
 			e.restored = slices.Delete(e.restored, i, i+1)
-			return key, true
+			l.key, l.resumed, l.hasLed = key, true, h.Binding.Elected
+			return
 		}
 	}
-	return ownership.Key{}, false
+}
+
+// resumeReleases repeats the releases that waited for the authority when the previous sidecar process ended.
+func (e *election) resumeReleases(ctx context.Context) {
+	for _, key := range e.restored {
+		h, err := e.keeper.Held(ctx, key)
+		if err != nil || !h.Binding.Elected || !h.Term.Settling {
+			continue
+		}
+		// Without a caller, the hold would end uncleanly after session.uncertain_after.
+		if e.keeper.Reattach(ctx, key, h.UID, h.Binding) == nil {
+			e.startRelease(key)
+		}
+	}
 }
 
 // acquireHold does not wait, and supersedes nobody: the controller retries by itself.
 func (e *election) acquireHold(ctx context.Context, l *leadership) (ownership.Key, *gate.Refusal) {
 	granted, err := e.keeper.Acquire(ctx, node.Request{
-		Ask: node.Ask{Scope: e.scope}, Holder: l.holder(), UID: l.process.uid, Binding: l.binding(), Manner: node.Manner{Mode: lease.ModeRejectNew},
+		Ask: node.Ask{Scope: e.scope}, Holder: l.holder(), UID: l.process.uid, Binding: l.binding(false),
+		Grace: true, Manner: node.Manner{Mode: lease.ModeRejectNew},
 	})
 	if refused, ok := errors.AsType[*keeper.RefusedError](err); ok {
 		standby := e.newStandbyRefusal(fmt.Sprintf("%s is not granted (%s): %s", e.scope, refused.Term.Reason, refused.Term.Detail))
@@ -63,15 +90,35 @@ func (e *election) acquireHold(ctx context.Context, l *leadership) (ownership.Ke
 		return ownership.Key{}, e.newStandbyRefusal(fmt.Sprintf("acquire %s: %v", e.scope, err))
 	}
 	if granted.Grant.Fence != ownership.FenceToken {
-		e.releaseHold(granted.Key)
+		e.startRelease(granted.Key)
 		return ownership.Key{}, e.newStandbyRefusal(fmt.Sprintf("the policy lets several holders share %s; make it exclusive", e.scope))
 	}
 	return granted.Key, nil
 }
 
-// releaseHold blocks until the requests in flight have ended, so that no successor starts before.
+func (e *election) startRelease(key ownership.Key) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.startReleaseLocked(key)
+}
+
+func (e *election) startReleaseLocked(key ownership.Key) {
+	if !e.stopped {
+		e.releases.Go(func() { e.releaseHold(key) })
+	}
+}
+
+// releaseHold blocks until the requests in flight have ended, so that no successor starts before. If the hold
+// is suspended, it also waits until that is confirmed or lost.
 func (e *election) releaseHold(key ownership.Key) {
-	if _, err := e.keeper.Release(e.releaseCtx, key, node.Ending{}); err != nil && !errors.Is(err, node.ErrNoHold) {
+	ctx, cancel := context.WithCancel(e.releaseCtx)
+	defer cancel()
+	if e.gate.Term(key).GraceUntil != 0 {
+		// A release that waits leaves the gate as it is, so waiting writes could leave at the confirmation.
+		// Settle rejects them now. It has no timeout, so the release must not wait for it.
+		e.releases.Go(func() { _, _ = e.keeper.Settle(ctx, key) }) // it fails if the release was faster
+	}
+	if _, err := e.keeper.Release(ctx, key, node.Ending{}); err != nil && !errors.Is(err, node.ErrNoHold) {
 		e.log.Warn("release the scope of a controller", zap.Stringer("scope", e.scope), zap.Error(err))
 	}
 }

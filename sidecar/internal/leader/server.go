@@ -106,6 +106,7 @@ func newElection(cfg Config) (*election, error) {
 
 // Serve handles requests until ctx ends.
 func (s *Server) Serve(ctx context.Context) error {
+	s.election.resumeReleases(ctx)
 	stopChecks := clock.Repeat(s.cfg.Clock, checkInterval, s.election.checkLeader)
 	servers, ctx := errgroup.WithContext(ctx)
 	servers.Go(func() error { return s.serveListener(ctx, s.api, s.handleAPIRequest) })
@@ -151,10 +152,14 @@ func withCaller(ctx context.Context, conn net.Conn) context.Context {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
 	}
+	found := &caller{}
 	if c, ok := conn.(interceptedConn); ok {
-		return context.WithValue(ctx, callerKey{}, &caller{conn: c.TCPConn, intercepted: c.provider})
+		found.conn, found.intercepted = c.TCPConn, c.provider
+	} else {
+		found.conn = conn.(*net.TCPConn)
 	}
-	return context.WithValue(ctx, callerKey{}, &caller{conn: conn.(*net.TCPConn)})
+	ctx = proxy.WithCallerSocket(ctx, found.conn)
+	return context.WithValue(ctx, callerKey{}, found)
 }
 
 func callerOf(r *http.Request) *caller { return r.Context().Value(callerKey{}).(*caller) }

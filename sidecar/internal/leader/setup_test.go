@@ -195,9 +195,11 @@ type fixture struct {
 	next http.HandlerFunc // handles the next request in place of the provider
 }
 
-func setup(t *testing.T) *fixture {
+func setup(t *testing.T) *fixture { return setupWith(t, sidecartest.Options{}) }
+
+func setupWith(t *testing.T, opts sidecartest.Options) *fixture {
 	t.Parallel()
-	f := &fixture{t: t, sidecar: sidecartest.Start(t, sidecartest.Options{}), clock: clocktest.New(time.Now()), private: t.TempDir()}
+	f := &fixture{t: t, sidecar: sidecartest.Start(t, opts), clock: clocktest.New(time.Now()), private: t.TempDir()}
 	var err error
 	f.scope, err = scope.Parse(shop)
 	require.NoError(t, err)
