@@ -3,6 +3,8 @@ package python_test
 import (
 	"os"
 	"path/filepath"
+	"strconv"
+	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -57,6 +59,24 @@ func TestAHoldEndsWithItsProcess(t *testing.T) {
 	holder.next("held")
 	require.NoError(t, holder.Kill())
 	require.Equal(t, "released", s.startHolder(node.Socket, arguments{"scope": board, "wait": 600}).finish())
+}
+
+func TestHold_EndsWithItsProcessAlthoughAForkRuns(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	holder := s.startHolder(node.Socket, arguments{"scope": board})
+	holder.send("sleep-with-pool")
+	pid, err := strconv.Atoi(holder.next("worker"))
+	require.NoError(t, err)
+	worker, err := os.FindProcess(pid)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = worker.Kill() })
+	require.Regexp(t, `^BusyError`, s.startHolder(node.Socket, arguments{"scope": board}).finish())
+
+	require.NoError(t, syscall.Kill(holder.PID(), syscall.SIGTERM)) // not to its group
+	require.Equal(t, "released", s.startHolder(node.Socket, arguments{"scope": board, "wait": 600}).finish())
+	require.NoError(t, worker.Signal(syscall.Signal(0)), "the worker must outlive its parent")
 }
 
 func TestAPausedHolderLearnsOfAForceReleaseAtTheEndOfItsBlock(t *testing.T) {

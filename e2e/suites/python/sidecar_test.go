@@ -14,6 +14,9 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
+// shortSession is for tests that wait for the hard deadline.
+var shortSession = cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second}
+
 func wholeTimeout() *durationpb.Duration { return durationpb.New(waitTimeout) }
 
 func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
@@ -61,12 +64,11 @@ func TestASidecarThatDoesNotKnowTheHoldEndsIt(t *testing.T) {
 func TestAFrozenOrDeadSidecarEndsTheHoldByTheClientsClock(t *testing.T) {
 	t.Parallel()
 	const expired = `^LostError expired: .* \(the hard deadline passed without a confirmation\)$`
-	session := cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second}
 	for name, end := range map[string]func(*cluster.Sidecar) error{"frozen": (*cluster.Sidecar).Pause, "dead": (*cluster.Sidecar).Kill} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := startStack(t, "free")
-			node, other := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session}), s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
+			node, other := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession}), s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
 			idle, paused := s.startHolder(node.Socket, arguments{"scope": board + "-idle"}), s.startHolder(node.Socket, arguments{"scope": board})
 			releasing := s.startHolder(node.Socket, arguments{"scope": board + "-releasing"})
 			paused.next("held")

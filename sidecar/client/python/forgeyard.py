@@ -6,7 +6,8 @@
 
 A hold is bound to its connection, so it ends when the process dies. When the sidecar stops, the hold
 becomes uncertain, and is attached to the next sidecar by its key. It is lost when the sidecar says so,
-and at the hard deadline by this process's own clock when the sidecar says nothing. A loss is final.
+and at the hard deadline by this process's own clock when the sidecar says nothing. A hold that has asked
+for the grace lasts until the end of that instead. A loss is final.
 
 This module is also a pytest plugin with the fixture forgeyard_hold.
 
@@ -27,6 +28,7 @@ import threading
 import time
 import urllib.parse
 import warnings
+import weakref
 from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator
 
 if TYPE_CHECKING:
@@ -41,7 +43,7 @@ _RETRY_PAUSE = 0.1
 _CLOCK_INTERVAL = 0.2  # timeouts stop while the machine is suspended, so no wait is longer than this
 _RECONNECT_TIMEOUT = 30.0  # for a waiting request to reach the next sidecar
 _RESPONSE_TIMEOUT = 60.0  # after the end of the wait, for a sidecar that is paused
-_RELEASE_TIMEOUT = 5.0  # after the hard deadline; without its authority, a sidecar responds only then
+_RELEASE_TIMEOUT = 5.0  # after the deadline of the hold; without its authority, a sidecar responds only then
 _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
 
 _MAX_CANCELS = 100  # in one release
@@ -153,6 +155,33 @@ def _read_network_namespace() -> int:
         return 0
 
 
+class _ProcessSockets:
+    """Sockets that a fork does not keep. Otherwise a worker of a pool would keep the hold of its dead parent."""
+
+    def __init__(self) -> None:
+        self._lock = threading.RLock()  # a signal handler may fork
+        self._sockets: weakref.WeakSet[socket.socket] = weakref.WeakSet()
+        os.register_at_fork(
+            before=self._lock.acquire, after_in_parent=self._lock.release, after_in_child=self._close_in_child
+        )
+
+    def create(self) -> socket.socket:
+        with self._lock:
+            sock = socket.socket(socket.AF_UNIX)
+            self._sockets.add(sock)
+            return sock
+
+    def _close_in_child(self) -> None:
+        self._lock.release()
+        for sock in list(self._sockets):
+            # sock.close would wait for the reader of the response, whose thread does not exist here.
+            with contextlib.suppress(OSError):  # it was closed before
+                os.close(sock.detach())
+
+
+_process_sockets = _ProcessSockets()
+
+
 class _Sidecar:
     """The connections of one hold. Each call has its own."""
 
@@ -214,7 +243,7 @@ class _Sidecar:
 
     @contextlib.contextmanager
     def _connect(self) -> Iterator[http.client.HTTPConnection]:
-        with socket.socket(socket.AF_UNIX) as sock:
+        with _process_sockets.create() as sock:
             sock.settimeout(1)  # connect would block on the full backlog of a paused sidecar
             sock.connect(self.path)
             sock.settimeout(None)
@@ -265,6 +294,8 @@ class Hold:
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
         self._granted = self._releasing = self._closed = False
+        self._asks_for_grace = bool(request.get("grace"))
+        self._grace = 0.0  # the part of the deadline that lies after the hard deadline
         self._uncertain_at = 0.0
         self._deadline = self._started_at + _parse_duration(request["wait"]) + _RESPONSE_TIMEOUT
         self._ended: Error | None = None  # the refusal, or the loss
@@ -330,7 +361,7 @@ class Hold:
             try:
                 for event in self._sidecar.stream("/v1/hold", request):
                     disconnected_at = None
-                    if not listens and event.get("state") == "owned":
+                    if not listens and self._is_usable(event):
                         listens = True
                         self._listen_in_container(event)
                     self._apply_event(event)
@@ -341,6 +372,12 @@ class Hold:
             self._handle_disconnect(error, disconnected_at)
             time.sleep(_RETRY_PAUSE)
             request = self._build_reconnect_request()
+
+    def _is_usable(self, event: _Message) -> bool:
+        """Whether the work may send requests to the providers. With a grace, they wait for a confirmation."""
+        if event.get("state") == "ownership-uncertain":
+            return self._granted and self._asks_for_grace and "grace" in event
+        return event.get("state") == "owned"
 
     def _listen_in_container(self, event: _Message) -> None:
         """Make the base URLs and addresses work in another network than the sidecar's, or log why they do not."""
@@ -372,7 +409,7 @@ class Hold:
             if self._ended:
                 return
             self._event = event
-            if state == "owned":
+            if self._is_usable(event):
                 self._granted, self.epoch, self.lease = True, int(event["epoch"]), event["lease"]
                 self.base_urls, self.addresses = event.get("base_urls", {}), event.get("addresses", {})
                 self.scope, self.slots, self.labels = event["scope"], event.get("slots", []), event.get("labels", {})
@@ -394,12 +431,15 @@ class Hold:
         # The earlier of two forms counts. The duration is too long if the event was read late, and the
         # clock reading means something else in another time namespace.
         left = _parse_duration(event.get("deadline_in", "0s"))
-        self._deadline = _read_clock() + left
+        hard_deadline = _read_clock() + left
         if reading := int(event.get("deadline_at_boottime", 0)):
-            self._deadline = min(self._deadline, reading / 1e9)
+            hard_deadline = min(hard_deadline, reading / 1e9)
+        if self._asks_for_grace and event["state"] != "releasing":  # a release keeps the grace that it began with
+            self._grace = _parse_duration(event.get("grace", "0s"))
+        self._deadline = hard_deadline + self._grace
         self._uncertain_at = 0.0
         if event["state"] == "owned":
-            self._uncertain_at = self._deadline - left + _parse_duration(event.get("uncertain_in", "0s"))
+            self._uncertain_at = hard_deadline - left + _parse_duration(event.get("uncertain_in", "0s"))
 
     def _claim_grant(self, event: _Message) -> None:
         """Show the sidecar that this process is not paused. Otherwise the next request gets the scope."""
@@ -421,7 +461,10 @@ class Hold:
     def _build_reconnect_request(self) -> _Message | None:
         """Return the request that attaches the hold or keeps the queue position, or None after the end."""
         with self._changed:
-            if self._ended or self._releasing or self._closed:
+            if self._ended or self._closed:
+                return None
+            # With a grace, the release may wait. Meanwhile the next sidecar would end a hold that is not attached.
+            if self._releasing and not self._grace:
                 return None
             if self._granted:
                 return {"hold_key": self._event["hold_key"]}
@@ -446,6 +489,8 @@ class Hold:
             self._end(self._sidecar.build_unreachable_error("it has neither granted nor refused the request"))
         elif not self._releasing:
             detail = "the hard deadline passed without a confirmation"
+            if self._grace:
+                detail = "session.grace ended without a confirmation"
             if now < self._uncertain_at:  # renewed in time, so the lease has reached a limit of its own
                 limit = self._event.get("ends_why", "held for as long as the policy allows")
                 detail = "it has reached its end time: " + limit
@@ -531,6 +576,7 @@ def hold(
     holder: str | None = None,
     priority: int = 0,
     patient: bool = False,
+    grace: bool = False,
     socket_path: str | None = None,
     on_stop: Callable[[Error], object] | None = None,
 ) -> Iterator[Hold]:
@@ -541,6 +587,10 @@ def hold(
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
 
+    With grace, the hold outlasts an outage of the authority for the sidecar's session.grace. HTTP writes through
+    the sidecar and the end of the block then wait, and check raises nothing, although somebody else may have
+    the scope. Work that bypasses the sidecar must wait while Hold.uncertain is true.
+
     Entering raises BusyError, RefusedError, UnreachableError, or an error of Hold.check. Leaving raises
     LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
     """
@@ -549,6 +599,8 @@ def hold(
         request["any"] = [scope]
     else:
         request["scope"] = scope
+    if grace:  # a sidecar before 0.4 rejects the field
+        request["grace"] = True
     if holder is not None:
         kind, _, name = holder.partition(":")
         request["holder"] = {"kind": kind, "id": name}

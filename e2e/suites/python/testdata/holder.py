@@ -3,9 +3,12 @@
 The argument is JSON with the arguments of forgeyard.hold. Each line of the output begins with a word for the test.
 """
 
+import concurrent.futures
 import json
+import multiprocessing
 import os
 import sys
+import urllib.request
 
 import forgeyard
 
@@ -31,6 +34,12 @@ def run_command(held: forgeyard.Hold, command: str) -> None:
                 held.sleep(0.01)
         elif command == "sleep":
             held.sleep(3600)
+        elif command == "write":
+            urllib.request.urlopen(held.base_urls["plans"] + "/plans/prod", data=b"plan 1").close()
+        elif command == "sleep-with-pool":
+            with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as pool:
+                say(f"worker {pool.submit(os.getpid).result()}")
+                held.sleep(3600)
         elif command == "fork":
             if child := os.fork():
                 os.waitpid(child, 0)
