@@ -1,0 +1,136 @@
+package clients_test
+
+import (
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/shared/archtest"
+)
+
+// callsInOutage follows the example's acquire. The holds of the other calls have scopes of their own. It
+// begins each call when the hard deadline has passed, and the call's output goes to a file with its name.
+const callsInOutage = `
+acquire() { api acquire '{"scope": "acme/environment:'$1'", "wait": "60s", "grace": true, "pid": '$$'}' | jq .hold_key; }
+RELEASED=$(acquire released) EFFECT=$(acquire effect) PARENT=$(acquire parent)
+echo "$HOLD" | jq -r .grace >grace
+curl -sSN --unix-socket "$FORGEYARD_SOCKET" "http://sidecar/v1/watch?grace=true&hold_key=$(echo "$HOLD" | jq -r .hold_key)" >watch &
+touch acquired
+until curl -sS --unix-socket "$FORGEYARD_SOCKET" http://sidecar/v1/status | jq -e '.holds[0].deadline_in == "0s"'; do sleep 0.1; done
+
+(write; echo $? >write) & CALLS=$!
+api release '{"hold_key": '$RELEASED'}' >release & CALLS="$CALLS $!"
+api effects/begin '{"hold_key": '$EFFECT', "provider": "db", "operation": "migrate", "pid": '$$'}' >effect & CALLS="$CALLS $!"
+api acquire '{"scope": "acme/environment:parent", "parent": '$PARENT', "pid": '$$'}' >shared & CALLS="$CALLS $!"
+curl -sS --noproxy '*' -m 3 -X PUT -d late "$(echo "$HOLD" | jq -r .base_urls.plans)/plans/late"
+echo $? >timeout
+cat write release effect shared >early 2>/dev/null
+touch waiting
+
+wait $CALLS
+release; echo $? >verdict
+touch finished
+`
+
+// httpOutage runs the example of the HTTP guide with an outage after its first line.
+type httpOutage struct {
+	*site
+	plans     *recorder
+	authority *cluster.Authority
+	sidecar   *cluster.Sidecar
+	script    *cluster.Process
+}
+
+// beginHTTPOutage returns when the calls wait for the authority.
+func beginHTTPOutage(t *testing.T) *httpOutage {
+	t.Parallel()
+	need(t, false, "curl", "jq")
+	o := &httpOutage{site: newSite(t)}
+	o.plans = o.record(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), false)
+	opts, session := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: o.dir}, defaultSession
+	session.Grace = 10 * time.Minute
+	var err error
+	o.authority, err = cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Timing: map[string]any{"lock_delay": "3s"}})
+	require.NoError(t, err)
+	t.Cleanup(func() { o.authority.Kill() })
+	config := cluster.SidecarConfig{Node: "node-1", Session: session, Providers: []cluster.Provider{{Name: "plans", URL: o.plans.url}}}
+	o.sidecar, err = cluster.StartSidecar(t.Context(), opts, o.authority, config)
+	require.NoError(t, err)
+	t.Cleanup(func() { o.sidecar.Kill() })
+
+	blocks := archtest.CodeBlocks(readText("../../../docs/guides/http-api.md"), "sh")
+	apiFunction, _, _ := strings.Cut(blocks[0], "\n")
+	example := strings.Split(strings.TrimSpace(blocks[1]), "\n")
+	require.Len(t, example, 3)
+	o.setenv("FORGEYARD_SOCKET=" + o.sidecar.Socket)
+	o.script = o.start("sh", "-c", lines("cd work", apiFunction, example[0], "write() { "+example[1]+"; }", "release() { "+example[2]+"; }", callsInOutage))
+	o.awaitFile("acquired")
+	require.Equal(t, "600s", o.read("grace"))
+	require.NoError(t, o.authority.Kill())
+	o.awaitFile("waiting")
+	require.Empty(t, o.read("early"), "a call has not waited")
+	require.Equal(t, "28", o.read("timeout"))
+	require.Empty(t, o.plans.take())
+	o.awaitEvent(`"ownership-uncertain".*"grace"`)
+	return o
+}
+
+func (o *httpOutage) read(name string) string {
+	return strings.TrimSpace(readText(filepath.Join(o.work, name)))
+}
+
+func (o *httpOutage) awaitFile(name string) {
+	o.t.Helper()
+	require.True(o.t, poll.Until(waitTimeout, 50*time.Millisecond, func() bool {
+		_, err := os.Stat(filepath.Join(o.work, name))
+		return err == nil
+	}), "the script has not written %s:\n%s", name, o.script.Tail())
+}
+
+func (o *httpOutage) awaitEvent(pattern string) {
+	o.t.Helper()
+	event := regexp.MustCompile(pattern)
+	require.True(o.t, poll.Until(waitTimeout, 50*time.Millisecond, func() bool { return event.MatchString(o.read("watch")) }), "no event matches %s", pattern)
+}
+
+func TestHTTPGuide_CallsWaitForAConfirmation(t *testing.T) {
+	o := beginHTTPOutage(t)
+	require.NoError(t, o.authority.Restart(t.Context()))
+	o.awaitFile("finished")
+	require.Equal(t, "0", o.read("write"))
+	require.Equal(t, "0", o.read("verdict"))
+	require.Equal(t, "released\n", o.sh("jq -r .reason release"))
+	require.Equal(t, "started\n", o.sh("jq -r .effect.state effect"))
+	require.Equal(t, "owned\n", o.sh("jq -r .state shared"))
+	arrivals := o.plans.take()
+	require.Len(t, arrivals, 1, "the write that has timed out must not leave")
+	require.Equal(t, "PUT /plans/prod", arrivals[0].request)
+}
+
+func TestHTTPGuide_CallsReportALoss(t *testing.T) {
+	o := beginHTTPOutage(t)
+	require.NoError(t, o.sidecar.Pause())
+	require.NoError(t, o.authority.Restart(t.Context()))
+	o.setenv("FORGEYARD_CONFIG=" + o.authority.OperatorConfig)
+	epoch := strings.TrimSpace(o.sh("head -1 watch | jq -r .epoch")) // the first lease of each scope has the same
+	for _, name := range []string{"prod", "released", "effect", "parent"} {
+		o.sh("forgeyard concurrency force-release acme/environment:" + name + " --epoch " + epoch + " --reason test")
+	}
+	require.NoError(t, o.sidecar.Resume())
+	o.awaitFile("finished")
+	require.Contains(t, readText(o.script.Log), "returned error: 412")
+	require.Equal(t, "1", o.read("verdict"))
+	require.Equal(t, "lost\n", o.sh("jq -r .state release"))
+	o.sh("jq -e .code effect")
+	require.NotEqual(t, epoch+"\n", o.sh("jq -r .epoch shared"))
+	o.awaitEvent(`"lost"`)
+	require.Empty(t, o.plans.take())
+}
