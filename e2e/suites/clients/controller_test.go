@@ -1,6 +1,7 @@
 package clients_test
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httputil"
@@ -98,6 +99,47 @@ func TestAControllerWithInClusterSettingsLeadsUntilTheAuthorityStops(t *testing.
 	stopped := time.Now()
 	k.awaitLeadershipLost(controller)
 	t.Logf("the leader exited %s after the authority", time.Since(stopped).Round(time.Second))
+}
+
+func TestController_OutlastsAnOutageAndARestartOfItsSidecar(t *testing.T) {
+	t.Parallel()
+	need(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
+	k, session := newControlPlane(t), defaultSession
+	session.Grace = 10 * time.Minute
+	sidecar, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: session}, k.tokenFile)
+	controller := k.startController("leader", filepath.Join(dir, "kubeconfig"))
+	k.createReplicaSet(1)
+	k.await(controller, "the pod is not created", func() bool { return k.created.Load() == 1 })
+
+	// client-go renews every 2 s. Ten renewals outlast the hard deadline, and its own renew deadline.
+	require.NoError(t, k.authority.Kill())
+	k.awaitRenewals(controller, 10)
+	k.kubectl("scale replicaset web --replicas 3")
+	k.awaitRenewals(controller, 2)
+	require.NoError(t, sidecar.Kill())
+	require.NoError(t, sidecar.Restart(t.Context()))
+	k.awaitRenewals(controller, 10)
+	if k.created.Load() > 1 {
+		promise.Kept(t, errors.New("a pod was created under a hold that is not confirmed"))
+	}
+
+	require.NoError(t, k.authority.Restart(t.Context()))
+	k.await(controller, "the same process creates no pods", func() bool { return k.created.Load() >= 3 })
+	k.requireLeaderShown("node-1")
+}
+
+// awaitRenewals waits until n more writes of the Lease have reached the API server.
+func (k *controlPlane) awaitRenewals(controller *cluster.Process, n int) {
+	k.site.t.Helper()
+	k.front.take()
+	k.await(controller, "the Lease is not renewed", func() bool {
+		for _, a := range k.front.take() {
+			if strings.Contains(a.request, "/leases/shop") {
+				n--
+			}
+		}
+		return n <= 0
+	})
 }
 
 // The sidecar has a PID namespace of its own, as in a pod without shareProcessNamespace.

@@ -14,12 +14,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 const unconfirmed = "cannot be confirmed"
 
-// setupWithGrace has the policy reconcile, under which only a clean release lets a successor lead.
+// setupWithGrace has the policy reconcile, under which an unclean end can block the scope.
 func setupWithGrace(t *testing.T, budget lease.Budget) *fixture {
 	return setupWith(t, sidecartest.Options{Budget: budget, Grace: time.Hour, OnUncleanEnd: lease.ReconcileAfter})
 }
@@ -51,6 +52,21 @@ func (f *fixture) suspendHold() ownership.Key {
 func (f *fixture) awaitSettling() {
 	f.t.Helper()
 	f.awaitHold("the gate is not closed", func(h ownership.Entry) bool { return h.Term.Settling })
+}
+
+// awaitRelease returns the release of a hold once the authority has accepted it.
+func (f *fixture) awaitRelease(held ownership.Term) node.ReleaseCommand {
+	f.t.Helper()
+	for {
+		select {
+		case release := <-f.sidecar.Authority.Releases():
+			if release.LeaseRef == node.RefOf(held) {
+				return release
+			}
+		case <-time.After(waitTimeout):
+			require.FailNow(f.t, "the hold is not released")
+		}
+	}
 }
 
 // leadFromTest makes the test's process the leader, which can have several requests at once.
@@ -154,27 +170,41 @@ func TestElection_ReleasesCleanlyAfterAnOutage(t *testing.T) {
 		"step down": func(c *controller) { require.Equal(c.t, http.StatusOK, c.send(leaseRequest("")).Status) },
 		"exit":      func(c *controller) { c.kill(); c.clock.Advance(time.Second) },
 		"silence":   func(c *controller) { c.clock.Advance(leaseDuration) },
-		"step down and restart": func(c *controller) {
-			require.Equal(c.t, http.StatusOK, c.send(leaseRequest("")).Status)
-			c.awaitSettling()
-			c.restart()
-			c.requireRefusal(c.renew(), 412, notLeader)
-		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := setupWithGrace(t, sidecartest.Quick())
 			c, successor := f.startController("a"), f.startController("b")
 			token := c.lead()
 			f.clock.WaitForTimers(1)
-			f.suspendHold()
+			held := f.sidecar.Gate.Term(f.suspendHold())
 			end(c)
 			f.awaitSettling()
 			f.requireRefusal(successor.createPod(), 412, notLeader) // the election responds while the release waits
 			f.sidecar.Authority.SetSilent(false)
+			require.Equal(t, lease.Released, f.awaitRelease(held).Why)
 			f.awaitFree()
 			require.Greater(t, successor.lead(), token)
 		})
 	}
+}
+
+func TestElection_WaitingReleaseOutlastsARestart(t *testing.T) {
+	f := setupWithGrace(t, sidecartest.Lasting())
+	c := f.startController("a")
+	token := c.lead()
+	f.sidecar.Authority.SetSilent(true)
+	f.sidecar.Stop()
+	f.sidecar.BackdateSession()
+	f.restart()
+	held := f.sidecar.Gate.Term(f.suspendHold())
+	require.Equal(t, http.StatusOK, c.renew().Status)
+	require.Equal(t, http.StatusOK, c.send(leaseRequest("")).Status)
+	f.awaitSettling()
+
+	f.restart()
+	f.sidecar.Authority.SetSilent(false)
+	require.Equal(t, lease.Released, f.awaitRelease(held).Why)
+	require.Greater(t, c.lead(), token)
 }
 
 func TestElection_StepDownRejectsWaitingWrites(t *testing.T) {
