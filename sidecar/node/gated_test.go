@@ -107,6 +107,20 @@ func TestRelease_OfASuspendedGatedHoldChangesNothing(t *testing.T) {
 	require.Equal(t, lease.Released, b.next(releases).Command.Release.Why)
 }
 
+func TestRelease_OfASuspendedHoldCountsAsTheReturnOfItsCaller(t *testing.T) {
+	t.Parallel()
+	b := setupWithGrace(t, "a")
+	key, l := b.hold(withGrace)
+	b.advance(b.cfg.Budget.Interval)
+	b.beat() // it stores the history token
+	b.passDeadline(key)
+	b.restart()
+	require.ErrorIs(t, b.tryStep(node.Release{Hold: key}), node.ErrSuspended)
+	b.advance(2 * b.cfg.Budget.UncertainAfter)
+	b.register(true, l)
+	require.Equal(t, ownership.Owned, b.term(key).State)
+}
+
 func TestNestedRequest_WaitsForTheVerdictOnItsLease(t *testing.T) {
 	t.Parallel()
 	for _, isConfirmed := range []bool{true, false} {
