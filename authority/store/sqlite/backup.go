@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 
 	"modernc.org/sqlite"
+
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 )
 
 // Backup copies the database at path, as it was at one moment, into a private file. An authority may serve
@@ -43,7 +45,7 @@ func Backup(ctx context.Context, path, file string) error {
 	if err := os.Rename(partial.Name(), file); err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(file))
+	return atomicfile.SyncDir(filepath.Dir(file))
 }
 
 // backupSource is a connection of the driver.
@@ -87,12 +89,3 @@ func markAsCopy(ctx context.Context, path string) error {
 }
 
 func formatFileURI(path string) string { return "file:" + (&url.URL{Path: path}).EscapedPath() }
-
-func syncFolder(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
-}
