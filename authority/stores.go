@@ -33,7 +33,7 @@ func openStore(ctx context.Context, cfg Config, clk clock.Clock) (store.Store, e
 	}
 	if err := s.CheckAuthority(ctx); err != nil {
 		s.Close()
-		return nil, err
+		return nil, cfg.Store.suggestMove(err)
 	}
 	return s, nil
 }

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"io"
 	"os"
 	"os/signal"
@@ -173,21 +172,4 @@ func reloadOnSignal(ctx context.Context, hangups <-chan os.Signal, a *authority.
 			a.Reload(read)
 		}
 	}
-}
-
-func newMigrateCommand(l *configLoader) *cobra.Command {
-	cmd := &cobra.Command{Use: "migrate", Short: "Migrate the schema of the store to this version", Args: cmdline.NoArgs,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			cfg, err := l.loadRequired(cmd)
-			if err != nil {
-				return err
-			}
-			if err := authority.Migrate(cmd.Context(), cfg); err != nil {
-				return fmt.Errorf("migrate %s: %w", cfg.Store.Kind, err)
-			}
-			fmt.Fprintln(cmd.OutOrStdout(), "OK")
-			return nil
-		}}
-	l.addFlags(cmd)
-	return cmd
 }

@@ -2,13 +2,15 @@ package sqlite
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 )
 
-// CheckAuthority fails with *enlist.ForeignStoreError if the restore marker is of another authority.
+// CheckAuthority fails with *enlist.ForeignStoreError if the restore marker is of another authority. It
+// also rejects a file that the authority has left for Postgres, until a declared data loss brings it back.
 func (s *Store) CheckAuthority(ctx context.Context) error {
 	marker, err := s.marker.load()
 	if err != nil {
@@ -18,8 +20,16 @@ func (s *Store) CheckAuthority(ctx context.Context) error {
 	if err := s.read.QueryRowContext(ctx, `SELECT id, generation FROM authority`).Scan(&st.Identity.System, &st.Generation); err != nil {
 		return translateError(err)
 	}
-	return s.nameMarker(enlist.CheckAuthority(marker.Authority, st.Identity.System, st.Generation))
+	err = enlist.CheckAuthority(marker.Authority, st.Identity.System, st.Generation)
+	if err == nil && marker.Replica != "" {
+		err = errLeftForPostgres
+	}
+	return s.nameMarker(err)
 }
+
+var errLeftForPostgres = errors.New("the authority has gone on with Postgres, so this file is out of date. " +
+	"Set store.kind to postgres and store.url to that database. To go back to the file, stop all replicas for good and run:\n" +
+	"  forgeyard-authority recover -c FILE --reason TEXT")
 
 // settleAuthority returns the id that the file has after a registration, and writes it. st is the status
 // of the file.

@@ -79,12 +79,14 @@ func copyPages(ctx context.Context, from, to string) error {
 
 // markAsCopy puts a copy behind the restore marker. Otherwise its restore would go unnoticed if the authority
 // has granted something and died before its next renewal. The marker itself can lag by one renewal.
+//
+// A copy of a file that was moved to Postgres is an ordinary backup from before the move.
 func markAsCopy(ctx context.Context, path string) error {
 	db, err := connect(path)
 	if err != nil {
 		return err
 	}
-	_, err = db.ExecContext(ctx, `UPDATE authority SET renewals = renewals - 2`)
+	_, err = db.ExecContext(ctx, `UPDATE authority SET renewals = renewals - 2;`+removeMoveMark, movedSchema)
 	return errors.Join(err, db.Close()) // that moves the log into the file
 }
 

@@ -103,6 +103,9 @@ func (s *Store) connectAndMigrate(ctx context.Context) error {
 		return err
 	}
 	s.write.SetMaxOpenConns(1)
+	if err := checkNotMoved(ctx, s.write); err != nil {
+		return err
+	}
 	if s.schema, err = migrate(ctx, s.write); err != nil {
 		return err
 	}
@@ -136,13 +139,17 @@ func connect(path string, params ...string) (*sql.DB, error) {
 	return db, nil
 }
 
-// migrate returns the version that the file has afterwards.
-func migrate(ctx context.Context, db *sql.DB) (int64, error) {
+func newMigrator(db *sql.DB, options ...goose.ProviderOption) (*goose.Provider, error) {
 	files, err := fs.Sub(migrations, "migrations")
 	if err != nil {
-		return 0, fmt.Errorf("migrate: %w", err)
+		return nil, err
 	}
-	p, err := goose.NewProvider(goose.DialectSQLite3, db, files)
+	return goose.NewProvider(goose.DialectSQLite3, db, files, options...)
+}
+
+// migrate returns the version that the file has afterwards.
+func migrate(ctx context.Context, db *sql.DB) (int64, error) {
+	p, err := newMigrator(db)
 	if err != nil {
 		return 0, fmt.Errorf("migrate: %w", err)
 	}
