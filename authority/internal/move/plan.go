@@ -18,7 +18,6 @@ type Column struct {
 	Table, Name string
 	Type        string // as format_type prints it
 	NotNull     bool
-	HasDefault  bool
 }
 
 // onlyInFile lists the columns that are not copied, as TABLE.COLUMN. They compare the file with its marker.

@@ -3,8 +3,12 @@ package move_test
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
+	"strconv"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -116,6 +120,7 @@ func TestRun_KeepsThePauseOfADataLoss(t *testing.T) {
 	st, err := in.servePostgres()
 	require.NoError(t, err)
 	require.True(t, st.Pausing)
+	require.True(t, in.last.CutAt.Equal(st.CutAt))
 	require.Equal(t, in.last.DataLoss, st.DataLoss)
 }
 
@@ -278,5 +283,32 @@ func TestRun_MigratesAMarkedFile(t *testing.T) {
 	in.moveAndKill("before the commit")
 	in.execInFile(`ALTER TABLE lease DROP COLUMN marks; DELETE FROM goose_db_version WHERE version_id = 25`)
 	in.mustMove()
+	in.requireCleanRestart()
+}
+
+func TestRun_NeedsNoSuperuser(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	in.url = pgtest.Database(t)
+	role := in.queryPostgres(`SELECT current_database()`)
+	in.execInPostgres(`CREATE ROLE ` + role + ` LOGIN; GRANT CREATE ON SCHEMA public TO ` + role)
+	in.url = strings.Replace(in.url, "postgres@", role+"@", 1)
+	require.Equal(t, role, in.queryPostgres(`SELECT current_user`))
+	in.mustMove()
+	in.requireCleanRestart()
+}
+
+func TestRun_WorksThroughPgBouncer(t *testing.T) {
+	t.Parallel()
+	in := newInstallation(t)
+	direct, err := url.Parse(in.url)
+	require.NoError(t, err)
+	port, err := strconv.ParseUint(direct.Port(), 10, 16)
+	require.NoError(t, err)
+	direct.Host = fmt.Sprintf("127.0.0.1:%d", pgtest.Bouncer(t, uint16(port)))
+	before := in.url
+	in.url = direct.String()
+	in.mustMove()
+	in.url = before
 	in.requireCleanRestart()
 }

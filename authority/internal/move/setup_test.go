@@ -77,6 +77,7 @@ func (in *installation) requireCleanRestart() {
 	require.NoError(in.t, err)
 	require.True(in.t, st.Verified)
 	require.False(in.t, st.Pausing)
+	require.Equal(in.t, in.last.CutAt.UnixMicro(), st.CutAt.UnixMicro(), "paused jobs resume only under the same history token")
 	require.Greater(in.t, st.Generation, in.last.Generation)
 	require.Equal(in.t, in.last.Identity.System, in.queryPostgres(`SELECT id FROM authority`))
 }

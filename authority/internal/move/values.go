@@ -39,15 +39,14 @@ func convertInteger(c Column, v int64) (any, error) {
 	return nil, errNoConversion(c, v)
 }
 
-// convertTime translates 0, which is no time in the file, into what the Postgres store has for that.
+// convertTime translates 0, which is no time in the file, into NULL or the zero time. It must not become
+// the default 'epoch' of cut_at: sidecars would see another history token, and end their paused jobs.
 func convertTime(c Column, micros int64) any {
 	switch {
 	case micros != 0:
 		return time.UnixMicro(micros)
 	case !c.NotNull:
 		return nil
-	case c.HasDefault:
-		return time.Unix(0, 0) // DEFAULT 'epoch'
 	}
 	return time.Time{}
 }

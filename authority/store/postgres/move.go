@@ -7,6 +7,7 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -22,7 +23,7 @@ const (
 		WHERE name IN ('lock_timeout', 'statement_timeout', 'idle_in_transaction_session_timeout', 'transaction_timeout')`
 
 	// columnsQuery lists the tables in the schema of the authority, without those of extensions.
-	columnsQuery = `SELECT t.relname, c.attname, format_type(c.atttypid, NULL), c.attnotnull, c.atthasdef
+	columnsQuery = `SELECT t.relname, c.attname, format_type(c.atttypid, NULL), c.attnotnull
 		FROM pg_class t JOIN pg_attribute c ON c.attrelid = t.oid AND c.attnum > 0 AND NOT c.attisdropped
 		WHERE t.relnamespace = (SELECT oid FROM pg_namespace WHERE nspname = current_schema())
 		  AND t.relkind IN ('r', 'p') AND t.relname <> 'goose_db_version'
@@ -173,6 +174,7 @@ func (t *moveTarget) Finish(ctx context.Context, moveID string, g epoch.Generati
 	r := &t.marker
 	p := &pgx.Batch{}
 	p.Queue(`UPDATE authority SET (generation, system_id, timeline) = ($1, `+identityColumns+`)`, int32(g))
+	p.Queue(`UPDATE authority SET unsure_at = $1`, time.Time{}) // the later of it and cut_at is the history token, which must stay
 	p.Queue(`COMMENT ON TABLE authority IS '` + comment + `'`)
 	p.Queue(advanceAuditSequence)
 	p.Queue(`INSERT INTO incarnation (id, renewed_at, knows_sites) VALUES ($1, now(), true)`, moveID)

@@ -27,10 +27,11 @@ type restoreMarker struct {
 	Longest     time.Duration    `json:"longest"`  // see store.Standing
 	// Starting: the file may not have reached Incarnation yet.
 	Starting bool `json:"starting,omitempty"`
-	// Replica is set only in a marker that was written for Postgres.
-	Replica string `json:"replica,omitempty"`
 
 	lost string // why the marker could not be read
+
+	// Replica is set only in a marker that was written for Postgres.
+	Replica string `json:"replica,omitempty"`
 }
 
 // staleFileReason explains to the operator what shows that the database file is older than the
