@@ -56,7 +56,7 @@ func installed(t *testing.T, from release, postgres string) *machine {
 	m.installs("forgeyard-authority", m.old)
 	m.installs("forgeyard-sidecar", m.old)
 	rules := []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}}
-	if !from.isFirst {
+	if from.version == previousRelease(t).version {
 		rules = append(rules, map[string]any{"match": "acme/custom:delegated-*", "why": "scenarios", "on_unclean_end": "free", "delegate": "1m"})
 	}
 	timing := map[string]any{"max_ttl": patient().TTL.String()} // nobody is granted anything for so long after a restore
