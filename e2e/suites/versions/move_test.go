@@ -63,7 +63,7 @@ func TestMove_TakesTheStoreOfEachReleaseUnderARunningJob(t *testing.T) {
 
 func testMoveUnderARunningJob(t *testing.T, from release) {
 	url := pgtest.Database(t)
-	s := installed(t, from, "").works()
+	s := installedWithSession(t, from, "", cluster.LongSession()).works() // not every release has a grace
 	a, files := s.replicas[0], filesOf(s.replicas[0])
 	s.by(s.old).must("concurrency", "freeze", "acme/environment:frozen-*", "--reason", "release week", "--until", "2h")
 	s.by(s.old).must("token", "create", "--tenant", "acme")

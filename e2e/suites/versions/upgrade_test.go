@@ -28,6 +28,7 @@ type machine struct {
 	t        *testing.T
 	old, new version
 	opts     cluster.Options
+	session  cluster.Session // of the nodes
 	replicas []*cluster.Authority
 	nodes    []*cluster.Sidecar
 	provider *provider.Provider
@@ -48,7 +49,12 @@ func (m *machine) by(v version) user { return user{t: m.t, command: v, authority
 // two nodes.
 func installed(t *testing.T, from release, postgres string) *machine {
 	t.Helper()
-	m := &machine{t: t, provider: provider.New()}
+	return installedWithSession(t, from, postgres, patient())
+}
+
+func installedWithSession(t *testing.T, from release, postgres string, session cluster.Session) *machine {
+	t.Helper()
+	m := &machine{t: t, provider: provider.New(), session: session}
 	m.old, m.new = versions(t, from)
 	dir := shortdir.NewForLogs(t)
 	m.opts = cluster.Options{Bin: filepath.Join(dir, "bin"), Dir: dir}
@@ -59,7 +65,7 @@ func installed(t *testing.T, from release, postgres string) *machine {
 	if from.version == previousRelease(t).version {
 		rules = append(rules, map[string]any{"match": "acme/custom:delegated-*", "why": "scenarios", "on_unclean_end": "free", "delegate": "1m"})
 	}
-	timing := map[string]any{"max_ttl": patient().TTL.String()} // nobody is granted anything for so long after a restore
+	timing := map[string]any{"max_ttl": session.TTL.String()} // nobody is granted anything for so long after a restore
 	serving := cluster.Serving{PostgresURL: postgres, Timing: timing, Policy: map[string]any{"version": 1, "rules": rules}}
 	var addresses []string
 	for len(m.replicas) == 0 || postgres != "" && len(m.replicas) < 2 {
@@ -81,7 +87,7 @@ func installed(t *testing.T, from release, postgres string) *machine {
 func (m *machine) addNode(name string, addresses ...string) {
 	m.t.Helper()
 	s, err := cluster.StartSidecar(m.t.Context(), m.opts, m.replicas[0], cluster.SidecarConfig{
-		Node: name, Session: patient(), Providers: []cluster.Provider{{Name: "plans", URL: m.plansURL}}, Addresses: addresses,
+		Node: name, Session: m.session, Providers: []cluster.Provider{{Name: "plans", URL: m.plansURL}}, Addresses: addresses,
 	})
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { s.Kill() })
