@@ -10,6 +10,8 @@ import (
 	"path/filepath"
 
 	"modernc.org/sqlite"
+
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 )
 
 // Backup copies the database at path, as it was at one moment, into a private file. An authority may serve
@@ -43,7 +45,7 @@ func Backup(ctx context.Context, path, file string) error {
 	if err := os.Rename(partial.Name(), file); err != nil {
 		return err
 	}
-	return syncFolder(filepath.Dir(file))
+	return atomicfile.SyncDir(filepath.Dir(file))
 }
 
 // backupSource is a connection of the driver.
@@ -77,22 +79,15 @@ func copyPages(ctx context.Context, from, to string) error {
 
 // markAsCopy puts a copy behind the restore marker. Otherwise its restore would go unnoticed if the authority
 // has granted something and died before its next renewal. The marker itself can lag by one renewal.
+//
+// A copy of a file that was moved to Postgres is an ordinary backup from before the move.
 func markAsCopy(ctx context.Context, path string) error {
 	db, err := connect(path)
 	if err != nil {
 		return err
 	}
-	_, err = db.ExecContext(ctx, `UPDATE authority SET renewals = renewals - 2`)
+	_, err = db.ExecContext(ctx, `UPDATE authority SET renewals = renewals - 2;`+removeMoveMark, movedSchema)
 	return errors.Join(err, db.Close()) // that moves the log into the file
 }
 
 func formatFileURI(path string) string { return "file:" + (&url.URL{Path: path}).EscapedPath() }
-
-func syncFolder(path string) error {
-	dir, err := os.Open(path)
-	if err != nil {
-		return err
-	}
-	defer dir.Close()
-	return dir.Sync()
-}

@@ -29,6 +29,9 @@ type restoreMarker struct {
 	Starting bool `json:"starting,omitempty"`
 
 	lost string // why the marker could not be read
+
+	// Replica is set only in a marker that was written for Postgres.
+	Replica string `json:"replica,omitempty"`
 }
 
 // staleFileReason explains to the operator what shows that the database file is older than the
