@@ -27,7 +27,10 @@ type ReopenScopesRequest struct {
 	Scopes    []*CheckedScope        `protobuf:"bytes,2,rep,name=scopes,proto3" json:"scopes,omitempty"`                        // At most 1000.
 	Seen      string                 `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`                            // What the person has checked, for the audit log.
 	// After a failover or a restore: silent nodes whose reports are not waited for.
-	WithoutNodes  []string `protobuf:"bytes,4,rep,name=without_nodes,json=withoutNodes,proto3" json:"without_nodes,omitempty"`
+	WithoutNodes []string `protobuf:"bytes,4,rep,name=without_nodes,json=withoutNodes,proto3" json:"without_nodes,omitempty"`
+	// After the loss of the store and its restore marker: the remaining scopes need no operator any
+	// more, and open as after any data loss. It needs an administrator of all tenants, and no scopes.
+	EndRecovery   bool `protobuf:"varint,1000,opt,name=end_recovery,json=endRecovery,proto3" json:"end_recovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -88,6 +91,13 @@ func (x *ReopenScopesRequest) GetWithoutNodes() []string {
 		return x.WithoutNodes
 	}
 	return nil
+}
+
+func (x *ReopenScopesRequest) GetEndRecovery() bool {
+	if x != nil {
+		return x.EndRecovery
+	}
+	return false
 }
 
 // CheckedScope is a blocked scope as the person saw it.
@@ -261,13 +271,14 @@ var File_forgeyard_concurrency_v1_blocked_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_blocked_proto_rawDesc = "" +
 	"\n" +
-	"&forgeyard/concurrency/v1/blocked.proto\x12\x18forgeyard.concurrency.v1\x1a$forgeyard/concurrency/v1/lease.proto\"\xad\x01\n" +
+	"&forgeyard/concurrency/v1/blocked.proto\x12\x18forgeyard.concurrency.v1\x1a$forgeyard/concurrency/v1/lease.proto\"\xd1\x01\n" +
 	"\x13ReopenScopesRequest\x12\x1d\n" +
 	"\n" +
 	"command_id\x18\x01 \x01(\tR\tcommandId\x12>\n" +
 	"\x06scopes\x18\x02 \x03(\v2&.forgeyard.concurrency.v1.CheckedScopeR\x06scopes\x12\x12\n" +
 	"\x04seen\x18\x03 \x01(\tR\x04seen\x12#\n" +
-	"\rwithout_nodes\x18\x04 \x03(\tR\fwithoutNodes\"\x82\x01\n" +
+	"\rwithout_nodes\x18\x04 \x03(\tR\fwithoutNodes\x12\"\n" +
+	"\fend_recovery\x18\xe8\a \x01(\bR\vendRecovery\"\x82\x01\n" +
 	"\fCheckedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12F\n" +
