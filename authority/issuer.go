@@ -69,3 +69,6 @@ func (i *issuer) Roots() [][]byte { return i.roots }
 
 // KeyID implements coordinator.Issuer.
 func (i *issuer) KeyID() string { return i.ca.KeyID() }
+
+// Life implements coordinator.Issuer.
+func (i *issuer) Life() time.Duration { return i.life }

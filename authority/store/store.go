@@ -316,7 +316,7 @@ type Store interface {
 	SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error)
 	Audit(ctx context.Context, of string, limit int) ([]lease.Audit, error)
 
-	// Prune deletes command results, tombstones, ended sessions, transient nodes, requests that
+	// Prune deletes command results, tombstones, ended sessions, nodes that are gone, requests that
 	// wait no more and audit rows older than their retention, and idempotency records
 	// that need not be kept any more, at most limit rows each.
 	Prune(ctx context.Context, keep Retention, limit int) error
@@ -340,6 +340,15 @@ type Retention struct {
 	// Transient is for Transient nodes without an open session, from their last visit. One that has
 	// reported after a data loss is kept for Ended, because closed scopes need that report.
 	Transient time.Duration
+	// Machines is for any node that is not revoked, from its last visit; 0 keeps them all. A node stays while
+	// its certificate is valid, and while it has an open session or a lease that is held or unsettled. One
+	// that has reported after a data loss, or was removed, stays while it has any session: that would be
+	// awaited again.
+	Machines time.Duration
+	// Decided is for those of them that an operator has removed or restored, from that decision; 0 keeps
+	// them all. It must outlast the certificates that the decision rejects. The life of the node's last
+	// certificate counts if that is longer.
+	Decided time.Duration
 
 	// Now is the latest time that ages are counted up to. The store's own clock counts
 	// when it is earlier, or when Now is zero.

@@ -107,4 +107,6 @@ type Issuer interface {
 	Roots() [][]byte
 	// KeyID names the key that issues.
 	KeyID() string
+	// Life is the usual life of a certificate. None is valid for longer.
+	Life() time.Duration
 }

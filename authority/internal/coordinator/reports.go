@@ -24,9 +24,9 @@ type Reporter struct {
 	finalFor   time.Time // the data loss for which its report is final, although the clock shows an earlier time; zero: none
 }
 
-// maxAwaitedSilence is how long a node can have been away when the stored history ended, and still be
+// MaxAwaitedSilence is how long a node can have been away when the stored history ended, and still be
 // waited for. Sidecars remember their leases for as long.
-const maxAwaitedSilence = 7 * 24 * time.Hour
+const MaxAwaitedSilence = 7 * 24 * time.Hour
 
 // hasReported reports whether the node has reported what it left in the scope. A report is final
 // only if it was made when nothing could run any more under a lease that the store has lost.
@@ -59,7 +59,7 @@ func AwaitedReporters(all []Reporter, r lease.Record, longest time.Duration) []R
 	}
 	return slices.DeleteFunc(slices.Clone(all), func(w Reporter) bool {
 		there := w.End == lease.SessionOpen || (!r.ForgottenAt.IsZero() && !w.EndedAt.Before(r.ForgottenAt))
-		there = there && !w.ExpiresAt.Before(last.Add(-maxAwaitedSilence)) && !w.wasDeadBefore(r)
+		there = there && !w.ExpiresAt.Before(last.Add(-MaxAwaitedSilence)) && !w.wasDeadBefore(r)
 		return !r.Forgotten || !access.NodeOf(w.Tenants, r.Scope.Tenant()) || !there || w.hasReported(r, longest) || w.hasClosedWithNothingLeft(r)
 	})
 }

@@ -74,6 +74,8 @@ type bench struct {
 // weekIssuer makes node certificates that last a week.
 type weekIssuer struct{ *identity.CA }
 
+func (weekIssuer) Life() time.Duration { return 7 * 24 * time.Hour }
+
 func (i weekIssuer) Check(csrDER []byte, node string) error {
 	_, err := i.Issue(csrDER, identity.Node{Name: node, Tenants: []string{"trial"}}, time.Now(), 0)
 	return err

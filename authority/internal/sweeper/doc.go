@@ -5,7 +5,9 @@
 // Guarantees: the loop never stops because of an error, and each round has its own deadline.
 // However many scopes are closed, each has its turn (TestEveryClosedScopeHasItsTurn). The node of a
 // job is deleted also if its sidecar was killed (TestTheNodeOfAKilledJobIsForgotten), but not while a
-// scope waits for its report (TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport).
+// scope waits for its report (TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport). The same holds
+// for a machine whose certificate has expired (TestPrune_ForgetsMachinesThatAreGone,
+// TestPrune_KeepsMachinesWhileARecoveryNeedsThem).
 //
 // Not guaranteed: when an expired lease is ended. Without a sweeper the next request for its
 // scope ends the old lease itself (FC-08).

@@ -28,7 +28,7 @@ type Maintenance struct {
 
 	watched, reported closedScopePager         // of Sweep, and of CollectReports
 	counted           map[lease.ScopeState]int // in the pages of watched so far
-	nextSilentJobs    boottime.Instant         // when endSilentJobSessions checks again
+	nextSessionCheck  boottime.Instant         // when endAbandonedSessions checks again
 
 	blocked     prometheus.Gauge
 	quarantined prometheus.Gauge
@@ -72,22 +72,14 @@ func (c *Maintenance) Prune(ctx context.Context) error {
 	if c.cfg.Engine.History().Pause != 0 {
 		return c.endExpiredFreezes(ctx)
 	}
-	awaited, err := c.isJobReportAwaited(ctx)
+	needs, err := c.readRecoveryNeeds(ctx)
 	if err != nil {
 		return err
 	}
-	keep := c.cfg.Retention
-	keep.Now, keep.Transient = c.cfg.Engine.KeptUntil(), keepTransient
-	if awaited {
-		keep.Transient = keepAwaited
-	}
-	if err := c.cfg.Store.Prune(ctx, keep, sweepLimit); err != nil {
+	if err := c.cfg.Store.Prune(ctx, c.retentionFor(needs), sweepLimit); err != nil {
 		return fmt.Errorf("prune: %w", err)
 	}
-	if err = c.endExpiredFreezes(ctx); awaited {
-		return err
-	}
-	return errors.Join(err, c.endSilentJobSessions(ctx))
+	return errors.Join(c.endExpiredFreezes(ctx), c.endAbandonedSessions(ctx, needs))
 }
 
 // disconnectRefusedNodes closes the connections of nodes that were refused, by a decision

@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -25,6 +26,7 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 		c.pruneChanges(limit)
 		c.pruneEnded(now.Add(-keep.Ended), limit)
 		c.pruneNodes(now, keep, limit)
+		c.pruneMachines(now, keep, limit)
 		c.audit.prune(now.Add(-keep.Audit), limit)
 		return nil
 	})
@@ -56,6 +58,36 @@ func (c *call) pruneNodes(now time.Time, keep store.Retention, limit int) {
 		}
 		return n.Transient() && !inSession[n.Name] && isSetAndBefore(n.SeenAt, until) && n.ReportedAt.Before(until)
 	})
+}
+
+// pruneMachines deletes the nodes of store.Retention.Machines.
+func (c *call) pruneMachines(now time.Time, keep store.Retention, limit int) {
+	if keep.Machines == 0 {
+		return
+	}
+	inUse, hasSession := map[string]bool{}, map[string]bool{}
+	for _, s := range c.sessions.scan(matchAll) {
+		hasSession[s.Node] = true
+		inUse[s.Node] = inUse[s.Node] || isOpen(s)
+	}
+	for _, l := range slices.Concat(c.held.rows, c.unsettled.rows) {
+		inUse[l.Node] = true
+	}
+	c.nodes.prune(limit, func(n *nodeRow) bool {
+		isGone := isSetAndBefore(n.Certificate.ExpiresAt, now) && isSetAndBefore(n.SeenAt, now.Add(-keep.Machines))
+		excusesSessions := n.State == store.NodeRemoved || !n.ReportedAt.IsZero()
+		isNeeded := inUse[n.Name] || excusesSessions && hasSession[n.Name]
+		return isGone && !isNeeded && !n.keepsDecision(now, keep.Decided)
+	})
+}
+
+// keepsDecision reports whether the node has a decision of an operator that must not be deleted yet.
+func (n *nodeRow) keepsDecision(now time.Time, keep time.Duration) bool {
+	if n.ChangedAt.IsZero() {
+		return false
+	}
+	life := n.Certificate.ExpiresAt.Sub(n.Certificate.IssuedAt)
+	return n.State == store.NodeRevoked || keep == 0 || !n.ChangedAt.Add(max(keep, life)).Before(now)
 }
 
 // isSetAndBefore reports whether at is set and earlier than until.

@@ -12,6 +12,17 @@ import (
 const transientNodes = `DELETE FROM node WHERE name = ANY(ARRAY(SELECT n.name FROM node n WHERE n.one_job AND n.state = 'admitted' AND n.changed_at IS NULL
 	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = '') AND `
 
+// goneMachines deletes the nodes of store.Retention.Machines. Its arguments are Now, Machines, Decided and
+// the number of rows. It locks them as transientNodes does.
+const goneMachines = `DELETE FROM node WHERE name = ANY(ARRAY(SELECT n.name FROM node n
+	WHERE n.state <> 'revoked' AND n.expires_at < LEAST(now(), $1) AND n.seen_at < LEAST(now(), $1) - $2::interval
+	AND (n.changed_at IS NULL OR $3::interval <> interval '0' AND n.changed_at + greatest($3::interval, n.expires_at - n.issued_at) < LEAST(now(), $1))
+	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = '')
+	AND NOT EXISTS (SELECT 1 FROM lease l WHERE l.node = split_part(n.name, '@', 1) AND l.unsettled)
+	AND NOT EXISTS (SELECT 1 FROM lease l WHERE l.node = split_part(n.name, '@', 1) AND l.state <> 'ended')
+	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND (n.state <> 'admitted' OR n.reported_at IS NOT NULL))
+	LIMIT $4 FOR UPDATE OF n SKIP LOCKED))`
+
 // Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended
 // refers to it. The queries call now(), because a volatile function such as clock_timestamp()
 // cannot bound the scan of an index (PostgreSQL manual, 38.7).
@@ -45,5 +56,9 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 			return translateError(err)
 		}
 	}
-	return nil
+	if keep.Machines == 0 {
+		return nil
+	}
+	_, err := s.pool.Exec(ctx, goneMachines, now, keep.Machines, keep.Decided, limit)
+	return translateError(err)
 }

@@ -11,6 +11,16 @@ import (
 const transientNodes = `DELETE FROM node WHERE name IN (SELECT n.name FROM node n WHERE n.one_job AND n.state = 'admitted' AND n.changed_at = 0
 	AND NOT EXISTS (SELECT 1 FROM session s WHERE s.node = substr(n.name, 1, instr(n.name || '@', '@') - 1) AND s.ended = '') AND `
 
+// goneMachines deletes the nodes of store.Retention.Machines. Its arguments are the present time, the
+// two limits and the number of rows.
+const goneMachines = `DELETE FROM node WHERE name IN (SELECT name FROM (SELECT *, substr(name, 1, instr(name || '@', '@') - 1) AS node FROM node)
+	WHERE state <> 'revoked' AND expires_at > 0 AND expires_at < ?1 AND seen_at < ?2
+	AND (changed_at = 0 OR changed_at < ?3 AND changed_at + (expires_at - issued_at) < ?1)
+	AND node NOT IN (SELECT s.node FROM session s WHERE s.ended = '')
+	AND node NOT IN (SELECT l.node FROM lease l WHERE l.unsettled)
+	AND node NOT IN (SELECT l.node FROM lease l WHERE l.state <> 'ended')
+	AND (state = 'admitted' AND reported_at = 0 OR node NOT IN (SELECT s.node FROM session s)) LIMIT ?4)`
+
 // Prune implements store.Store. It keeps a session while a waiter or a lease that has not ended refers to it.
 func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
@@ -42,6 +52,18 @@ func (s *Store) Prune(ctx context.Context, keep store.Retention, limit int) erro
 				return translateError(err)
 			}
 		}
-		return nil
+		return pruneMachines(ctx, tx, now, keep, limit)
 	})
+}
+
+func pruneMachines(ctx context.Context, tx writeTx, now time.Time, keep store.Retention, limit int) error {
+	if keep.Machines == 0 {
+		return nil
+	}
+	var decidedBefore int64
+	if keep.Decided != 0 {
+		decidedBefore = toMicros(now.Add(-keep.Decided))
+	}
+	_, err := tx.ExecContext(ctx, goneMachines, toMicros(now), toMicros(now.Add(-keep.Machines)), decidedBefore, limit)
+	return translateError(err)
 }

@@ -23,6 +23,8 @@ func nodeCases() []Case {
 		{"node/tenants have nodes of one name, each with its own state", testSameNodeNameAcrossTenants},
 		{"node/its reports are merged into its health, which every replica reads", testNodeHealthIsMerged},
 		{"node/one of a job is pruned, unless a session, a decision or a report needs it", testTransientNodesArePruned},
+		{"node/a machine with an expired certificate is pruned, unless something needs it", testGoneMachinesArePruned},
+		{"node/a removal is pruned when its certificates have expired, and a revocation never", testOldRemovalsArePruned},
 		{"join token/listed without its secret and dropped", testJoinTokenIsListedAndDropped},
 		{"join token/pruned when it has expired for long", testExpiredJoinTokenIsPruned},
 		{"audit/a line of its own", testRecordWritesAuditLine},

@@ -41,9 +41,13 @@ func (f *fleet) join(name string, oneJob bool) replicatest.Node {
 }
 
 // knownAfter lets time pass, and returns the names of the stored nodes.
-func (f *fleet) knownAfter(minutes int) (names []string) {
-	for range minutes {
-		f.clock.Advance(time.Minute)
+func (f *fleet) knownAfter(minutes int) []string { return f.knownAfterSteps(minutes, time.Minute) }
+
+func (f *fleet) knownAfterDays(days int) []string { return f.knownAfterSteps(2*days, 12*time.Hour) }
+
+func (f *fleet) knownAfterSteps(steps int, step time.Duration) (names []string) {
+	for range steps {
+		f.clock.Advance(step)
 		require.NoError(f.t, f.chores.Sweep(f.t.Context()))
 		require.NoError(f.t, f.chores.Prune(f.t.Context()))
 	}
@@ -53,6 +57,53 @@ func (f *fleet) knownAfter(minutes int) (names []string) {
 		names = append(names, n.Name)
 	}
 	return names
+}
+
+// joinMachine registers a node whose certificate is valid for so many days.
+func (f *fleet) joinMachine(name string, days int) replicatest.Node {
+	n, now := f.Register(name, ""), f.clock.Now()
+	certificate := store.Certificate{Issuer: "ca", IssuedAt: now, ExpiresAt: now.AddDate(0, 0, days)}
+	_, err := f.store.SeeNode(f.t.Context(), store.Visit{Node: name, Tenants: n.Tenants, Certificate: certificate})
+	require.NoError(f.t, err)
+	return n
+}
+
+func (f *fleet) closeScopeByDataLoss() {
+	prod, err := scope.Parse("acme/environment:prod")
+	require.NoError(f.t, err)
+	require.NoError(f.t, f.store.Transact(f.t.Context(), store.Batch{Scopes: []scope.Scope{prod}}, func(l store.Loaded) (store.Changes, error) {
+		rec := l.Scopes[prod.ID()]
+		rec.State, rec.Forgotten, rec.ForgottenAt = lease.Blocked, true, l.Now.Add(-time.Second)
+		return store.Changes{Scopes: []lease.Record{rec}}, nil
+	}))
+}
+
+func TestPrune_ForgetsMachinesThatAreGone(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.joinMachine("killed", 1)
+	f.joinMachine("stopped", 1).Close()
+	f.joinMachine("switched-off", 20)
+	f.joinMachine("revoked", 1)
+	f.joinMachine("blocking", 1).Hold("acme/environment:prod", "deploy")
+	_, err := f.Operator.RevokeNode(t.Context(), replicatest.Admin(), operator.NodeDecision{Node: "revoked", Reason: "stolen"})
+	require.NoError(t, err)
+
+	require.Len(t, f.knownAfterDays(6), 5, "a data loss would wait for them")
+	require.Equal(t, []string{"blocking", "revoked", "switched-off"}, f.knownAfterDays(3))
+	require.Equal(t, []string{"blocking", "revoked"}, f.knownAfterDays(40))
+}
+
+func TestPrune_KeepsMachinesWhileARecoveryNeedsThem(t *testing.T) {
+	t.Parallel()
+	f := newFleet(t)
+	f.closeScopeByDataLoss()
+	f.joinMachine("killed", 1)
+	f.joinMachine("stopped", 1).Close()
+	require.Equal(t, []string{"killed", "stopped"}, f.knownAfterDays(20))
+	open, err := f.store.Sessions(t.Context())
+	require.NoError(t, err)
+	require.Len(t, open, 1, "an ended session is deleted some day, and the scope would open without its report")
 }
 
 func TestTheNodeOfAKilledJobIsForgotten(t *testing.T) {
@@ -70,13 +121,7 @@ func TestTheNodeOfAKilledJobIsForgotten(t *testing.T) {
 func TestFC51_TheNodeOfAJobStaysWhileAScopeWaitsForItsReport(t *testing.T) {
 	t.Parallel()
 	ctx, f := t.Context(), newFleet(t)
-	prod, err := scope.Parse("acme/environment:prod")
-	require.NoError(t, err)
-	require.NoError(t, f.store.Transact(ctx, store.Batch{Scopes: []scope.Scope{prod}}, func(l store.Loaded) (store.Changes, error) {
-		rec := l.Scopes[prod.ID()]
-		rec.State, rec.Forgotten, rec.ForgottenAt = lease.Blocked, true, l.Now.Add(-time.Second)
-		return store.Changes{Scopes: []lease.Record{rec}}, nil
-	}))
+	f.closeScopeByDataLoss()
 	f.join("killed", true)
 	f.join("stopped", true).Close()
 	f.join("machine", false)
