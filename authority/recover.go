@@ -33,25 +33,53 @@ type Recovery struct {
 // (DESIGN 5.8): the generation rises, every lease drains, reconciling scopes
 // close. Replicas that run notice it and pause. On the embedded store no
 // authority may run. An empty store takes over the authority that the restore marker
-// names. The store of another authority is refused.
+// names. Without a current marker it is refused with ErrDecisionsLost. The store of another
+// authority is refused too.
 func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (Recovery, error) {
-	if err := cfg.Validate(); err != nil {
+	s, isEmpty, err := openStoreToRecover(ctx, cfg)
+	if err != nil {
 		return Recovery{}, err
 	}
-	s, err := openUncheckedStore(ctx, cfg, clock.System()) // the registration checks it
-	if err != nil {
-		return Recovery{}, fmt.Errorf("open store: %w", err)
-	}
 	defer s.Close()
+	if isEmpty {
+		if err := checkMarkerIsCurrent(cfg.Store.restoreMarkerPath(), clock.System().Now()); err != nil {
+			return Recovery{}, err
+		}
+	}
+	st, err := newRecoveryEngine(s, cfg, log).Recover(ctx, reason)
+	if err != nil {
+		return Recovery{}, err
+	}
+	return finishRecovery(ctx, s, st, reason)
+}
+
+// openStoreToRecover does not check whose store it is. The registration does.
+func openStoreToRecover(ctx context.Context, cfg Config) (s checkedStore, isEmpty bool, err error) {
+	if err := cfg.Validate(); err != nil {
+		return nil, false, err
+	}
+	s, err = openUncheckedStore(ctx, cfg, clock.System())
+	if err != nil {
+		return nil, false, fmt.Errorf("open store: %w", err)
+	}
+	isEmpty, err = s.IsUnused(ctx)
+	if err != nil {
+		s.Close()
+		return nil, false, fmt.Errorf("read store: %w", err)
+	}
+	return s, isEmpty, nil
+}
+
+func newRecoveryEngine(s store.Store, cfg Config, log *zap.Logger) *engine.Engine {
 	policies := replica.NewPolicies(cfg.Policy, cfg.Timing)
-	e := engine.New(s, engine.Options{
+	return engine.New(s, engine.Options{
 		Clock: clock.System(), MaxTTL: cfg.Timing.MaxTTL, LockDelay: cfg.Timing.LockDelay, Interval: cfg.Timing.Interval,
 		Incarnation: ulid.Make().String(), Live: cfg.Timing.Live(), Policies: policies.Of, Log: log,
 	})
-	st, err := e.Recover(ctx, reason)
-	if err != nil {
-		return Recovery{}, err
-	}
+}
+
+// finishRecovery writes the audit line, and counts what the data loss has changed.
+func finishRecovery(ctx context.Context, s store.Store, st store.Standing, reason string) (Recovery, error) {
 	r := Recovery{Generation: st.Generation, Pause: st.Longest}
 	if err := auditAsHostUser(ctx, s, "authority-recovered", reason); err != nil {
 		return r, err
@@ -95,15 +123,18 @@ func PrepareSwitchover(ctx context.Context, cfg Config, cancel bool) error {
 	return auditAsHostUser(ctx, s, action, "")
 }
 
-// auditAsHostUser writes the audit line of a decision that was made without a token. Its actor is the
-// account that runs this program.
-func auditAsHostUser(ctx context.Context, s store.Store, action, reason string) error {
+// hostUser is the actor of a decision that was made without a token: the account that runs this program.
+func hostUser() string {
 	account := strconv.Itoa(os.Getuid())
 	if u, err := user.Current(); err == nil {
 		account = u.Username
 	}
 	host, _ := os.Hostname() // empty if it is not known
-	if err := s.Record(ctx, lease.Audit{Actor: store.PersonPrefix + account + "@" + host, Action: action, Reason: reason}); err != nil {
+	return store.PersonPrefix + account + "@" + host
+}
+
+func auditAsHostUser(ctx context.Context, s store.Store, action, reason string) error {
+	if err := s.Record(ctx, lease.Audit{Actor: hostUser(), Action: action, Reason: reason}); err != nil {
 		return fmt.Errorf("the command has taken effect, but its line is missing from the audit log: %w", err)
 	}
 	return nil

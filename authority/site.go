@@ -120,7 +120,7 @@ func (s StoreConfig) restrictionMarker(authorityID string) engine.RestrictionMar
 	if path == "" {
 		return nil
 	}
-	return &engine.RestrictionFile{Path: path + ".restrictions", Authority: authorityID}
+	return &engine.RestrictionFile{Path: path + restrictionsSuffix, Authority: authorityID}
 }
 
 // startSite refuses the database of another site. It attends once, so that the only replica is in

@@ -22,6 +22,7 @@ import (
 type checkedStore interface {
 	store.Store
 	CheckAuthority(context.Context) error
+	IsUnused(context.Context) (bool, error)
 }
 
 // openStore opens the configured store. It refuses one that is empty or another authority's,

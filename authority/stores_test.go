@@ -113,12 +113,3 @@ func TestAnotherKindOfStoreIsRefusedAlthoughItsMarkerHasAnotherName(t *testing.T
 	require.NoError(t, os.Remove(marker))
 	require.NotEqual(t, id, s.start().authorityID(), "without a marker it is a new authority")
 }
-
-func TestRecoverOfAnEmptyStoreWithoutAMarkerIsADataLoss(t *testing.T) {
-	onBothStores(t, func(t *testing.T, kind string) {
-		s := newTestSite(t, kind, "")
-		_, err := Recover(t.Context(), s.cfg, "the machine is gone", zap.NewNop())
-		require.NoError(t, err)
-		require.True(t, s.start().state.engine.Load().History().MayLackLeases)
-	})
-}

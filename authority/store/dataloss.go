@@ -17,10 +17,12 @@ type DataLosses interface {
 	UpdateDataLoss(ctx context.Context, d lease.DataLoss) error
 }
 
-// NewDataLoss returns the data loss that inc declares. earlier is the result of EarliestOpenLoss. The nodes
-// that an earlier one waits for may have been silent for any time, so this one then excuses none.
-func NewDataLoss(inc Incarnation, at, earlier time.Time) *lease.DataLoss {
-	d := &lease.DataLoss{At: at.UTC().Truncate(time.Microsecond), AllTenants: true}
+// NewDataLoss returns the data loss that inc declares. st has the one before it. earlier is the result of
+// EarliestOpenLoss. The nodes that an earlier one waits for may have been silent for any time, so this one
+// then excuses none.
+func NewDataLoss(inc Incarnation, st Standing, earlier time.Time) *lease.DataLoss {
+	d := &lease.DataLoss{At: st.Now.UTC().Truncate(time.Microsecond), AllTenants: true}
+	d.NeedsOperator = inc.NeedsOperator || st.DataLoss.IsManual()
 	if earlier.IsZero() {
 		d.StoredUntil = inc.StoredUntil
 	}

@@ -204,6 +204,8 @@ type Incarnation struct {
 	// Recover is the reason to assume a data loss although nothing shows one; empty: do not assume
 	// one (Enlist only).
 	Recover string
+	// NeedsOperator is lease.DataLoss.NeedsOperator (Enlist only).
+	NeedsOperator bool
 	// Joins gives a new row the membership Joining. Doubt is the reason to start as if no other replica
 	// were live and nothing were known of the database. Recovered names the history on which a recovery
 	// is complete, so that its timeline is no data loss. Only a store with Recovery gets these (Enlist only).

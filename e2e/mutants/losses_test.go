@@ -9,6 +9,8 @@ func unseenScopeRules() []mutant {
 		{"an unseen scope opens without an operator", sweeper + "reports.go", "c.narrowDataLoss(ctx, loss), ", "", storyBreaks("restore-and-new-scope", "expect")},
 		{"reports count after the clock was set back", sweeper + "unseen.go", "next.ReportsFrom = now.Truncate(time.Microsecond)", "_ = time.Second", storyBreaks("restore-and-a-clock-that-is-set-back", "expect")},
 		{"an unseen scope stays open after an operator has opened it", unseen, "r.Epoch == 0 && r.State == Open", "r.State == Open", rules + " -run=TestCloseUnseen"},
+		{"I6: no report opens a scope after the loss of the marker", "shared/lease/dataloss.go", "if f.AwaitsOperator(c.Scope) {", "if false {", rules + " -run=TestAwaitsOperator"},
+		{"I6: no node opens a scope after the loss of the marker", unseen, "r.State != Blocked || !f.AwaitsOperator(r)", "true", rules + " -run=TestAwaitsOperator"},
 		{"I6: a receipt keeps a scope from reopening by earlier reports", "shared/lease/dataloss.go", "c.Scope.Epoch != rec.Epoch", "false", rules + " -run=TestReopenAfterCut"},
 		{"I6: a receipt closes a scope whose domain a restore has lost", "shared/lease/forget.go", " && !f.isAheadOfDomain(rec)", "", storyBreaks("sites-restore-forgets-a-handover", "I6")},
 		{"I6: a restored site opens no scope of a domain that it may own", "shared/lease/domain.go", "f.DataLoss.Awaits(c.Scope.Scope.Tenant()) || ", "", rules + " -run=TestVacate"},

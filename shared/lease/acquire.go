@@ -84,6 +84,9 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool)
 	if refused := checkNoSurvivors(c); refused != nil {
 		return *refused, false
 	}
+	if refused := f.checkNotAwaitingOperator(c.Scope); refused != nil {
+		return *refused, false
+	}
 	if a, closed := f.checkScopeState(p, c, r.Purpose); closed {
 		return a, false
 	}

@@ -9,6 +9,9 @@ func (f Facts) MayCheck(p Policy, r Record, unsettled []Lease, silent bool) bool
 	if !p.AllowCheck || p.OnUncleanEnd != ReconcileAfter || r.State != Blocked || silent {
 		return false
 	}
+	if f.AwaitsOperator(r) {
+		return false
+	}
 	if slices.ContainsFunc(unsettled, func(l Lease) bool { return !l.Accounted }) {
 		return false
 	}

@@ -63,6 +63,9 @@ func ReopenAfterCut(f Facts, p Policy, c Case, rec Record) (Change, Answer) {
 	if !isSameLoss || hasNewReceipt || f.hasFormerHolders(c) || needsReset {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "the scope is not free of what former holders left"}
 	}
+	if f.AwaitsOperator(c.Scope) {
+		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: lostStoreReason}
+	}
 	if f.mayBeUncheckedSinceTakeover(p, c.Scope, Lease{}) {
 		return ch, Answer{Code: Busy, Epoch: c.Scope.Epoch, Detail: "its domain has not been opened since the takeover"}
 	}
@@ -89,5 +92,8 @@ const reportsTimeout = 30 * time.Second
 func (f Facts) ReopensBy(p Policy, r Record) (time.Time, bool) {
 	longest := max(f.MaxTTL, f.Pause.Longest) + f.scopeLockDelay(p) + reportsTimeout
 	by := r.ForgottenAt.Add(longest)
+	if f.AwaitsOperator(r) {
+		return by, false
+	}
 	return by, r.State == Blocked && r.Forgotten && f.isDeadlinePending(by, longest) && !f.mayBeUncheckedSinceTakeover(p, r, Lease{})
 }

@@ -17,7 +17,17 @@ type DataLoss struct {
 
 	AllTenants bool     `json:"all_tenants,omitempty"` // it is not known yet which tenants have awaited nodes
 	Tenants    []string `json:"tenants,omitempty"`     // those that have
+
+	// NeedsOperator is set while an empty store replaces one whose blocks and quarantines no replica knows.
+	// AllTenants is then set too. Only an operator clears it, and a further data loss keeps it.
+	NeedsOperator bool `json:"needs_operator,omitempty"`
 }
+
+// IsManual reports whether only an operator can open the scopes that the data loss closes.
+func (d *DataLoss) IsManual() bool { return d != nil && d.NeedsOperator }
+
+// AwaitsOperator reports whether no report, reset hook, check or reconciler may open a closed scope.
+func (f Facts) AwaitsOperator(r Record) bool { return r.Forgotten && f.DataLoss.IsManual() }
 
 // IsOpen reports whether the report of a node may be missing.
 func (d *DataLoss) IsOpen() bool { return d != nil && (d.AllTenants || len(d.Tenants) > 0) }
@@ -30,6 +40,9 @@ func (d *DataLoss) Awaits(tenant string) bool {
 // unseenReason is the reason of a scope that CloseUnseen has closed.
 const unseenReason = "the database has lost data, so a node that has not reported yet may have used this scope"
 
+// lostStoreReason replaces unseenReason while the data loss needs an operator.
+const lostStoreReason = "the store and its restore marker were lost, so an operator must check this scope and reopen it"
+
 // CloseUnseen closes a scope that the store has never granted, while a node of its tenant has not reported
 // since a data loss. The lost part of the history may have granted it. So it waits for the same nodes as
 // the scopes that Forget has closed. Every opening but that by the reports gives it an epoch.
@@ -39,5 +52,17 @@ func (f Facts) CloseUnseen(p Policy, r Record) Change {
 		return Change{}
 	}
 	r.ForgottenAt = f.DataLoss.At
-	return f.closeScopeAsForgotten(Case{Scope: r}, Blocked, "history-cut", unseenReason)
+	why := unseenReason
+	if f.DataLoss.IsManual() {
+		why = lostStoreReason
+	}
+	return f.closeScopeAsForgotten(Case{Scope: r}, Blocked, "history-cut", why)
+}
+
+// checkNotAwaitingOperator refuses every request of a node, also one to reset or to reconcile the scope.
+func (f Facts) checkNotAwaitingOperator(r Record) *Answer {
+	if r.State != Blocked || !f.AwaitsOperator(r) {
+		return nil
+	}
+	return &Answer{Code: Rejected, Reason: ScopeBlocked, Epoch: r.Epoch, Detail: lostStoreReason}
 }

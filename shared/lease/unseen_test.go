@@ -72,3 +72,29 @@ func TestVacate_KeepsAScopeClosedThatARestoredSiteMayOwn(t *testing.T) {
 		require.Equal(t, tc.want, b.c.Scope.State, name)
 	}
 }
+
+func TestAwaitsOperator_NothingElseOpensTheScope(t *testing.T) {
+	t.Parallel()
+	for _, isManual := range []bool{true, false} {
+		b := setup(t)
+		b.pol.AllowCheck = true
+		b.facts.DataLoss = &lease.DataLoss{At: start, AllTenants: true, NeedsOperator: isManual}
+		b.applyChange(b.facts.CloseUnseen(b.pol, b.c.Scope), lease.Answer{})
+
+		_, reopened := lease.ReopenAfterCut(b.facts, b.pol, b.c, b.c.Scope)
+		require.Equal(t, isManual, reopened.Code == lease.Busy, "the reports")
+		_, isExpected := b.facts.ReopensBy(b.pol, b.c.Scope)
+		require.Equal(t, !isManual, isExpected, "a request waits")
+		require.Equal(t, !isManual, b.facts.MayCheck(b.pol, b.c.Scope, nil, false), "the check of a job")
+
+		b.pol.OnUncleanEnd = lease.CleanAfter
+		b.c.Sessions = map[string]lease.Session{"s": {ID: "s", TTL: b.pol.MinTTL}}
+		for _, purpose := range []lease.Purpose{lease.Reconcile, lease.Clean} {
+			_, isAdmitted := b.facts.Admit(b.pol, b.c, lease.AcquireRequest{Session: "s", Purpose: purpose})
+			require.Equal(t, !isManual, isAdmitted, purpose)
+		}
+		finding := lease.ResolveRequest{Actor: "person:ann", Seen: "nothing runs", ForgottenAt: start}
+		refusal, mayReopen := lease.MayReopen(b.facts, b.pol, b.c, lease.ReopenRequest{LeaseID: "L1", Finding: finding})
+		require.True(t, mayReopen, refusal.Detail)
+	}
+}

@@ -1,8 +1,11 @@
 package main
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -13,48 +16,86 @@ import (
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
+const recoverHelp = `Use this command when a table was restored by hand, or when the store is lost and an
+empty one replaces it. That then takes over the authority in the restore marker file.
+Authorities detect a restored copy or a new timeline automatically.
+
+The command raises the generation, so that all earlier fencing tokens are stale. It ends
+all leases early, and closes the scopes with the policy reconcile. Replicas may keep
+running. An authority with the embedded store must be stopped first.
+
+An empty store needs --revoked if the restore marker file is missing, is a copy, or is
+older than an hour. Each scope whose policy is not free then waits for an operator.`
+
+// noNodes is the value of --revoked that names no node. An empty one could be an unset variable.
+const noNodes = "none"
+
 func newRecoverCommand(l *configLoader) *cobra.Command {
 	reason := ""
+	var revoked []string
 	cmd := &cobra.Command{
-		Use: "recover", Short: "Declare data loss after a manual restore of the store",
-		Long: "Use this command when a table was restored by hand, or when the store is lost and an\n" +
-			"empty one replaces it. That then takes over the authority in the restore marker file.\n" +
-			"Authorities detect a restored copy or a new timeline automatically.\n\n" +
-			"The command raises the generation, so that all earlier fencing tokens are stale. It ends\n" +
-			"all leases early, and closes the scopes with the policy reconcile. Replicas may keep\n" +
-			"running. An authority with the embedded store must be stopped first.",
+		Use: "recover", Short: "Declare data loss after a manual restore of the store", Long: recoverHelp,
 		Args: cmdline.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if strings.TrimSpace(reason) == "" {
 				return fmt.Errorf("--reason %q: must say why, for the audit log", reason)
 			}
+			if cmd.Flags().Changed("revoked") && len(revoked) == 0 {
+				return fmt.Errorf("--revoked is empty: must name nodes, or be %s", noNodes)
+			}
 			cfg, err := l.loadRequired(cmd)
 			if err != nil {
 				return err
 			}
-			log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
+			r, err := recoverStore(cmd.Context(), cfg, reason, revoked)
 			if err != nil {
 				return err
 			}
-			r, err := authority.Recover(cmd.Context(), cfg, reason, log)
-			_ = log.Sync() // it never fails
-			if errors.Is(err, store.ErrLocked) {
-				return fmt.Errorf("%w: stop the authority first", err)
-			}
-			if err != nil {
-				return err
-			}
-			out := cmd.OutOrStdout()
-			fmt.Fprintf(out, "generation %d: all former tokens are lower than the new ones\n", r.Generation)
-			fmt.Fprintf(out, "leases that are ending: %d; no lease is granted for %s\n", r.Draining, r.Pause)
-			fmt.Fprintf(out, "closed scopes: %d. They reopen when their nodes have reported everything, or when an operator reopens them. List them with `forgeyard blocked`\n", r.Closed)
+			printRecovery(cmd.OutOrStdout(), r, revoked)
 			return nil
 		},
 	}
 	l.addFlags(cmd)
 	cmd.Flags().StringVar(&reason, "reason", "", "reason for the audit log and for the runs that a closed scope rejects (required)")
+	cmd.Flags().StringSliceVar(&revoked, "revoked", nil, "for an empty store: all `nodes` that were revoked or removed, separated by commas, or none")
 	_ = cmd.MarkFlagRequired("reason")
 	return cmd
+}
+
+// recoverStore adds the next step to the errors that have one. revoked is the value of the flag.
+func recoverStore(ctx context.Context, cfg authority.Config, reason string, revoked []string) (r authority.Recovery, err error) {
+	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
+	if err != nil {
+		return r, err
+	}
+	switch {
+	case len(revoked) == 0:
+		r, err = authority.Recover(ctx, cfg, reason, log)
+	case slices.Equal(revoked, []string{noNodes}):
+		r, err = authority.RecoverWithRevocations(ctx, cfg, reason, nil, log)
+	default:
+		r, err = authority.RecoverWithRevocations(ctx, cfg, reason, revoked, log)
+	}
+	_ = log.Sync() // it never fails
+	switch {
+	case errors.Is(err, store.ErrLocked):
+		return r, fmt.Errorf("%w: stop the authority first", err)
+	case errors.Is(err, authority.ErrDecisionsLost):
+		return r, fmt.Errorf("%w. A revoked node could get leases again, so nothing was recovered. "+
+			"Name all nodes that were revoked or removed, or write %s:\n  forgeyard-authority recover -c FILE --reason TEXT --revoked NODE,NODE", err, noNodes)
+	}
+	return r, err
+}
+
+func printRecovery(out io.Writer, r authority.Recovery, revoked []string) {
+	fmt.Fprintf(out, "generation %d: all former tokens are lower than the new ones\n", r.Generation)
+	fmt.Fprintf(out, "leases that are ending: %d; no lease is granted for %s\n", r.Draining, r.Pause)
+	if len(revoked) == 0 {
+		fmt.Fprintf(out, "closed scopes: %d. They reopen when their nodes have reported everything, or when an operator reopens them. List them with `forgeyard blocked`\n", r.Closed)
+		return
+	}
+	fmt.Fprintf(out, "revoked nodes: %s\n", strings.Join(revoked, ", "))
+	fmt.Fprintln(out, "each scope whose policy is not free stays closed. Start the replicas, repeat freezes and drains, and open it with `forgeyard reopen`")
 }
 
 func newSwitchoverCommand(l *configLoader) *cobra.Command {

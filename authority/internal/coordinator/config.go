@@ -57,6 +57,7 @@ type Engine interface {
 	DataLoss() *lease.DataLoss
 	RefreshDataLoss(ctx context.Context) error
 	NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants []string) error
+	EndManualRecovery(ctx context.Context, d lease.DataLoss) error
 	CheckReadsComplete(ctx context.Context, since engine.History) error
 	StoreNow() time.Time
 	KeptUntil() time.Time

@@ -23,6 +23,10 @@ func (d *Doctor) readAwaitedNodes(ctx context.Context, f *facts) {
 // addAwaitedNodeFindings names these nodes even if no scope is closed, because the next new one will be.
 func addAwaitedNodeFindings(f *facts, v *verdict) {
 	v.err = f.awaitedErr
+	if f.rules.DataLoss.IsManual() {
+		v.addFinding(Warning, "The store and its restore marker were lost. Each scope whose policy is not free waits for an operator, also a new one.").
+			setAdvice("Reopen the scopes that you need. When you have checked the others, end the recovery.", cliPrefix+`reopen --end-recovery --seen "what you checked"`)
+	}
 	for _, w := range f.awaited {
 		found := v.addFinding(Warning, "Node %s has not reported since the database lost data. The scopes of %s wait for it, also new ones, unless their policy is free.",
 			w.Node, w.Tenants[0]).withNode(w.Session)

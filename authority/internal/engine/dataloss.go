@@ -45,6 +45,28 @@ func (e *Engine) NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants [
 	return nil
 }
 
+// EndManualRecovery stores that the scopes which d closes need no operator any more.
+func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error {
+	losses, ok := e.store.(store.DataLosses)
+	if !ok {
+		return store.ErrUnsupported
+	}
+	d.NeedsOperator = false
+	if err := losses.UpdateDataLoss(ctx, d); err != nil {
+		return fmt.Errorf("end the recovery: %w", err)
+	}
+	if err := e.Renew(ctx); err != nil { // it finds a further data loss, after which the update changes nothing
+		return err
+	}
+	if err := e.RefreshDataLoss(ctx); err != nil {
+		return err
+	}
+	if e.DataLoss().IsManual() {
+		return fmt.Errorf("%w: the database has lost data again, so the recovery has not ended", store.ErrConflict)
+	}
+	return nil
+}
+
 // applyDataLossUpdate ignores another data loss than that of the last registration.
 func (e *Engine) applyDataLossUpdate(d *lease.DataLoss) {
 	h := &e.history

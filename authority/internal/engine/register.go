@@ -53,7 +53,18 @@ func (e *Engine) incarnation() store.Incarnation {
 // Recover handles a data loss that an operator declares. It replaces Start in a process that does
 // nothing else.
 func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, error) {
+	return e.declareDataLoss(ctx, e.incarnation(), reason)
+}
+
+// RecoverManually is Recover for an empty store about whose predecessor nothing reliable is known. The
+// generation rises above highest, and only an operator opens the scopes that close.
+func (e *Engine) RecoverManually(ctx context.Context, reason string, highest epoch.Generation) (store.Standing, error) {
 	inc := e.incarnation()
+	inc.NeedsOperator, inc.Witness = true, highest
+	return e.declareDataLoss(ctx, inc, reason)
+}
+
+func (e *Engine) declareDataLoss(ctx context.Context, inc store.Incarnation, reason string) (store.Standing, error) {
 	inc.Recover, inc.Joins = reason, false
 	st, err := e.enlistWithStore(ctx, inc)
 	if err != nil {

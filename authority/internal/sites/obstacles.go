@@ -63,6 +63,10 @@ func (s *Service) findersForTarget(ctx context.Context, site string, running boo
 // The next owner would not hear of them.
 func (s *Service) dataLossObstacles(_ context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
 	loss := s.replica.Engine.DataLoss()
+	if loss.IsManual() {
+		const advice = " has lost its store, and its scopes wait for an operator; end that with `forgeyard reopen --end-recovery`"
+		return []Obstacle{{Kind: Restored, Name: string(p), Detail: m.Site + advice}}, nil
+	}
 	isPausing := s.cache.Last().Pausing || s.replica.Engine.History().PauseCause == storeclock.DataLoss
 	if isPausing || loss.IsOpen() && loss.AllTenants {
 		return []Obstacle{{Kind: Restored, Name: string(p), Detail: m.Site + " was restored, and its nodes may still report what it has lost; this ends by itself"}}, nil

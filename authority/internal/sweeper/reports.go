@@ -152,7 +152,7 @@ func (c *Maintenance) restoreLostLease(ctx context.Context, node string, left []
 
 // reopenSettled opens the scopes that nothing keeps closed any more.
 func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, since time.Time) error {
-	if len(closed) == 0 {
+	if len(closed) == 0 || c.cfg.Engine.DataLoss().IsManual() {
 		return nil
 	}
 	all, err := c.core.Reporters(ctx, since)

@@ -15,9 +15,9 @@ import (
 
 // narrowDataLoss stores which tenants still have awaited nodes. The others stay free of the data loss,
 // whatever becomes of their nodes later. It waits for the end of the pause, during which a node can
-// connect that only the lost part of the history knew.
+// connect that only the lost part of the history knew, and for an operator if the data loss needs one.
 func (c *Maintenance) narrowDataLoss(ctx context.Context, loss *lease.DataLoss) error {
-	if !loss.IsOpen() || c.cfg.Engine.History().MayLackLeases {
+	if !loss.IsOpen() || loss.IsManual() || c.cfg.Engine.History().MayLackLeases {
 		return nil
 	}
 	awaited, err := c.core.AwaitedNodes(ctx, loss)

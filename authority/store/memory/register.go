@@ -49,7 +49,7 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 		return store.Standing{}, err
 	}
 	if d.Standing.Cut {
-		d.Standing.DataLoss = store.NewDataLoss(inc, d.Standing.Now, since)
+		d.Standing.DataLoss = store.NewDataLoss(inc, d.Standing, since)
 		c.clearReportTimes()
 	}
 	if d.Authority != c.AuthorityID() {

@@ -69,3 +69,9 @@ func (o *replicaState) registeredAuthority() string {
 	defer o.mu.Unlock()
 	return o.record.Authority
 }
+
+// IsUnused reports whether no replica has ever registered with the store.
+func (s *Store) IsUnused(ctx context.Context) (unused bool, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT generation = 0 FROM authority`).Scan(&unused)
+	return unused, translateError(err)
+}

@@ -53,7 +53,7 @@ func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *p
 		return nil, err
 	}
 	since := store.EarliestOpenLoss(st.DataLoss, openCut)
-	loss := store.NewDataLoss(inc, st.Now, since)
+	loss := store.NewDataLoss(inc, st, since)
 	writes.Queue(updateDataLoss, loss.At, sqlread.EncodeDataLoss(*loss))
 	writes.Queue(`UPDATE node SET reported_at = NULL WHERE reported_at IS NOT NULL`)
 	if !since.IsZero() {

@@ -39,3 +39,9 @@ func (s *Store) nameMarker(err error) error {
 	}
 	return fmt.Errorf("restore marker file %s: %w", s.cfg.MemoryPath, err)
 }
+
+// IsUnused reports whether no replica has ever registered with the store.
+func (s *Store) IsUnused(ctx context.Context) (unused bool, err error) {
+	err = s.read.QueryRowContext(ctx, `SELECT generation = 0 FROM authority`).Scan(&unused)
+	return unused, translateError(err)
+}

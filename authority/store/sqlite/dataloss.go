@@ -57,7 +57,7 @@ func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing
 			return nil, err
 		}
 	}
-	loss := store.NewDataLoss(inc, st.Now, since)
+	loss := store.NewDataLoss(inc, st, since)
 	return loss, updateDataLoss(ctx, tx, *loss)
 }
 

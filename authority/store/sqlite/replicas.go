@@ -106,7 +106,7 @@ func readPreviousRun(ctx context.Context, tx writeTx, lockDelay time.Duration) (
 
 // saveMarker writes the progress of the database to the restore marker.
 func (s *Store) saveMarker(r restoreMarker, renewals int64) error {
-	r.Renewals, r.Starting = renewals, false
+	r.Renewals, r.Starting, r.WrittenAt = renewals, false, s.now()
 	s.lastMarker.Store(&r)
 	if err := s.marker.save(r); err != nil {
 		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))

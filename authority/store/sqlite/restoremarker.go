@@ -27,6 +27,8 @@ type restoreMarker struct {
 	Longest     time.Duration    `json:"longest"`  // see store.Standing
 	// Starting: the file may not have reached Incarnation yet.
 	Starting bool `json:"starting,omitempty"`
+	// WrittenAt tells `recover` whether the marker may be older than a lost store.
+	WrittenAt time.Time `json:"written_at,omitzero"`
 
 	lost string // why the marker could not be read
 }

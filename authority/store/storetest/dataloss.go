@@ -15,6 +15,7 @@ import (
 func dataLossCases() []Case {
 	return []Case{
 		{"data loss/the awaited tenants outlive a start, but no further data loss", testAwaitedTenantsAreStored},
+		{"data loss/a further one needs an operator until that has ended", testManualRecoveryOutlivesDataLoss},
 		{"data loss/only the first of two open ones is short", testOnlyFirstDataLossIsShort},
 		{"data loss/a second one keeps waiting for a node that has stopped, without a closed scope", testOpenDataLossKeepsEndedSessions},
 	}
@@ -77,4 +78,16 @@ func testOpenDataLossKeepsEndedSessions(t *testing.T, b *Bench) {
 	listed, err := b.Store.SessionsSince(t.Context(), b.declareDataLoss(t, time.Time{}).At)
 	require.NoError(t, err)
 	require.Len(t, listed, 1)
+}
+
+func testManualRecoveryOutlivesDataLoss(t *testing.T, b *Bench) {
+	db := requireDataLosses(t, b)
+	_, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test", NeedsOperator: true})
+	require.NoError(t, err)
+	second := b.declareDataLoss(t, time.Time{})
+	require.True(t, second.NeedsOperator)
+
+	second.NeedsOperator = false
+	require.NoError(t, db.UpdateDataLoss(t.Context(), second))
+	require.False(t, b.declareDataLoss(t, time.Time{}).NeedsOperator)
 }

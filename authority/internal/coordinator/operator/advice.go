@@ -28,7 +28,7 @@ func adviseDataLoss(x Explanation) []string {
 
 // adviseSilentNodes names the nodes that a scope waits for after a data loss. During the pause that is all of them.
 func adviseSilentNodes(x Explanation) []string {
-	if len(x.Silent) == 0 || x.TimePause > 0 {
+	if len(x.Silent) == 0 || x.TimePause > 0 || x.Manual {
 		return nil
 	}
 	const listed = 10
@@ -81,6 +81,8 @@ func adviseHolder(x Explanation) []string {
 		return adviseExpired(x)
 	case x.Site.Unseen:
 		return adviseAfterTakeover(x)
+	case x.State == string(lease.Blocked) && x.Manual:
+		return adviseAfterLostStore(x)
 	case x.State == string(lease.Blocked) && x.Policy.OnUncleanEnd == lease.CleanAfter:
 		return adviseAwaitingReset(x)
 	case x.State == string(lease.Blocked):
@@ -198,6 +200,15 @@ func adviseBlocked(x Explanation) []string {
 		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
 		"Claim it, look at the provider, say what you saw: " + reconcileCommandLine(x),
 		"Only if nobody can look any more: " + forceReleaseCommandLine(x, x.Epoch, true),
+	}
+}
+
+// adviseAfterLostStore is for a scope that only an operator can open after a data loss.
+func adviseAfterLostStore(x Explanation) []string {
+	return []string{
+		"The store and its restore marker were lost. The scope may have been blocked, quarantined or frozen, and it does not reopen by itself.",
+		"See what the nodes have reported: forgeyard concurrency evidence " + x.Scope.String(),
+		fmt.Sprintf("Check the provider, then reopen the scope: forgeyard concurrency reopen %s --seen \"<what you checked>\"", x.Scope),
 	}
 }
 

@@ -33,6 +33,7 @@ type Explanation struct {
 	Ordinal    uint64 // the highest that has succeeded; 0: none
 	Reason     string
 	LostData   bool     // a data loss has closed the scope
+	Manual     bool     // and only an operator can open it
 	Silent     []string // the nodes whose reports it waits for
 	Holder     *lease.Summary
 	HeldUntil  time.Time // the limit of the holder's lease; zero: none
@@ -92,6 +93,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	x.Policy, x.PolicyFrom = found.Policy, found.Source
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
 	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten
+	x.Manual = x.LostData && c.cfg.Engine.DataLoss().IsManual()
 	if x.Silent, err = c.core.SilentNodes(ctx, view.Record); err != nil {
 		return Explanation{}, err
 	}

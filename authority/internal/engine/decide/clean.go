@@ -58,6 +58,9 @@ func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
 		rec := s.scopeRecord(a.Scope)
 		unseen := f.Seen(s.policyOf(a.Scope), rec).State != rec.State // no hook is woken for it
+		if f.AwaitsOperator(rec) {
+			return true
+		}
 		_, expected := f.ReopensBy(s.policyOf(a.Scope), rec)
 		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (s.isBlockedWithoutHook(a.Scope) && !expected)
 	})

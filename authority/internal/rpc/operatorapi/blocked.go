@@ -68,6 +68,12 @@ func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesReq
 			Scope: c.GetScope(), Epoch: epoch.Epoch(c.GetEpoch()), Resolutions: wire.FromResolutions(c.GetResolutions()),
 		})
 	}
+	if r.GetEndRecovery() {
+		if err := s.Coordinator.EndRecovery(ctx, p, decision); err != nil {
+			return nil, rpc.ToStatus(err)
+		}
+		return &pb.ReopenScopesResponse{}, nil
+	}
 	answers, err := s.Coordinator.Reopen(ctx, p, decision)
 	if err != nil {
 		return nil, rpc.ToStatus(err)

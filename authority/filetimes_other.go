@@ -1,0 +1,9 @@
+//go:build !linux
+
+package authority
+
+import "fmt"
+
+func readFileTimes(path string) (fileTimes, error) {
+	return fileTimes{}, fmt.Errorf("%s may be a copy: only Linux can tell", path)
+}

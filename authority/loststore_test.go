@@ -1,0 +1,55 @@
+package authority
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+)
+
+func TestRecover_NeedsTheRevocationsForAnEmptyStoreWithoutAMarker(t *testing.T) {
+	onBothStores(t, func(t *testing.T, kind string) {
+		s := newTestSite(t, kind, "")
+		recoverWith := func(revoked ...string) error {
+			_, err := RecoverWithRevocations(t.Context(), s.cfg, "the machine is gone", revoked, zap.NewNop())
+			return err
+		}
+		_, err := Recover(t.Context(), s.cfg, "the machine is gone", zap.NewNop())
+		require.ErrorIs(t, err, ErrDecisionsLost)
+		require.ErrorContains(t, recoverWith("lab-*"), "knows no node that a pattern could match")
+		require.NoError(t, recoverWith("node-7", "node-7"))
+		require.ErrorContains(t, recoverWith("node-8"), "the store is not empty")
+		_, err = Recover(t.Context(), s.cfg, "once more", zap.NewNop())
+		require.NoError(t, err)
+
+		e := s.start().state.engine.Load()
+		require.True(t, e.History().MayLackLeases)
+		require.True(t, e.DataLoss().IsManual(), "a second recovery is no way around the operator")
+		list, err := s.scopes.ListNodes(s.admin, &pb.ListNodesRequest{})
+		require.NoError(t, err)
+		require.Len(t, list.GetNodes(), 1)
+		require.Equal(t, "revoked", list.GetNodes()[0].GetState())
+	})
+}
+
+func TestDescribeDoubt_TrustsOnlyARecentOriginal(t *testing.T) {
+	t.Parallel()
+	written := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
+	soon, later := written.Add(5*time.Second), written.Add(time.Minute)
+	for name, tc := range map[string]struct {
+		file         fileTimes
+		written, now time.Time
+		want         string
+	}{
+		"original":           {fileTimes{soon, soon}, written, later, "^$"},
+		"copied with times":  {fileTimes{soon, written}, written, later, "is a copy"},
+		"copied":             {fileTimes{later, later}, written, later, "is a copy"},
+		"old":                {fileTimes{written, written}, written, written.Add(2 * time.Hour), "may have worked since"},
+		"of an older format": {fileTimes{written, written}, time.Time{}, later, "does not say when"},
+	} {
+		require.Regexp(t, tc.want, tc.file.describeDoubt(tc.written, tc.now), name)
+	}
+}
