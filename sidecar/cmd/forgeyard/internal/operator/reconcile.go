@@ -84,9 +84,17 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 			}
 			r := &pb.ResolveScopeRequest{
 				CommandId: ulid.Make().String(), Scope: args[0], Resolutions: resolutions, Reopen: reopen != "", Seen: reopen,
-				WithoutNodes: without, WithoutReason: reason,
+				WithoutReason: reason,
 			}
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				silent, err := readSilentNodes(cmd.Context(), c, r.GetScope(), without)
+				if err != nil {
+					return err
+				}
+				r.WithoutNodes, err = expandWithout(a, without, silent)
+				if err != nil {
+					return err
+				}
 				got, err := c.ResolveScope(cmd.Context(), r)
 				if err != nil {
 					return err
@@ -99,7 +107,7 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringArrayVar(&outcomes, "outcome", nil, "its outcome: succeeded, failed, or unknown, which keeps its key refused")
 	cmd.Flags().StringArrayVar(&seen, "seen", nil, "what you found, and where")
 	cmd.Flags().StringVar(&reopen, "reopen", "", "reopen the scope; describe the state that you found")
-	cmd.Flags().StringSliceVar(&without, "without", nil, "after a failover, do not wait for the report of these `nodes`; needs --reason")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "after a failover, do not wait for the report of these `nodes`, with * as a wildcard; needs --reason")
 	cmd.Flags().StringVar(&reason, "reason", "", "with --without: why the reports of those nodes are not needed")
 	return cmd
 }

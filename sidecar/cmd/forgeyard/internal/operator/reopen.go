@@ -26,6 +26,7 @@ const maxScopesPerReopen = 1000
 type reopenRun struct {
 	seen, epoch, closedBefore  string
 	effects, outcomes, without []string
+	endsRecovery               bool
 
 	seenEpoch   uint64
 	before      time.Time
@@ -33,6 +34,7 @@ type reopenRun struct {
 
 	checked []*pb.CheckedScope
 	skipped map[string]bool // match a pattern, and must be checked one by one
+	silent  []string        // nodes whose reports the checked scopes wait for
 }
 
 func newReopenCommand(a *cli.App) *cobra.Command {
@@ -46,21 +48,20 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"Each scope succeeds or fails separately. The exit code is 118 if one of them stays closed.",
 		Example: "  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'\n" +
 			"  forgeyard reopen acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider'",
-		Args: cobra.MinimumNArgs(1),
+		Args: func(cmd *cobra.Command, args []string) error {
+			if r.endsRecovery {
+				return cmdline.NoArgs(cmd, args)
+			}
+			return cobra.MinimumNArgs(1)(cmd, args)
+		},
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if r.endsRecovery {
+				return endRecovery(cmd.Context(), a, r.seen)
+			}
 			if err := r.checkArguments(args); err != nil {
 				return err
 			}
-			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-				if err := r.findScopes(cmd.Context(), pb.NewConcurrencyServiceClient(conn), args); err != nil {
-					return err
-				}
-				got, err := r.sendInBatches(cmd.Context(), pb.NewBlockedServiceClient(conn))
-				if len(got.GetScopes()) == 0 && err != nil {
-					return err
-				}
-				return errors.Join(err, r.printResults(a, got))
-			})
+			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error { return r.reopenScopes(cmd.Context(), a, conn, args) })
 		},
 	}
 	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
@@ -68,9 +69,41 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "its outcome: succeeded, failed, or unknown, which keeps its key refused")
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
-	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`")
+	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`, with * as a wildcard")
+	cmd.Flags().BoolVar(&r.endsRecovery, "end-recovery", false, "after the loss of the store and its restore marker, let all other scopes open without an operator")
 	_ = cmd.MarkFlagRequired("seen")
+	for _, other := range []string{"effect", "outcome", "epoch", "closed-before", "without"} {
+		cmd.MarkFlagsMutuallyExclusive("end-recovery", other)
+	}
 	return cmd
+}
+
+func endRecovery(ctx context.Context, a *cli.App, seen string) error {
+	return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
+		got, err := pb.NewBlockedServiceClient(conn).ReopenScopes(ctx, &pb.ReopenScopesRequest{CommandId: ulid.Make().String(), Seen: seen, EndRecovery: true})
+		if err != nil {
+			return err
+		}
+		return a.Print(got, func(g *show.Grid) {
+			g.Line("the recovery has ended: scopes open when their nodes have reported, or after their reset. `forgeyard blocked` lists the others")
+		})
+	})
+}
+
+func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, args []string) error {
+	err := r.findScopes(ctx, pb.NewConcurrencyServiceClient(conn), args)
+	if err != nil {
+		return err
+	}
+	r.without, err = expandWithout(a, r.without, r.silent)
+	if err != nil {
+		return err
+	}
+	got, err := r.sendInBatches(ctx, pb.NewBlockedServiceClient(conn))
+	if len(got.GetScopes()) == 0 && err != nil {
+		return err
+	}
+	return errors.Join(err, r.printResults(a, got))
 }
 
 // checkArguments reads arguments and flags, before the authority is asked.
@@ -108,6 +141,11 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 		}
 		if cli.Empty(list) && !strings.Contains(arg, "*") {
 			r.addScope(arg, 0) // the authority says whether it is open, or unknown
+			silent, err := readSilentNodes(ctx, c, arg, r.without)
+			if err != nil {
+				return err
+			}
+			r.silent = append(r.silent, silent...)
 		}
 		for _, s := range list.GetScopes() {
 			late := !r.before.IsZero() && !s.GetClosure().GetSince().AsTime().Before(r.before)
@@ -115,6 +153,7 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 				r.skipped[s.GetScope()] = true
 			} else {
 				r.addScope(s.GetScope(), s.GetEpoch())
+				r.silent = append(r.silent, s.GetClosure().GetSilentNodes()...)
 			}
 		}
 	}
