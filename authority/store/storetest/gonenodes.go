@@ -56,6 +56,7 @@ func (b *Bench) leaveUnsettledLease(t *testing.T, node string) {
 }
 
 func testGoneMachinesArePruned(t *testing.T, b *Bench) {
+	requireDataLosses(t, b) // a store that was written for 0.3 may keep all machines
 	acme := []string{"acme"}
 	for _, name := range []string{"blocking", "killed", "reported", "reported-long-ago", "stopped"} {
 		b.seeMachine(t, name, time.Hour)
@@ -81,6 +82,8 @@ func testGoneMachinesArePruned(t *testing.T, b *Bench) {
 }
 
 func testOldRemovalsArePruned(t *testing.T, b *Bench) {
+	requireDataLosses(t, b)
+
 	const expiredAtOnce = -time.Hour // as a life: nothing that was issued before the decision is valid
 	decide := func(name string, life time.Duration, to store.NodeState) {
 		b.seeMachine(t, name, life)
