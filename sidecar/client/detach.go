@@ -20,8 +20,8 @@ import (
 // If nobody does, the hold ends unclean after d. The context of the Hold ends, and the Hold follows no
 // event any more. After an error the hold ends, unless the sidecar had detached it already.
 //
-// If the sidecar does not respond, Detach retries until the hard deadline. Errors: ErrUnreachable,
-// *RefusedError, ctx's.
+// If the sidecar does not respond, Detach retries until the hard deadline, or with Grace until the end of
+// the grace. Errors: ErrUnreachable, *RefusedError, ctx's.
 func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
 	return h.DetachToProcess(ctx, d, 0)
 }
@@ -32,6 +32,9 @@ func (h *Hold) DetachToProcess(ctx context.Context, d time.Duration, pid int32) 
 	h.mu.Lock()
 	h.released = true // the stream is not opened again, which would bind the hold to it
 	r, deadline := &pb.DetachRequest{HoldKey: h.last.GetHoldKey(), Detach: durationpb.New(d), Pid: pid}, h.event.Deadline
+	if h.request.GetGrace() {
+		deadline = h.event.finalDeadline()
+	}
 	h.mu.Unlock()
 	h.cancelContext(nil)
 	h.markEnded()

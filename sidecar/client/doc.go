@@ -6,6 +6,7 @@
 // library then attaches it to the next sidecar by its key, until the hard deadline.
 // The context of the hold ends with a *LostError as its cause when the sidecar
 // reports the loss, and at the hard deadline when the sidecar reports nothing.
+// With the option Grace, a hold outlasts an outage of the authority, and its calls wait.
 //
 // Send mutations to providers with the HTTPClient of the hold. Its requests carry
 // the fencing token. It neither retries nor follows redirects.

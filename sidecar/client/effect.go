@@ -37,11 +37,18 @@ type Effect struct {
 
 // Begin writes the intent of an effect to disk. Then do the work, and call Finish. Errors:
 // *RefusedError with the code of the refusal, ErrUnreachable, ctx's.
-func (h *Hold) Begin(ctx context.Context, u Undertaking) (*Effect, error) {
-	return h.c.BeginUnder(ctx, h.Key(), u)
+//
+// With Grace, Begin waits until an uncertain hold is confirmed, also over a restart of the sidecar. An effect
+// that is running at the hard deadline gets an unknown outcome, because nothing pauses it.
+func (h *Hold) Begin(ctx context.Context, u Undertaking) (e *Effect, err error) {
+	err = h.retryInGrace(ctx, func() (err error) {
+		e, err = h.c.BeginUnder(ctx, h.Key(), u)
+		return err
+	})
+	return e, err
 }
 
-// BeginUnder is Hold.Begin for the hold of another process, identified by its key.
+// BeginUnder is Hold.Begin for the hold of another process, identified by its key. It does not retry.
 func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) (*Effect, error) {
 	m, err := c.api.BeginEffect(ctx, &pb.BeginEffectRequest{
 		HoldKey: holdKey, Provider: u.Provider, Operation: u.Operation, Key: u.Key, RetrySafety: string(u.Safety), Content: u.Content,
@@ -98,9 +105,13 @@ func (c *Client) retryWhileUnavailable(ctx context.Context, call func() error) e
 // also after a restart of the sidecar. It blocks until the hold has ended, and then returns
 // nil. Errors: ctx's.
 func (c *Client) Follow(ctx context.Context, holdKey string, f func(Event)) error {
+	return c.follow(ctx, &pb.WatchRequest{HoldKey: holdKey}, f)
+}
+
+func (c *Client) follow(ctx context.Context, r *pb.WatchRequest, f func(Event)) error {
 	pauses := clock.NewBackoff(firstPause, maxPause, 0)
 	for {
-		stream, err := c.api.Watch(ctx, &pb.WatchRequest{HoldKey: holdKey})
+		stream, err := c.api.Watch(ctx, r)
 		for err == nil {
 			var m *pb.HoldEvent
 			if m, err = stream.Recv(); err == nil {

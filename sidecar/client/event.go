@@ -37,7 +37,7 @@ type Event struct {
 	EndsAt       boottime.Instant // the lease ends then, even if it is renewed; zero: no such limit
 	EndsWhy      string           // when known
 
-	// GraceUntil is how long paused work may wait for a confirmation; zero: not beyond Deadline. See
+	// GraceUntil is how long the hold may wait for a confirmation; zero: not beyond Deadline. See [Grace] and
 	// [Hold.SupervisePausable].
 	GraceUntil     boottime.Instant
 	uncertainSince int64 // opaque
@@ -86,7 +86,7 @@ func (e Event) describeExpiry(now boottime.Instant) string {
 		return "it has reached its end time: " + cmp.Or(e.EndsWhy, "held for as long as the policy allows")
 	}
 	if e.GraceUntil != 0 {
-		return "the grace of the paused command passed without a confirmation"
+		return "the grace passed without a confirmation"
 	}
 	if e.Reason == ownership.SiteWaits {
 		return "the hard deadline passed without a confirmation: " + e.Detail

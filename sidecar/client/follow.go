@@ -30,8 +30,8 @@ const reconnectTimeout = 30 * time.Second
 type eventStream = grpc.ServerStreamingClient[pb.HoldEvent]
 
 // followEvents reads events until the hold has ended. When the sidecar stops, follow connects to
-// the next one, until the hard deadline. A restart of the sidecar therefore ends neither the
-// work (DESIGN 6.9) nor the wait for a scope.
+// the next one, until the hard deadline or the end of the grace. A restart of the sidecar therefore ends
+// neither the work (DESIGN 6.9) nor the wait for a scope.
 func (h *Hold) followEvents(life context.Context, stream eventStream, onEvent func(Event)) {
 	defer close(h.followerDone)
 	defer h.unblockAcquire()
@@ -99,7 +99,8 @@ func (h *Hold) handleEvent(m *pb.HoldEvent, notify func(Event)) {
 func (h *Hold) shouldReopen() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return (h.owned || h.event.State == ownership.Waiting) && !h.released && !h.hasEnded()
+	hasLeft := h.released && !h.followsRelease
+	return (h.owned || h.event.State == ownership.Waiting) && !hasLeft && !h.hasEnded()
 }
 
 // hasEnded reports whether no scope is held any more.

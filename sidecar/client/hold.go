@@ -1,7 +1,6 @@
 package client
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,7 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
-	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -49,6 +47,12 @@ type Hold struct {
 	listenErr error // why the sidecar does not listen in the container of this process
 	readyOnce sync.Once
 	doneOnce  sync.Once
+
+	// With Grace, also under mu:
+	followsRelease  bool            // the stream is reopened while Release waits
+	latestWork      *pb.WorkRequest // of the last call that has changed the work
+	hasUnpausedWork bool            // so a grace in an event is from before that call
+	nextEvent       chan struct{}   // closed by the next event; nil: nobody waits
 
 	lostBefore atomic.Pointer[LostError] // from the response to Release
 }
@@ -87,6 +91,13 @@ func (h *Hold) recordEvent(m *pb.HoldEvent) Event {
 	defer h.mu.Unlock()
 	if len(h.request.GetAny()) > 0 && !h.owned { // it stays as it is once Acquire can return
 		h.scope = first
+	}
+	if h.hasUnpausedWork {
+		e.GraceUntil, e.uncertainSince = 0, 0
+	}
+	if h.nextEvent != nil {
+		close(h.nextEvent)
+		h.nextEvent = nil
 	}
 	h.last, h.event = m, e
 	h.owned = h.owned || e.State == ownership.Owned
@@ -170,8 +181,10 @@ func (h *Hold) acquireError() error {
 // says that the work has ended. If the sidecar does not respond, Work retries until ctx ends. A
 // sidecar of the first release cannot record work: Work then returns a *RefusedError with the reason
 // ownership.UpgradeNeeded, and the hold stays as it is. Under a lost hold it returns the *LostError.
+//
+// With Grace, Work first waits until an uncertain hold is confirmed. The hold has no grace while it has work.
 func (h *Hold) Work(ctx context.Context, what string) error {
-	return h.sendWork(ctx, &pb.WorkRequest{Work: what})
+	return h.nameWork(ctx, &pb.WorkRequest{Work: what})
 }
 
 // Supervise is Work for work that is done by the processes that this one starts from now on. If the
@@ -179,7 +192,7 @@ func (h *Hold) Work(ctx context.Context, what string) error {
 // sidecar kills them and their descendants. Release waits for their end, and the sidecar kills them after
 // its settle_timeout. An older sidecar does neither.
 func (h *Hold) Supervise(ctx context.Context, what string) error {
-	return h.sendWork(ctx, &pb.WorkRequest{Work: what, Supervised: true})
+	return h.nameWork(ctx, &pb.WorkRequest{Work: what, Supervised: true})
 }
 
 // SupervisePausable is Supervise for a caller that pauses these processes from Event.UncertainAt on, until
@@ -187,7 +200,7 @@ func (h *Hold) Supervise(ctx context.Context, what string) error {
 // until Event.GraceUntil. The caller must end work that it has not paused by Event.Deadline, and must
 // not act under the hold itself.
 func (h *Hold) SupervisePausable(ctx context.Context, what string) error {
-	return h.sendWork(ctx, &pb.WorkRequest{Work: what, Supervised: true, Pausable: true})
+	return h.nameWork(ctx, &pb.WorkRequest{Work: what, Supervised: true, Pausable: true})
 }
 
 // ReportPaused tells the sidecar that all supervised processes are paused, and stay so until the hold is
@@ -211,89 +224,17 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 			return nil
 		}
 		if status.Code(err) == codes.NotFound && clock.Wait(h.ctx, h.c.clock, time.Second) != nil { // the stream tells why
-			return fmt.Errorf("name the work under %s: %w", h.scope, context.Cause(h.ctx))
+			return h.wrapWorkError(context.Cause(h.ctx))
 		}
 		if status.Code(err) == codes.Unimplemented {
 			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
 		}
 		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
-			return fmt.Errorf("name the work under %s: %w", h.scope, toClientError(err))
+			return h.wrapWorkError(toClientError(err))
 		}
 	}
 }
 
-// Release releases the scope. No new effect starts, and Release blocks until the current
-// ones have an outcome. It returns the number of effects with an unknown outcome. If the
-// sidecar does not respond, Release retries until the hard deadline, when the lease expires
-// anyway. With Succeeded and an Ordinal, nil means that the success is stored. Errors:
-// ErrUnreachable, *RefusedError, ctx's, and with such a success *LostError.
-func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err error) {
-	ctx, span := tracing.Of(ctx).Call(tracing.Continue(ctx, h.trace), tracing.Release)
-	unknown, err = h.release(ctx, how)
-	span.End(func() tracing.Facts { return h.releaseSpanFacts(err) })
-	return unknown, err
-}
-
-func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err error) {
-	h.flushRelay(ctx)
-	h.mu.Lock()
-	repeat := h.released
-	h.released = true
-	r, deadline := &pb.LocalReleaseRequest{HoldKey: h.last.GetHoldKey()}, h.event.Deadline
-	h.mu.Unlock()
-	for _, say := range how {
-		say(r)
-	}
-	h.cancelContext(nil)
-	h.markEnded()
-	defer h.cancel()
-	pauses := clock.NewBackoff(firstPause, maxPause, 0)
-	for ; ; repeat = true {
-		m, err := h.c.api.Release(ctx, r)
-		if err == nil {
-			unknown, err = h.readReleaseResult(m)
-			return unknown, cmp.Or(err, h.recordKeepResult(r, m), h.checkOrdinalRecorded(r))
-		}
-		if status.Code(err) == codes.NotFound && !repeat { // no earlier attempt has ended it
-			h.lostBefore.Store(h.newLostError(h.unknownHoldEvent()))
-		}
-		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
-			return 0, fmt.Errorf("release %s: %w", h.scope, toClientError(err))
-		}
-		if clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
-			return 0, fmt.Errorf("release %s: %w", h.scope, ctx.Err())
-		}
-	}
-}
-
-// checkOrdinalRecorded fails for the success of an ordinal under a hold that was lost before its release.
-func (h *Hold) checkOrdinalRecorded(r *pb.LocalReleaseRequest) error {
-	lost := h.lostBefore.Load()
-	if lost == nil || !r.GetSucceeded() || h.request.GetOrdinal() == 0 {
-		return nil
-	}
-	return fmt.Errorf("ordinal %d may not be recorded: %w", h.request.GetOrdinal(), lost)
-}
-
-// unknownHoldEvent returns the loss of a hold that the sidecar no longer knows, with its reason if that
-// has been read.
-func (h *Hold) unknownHoldEvent() Event {
-	if e := h.Current(); e.State == ownership.Lost {
-		return e
-	}
-	return Event{Scope: h.scope, Reason: "lost", Detail: "the sidecar had ended the hold before its release"}
-}
-
-// readReleaseResult reads the last event of a release.
-func (h *Hold) readReleaseResult(m *pb.HoldEvent) (unknown int, err error) {
-	for _, part := range append([]*pb.HoldEvent{m}, m.GetMore()...) {
-		unknown += int(part.GetUnknownEffects())
-		if part.GetState() == string(ownership.Lost) {
-			h.lostBefore.CompareAndSwap(nil, h.newLostError(h.c.eventFromProto(part)))
-		}
-	}
-	if m.GetReason() == string(ownership.NoSuccessor) {
-		return unknown, &RefusedError{Reason: m.GetReason(), Detail: m.GetDetail()}
-	}
-	return unknown, nil
+func (h *Hold) wrapWorkError(err error) error {
+	return fmt.Errorf("name the work under %s: %w", h.scope, err)
 }

@@ -14,7 +14,11 @@ import (
 // may block it until an operator resolves them. Errors: *RefusedError when the scope is no
 // longer owned, ErrUnreachable, ctx's.
 func (h *Hold) Settle(ctx context.Context) (unknown int, err error) {
-	m, err := h.c.api.Settle(ctx, &pb.LocalSettleRequest{HoldKey: h.Key()})
+	var m *pb.HoldEvent
+	err = h.retryInGrace(ctx, func() (err error) {
+		m, err = h.c.api.Settle(ctx, &pb.LocalSettleRequest{HoldKey: h.Key()})
+		return err
+	})
 	if err != nil {
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("settle %s: %w", h.scope, ctx.Err())

@@ -18,9 +18,11 @@ const patience = time.Minute
 // slow is a session whose ttl is far longer than patience.
 func slow() sidecartest.Options { return sidecartest.Options{Budget: sidecartest.Lasting()} }
 
-func prod(t *testing.T) scope.Scope {
+func prod(t *testing.T) scope.Scope { return parseScope(t, "acme/environment:prod") }
+
+func parseScope(t *testing.T, text string) scope.Scope {
 	t.Helper()
-	s, err := scope.Parse("acme/environment:prod")
+	s, err := scope.Parse(text)
 	require.NoError(t, err)
 	return s
 }

@@ -22,6 +22,7 @@ import (
 type Config struct {
 	Tenants []string      // of every node; empty: acme
 	Policy  policy.Config // as in the configuration of the authority
+	Grace   time.Duration // session.grace of every node, for holds with client.Grace; zero: none
 	// Providers answer the requests of Hold.HTTPClient, by the name of the provider.
 	Providers map[string]http.Handler
 }

@@ -9,7 +9,8 @@
 // # Guarantees
 //
 //   - A connected node keeps its leases (TestAConnectedNodeKeepsItsLease). A disconnected one loses
-//     them at the real deadline (TestADisconnectedNodeLosesItsLease).
+//     them at the real deadline (TestADisconnectedNodeLosesItsLease), or at the end of Config.Grace
+//     (TestGrace_EndsWithoutAConfirmation).
 //   - A frozen node learns nothing until it thaws, and its late request reaches no provider
 //     (TestAFrozenNodeLearnsOfTheLossWhenItThaws).
 //   - The real rules decide forced releases, queues and blocked scopes

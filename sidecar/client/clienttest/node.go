@@ -48,7 +48,7 @@ func (n *Node) startSidecar(name string, c *Cluster) {
 	t, budget := n.t, lease.DefaultBudget()
 	log := zaptest.NewLogger(t, zaptest.Level(zap.WarnLevel)).Named(name)
 	parts := sidecartest.Open(t, sidecartest.Machine{
-		Node: name, Dir: t.TempDir(), Clock: n.machine, Log: log, Authority: n.link, Budget: budget, SettleTimeout: settleTimeout,
+		Node: name, Dir: t.TempDir(), Clock: n.machine, Log: log, Authority: n.link, Budget: budget, Grace: c.cfg.Grace, SettleTimeout: settleTimeout,
 	})
 	t.Cleanup(parts.Close)
 	web, err := proxy.New(proxy.Config{
@@ -85,7 +85,7 @@ func (n *Node) Client() *client.Client {
 }
 
 // Disconnect cuts the node off from the authority. Its holds become uncertain, and are lost at their
-// deadline.
+// deadline, or at the end of their grace.
 func (n *Node) Disconnect() { runWhenIdle(func() { n.link.SetSilent(true) }) }
 
 // Reconnect ends a Disconnect.

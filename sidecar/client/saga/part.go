@@ -21,6 +21,7 @@ type part struct {
 	domain Domain
 	scope  scope.Scope
 	holder lease.Holder
+	grace  bool
 	until  boottime.Instant // the end of the reservation
 	clock  clock.Clock
 
@@ -145,6 +146,9 @@ func (p *part) acquireHold(ctx context.Context) error {
 	opts := []client.Option{client.Reserved(p.reservation)}
 	if p.holder != (lease.Holder{}) {
 		opts = append(opts, client.As(p.holder.Kind, p.holder.ID))
+	}
+	if p.grace {
+		opts = append(opts, client.Grace())
 	}
 	hold, err := p.domain.Sidecar.Acquire(ctx, p.scope, opts...)
 	p.hold = hold

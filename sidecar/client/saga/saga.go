@@ -35,6 +35,7 @@ type Request struct {
 	// reservations last when the caller dies; the default is a minute.
 	Within time.Duration
 	Holder lease.Holder // the default is the process
+	Grace  bool         // each hold is acquired with client.Grace
 }
 
 // Acquire returns once everything is held. ctx bounds the acquisition only; what
@@ -56,7 +57,7 @@ func (d Domains) Acquire(ctx context.Context, r Request) (*Held, error) {
 		if !known {
 			return nil, fmt.Errorf("acquire %s: the domain is not known", p)
 		}
-		parts[p] = &part{domain: domain, scope: p.Scope, holder: r.Holder, until: until, clock: system}
+		parts[p] = &part{domain: domain, scope: p.Scope, holder: r.Holder, grace: r.Grace, until: until, clock: system}
 	}
 	ctx, cancel := withNamedTimeout(ctx, r.Within)
 	defer cancel()

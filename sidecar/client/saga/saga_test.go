@@ -156,3 +156,18 @@ func TestWhatNobodyKnowsIsNotAskedFor(t *testing.T) {
 	require.ErrorContains(t, err, "no place")
 	b.nothing(t)
 }
+
+func TestAcquire_AsksForTheGraceOnlyOnRequest(t *testing.T) {
+	t.Parallel()
+	for _, asks := range []bool{false, true} {
+		b := setup(t)
+		b.Grace = asks
+		held, err := b.Acquire(within(t), b.Request)
+		require.NoError(t, err)
+		for _, p := range b.Places {
+			hold, err := held.Of(p)
+			require.NoError(t, err)
+			require.Equal(t, asks, hold.Current().GraceUntil != 0)
+		}
+	}
+}

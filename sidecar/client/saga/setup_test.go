@@ -96,7 +96,9 @@ func newDomain(t sidecartest.T) domain {
 }
 
 // slow is a session whose ttl is far longer than patience.
-func slow() sidecartest.Options { return sidecartest.Options{Budget: sidecartest.Lasting()} }
+func slow() sidecartest.Options {
+	return sidecartest.Options{Budget: sidecartest.Lasting(), Grace: time.Hour}
+}
 
 func within(t *testing.T) context.Context {
 	t.Helper()
