@@ -27,10 +27,16 @@ func newSteps(t *testing.T, s *sidecartest.Sidecar) *steps {
 	return &steps{t: t, env: []string{"FY=" + self, "FORGEYARD_SOCKET=" + s.Socket, "S=" + prod}}
 }
 
+// start begins a step.
+func (j *steps) start(script string) *program {
+	j.t.Helper()
+	return startProgram(j.t, slices.Concat([]string{"env"}, j.env, []string{"sh", "-ec", script}))
+}
+
 // step runs a script that must end with code. It returns its output, and its standard error.
 func (j *steps) step(code int, script string) (out []string, said string) {
 	j.t.Helper()
-	p := startProgram(j.t, slices.Concat([]string{"env"}, j.env, []string{"sh", "-ec", script}))
+	p := j.start(script)
 	got, _ := p.end()
 	require.Equal(j.t, code, got, "%s: %s", script, p.stderr())
 	return p.printed(), p.stderr()

@@ -117,10 +117,9 @@ func TestACommandWithoutAGrace_GetsTermInAnOutage(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)
 	for name, c := range map[string]struct{ flags, before []string }{
-		"it declines":            {flags: []string{"--no-grace"}},
-		"an inner run declines":  {before: []string{self, "run", "--scope", billing, "--no-grace", "--"}},
-		"an outer run declines":  {flags: []string{"--no-grace"}, before: []string{self, "run", "--scope", billing, "--"}},
-		"it acquires by no name": {before: []string{"sh", "-ec", `env -u FORGEYARD_LINEAGE "$0" acquire --for 1h --scope ` + billing + ` >/dev/null 2>&1; exec "$@"`, self}},
+		"it declines":           {flags: []string{"--no-grace"}},
+		"an inner run declines": {before: []string{self, "run", "--scope", billing, "--no-grace", "--"}},
+		"an outer run declines": {flags: []string{"--no-grace"}, before: []string{self, "run", "--scope", billing, "--"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -134,6 +133,33 @@ func TestACommandWithoutAGrace_GetsTermInAnOutage(t *testing.T) {
 			s.Authority.SetSilent(false)
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code, line)
+		})
+	}
+}
+
+func TestACommandThatAcquiresByNoName_ResumesOnlyWithThatLease(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	acquire := []string{"sh", "-ec", `env -u FORGEYARD_LINEAGE "$0" acquire --for 1h --scope ` + billing + ` >/dev/null 2>&1; exec "$@"`, self}
+	for name, isRevoked := range map[string]bool{"it is confirmed": false, "it is lost": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := sidecartest.Start(t, withGrace(time.Hour))
+			command, requireNoTerm := witness(t)
+			p := startRun(t, s.Socket, nil, slices.Concat(acquire, command)...)
+			pid := p.hearPID()
+			silenceUntilPaused(s, p)
+			awaitSuspension(t, s, 2)
+			if !isRevoked {
+				requireEndWithZero(t, s, p, pid)
+				return
+			}
+			s.Authority.ForceRelease(parse(t, billing), "ann", "test")
+			s.Authority.SetSilent(false)
+			code, line := p.end()
+			require.Equal(t, cli.ExitLost, code, line)
+			requireNoTerm()
 		})
 	}
 }

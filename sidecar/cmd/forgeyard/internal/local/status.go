@@ -14,9 +14,11 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi/redact"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -109,7 +111,12 @@ func addHoldRows(g *show.Grid, held []*pb.HoldEvent) {
 		if h.GetCleaning() {
 			state = "cleaning"
 		}
-		g.Row(h.GetScope(), show.Holder(h.GetOwner()), h.GetEpoch(), state, h.GetReason(), show.Span(h.GetUncertainIn()), show.Span(h.GetDeadlineIn()), h.GetInFlight(), h.GetUnknownEffects())
+		deadline := show.Span(h.GetDeadlineIn())
+		if wrap.IsUnconfirmed(h) && h.GetDeadlineIn().AsDuration() == 0 {
+			state = "suspended"
+			deadline = wrap.GraceLeft(h, clock.System().Boot()).Round(time.Second).String() + " (grace)"
+		}
+		g.Row(h.GetScope(), show.Holder(h.GetOwner()), h.GetEpoch(), state, h.GetReason(), show.Span(h.GetUncertainIn()), deadline, h.GetInFlight(), h.GetUnknownEffects())
 	}
 }
 

@@ -9,9 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"google.golang.org/grpc/codes"
-	"google.golang.org/grpc/status"
-
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/wire"
@@ -57,15 +54,13 @@ const (
 // RetryDuringRestart retries a call while the sidecar is unavailable, for as long as a restart may take.
 // Errors: client.ErrUnreachable with the gRPC status of the call.
 func RetryDuringRestart(ctx context.Context, call func(context.Context) error) error {
-	ctx, giveUp := context.WithTimeout(ctx, OutcomeTimeout)
-	defer giveUp()
 	c := clock.System()
 	for until := c.Boot().Add(restartTimeout); ; {
 		err := call(ctx)
 		if err == nil {
 			return nil
 		}
-		if status.Code(err) != codes.Unavailable || !c.Boot().Before(until) || clock.Wait(ctx, c, restartRetryPause) != nil {
+		if !isUnavailable(err) || !c.Boot().Before(until) || clock.Wait(ctx, c, restartRetryPause) != nil {
 			return fmt.Errorf("%w: %w", client.ErrUnreachable, err)
 		}
 	}
@@ -73,6 +68,8 @@ func RetryDuringRestart(ctx context.Context, call func(context.Context) error) e
 
 // ListHolds returns the holds of this user on this machine. Errors: as for RetryDuringRestart.
 func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+	ctx, giveUp := context.WithTimeout(ctx, OutcomeTimeout)
+	defer giveUp()
 	var r *pb.StatusResponse
 	err := RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
 		r, err = c.API().Status(ctx, &pb.StatusRequest{})
@@ -81,7 +78,7 @@ func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
 	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" }), err
 }
 
-// IsHeld reports whether a hold has not ended.
+// IsHeld reports whether a hold has not ended. A suspended one has not.
 func IsHeld(h *pb.HoldEvent) bool {
 	return h.GetState() == string(ownership.Owned) || h.GetState() == string(ownership.Uncertain)
 }

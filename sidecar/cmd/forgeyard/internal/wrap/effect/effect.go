@@ -12,6 +12,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -74,6 +75,8 @@ type effectRun struct {
 	scope string // that `forgeyard acquire` holds; empty if the environment has the key
 	args  []string
 	clock clock.Clock
+
+	hasGrace atomic.Bool // the hold outlasts its hard deadline, with or without the command
 }
 
 func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
@@ -186,13 +189,26 @@ func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *
 	state, reason := classifyExit(wrap.CodeOfWork(w.Group, w.Killed), told, u.flags.failed)
 	u.recordOutcome(c, w, e, state, reason)
 	if ended != nil {
-		return &cli.ExitError{Code: cli.ExitLost, Text: ended.Error()}
+		return &cli.ExitError{Code: cli.ExitLost, Text: ended.Error() + u.adviseRunAround(w)}
 	}
 	return wrap.ExitErrorFor(w.Group.Code(), state)
 }
 
+// adviseRunAround returns the end of the message about a command that an outage has ended, although its
+// hold goes on.
+func (u *effectRun) adviseRunAround(w *wrap.Watcher) string {
+	isPausable := w.Timeline.Hold.GraceUntil != 0
+	if !u.hasGrace.Load() || isPausable || w.Timeline.Hold.State == ownership.Lost {
+		return ""
+	}
+	return ". `forgeyard run` around `forgeyard effect` would have paused it until the authority is back"
+}
+
 // newHoldWatcher follows the hold of the effect, which another process has. A `forgeyard run` around this
 // one ends the command when a newer run replaces it.
+//
+// The watcher sees a grace only if the holder pauses its work. It then pauses the command as a nested run does.
+// So it waits for the next event when it resumes after the hard deadline, and does not kill the command.
 func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *client.Effect, signals <-chan os.Signal) (w *wrap.Watcher, stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	held, lose := context.WithCancelCause(context.Background())
@@ -213,20 +229,29 @@ func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *cli
 			see(client.Event{State: ownership.Lost})
 		}
 	}()
-	return &wrap.Watcher{
-		Clock: u.clock, Say: u.app.Say, Signals: signals,
-		Hold: wrap.Holding{Scopes: e.Scope.String(), Scope: e.Scope.String(), Epoch: e.Epoch, Events: events, Ctx: held, Ended: held.Done()},
-	}, stop
+	go func() {
+		_ = c.FollowWithGrace(ctx, u.key, func(now client.Event) { u.hasGrace.Store(now.GraceUntil != 0) }) // it ends with ctx
+	}()
+	hold := wrap.Holding{Scopes: e.Scope.String(), Scope: e.Scope.String(), Epoch: e.Epoch, Events: events, Ctx: held, Ended: held.Done()}
+	hold.ReportPaused = func(int64) {} // only the holder knows that all of its work is paused
+	return &wrap.Watcher{Clock: u.clock, Say: u.app.Say, Signals: signals, Hold: hold}, stop
 }
 
 // beginTimeout is how long the sidecar may take for the intent. Its own timeouts for the disk and
-// the authority are shorter.
+// the authority are shorter, unless the hold has a grace.
 const beginTimeout = 20 * time.Second
 
 func (u *effectRun) beginEffect(ctx context.Context, c *client.Client) (*client.Effect, error) {
-	ctx, giveUp := context.WithTimeout(ctx, beginTimeout)
-	defer giveUp()
-	return c.BeginUnder(ctx, u.key, u.flags.what)
+	var begun *client.Effect
+	grace := wrap.GraceWait{Say: u.app.Say, Delayed: "the effect"}
+	err := grace.Call(ctx, wrap.GraceCall{Client: c, Key: u.key, Timeout: beginTimeout, Send: func(ctx context.Context) (err error) {
+		begun, err = c.BeginUnder(ctx, u.key, u.flags.what)
+		return err
+	}})
+	if err != nil {
+		return nil, err
+	}
+	return begun, nil
 }
 
 func (u *effectRun) buildCommandEnv(e *client.Effect) []string {

@@ -7,7 +7,11 @@ an installation on a device, and record its outcome.
 
 Use it inside ` + "`forgeyard run`" + `. The sidecar writes the intent to disk before the command
 starts, and refuses the effect when the scope is not held. The scope is released after
-the effect has an outcome.`
+the effect has an outcome.
+
+If the sidecar has a session.grace, an effect that starts in an outage of the authority waits
+until the lease is confirmed. A command that is running pauses and continues with the run
+around it. After ` + "`forgeyard acquire`" + ` alone, it gets TERM and KILL by the hard deadline.`
 
 const effectExamples = `  Push a tag inside a run. Pushing it again is safe, so the same run may repeat it:
     forgeyard run --scope acme/release-channel:stable -- sh -c '

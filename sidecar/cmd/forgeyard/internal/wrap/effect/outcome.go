@@ -41,10 +41,11 @@ func (u *effectRun) reportEarlierOutcome(e *client.Effect) error {
 	return nil
 }
 
-// recordOutcome records the outcome. Until the hard deadline a sidecar that was
+// recordOutcome records the outcome. Until the hard deadline or the end of the grace, a sidecar that was
 // restarted still takes it.
 func (u *effectRun) recordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect, state effect.State, reason string) {
-	ctx, giveUp := context.WithTimeout(context.Background(), max(w.Timeline.Hold.Deadline.Sub(u.clock.Boot()), wrap.MinOutcomeTimeout))
+	end := max(w.Timeline.Hold.Deadline, w.Timeline.Hold.GraceUntil)
+	ctx, giveUp := context.WithTimeout(context.Background(), max(end.Sub(u.clock.Boot()), wrap.MinOutcomeTimeout))
 	defer giveUp()
 	if err := e.Finish(ctx, state, reason); err != nil {
 		u.app.Say("the outcome of effect %s, %s (%s), could not be recorded: %v", e.ID, state, reason, err)

@@ -21,7 +21,7 @@ import (
 
 const help = `Take the device of this job out of service. Run it inside ` + "`forgeyard run`, or after `forgeyard acquire`" + `.
 The job keeps the device until it ends. Nobody else gets it until an operator runs
-` + "`forgeyard undrain`" + `.
+` + "`forgeyard undrain`" + `. In an outage of the authority it waits for as long as the lease has a grace.
 
 Exit codes: 0 also if it was offline already, 115 if the acquired lease has ended, 116 if the
 sidecar or the authority did not respond, 117 if the request was refused, as after the loss of a run.`
@@ -54,9 +54,12 @@ func takeOffline(ctx context.Context, a *cli.App, name, reason string) error {
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
-	defer cancel()
-	switch err := c.TakeOffline(ctx, key, reason); {
+	grace := wrap.GraceWait{Say: a.Say, Delayed: "the request"}
+	err = grace.Call(ctx, wrap.GraceCall{
+		Client: c, Key: key, Timeout: wrap.OutcomeTimeout,
+		Send: func(ctx context.Context) error { return c.TakeOffline(ctx, key, reason) },
+	})
+	switch {
 	case errors.As(err, new(*client.RefusedError)):
 		return &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s was not taken offline: %v", name, err)}
 	case err != nil:

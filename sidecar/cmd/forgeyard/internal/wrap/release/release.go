@@ -34,12 +34,16 @@ until that run ends. A scope that is kept between two jobs has no lease on this 
 The variables of ` + "`forgeyard acquire`" + ` name the job, or else those of the CI system. Without
 either, --lineage releases what this session has acquired, or else what one other job has.
 
+In an outage of the authority, a suspended lease is released only when the authority has
+confirmed it. The command waits for that until the end of the sidecar's session.grace.
+
 After a cancel of the job, set FORGEYARD_CANCELLED_AT to now, or to @FILE for the time at which
 that file was written. Raw connections that were open then get an unknown outcome.`
 
 const helpEnd = `Exit codes:
   0     the scopes are released, or nothing was acquired and --succeeded is not given
-  115   the lease had ended before, so the last steps may have worked without it
+  115   the lease had ended before, or was lost in an outage, so the last steps may have
+        worked without it
   116   the sidecar did not respond
   117   --succeeded could not keep a scope that was acquired with --keep-for,
         or --lineage alone names several jobs
@@ -56,6 +60,7 @@ type releaseRun struct {
 	unkept      error           // why a scope is not kept although `forgeyard acquire --keep-for` asked for it
 	lost        error           // a lease has ended while this command ran
 	alsoTried   string          // names the sidecars of other sites, for the end of an error message
+	grace       wrap.GraceWait
 }
 
 // NewCommand returns `forgeyard release`.
@@ -79,6 +84,7 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: "--lineage: must be given, because " + wrap.LineageVariable + " of `forgeyard acquire` is not set"}
 	}
 	r.cancelledAt = readCancelTimes(r.app)
+	r.grace = wrap.GraceWait{Say: r.app.Say, Delayed: "the release"}
 	c, err := client.Dial(r.app.Socket)
 	if err == nil {
 		defer c.Close()
@@ -110,8 +116,12 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 	others := slices.DeleteFunc(slices.Clone(all), func(h *pb.HoldEvent) bool { return !wrap.IsHeld(h) || slices.Contains(own, h) })
 	lost := r.checkNoLeaseLost(own, all)
 	r.succeeded = r.succeeded && lost == nil
+	sidecarOf := func(h *pb.HoldEvent) *client.Client { return cmp.Or(sidecars[h], c) }
+	if err := r.confirmBeforeSuccess(ctx, own, sidecarOf); err != nil {
+		return err
+	}
 	for _, h := range r.orderRepeatsFirst(own) {
-		if err := r.releaseHold(ctx, cmp.Or(sidecars[h], c), h, others); err != nil {
+		if err := r.releaseHold(ctx, sidecarOf(h), h, others); err != nil {
 			return err
 		}
 	}
@@ -128,6 +138,28 @@ func (r *releaseRun) releaseAll(ctx context.Context, c *client.Client) error {
 		r.app.Say("nothing is acquired for %s by this job on this machine", r.lineage)
 	}
 	return cmp.Or(lost, r.lost, r.unkept)
+}
+
+// confirmBeforeSuccess waits for the authority before the first of several releases. Otherwise that would
+// record a success, although a later one finds its lease lost.
+func (r *releaseRun) confirmBeforeSuccess(ctx context.Context, own []*pb.HoldEvent, sidecarOf func(*pb.HoldEvent) *client.Client) error {
+	if !r.succeeded || len(own) == 1 {
+		return nil
+	}
+	for _, h := range own {
+		if !wrap.IsUnconfirmed(h) {
+			continue
+		}
+		isOwned, err := r.grace.AwaitConfirmation(ctx, sidecarOf(h), h)
+		if err != nil {
+			return err
+		}
+		if !isOwned {
+			r.lost = newEndedBeforeError(h.GetScope(), h.GetLease(), "the authority has not confirmed it")
+			return nil
+		}
+	}
+	return nil
 }
 
 // orderRepeatsFirst orders holds so that the oldest one of each lease ends last, and makes its keep. It
@@ -149,8 +181,7 @@ func (r *releaseRun) orderRepeatsFirst(holds []*pb.HoldEvent) []*pb.HoldEvent {
 func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 	for _, h := range own {
 		if !wrap.IsHeld(h) {
-			why := strings.TrimSuffix(h.GetReason()+": "+h.GetDetail(), ": ")
-			return newEndedBeforeError(h.GetScope(), h.GetLease(), why)
+			return newEndedBeforeError(h.GetScope(), h.GetLease(), describeEnd(h))
 		}
 	}
 	if r.lineage != r.app.Env(wrap.LineageVariable, "") {
@@ -169,13 +200,18 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 // releaseHold ends a hold. others are the holds that stay.
 func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
 	control.Flush(ctx, control.ParseAddresses(slices.Collect(maps.Values(h.GetAddresses()))))
+	request := &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded && r.lost == nil, CancelledAt: r.cancelledAt}
 	var last *pb.HoldEvent
-	err := wrap.RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
-		last, err = c.API().Release(ctx, &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded, CancelledAt: r.cancelledAt})
+	send := func(ctx context.Context) (err error) {
+		last, err = c.API().Release(ctx, request)
 		if status.Code(err) == codes.NotFound { // it went with the first scope of its set, or with a try before
 			return nil
 		}
 		return err
+	}
+	err := r.grace.Call(ctx, wrap.GraceCall{
+		Client: c, Key: h.GetHoldKey(), Timeout: wrap.OutcomeTimeout, Listed: h,
+		Send: func(ctx context.Context) error { return wrap.RetryDuringRestart(ctx, send) },
 	})
 	if err != nil || !wrap.IsHeld(h) {
 		return err
@@ -190,11 +226,17 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 	return nil
 }
 
-// noteUnknownHold fails a success whose hold has ended between the listing and its release.
+// noteUnknownHold fails a success, or a wait for the authority, whose hold has ended between the listing and
+// its release.
 func (r *releaseRun) noteUnknownHold(h *pb.HoldEvent) {
-	if r.succeeded && !r.reported[h.GetLease()] && !r.repeats[h.GetHoldKey()] {
+	needsResponse := r.succeeded || wrap.IsUnconfirmed(h)
+	if needsResponse && !r.reported[h.GetLease()] && !r.repeats[h.GetHoldKey()] {
 		r.lost = newEndedBeforeError(h.GetScope(), h.GetLease(), "the sidecar no longer knows it")
 	}
+}
+
+func describeEnd(h *pb.HoldEvent) string {
+	return strings.TrimSuffix(h.GetReason()+": "+h.GetDetail(), ": ")
 }
 
 func newEndedBeforeError(scope, id, why string) error {
@@ -209,7 +251,7 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 	r.reported[last.GetLease()] = true
 	switch scope := last.GetScope(); {
 	case last.GetState() == string(ownership.Lost):
-		r.lost = newEndedBeforeError(scope, last.GetLease(), last.GetReason())
+		r.lost = newEndedBeforeError(scope, last.GetLease(), describeEnd(last))
 	case last.GetReason() == string(ownership.Kept):
 		r.app.Say("%s is kept for the next job of %s until %s", scope, r.lineage, moment.Format(last.GetHolder().GetUntil().AsTime()))
 	case last.GetReason() == string(ownership.NotKept):

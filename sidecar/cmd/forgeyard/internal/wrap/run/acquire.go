@@ -127,6 +127,7 @@ func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 	if err != nil {
 		return nil, err
 	}
+	r.grace.Delayed = "the acquire"
 	isFirstAcquire := a.Env(wrap.AcquiredVariable, "") == ""
 	if isFirstAcquire || r.job == "" {
 		r.job = f.out.chooseJob(a)
@@ -158,7 +159,10 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 		return r.finishRefused(err)
 	}
 	defer func() { at.Close() }()
-	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client)
+	holds, err := r.listHoldsOfEarlierSteps(ctx, at.Client, signals)
+	if errors.Is(err, errInterrupted) {
+		return r.finishRefused(err)
+	}
 	if err == nil {
 		err = f.checkSidecarSupportsPID(ctx, at.Client)
 	}
@@ -205,7 +209,8 @@ func (f *acquireFlags) leaveToSteps(ctx context.Context, r *scopeRun, c *client.
 	if ends := s.hold.Current().EndsAt; ends != 0 && ends.Sub(r.clock.Boot()) < limit {
 		r.app.Say("%s: the lease expires before the end of --for, in %s", r.request, show.ShortDuration(ends.Sub(r.clock.Boot()).Round(time.Second)))
 	}
-	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout)
+	graceLeft := max(s.hold.Current().GraceUntil.Sub(r.clock.Boot()), 0)
+	ctx, cancelWait := context.WithTimeout(ctx, wrap.OutcomeTimeout+graceLeft)
 	defer cancelWait()
 	variables := f.out.variablesToExport(r, parts, s.before)
 	lasts, err := s.earlier.extendHolds(ctx, c, parts, limit)

@@ -6,6 +6,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"slices"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -25,13 +27,49 @@ func (r *scopeRun) inheritedLeases() map[string]string {
 }
 
 // listHoldsOfEarlierSteps returns the holds of this user if a step before has acquired anything, and finds
-// the parent of the run.
-func (r *scopeRun) listHoldsOfEarlierSteps(ctx context.Context, c *client.Client) (holds []*pb.HoldEvent, err error) {
+// the parent of the run. Errors: errInterrupted, client.ErrUnreachable.
+func (r *scopeRun) listHoldsOfEarlierSteps(ctx context.Context, c *client.Client, signals <-chan os.Signal) (holds []*pb.HoldEvent, err error) {
 	if len(r.inheritedLeases()) > 0 {
 		holds, err = wrap.ListHolds(ctx, c)
 	}
+	if h := r.findUnconfirmedHold(holds); h != nil {
+		holds, err = r.listHoldsAfterVerdict(ctx, c, h, signals)
+	}
 	r.parent = r.findParentKey(holds)
 	return holds, err
+}
+
+// findUnconfirmedHold returns an inherited hold that the run would share, and that waits for the authority.
+func (r *scopeRun) findUnconfirmedHold(holds []*pb.HoldEvent) *pb.HoldEvent {
+	leases := r.inheritedLeases()
+	for _, s := range r.request.scopes {
+		acquired := wrap.AcquiredHolds(holds, leases[s.String()])
+		if i := slices.IndexFunc(acquired, wrap.IsUnconfirmed); i >= 0 {
+			return acquired[i]
+		}
+	}
+	return nil
+}
+
+// listHoldsAfterVerdict waits until h is confirmed or lost. The sidecar would let the request wait too, but after
+// a loss that would ask for a new lease, and could replace the next holder.
+func (r *scopeRun) listHoldsAfterVerdict(ctx context.Context, c *client.Client, h *pb.HoldEvent, signals <-chan os.Signal) ([]*pb.HoldEvent, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	decided := make(chan error, 1)
+	go func() {
+		_, err := r.grace.AwaitConfirmation(ctx, c, h)
+		decided <- err
+	}()
+	select {
+	case <-signals:
+		return nil, errInterrupted
+	case err := <-decided:
+		if err != nil {
+			return nil, err
+		}
+		return wrap.ListHolds(ctx, c)
+	}
 }
 
 // markEndedInheritedLeases returns inheritedLeases with wrap.EndedMark on those that have ended.
@@ -47,8 +85,11 @@ func (r *scopeRun) markEndedInheritedLeases(holds []*pb.HoldEvent) map[string]st
 
 // checkInheritedLeasesHeld ends a run before it waits or replaces another one, if an inherited
 // lease has ended, or if the run is to keep it.
-func (r *scopeRun) checkInheritedLeasesHeld(ctx context.Context, c *client.Client) error {
-	holds, unlisted := r.listHoldsOfEarlierSteps(ctx, c)
+func (r *scopeRun) checkInheritedLeasesHeld(ctx context.Context, c *client.Client, signals <-chan os.Signal) error {
+	holds, unlisted := r.listHoldsOfEarlierSteps(ctx, c, signals)
+	if errors.Is(unlisted, errInterrupted) {
+		return r.finishRefused(unlisted)
+	}
 	leases := r.inheritedLeases()
 	for _, s := range r.request.scopes {
 		id := leases[s.String()]

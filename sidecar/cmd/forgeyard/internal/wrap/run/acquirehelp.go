@@ -9,7 +9,11 @@ commands on one machine.
 It prints variables for the following steps. With them, ` + "`forgeyard run`" + ` and
 ` + "`forgeyard effect`" + ` work under the same lease and epoch, and exit with 115 once it has ended.
 Runs have the lease one at a time. A command without these two is not stopped when the
-lease ends. With the variables, a repeated acquire extends the lease.`
+lease ends. With the variables, a repeated acquire extends the lease.
+
+If the sidecar has a session.grace, the lease outlasts an outage of the authority for that
+long. Writes through the sidecar, new steps under the lease and ` + "`forgeyard release`" + ` wait until
+it is confirmed. Other commands go on, also if the scope has another holder meanwhile.`
 
 const acquireExamples = `  In a shell script with set -e:
     eval "$(forgeyard acquire --scope acme/environment:prod --wait 30m --for 1h)"

@@ -96,11 +96,15 @@ func (q checkRequest) newCheckRun(s scope.Scope) *scopeRun {
 		client.ToReconcile(), client.Wait(q.asked.wait), client.As(q.asked.holder.Kind, q.asked.holder.ID), client.Lineage(lineage),
 		client.Mode(lease.ModeQueue), client.OnEvent(wrap.KeepLatestEvent(q.events)),
 	}
+	if !r.flags.noGrace {
+		options = append(options, client.Grace())
+	}
 	if r.flags.confine {
 		options = append(options, client.Confined())
 	}
 	return &scopeRun{
 		app: r.app, clock: r.clock, secrets: r.secrets, args: []string{"/bin/sh", "-c", r.flags.check},
+		grace:   wrap.GraceWait{Say: r.app.Say, Delayed: "the check"},
 		flags:   runFlags{from: r.flags.from, killGrace: r.flags.killGrace, freeze: r.flags.freeze, noGrace: r.flags.noGrace, confine: r.flags.confine},
 		request: scopeRequest{scopes: []scope.Scope{s}, wait: q.asked.wait, lineage: lineage, options: options},
 	}

@@ -41,7 +41,7 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	if err != nil {
 		return nil, err
 	}
-	group, err := r.startCommand(hold, parts, at.dialer, signals, func(s *supervise.Spec) { s.Files = files })
+	group, err := r.startCommand(hold, parts, at, signals, func(s *supervise.Spec) { s.Files = files })
 	if err == nil {
 		err = r.watchCommand(group, hold, signals, at.events)
 	}

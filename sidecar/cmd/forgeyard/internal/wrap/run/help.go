@@ -71,6 +71,7 @@ newer run replaces this one, or the authority ends the lease early, it gets TERM
 If the sidecar has a session.grace, the command is paused instead. It continues if the lease
 is confirmed within the grace, and otherwise gets KILL without TERM. It has no grace with
 --no-grace, or while its job has another lease that cannot outlast the hard deadline.
+A run that would share a lease with a grace waits until that is confirmed, also without --wait.
 
 Processes that the command leaves behind get TERM after a second, then KILL after
 --kill-grace. After a cancel, each gets one signal and as much time as the command.

@@ -85,6 +85,9 @@ func (f *runFlags) buildRequest(command, outer string) (scopeRequest, error) {
 		return a, err
 	}
 	a.options = append(a.options, keep...)
+	if !f.noGrace {
+		a.options = append(a.options, client.Grace())
+	}
 	if f.patient {
 		a.options = append(a.options, client.Patient())
 	}

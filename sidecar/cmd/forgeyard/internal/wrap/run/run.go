@@ -64,6 +64,7 @@ type scopeRun struct {
 	unkept      error         // why the release has made no keep, if the sidecar has said so
 	releaseErr  error         // of the release
 	checker     checker
+	grace       wrap.GraceWait // before the start of the command
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -85,6 +86,7 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	}
 	asked.options = append(asked.options, client.Origin(origin), client.Job(job))
 	r := &scopeRun{app: a, flags: f, request: asked, job: job, args: args, clock: clock.System(), secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}}
+	r.grace = wrap.GraceWait{Say: a.Say, Delayed: "the command"}
 	r.status = Status{Scope: asked.firstName(), Reason: "waiting"}
 	if info, err := os.Lstat(f.statusFile); err == nil && info.IsDir() {
 		return nil, fmt.Errorf("--status-file %q: is a directory; name a file in it", f.statusFile)
@@ -111,7 +113,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", err.Error())
 	}
 	defer func() { at.Close() }()
-	if err := r.checkInheritedLeasesHeld(ctx, at.Client); err != nil {
+	if err := r.checkInheritedLeasesHeld(ctx, at.Client, signals); err != nil {
 		return err
 	}
 	firstSocket := r.app.Socket
@@ -134,7 +136,7 @@ func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *client.Hold, parts []client.Part, signals <-chan os.Signal) error {
 	r.reportScopes(parts)
 	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
-	group, err := r.startCommand(hold, parts, at.dialer, signals)
+	group, err := r.startCommand(hold, parts, at, signals)
 	if err != nil {
 		r.releaseHold(ctx, hold, signals)
 		return r.finishNotStarted(err)
@@ -187,35 +189,6 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	return w.Verdict()
 }
 
-// registerCommand tells the sidecar that a command works under the hold. If the hold ends from then on and is
-// not released, the outcome is unknown. The command must not start before the sidecar has noted
-// that. A signal and the end of the hold end this wait.
-func (r *scopeRun) registerCommand(h *client.Hold, signals <-chan os.Signal) error {
-	ctx, cancelWait := context.WithCancel(h.Context())
-	defer cancelWait()
-	register := h.SupervisePausable
-	if r.flags.noGrace {
-		register = h.Supervise
-	}
-	named := make(chan error, 1)
-	go func() { named <- register(ctx, commandName(r.args[0])) }()
-	select {
-	case <-signals:
-		return errInterrupted
-	case err := <-named:
-		r.awaited = err == nil
-		if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
-			// Commands run all the same, as with the first release: else an upgrade would stop all of them.
-			r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.request)
-			return nil
-		}
-		if err != nil && ctx.Err() != nil {
-			return context.Cause(ctx)
-		}
-		return err
-	}
-}
-
 // collectGrantedScopes records the lease and the epoch of each scope.
 func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 	var parts []client.Part
@@ -240,85 +213,4 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 		r.app.Say("%s: %v", r.request, err)
 	}
 	return parts, nil
-}
-
-// releaseOptions returns the options for the release: whether the work has succeeded, and
-// which request is next. There are none after a command that failed.
-func (r *scopeRun) releaseOptions(err error, code int) []client.Ending {
-	var out []client.Ending
-	if err != nil || code != 0 {
-		return nil
-	}
-	if r.flags.ordinal > 0 || r.flags.keep.period.Given {
-		out = append(out, client.Succeeded())
-	}
-	heir, err := r.flags.resolveHandOnTarget()
-	if err != nil {
-		r.app.Say("%v; %s goes to the next request in the queue", err, r.request.scopes[0])
-	} else if heir != "" {
-		out = append(out, client.HandOnTo(heir))
-	}
-	return out
-}
-
-// releaseHold releases the scope and reports unknown outcomes. It waits for the effects
-// that are under way, but not for longer than the lease lives. A signal ends this wait.
-func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-chan os.Signal, how ...client.Ending) {
-	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-	defer cancelWait()
-	released := make(chan error, 1)
-	go func() {
-		unknown, err := h.Release(ctx, append(how, client.CancelledAt(r.cancelTimes...))...)
-		r.status.Unknown = unknown
-		released <- err
-	}()
-	least := r.clock.Boot().Add(wrap.MinOutcomeTimeout)
-	left := func() time.Duration { return max(h.Current().Deadline, least).Sub(r.clock.Boot()) } // each confirmation moves it
-	timer := r.clock.NewTimer(left())
-	defer timer.Stop()
-	for {
-		select {
-		case err := <-released:
-			r.releaseErr = err
-			if h.LostBeforeRelease() != nil { // the last line tells that
-				err = nil
-			}
-			r.reportRelease(err, left() <= 0)
-			return
-		case <-signals:
-			cancelWait()
-		case <-timer.C():
-			if left() <= 0 {
-				cancelWait()
-			}
-			timer.Reset(max(left(), time.Second))
-		}
-	}
-}
-
-// reportRelease prints failures and unknown outcomes. over says that the lease has expired.
-func (r *scopeRun) reportRelease(err error, over bool) {
-	switch {
-	case isNotKeptError(err):
-		r.unkept = err
-	case err != nil && over:
-		r.app.Say("%s: the authority did not confirm the release, and the lease has ended by its own time; see `forgeyard sidecar status`", r.request)
-	case err != nil:
-		r.app.Say("%v", err)
-	}
-	if r.status.Unknown > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`", r.request, r.status.Unknown)
-	}
-}
-
-func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, line *sharedDialer, signals <-chan os.Signal, options ...func(*supervise.Spec)) (*supervise.Group, error) {
-	if err := r.registerCommand(h, signals); err != nil {
-		return nil, err
-	}
-	group, err := r.startSupervised(parts, r.buildCommandEnv(h, parts), line.sharedFD(), options...)
-	if err != nil {
-		return nil, err
-	}
-	r.reportRunning(group)
-	return group, nil
 }

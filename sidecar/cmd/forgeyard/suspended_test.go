@@ -1,0 +1,212 @@
+package main
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+const (
+	waitsForAuthority = "waits for the authority"
+	pushEffect        = `"$FY" effect --provider git --operation push -- `
+)
+
+// suspendAcquired returns a job whose acquired holds have passed their hard deadline in an outage.
+func suspendAcquired(t *testing.T, grace time.Duration, scopes ...string) (*sidecartest.Sidecar, *steps) {
+	t.Helper()
+	o := withGrace(grace)
+	o.OnUncleanEnd = lease.FreeAfter
+	s := sidecartest.Start(t, o)
+	j := newSteps(t, s)
+	for _, scope := range scopes {
+		j.acquire("--for 1h --wait 1m --lineage p --ordinal 7 --scope " + scope)
+	}
+	s.Authority.SetSilent(true)
+	awaitHardDeadline(t, s)
+	return s, j
+}
+
+func awaitHardDeadline(t *testing.T, s *sidecartest.Sidecar) {
+	t.Helper()
+	require.Eventually(t, func() bool {
+		held, err := s.Keeper.Holds(t.Context())
+		return err == nil && len(held) > 0 && held[0].Term.Deadline.Before(clock.System().Boot())
+	}, patience, 10*time.Millisecond)
+}
+
+// startWaitingStep returns when the step has said that it waits.
+func (j *steps) startWaitingStep(script string) *program {
+	j.t.Helper()
+	p := j.start(script)
+	p.hearUntil(waitsForAuthority)
+	return p
+}
+
+// requireEndAfterWait also checks that the program has announced its wait only once.
+func (p *program) requireEndAfterWait(code int) {
+	p.t.Helper()
+	got, _ := p.end()
+	require.Equal(p.t, code, got, p.stderr())
+	require.Equal(p.t, 1, strings.Count(p.stderr(), waitsForAuthority), p.stderr())
+}
+
+func TestRelease_SucceedsIfASuspendedHoldResumes(t *testing.T) {
+	t.Parallel()
+	s, j := suspendAcquired(t, time.Hour, prod)
+	out, _ := j.step(0, `"$FY" sidecar status || true`)
+	require.Regexp(t, `suspended .* (59m\d+s|1h0m0s) \(grace\)`, strings.Join(out, "\n"))
+	p := j.startWaitingStep(`"$FY" release --succeeded`)
+	s.Authority.SetSilent(false)
+	p.requireEndAfterWait(0)
+	require.True(t, released(t, s).Succeeded)
+}
+
+func TestRelease_FailsIfASuccessorHasHadTheScope(t *testing.T) {
+	t.Parallel()
+	s, j := suspendAcquired(t, time.Hour, prod)
+	p := j.startWaitingStep(`"$FY" release --succeeded`)
+	s.Authority.ExpireLeases(parse(t, prod))
+	s.Authority.Vacate(parse(t, prod))
+	s.Authority.SetSilent(false)
+	p.requireEndAfterWait(cli.ExitLost)
+}
+
+func TestRelease_FailsWhenTheGraceIsOver(t *testing.T) {
+	t.Parallel()
+	_, j := suspendAcquired(t, 5*time.Second, prod)
+	j.step(cli.ExitLost, `"$FY" release`)
+}
+
+func TestRelease_RecordsNoSuccessIfOneOfSeveralSuspendedLeasesIsLost(t *testing.T) {
+	t.Parallel()
+	s, j := suspendAcquired(t, time.Hour, prod, billing)
+	p := j.startWaitingStep(`"$FY" release --succeeded`)
+	s.Authority.ForceRelease(parse(t, billing), "ann", "test") // it is released last
+	s.Authority.SetSilent(false)
+	p.requireEndAfterWait(cli.ExitLost)
+	r := released(t, s)
+	for r.Scope != parse(t, prod) {
+		r = released(t, s)
+	}
+	require.False(t, r.Succeeded)
+}
+
+func TestSteps_WaitForASuspendedLeaseOverARestartOfTheSidecar(t *testing.T) {
+	t.Parallel()
+	for _, step := range []string{`"$FY" run --scope $S -- true`, pushEffect + "true", `"$FY" acquire --scope $S --for 2h`, `"$FY" release --succeeded`} {
+		t.Run(strings.Fields(step)[1], func(t *testing.T) {
+			t.Parallel()
+			s, j := suspendAcquired(t, time.Hour, prod)
+			p := j.startWaitingStep(step)
+			s.Stop()
+			s.Authority.SetSilent(false)
+			s.Run()
+			p.requireEndAfterWait(0)
+		})
+	}
+}
+
+func TestSteps_DoNotStartIfTheirSuspendedLeaseIsLost(t *testing.T) {
+	t.Parallel()
+	s, j := suspendAcquired(t, time.Hour, prod)
+	waiting := map[int]*program{
+		cli.ExitLost:       j.startWaitingStep(`"$FY" run --scope $S --wait 1h -- echo ran`),
+		cli.ExitSuperseded: j.startWaitingStep(pushEffect + "echo ran"), // the gate names the successor
+	}
+	interrupted := j.startWaitingStep(`exec "$FY" run --scope $S -- echo ran`)
+	require.NoError(t, interrupted.cmd.Process.Signal(unix.SIGTERM))
+	interrupted.requireEndAfterWait(cli.ExitInterrupted)
+
+	s.Authority.ExpireLeases(parse(t, prod))
+	s.Authority.SetSilent(false)
+	for code, p := range waiting {
+		p.requireEndAfterWait(code)
+		require.Empty(t, p.printed())
+	}
+}
+
+func TestEffect_PausesAndContinuesWithTheRunAroundIt(t *testing.T) {
+	bothWays(t, func(t *testing.T, w way) {
+		s := sidecartest.Start(t, withGrace(time.Hour))
+		self, err := os.Executable()
+		require.NoError(t, err)
+		command, requireNoTerm := witness(t)
+		p := w.start(t, s.Socket, nil, slices.Concat([]string{self, "effect", "--provider", "git", "--operation", "push", "--"}, command)...)
+		pid := p.hearPID()
+		silenceUntilPaused(s, p)
+		awaitSuspension(t, s, 1)
+		requireEndWithZero(t, s, p, pid)
+		requireNoTerm()
+		require.Equal(t, effect.Succeeded, newest(t, s).State)
+	})
+}
+
+func TestEffect_WithoutARunAroundItGetsTermInAnOutage(t *testing.T) {
+	t.Parallel()
+	o := withGrace(time.Hour)
+	o.Budget.KillGrace = 6 * time.Second
+	s := sidecartest.Start(t, o)
+	j := newSteps(t, s)
+	j.acquire("--scope $S --for 1h --wait 1m")
+	p := j.start(pushEffect + `sh -c 'trap "echo stopped" TERM; echo began; while :; do sleep 0.1; done'`)
+	require.Equal(t, "began", p.hear(p.lines))
+	s.Authority.SetSilent(true)
+	require.Equal(t, "stopped", p.hear(p.lines))
+	code, line := p.end()
+	require.Equal(t, cli.ExitLost, code, line)
+	require.Contains(t, line, "`forgeyard run` around `forgeyard effect` would have paused it")
+	require.Equal(t, effect.Unknown, newest(t, s).State)
+}
+
+// endCommandInOutage returns a run whose command has ended with this code after the start of an outage.
+func endCommandInOutage(t *testing.T, code string, flags ...string) (*sidecartest.Sidecar, *program) {
+	t.Helper()
+	o := withGrace(time.Hour)
+	o.Budget.UncertainAfter, o.PassFor = 7*time.Second, time.Hour
+	s := sidecartest.Start(t, o)
+	p := startRun(t, s.Socket, flags, waiter("trap 'exit "+code+"' USR1")...)
+	pid := p.hearPID()
+	s.Authority.SetSilent(true)
+	require.NoError(t, unix.Kill(pid, unix.SIGUSR1))
+	return s, p
+}
+
+func TestRun_SucceedsIfItsCommandEndsInAnOutage(t *testing.T) {
+	t.Parallel()
+	s, p := endCommandInOutage(t, "0", "--ordinal", "7")
+	code, line := p.end()
+	require.Zero(t, code, line)
+	s.Authority.SetSilent(false)
+	require.True(t, released(t, s).Succeeded)
+}
+
+func TestRun_WaitsForItsKeepInAnOutage(t *testing.T) {
+	t.Parallel()
+	s, p := endCommandInOutage(t, "0", "--lineage", "p", "--keep-for", "10m")
+	p.hearUntil(waitsForAuthority)
+	s.Authority.SetSilent(false)
+	p.requireEndAfterWait(0)
+	require.False(t, p.status().KeptUntil.IsZero())
+}
+
+func TestRun_KeepsItsScopeAfterAFailureInAnOutage(t *testing.T) {
+	t.Parallel()
+	s, p := endCommandInOutage(t, "3", "--lineage", "p", "--keep-on-failure", "10m")
+	code, line := p.end()
+	require.Equal(t, 3, code, line)
+	awaitHardDeadline(t, s)
+	s.Authority.SetSilent(false)
+	newSteps(t, s).step(0, `"$FY" release --lineage p`)
+	require.Equal(t, lease.Released, released(t, s).Why)
+}
