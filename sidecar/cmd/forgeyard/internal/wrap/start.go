@@ -18,11 +18,16 @@ import (
 // either one, the other ends the command. With a cgroup, a third process does that when both are
 // killed. They hold the descriptor keep open until then, unless it is zero.
 func StartSupervised(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	return FindSupervisor().Start(args, env, keep, options...)
+}
+
+// Start is StartSupervised with this supervisor.
+func (s Supervisor) Start(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if _, err := supervise.Find(args[0]); err != nil {
 		return nil, fmt.Errorf("start %s: %w", args[0], err)
 	}
 	spec := supervise.Spec{
-		Path: findSupervisor(), Args: runsupervisor.InnerArguments(keep, args), Env: addSidecarToNoProxy(env),
+		Path: string(s), Args: runsupervisor.InnerArguments(keep, args), Env: addSidecarToNoProxy(env),
 		Files: runsupervisor.StandardFiles(), Keep: keep, Inner: true, Terminal: true, Watcher: []string{runsupervisor.ProcessName, runsupervisor.WatchCommand},
 	}
 	for _, apply := range options {

@@ -24,10 +24,13 @@ const selfExe = "/proc/self/exe"
 // smallSupervisor starts faster than this program. It is optional.
 const smallSupervisor = "forgeyard-supervisor"
 
-// findSupervisor returns the program for the other processes of a run: smallSupervisor if it lies
-// beside this program, can be trusted and is of the same build, or else this program. Only who can
-// replace this program can replace a trusted file after the check.
-func findSupervisor() string {
+// Supervisor is the path of the program for the other processes of a run.
+type Supervisor string
+
+// FindSupervisor returns smallSupervisor if it lies beside this program, can be trusted and is of the same
+// build, or else this program. Only who can replace this program can replace a trusted file after the check.
+// Call it just before each start: an upgrade may have replaced the file.
+func FindSupervisor() Supervisor {
 	self, err := os.Executable()
 	if err != nil {
 		return selfExe
@@ -47,13 +50,13 @@ func findSupervisor() string {
 	if !isSameBuild(build, buildinfo.From(ownBuild), file.ModTime().Equal(own.ModTime())) {
 		return selfExe
 	}
-	return small
+	return Supervisor(small)
 }
 
-// FindSupervisorFile is findSupervisor for a link that other programs follow.
-func FindSupervisorFile() string {
-	if path := findSupervisor(); path != selfExe {
-		return path
+// File returns the path for a link that other programs follow.
+func (s Supervisor) File() string {
+	if s != selfExe {
+		return string(s)
 	}
 	self, _ := os.Executable() // an empty target fails the link
 	return self

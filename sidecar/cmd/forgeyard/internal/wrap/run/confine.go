@@ -39,7 +39,8 @@ func (r *scopeRun) checkConfinement(signals <-chan os.Signal) error {
 
 // startSupervised starts the command, with ssh masters of its own that end with it.
 func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
-	group, err := r.startInNetwork(parts, r.separateSSH(env), keep, options...)
+	supervisor := wrap.FindSupervisor()
+	group, err := r.startInNetwork(supervisor, parts, r.separateSSH(supervisor, env), keep, options...)
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +52,9 @@ func (r *scopeRun) startSupervised(parts []client.Part, env []string, keep uintp
 }
 
 // startInNetwork starts the command, with --confine in a network namespace.
-func (r *scopeRun) startInNetwork(parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Part, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
 	if !r.needsNamespace() {
-		return wrap.StartSupervised(r.args, env, keep, options...)
+		return supervisor.Start(r.args, env, keep, options...)
 	}
 	var own []string
 	var holds []confine.Hold
@@ -72,17 +73,17 @@ func (r *scopeRun) startInNetwork(parts []client.Part, env []string, keep uintpt
 	}
 	defer r.network.Serve()
 	env = wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
-	return wrap.StartSupervised(r.args, env, keep, append(options, wrap.InNetwork(r.network))...)
+	return supervisor.Start(r.args, env, keep, append(options, wrap.InNetwork(r.network))...)
 }
 
 // separateSSH keeps the command's shared ssh connections apart from those of other jobs.
-func (r *scopeRun) separateSSH(env []string) []string {
+func (r *scopeRun) separateSSH(supervisor wrap.Supervisor, env []string) []string {
 	r.sshFolder = sshmux.NewFolder()
 	env = r.sshFolder.AddAnsibleVariable(env)
 	if !r.flags.confine && !control.IsConfined() {
 		return env
 	}
-	wrapped, err := r.sshFolder.WrapClients(env, wrap.FindSupervisorFile())
+	wrapped, err := r.sshFolder.WrapClients(env, supervisor.File())
 	if err != nil {
 		r.app.Say("--confine cannot give ssh control sockets of its own, so a shared connection may bypass the sidecar: %v", err)
 		return env
