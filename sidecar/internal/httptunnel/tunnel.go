@@ -22,13 +22,18 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // responseTimeout is how long a proxy may take to connect to the server.
 const responseTimeout = 10 * time.Second
 
+// AddMissingScheme reads the address of a proxy as curl does: without a scheme it is http.
+func AddMissingScheme(text string) string {
+	if strings.Contains(text, "://") {
+		return text
+	}
+	return "http://" + text
+}
+
 // ParseURL reads the address of a proxy. As for curl, the scheme may be missing. Its errors do not quote
 // the text, which may have a password.
 func ParseURL(text string) (*url.URL, error) {
-	if !strings.Contains(text, "://") {
-		text = "http://" + text
-	}
-	u, err := url.Parse(text)
+	u, err := url.Parse(AddMissingScheme(text))
 	if err != nil || u.Hostname() == "" || strings.Trim(u.Path, "/") != "" || u.RawQuery != "" || u.Fragment != "" {
 		return nil, errors.New("must read http://host:port or http://user:password@host:port, with special characters as %XX")
 	}

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 )
 
 // addSidecarToNoProxy adds the sidecar to no_proxy and NO_PROXY, beside what is there. Otherwise a client
@@ -98,10 +99,7 @@ func isProxyVariable(name string) bool {
 
 // isOuterProxy is false for the sidecar, and for a port on loopback that the job may open itself.
 func isOuterProxy(value string, ofSidecar []netip.AddrPort) bool {
-	if !strings.Contains(value, "://") {
-		value = "http://" + value
-	}
-	u, err := url.Parse(value)
+	u, err := url.Parse(httptunnel.AddMissingScheme(value))
 	if err != nil || u.Hostname() == "" {
 		return false
 	}
