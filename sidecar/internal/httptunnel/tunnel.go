@@ -19,6 +19,9 @@ import (
 // DialFunc opens a connection.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
+// AddressName is the name under which a holder finds the sidecar's own address for CONNECT requests.
+const AddressName = "https_proxy"
+
 // responseTimeout is how long a proxy may take to connect to the server.
 const responseTimeout = 10 * time.Second
 

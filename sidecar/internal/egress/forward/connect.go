@@ -15,11 +15,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 )
 
 // ProxyName is the name under which a holder finds the address for CONNECT
 // requests: what HTTPS_PROXY is set to.
-const ProxyName = "https_proxy"
+const ProxyName = httptunnel.AddressName
 
 // Limits of the head of a CONNECT request.
 const (

@@ -13,6 +13,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 )
 
 // countTimeout bounds how long -v delays the start of the command and the release.
@@ -51,9 +52,6 @@ func (r *scopeRun) reportScopes(parts []client.Part) {
 	}
 }
 
-// connectProxyName is no provider, but the address for the CONNECT requests of several.
-const connectProxyName = "https_proxy"
-
 // formatProviders lists the providers of a scope with the variables that have their addresses.
 func formatProviders(p client.Part, prefix string) string {
 	variables := map[string][]string{}
@@ -69,7 +67,7 @@ func formatProviders(p client.Part, prefix string) string {
 	var list []string
 	for _, name := range slices.Sorted(maps.Keys(variables)) {
 		shown := name
-		if name == connectProxyName {
+		if name == httptunnel.AddressName { // no provider, but the address of several
 			shown = "those with connect:// or intercept"
 		}
 		list = append(list, fmt.Sprintf("%s (%s)", shown, strings.Join(variables[name], ", ")))
