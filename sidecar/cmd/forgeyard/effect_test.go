@@ -18,12 +18,12 @@ import (
 )
 
 // hold takes the scope for as long as the test lives.
-func hold(t *testing.T, s *sidecartest.Sidecar) *client.Hold {
+func hold(t *testing.T, s *sidecartest.Sidecar, opts ...client.Option) *client.Hold {
 	t.Helper()
 	c, err := client.Dial(s.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
-	h, err := c.Acquire(t.Context(), parse(t, prod))
+	h, err := c.Acquire(t.Context(), parse(t, prod), opts...)
 	require.NoError(t, err)
 	return h
 }

@@ -1,7 +1,9 @@
 package main
 
 import (
+	"bufio"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,8 +15,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 const (
@@ -209,4 +213,60 @@ func TestRun_KeepsItsScopeAfterAFailureInAnOutage(t *testing.T) {
 	s.Authority.SetSilent(false)
 	newSteps(t, s).step(0, `"$FY" release --lineage p`)
 	require.Equal(t, lease.Released, released(t, s).Why)
+}
+
+// openFullPipe returns a named pipe whose next writer blocks until the test reads.
+func openFullPipe(t *testing.T) *os.File {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "pipe")
+	require.NoError(t, unix.Mkfifo(path, 0o600))
+	pipe, err := os.OpenFile(path, os.O_RDWR, 0)
+	require.NoError(t, err)
+	t.Cleanup(func() { pipe.Close() })
+	size, err := unix.FcntlInt(pipe.Fd(), unix.F_GETPIPE_SZ, 0)
+	require.NoError(t, err)
+	_, err = pipe.WriteString(strings.Repeat("\n", size))
+	require.NoError(t, err)
+	return pipe
+}
+
+func TestRun_StartsItsCommandOnlyOnAConfirmedHold(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, withGrace(time.Hour))
+	stderr := openFullPipe(t) // -v writes between the grant and the start
+	p := startRunBy(t, []string{"sh", "-c", `exec "$@" 2>"$0"`, stderr.Name()}, s.Socket, []string{"-v"}, "echo", "ran")
+	require.Eventually(t, func() bool {
+		held, err := s.Keeper.Holds(t.Context())
+		return err == nil && len(held) == 1 && held[0].Term.State == ownership.Owned
+	}, patience, 10*time.Millisecond)
+	s.Authority.SetSilent(true)
+	awaitHardDeadline(t, s)
+	said := make(chan string, 1)
+	go func() {
+		for lines := bufio.NewScanner(stderr); lines.Scan(); {
+			if strings.Contains(lines.Text(), waitsForAuthority) {
+				said <- lines.Text()
+				return
+			}
+		}
+	}()
+	p.hear(said)
+	require.Empty(t, p.lines)
+	s.Authority.SetSilent(false)
+	require.Equal(t, "ran", p.hear(p.lines))
+	code, _ := p.end()
+	require.Zero(t, code)
+}
+
+func TestRun_InsideASuspendedHoldOfAProgramWaits(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, withGrace(time.Hour))
+	h := hold(t, s, client.Grace(), client.Lineage("p"))
+	s.Authority.SetSilent(true)
+	awaitHardDeadline(t, s)
+	p := newSteps(t, s).start(`FORGEYARD_LINEAGE=p FORGEYARD_HOLD_KEY=` + h.Key() + ` "$FY" run --scope $S -- true`)
+	p.hearUntil("has not confirmed the lease")
+	s.Authority.SetSilent(false)
+	code, line := p.end()
+	require.Zero(t, code, line)
 }

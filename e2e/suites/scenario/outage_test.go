@@ -1,0 +1,97 @@
+package scenario_test
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// outageJob is a shell script on a node with a grace. It runs in dir.
+type outageJob struct {
+	*cluster.Process
+	t       *testing.T
+	dir     string
+	sidecar *cluster.Sidecar
+}
+
+// startOutageJob returns when the script has printed "began". It can call await_outage.
+func (b *bench) startOutageJob(script string) *outageJob {
+	session := patient()
+	session.TTL, session.UncertainAfter, session.Margin, session.Grace = 10*time.Second, 3*time.Second, time.Second, 10*time.Minute
+	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: session})}
+	script = `cd "$1"; export PATH="$2:$PATH" FORGEYARD_SOCKET="$3" S=acme/environment:prod
+		await_outage() { echo began; until [ -e outage ]; do sleep 0.1; done; }
+		` + script
+	var err error
+	j.Process, err = cluster.Start(cluster.Command{Name: "job", Path: "/bin/sh", Args: []string{"-ec", script, "job", j.dir, b.opts.Bin, j.sidecar.Socket}, Dir: b.opts.Dir})
+	require.NoError(b.t, err)
+	b.t.Cleanup(func() { j.Kill() })
+	j.awaitOutput("began")
+	return j
+}
+
+func (j *outageJob) awaitOutput(text string) {
+	j.t.Helper()
+	require.Eventually(j.t, func() bool { return strings.Contains(j.Tail(), text) }, 2*time.Minute, 50*time.Millisecond, "the job has not printed %q", text)
+}
+
+// killAuthorityUntilSuspended lets the job go on when its hold has passed the hard deadline.
+func (b *bench) killAuthorityUntilSuspended(j *outageJob) {
+	b.t.Helper()
+	_ = b.authority.Kill() // its exit status is the signal
+	require.Eventually(b.t, func() bool {
+		out, _ := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), "sidecar", "status", "--socket", j.sidecar.Socket).Output() // it fails in an outage
+		return strings.Contains(string(out), "suspended")
+	}, 2*time.Minute, 500*time.Millisecond)
+	require.NoError(b.t, os.WriteFile(filepath.Join(j.dir, "outage"), nil, 0o600))
+}
+
+func (j *outageJob) requireSuccess() {
+	j.t.Helper()
+	select {
+	case <-j.Gone():
+		require.NoError(j.t, j.Err(), j.Tail())
+	case <-time.After(2 * time.Minute):
+		require.FailNow(j.t, "the job has not ended", j.Tail())
+	}
+}
+
+func TestAcquire_StepsOutlastAnOutageAndAKilledSidecar(t *testing.T) {
+	t.Parallel()
+	for name, step := range map[string]string{
+		"run":     `forgeyard run --scope $S -- true`,
+		"effect":  `forgeyard effect --provider git --operation push -- true`,
+		"release": `true`,
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := start(t, "sqlite")
+			j := b.startOutageJob(`eval "$(forgeyard acquire --scope $S --for 1h --wait 1m)"; await_outage; ` + step + `; forgeyard release --succeeded`)
+			b.killAuthorityUntilSuspended(j)
+			j.awaitOutput("waits for the authority")
+			_ = j.sidecar.Kill() // its exit status is the signal
+			require.NoError(t, j.sidecar.Restart(t.Context()))
+			require.NoError(t, b.authority.Resurrect(t.Context()))
+			j.requireSuccess()
+		})
+	}
+}
+
+func TestEffect_InAStepOutlastsAnOutage(t *testing.T) {
+	t.Parallel()
+	b := start(t, "sqlite")
+	j := b.startOutageJob(`eval "$(forgeyard acquire --scope $S --for 1h --wait 1m)"
+		forgeyard run --scope $S -- forgeyard effect --provider helm --operation upgrade -- sh -c 'echo began; until [ -e outage ]; do sleep 0.1; done'
+		forgeyard release --succeeded`)
+	b.killAuthorityUntilSuspended(j)
+	require.NoError(t, b.authority.Resurrect(t.Context()))
+	j.requireSuccess()
+	require.NotContains(t, j.Tail(), "unknown")
+}
