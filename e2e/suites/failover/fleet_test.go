@@ -19,14 +19,16 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	"github.com/forgeyard/concurrency/e2e/provider"
+	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 const (
 	runningJobs      = 8 // six of them on environments
 	idleEnvironments = 30
+	slowCall         = 25 * time.Second
 
-	// A job retries its write, which the sidecar rejects while the hold is uncertain.
-	writeOnce      = `until curl -sf --noproxy '*' -X PUT -d plan "$FORGEYARD_URL_PLANS/plans/$0" >/dev/null; do sleep 0.5; done`
+	// No job retries: the shell runs with -e, so the first failed write ends it.
+	writeOnce      = `curl -fsS --noproxy '*' -X PUT -d plan "$FORGEYARD_URL_PLANS/plans/$0"`
 	writeUntilFile = `until [ -e "$1" ]; do ` + writeOnce + `; sleep 1; done`
 )
 
@@ -39,6 +41,7 @@ type fleet struct {
 	sidecars []*cluster.Sidecar
 	jobs     []*cluster.Process
 	guard    *provider.Provider
+	guardURL string
 	stop     context.CancelFunc // of the loops of short jobs
 	loops    sync.WaitGroup
 
@@ -62,13 +65,14 @@ func startFleet(t *testing.T, mode replication, failover string) *fleet {
 	f := &fleet{t: t, db: db, opts: cluster.Options{Bin: bin, Dir: shortdir.NewForLogs(t)}, guard: provider.New()}
 	server := httptest.NewServer(http.HandlerFunc(f.serveWrite))
 	t.Cleanup(server.Close)
+	f.guardURL = server.URL
 	for i := range 2 {
 		f.startReplica(i, failover)
 	}
 	for i := range 3 {
-		f.sidecars = append(f.sidecars, f.startSidecar(fmt.Sprintf("runner-%d", i), server.URL))
+		f.sidecars = append(f.sidecars, f.startSidecar(fmt.Sprintf("runner-%d", i)))
 	}
-	dead := f.startSidecar("dead", server.URL)
+	dead := f.startSidecar("dead")
 	for i := range idleEnvironments {
 		require.NoError(t, f.runShortJob(dead, fmt.Sprintf("environment:idle-%d", i)))
 	}
@@ -77,7 +81,15 @@ func startFleet(t *testing.T, mode replication, failover string) *fleet {
 	return f
 }
 
+// serveWrite delays the response to the job that is named slow.
 func (f *fleet) serveWrite(w http.ResponseWriter, r *http.Request) {
+	f.recordWrite(w, r)
+	if r.URL.Path == "/plans/slow" {
+		_ = clock.Wait(r.Context(), clock.System(), slowCall) // the caller sees a cut
+	}
+}
+
+func (f *fleet) recordWrite(w http.ResponseWriter, r *http.Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.guard.ServeHTTP(w, r)
@@ -98,7 +110,9 @@ func (f *fleet) startReplica(number int, failover string) {
 	if failover != "" {
 		store["failover"] = failover
 	}
-	serving := cluster.Serving{Replica: number, More: map[string]any{"store": store}, Policy: map[string]any{"version": 1, "rules": []any{
+	key := func(name string) string { return filepath.Join(f.opts.Dir, "authority", name) }
+	tls := map[string]any{"certificate": key("server.pem"), "key": key("server-key.pem"), "ca": key("ca.pem"), "node_ca_key": key("ca-key.pem")}
+	serving := cluster.Serving{Replica: number, More: map[string]any{"store": store, "tls": tls}, Policy: map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/environment:*", "why": "deployments", "on_unclean_end": "reconcile"},
 		map[string]any{"match": "acme/workflow-group:*", "why": "builds", "on_unclean_end": "free"},
 	}}}
@@ -111,9 +125,9 @@ func (f *fleet) startReplica(number int, failover string) {
 	f.replicas = append(f.replicas, a)
 }
 
-func (f *fleet) startSidecar(node, guard string) *cluster.Sidecar {
+func (f *fleet) startSidecar(node string) *cluster.Sidecar {
 	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], cluster.SidecarConfig{
-		Node: node, Addresses: []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, Providers: []cluster.Provider{{Name: "plans", URL: guard}},
+		Node: node, Addresses: []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, Providers: []cluster.Provider{{Name: "plans", URL: f.guardURL}},
 		More: map[string]any{"session": sessionSettings()},
 	})
 	require.NoError(f.t, err)
@@ -133,7 +147,7 @@ func sessionSettings() map[string]any {
 func (f *fleet) stopFile() string { return filepath.Join(f.opts.Dir, "stop") }
 
 func runArgs(s *cluster.Sidecar, scope string, command ...string) []string {
-	return append([]string{"run", "--socket", s.Socket, "--scope", "acme/" + scope, "--wait", "3m", "--", "sh", "-c"}, command...)
+	return append([]string{"run", "--socket", s.Socket, "--scope", "acme/" + scope, "--wait", "3m", "--", "sh", "-ec"}, command...)
 }
 
 func (f *fleet) startJobs() {

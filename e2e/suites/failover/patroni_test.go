@@ -3,6 +3,7 @@ package failover_test
 import (
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
@@ -32,13 +33,13 @@ const (
 	strict       replication = "synchronous-strict" // it never does
 )
 
-// database is two members of Patroni behind HAProxy.
+// database is Patroni behind HAProxy. It has two members, or three as in the recipe if its mode is strict.
 type database struct {
 	t       *testing.T
 	dir     string
 	mode    replication
 	port    int // of HAProxy
-	members [2]*member
+	members []*member
 	etcd    string
 
 	expiresAtOnce bool // the leader key of a killed primary, as under a very short ttl
@@ -53,23 +54,23 @@ type member struct {
 
 func startDatabase(t *testing.T, mode replication) *database {
 	t.Helper()
-	etcd, haproxy := findProgram(t, "etcd"), findProgram(t, "haproxy")
+	haproxy := findProgram(t, "haproxy")
 	findProgram(t, "patroni")
 	d := &database{t: t, dir: shortdir.NewForLogs(t), mode: mode, port: reservePort(t)}
 	require.NoError(t, os.Chmod(d.dir, 0o711))
 
-	clients, peers := loopback(reservePort(t)), "http://"+loopback(reservePort(t))
-	startProcess(t, cluster.Command{Name: "etcd", Path: etcd, Dir: d.dir, Args: []string{
-		"--data-dir", filepath.Join(d.dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
-		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
-	}})
+	clients := startEtcd(t, d.dir)
 	d.etcd = "http://" + clients
-	await(t, "etcd serves", func() bool { return respondsOK(t, d.etcd+"/health") })
 
 	addresses := []string{"127.0.0.1:5000", loopback(d.port)}
-	for i := range d.members {
-		m := d.configureMember(fmt.Sprintf("db-%d", i+1), clients)
-		d.members[i] = m
+	names := []string{"db-1", "db-2", "db-3"}
+	if mode != strict {
+		names = names[:2]
+		addresses = append(addresses, "server db-3", "# server db-3")
+	}
+	for _, name := range names {
+		m := d.configureMember(name, clients)
+		d.members = append(d.members, m)
 		d.startMember(m)
 		addresses = append(addresses, m.name+":5432 check port 8008", fmt.Sprintf("%s check port %d", loopback(m.port), m.api))
 	}
@@ -190,13 +191,21 @@ func (d *database) awaitHealthy() (primary, standby *member) {
 		role = "replica"
 	}
 	await(d.t, "Patroni has a primary and a standby", func() bool {
-		if primary, standby = d.members[0], d.members[1]; !primary.has(d.t, "primary") {
-			primary, standby = standby, primary
-		}
-		_, err := d.queryInt(d.t.Context(), streamingSender)
-		return err == nil && primary.has(d.t, "primary") && standby.has(d.t, role)
+		primary, standby = d.findMember("primary"), d.findMember(role)
+		streaming, err := d.queryInt(d.t.Context(), "SELECT count(*) FROM ("+streamingSender+") AS senders")
+		return err == nil && streaming == len(d.members)-1 && primary != nil && standby != nil
 	})
 	return primary, standby
+}
+
+// findMember returns nil if no member has the role.
+func (d *database) findMember(role string) *member {
+	for _, m := range d.members {
+		if m.has(d.t, role) {
+			return m
+		}
+	}
+	return nil
 }
 
 // switchOver does what `patronictl switchover` does. Patroni refuses it until it has stored the
@@ -227,8 +236,7 @@ func (d *database) killPrimary(primary, standby *member, others ...*cluster.Proc
 		require.NoError(d.t, p.Kill())
 	}
 	if d.expiresAtOnce {
-		key := base64.StdEncoding.EncodeToString([]byte("/service/forgeyard/leader"))
-		_, response := sendRequest(d.t, http.MethodPost, d.etcd+"/v3/kv/deleterange", fmt.Sprintf(`{"key": %q}`, key))
+		_, response := sendRequest(d.t, http.MethodPost, d.etcd+"/v3/kv/deleterange", leaderKeyRequest())
 		require.Contains(d.t, response, "deleted")
 	}
 	await(d.t, "the standby is promoted", func() bool { return standby.has(d.t, "primary") })
@@ -243,4 +251,24 @@ func (d *database) pauseReplication() {
 	sender, err := d.queryInt(d.t.Context(), streamingSender)
 	require.NoError(d.t, err)
 	require.NoError(d.t, syscall.Kill(sender, syscall.SIGSTOP))
+}
+
+// setLeaderTTL changes the time after which Patroni replaces a dead primary. It returns when the leader key has it.
+func (d *database) setLeaderTTL(seconds int) {
+	primary, _ := d.awaitHealthy()
+	status, text := sendRequest(d.t, http.MethodPatch, "http://"+loopback(primary.api)+"/config", fmt.Sprintf(`{"ttl": %d}`, seconds))
+	require.Equal(d.t, http.StatusOK, status, text)
+	await(d.t, "the leader key has the new ttl", func() bool {
+		var found struct{ KVs []struct{ Lease string } }
+		_, text := sendRequest(d.t, http.MethodPost, d.etcd+"/v3/kv/range", leaderKeyRequest())
+		if json.Unmarshal([]byte(text), &found) != nil || len(found.KVs) == 0 {
+			return false
+		}
+		_, text = sendRequest(d.t, http.MethodPost, d.etcd+"/v3/lease/timetolive", fmt.Sprintf(`{"ID": %q}`, found.KVs[0].Lease))
+		return strings.Contains(text, fmt.Sprintf(`"grantedTTL":"%d"`, seconds))
+	})
+}
+
+func leaderKeyRequest() string {
+	return fmt.Sprintf(`{"key": %q}`, base64.StdEncoding.EncodeToString([]byte("/service/forgeyard/leader")))
 }

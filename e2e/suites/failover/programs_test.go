@@ -36,15 +36,17 @@ var programs = sync.OnceValues(func() (string, error) {
 // findProgram skips the test if a program of another project is missing, but not in CI.
 func findProgram(t *testing.T, name string) string {
 	t.Helper()
-	for _, candidate := range []string{name, "/usr/sbin/" + name} {
+	for _, candidate := range []string{name, "/usr/sbin/" + name, "../../../bin/clients/bin/" + name} {
 		if path, err := exec.LookPath(candidate); err == nil {
+			path, err = filepath.Abs(path)
+			require.NoError(t, err)
 			return path
 		}
 	}
 	if os.Getenv("CI") == "true" {
-		t.Fatalf("%s is missing: run `make deps`", name)
+		t.Fatalf("%s is missing: run `make deps` and `deploy/clients ready`", name)
 	}
-	t.Skipf("%s is not installed: `make deps` installs it", name)
+	t.Skipf("%s is not installed: `make deps` or `deploy/clients ready` installs it", name)
 	return ""
 }
 
@@ -137,4 +139,15 @@ func readDeployFile(t *testing.T, name string) []byte {
 	text, err := os.ReadFile(filepath.Join("../../../deploy/postgres", name))
 	require.NoError(t, err)
 	return text
+}
+
+// startEtcd returns the address for its clients.
+func startEtcd(t *testing.T, dir string) string {
+	clients, peers := loopback(reservePort(t)), "http://"+loopback(reservePort(t))
+	startProcess(t, cluster.Command{Name: "etcd", Path: findProgram(t, "etcd"), Dir: dir, Args: []string{
+		"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
+		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
+	}})
+	await(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
+	return clients
 }

@@ -1,0 +1,171 @@
+package failover_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/client"
+)
+
+// acquireScript holds its scope as the GitHub Action does. It writes directly, and in steps.
+const acquireScript = `
+variables=$(forgeyard acquire --with-key --scope "acme/environment:$0" --wait 3m --for 1h)
+eval "$variables"
+until [ -e "$1" ]; do
+	` + writeOnce + `
+	forgeyard run --scope "acme/environment:$0" -- sh -ec "$2" "$0"
+	sleep 1
+done
+forgeyard release --succeeded`
+
+const pythonScript = `
+import os, sys, time, urllib.request
+import forgeyard
+
+direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+with forgeyard.hold("acme/environment:python", wait=180, grace=True) as held:
+    while not os.path.exists(sys.argv[1]):
+        direct.open(urllib.request.Request(held.base_urls["plans"] + "/plans/python", data=b"plan", method="PUT")).close()
+        time.sleep(1)
+`
+
+// podScript is the job beside a sidecar of its own. It writes once, and ends when a file exists.
+const podScript = `
+forgeyard sidecar status --wait 3m
+exec forgeyard run --scope "acme/environment:$0" --wait 3m -- sh -ec "$2"'; until [ -e "$1" ]; do sleep 0.1; done' "$0" "$1"`
+
+func (f *fleet) jobEnv(socket string) []string {
+	return []string{"PATH=" + f.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + socket}
+}
+
+// startOtherJobs adds a job of acquire, one in Python, and one with slow calls.
+func (f *fleet) startOtherJobs() {
+	module, err := filepath.Abs("../../../sidecar/client/python")
+	require.NoError(f.t, err)
+	f.jobs = append(f.jobs,
+		startProcess(f.t, cluster.Command{
+			Name: "acquire", Path: "sh", Dir: f.opts.Dir, Env: f.jobEnv(f.sidecars[0].Socket),
+			Args: []string{"-ec", acquireScript, "acquire", f.stopFile(), writeOnce},
+		}),
+		startProcess(f.t, cluster.Command{
+			Name: "python", Path: findProgram(f.t, "python3"), Dir: f.opts.Dir, Env: append(f.jobEnv(f.sidecars[1].Socket), "PYTHONPATH="+module),
+			Args: []string{"-B", "-c", pythonScript, f.stopFile()},
+		}),
+	)
+	f.startJob(f.sidecars[2], "environment:", "slow")
+	require.Empty(f.t, f.awaitJobs(time.Time{}))
+}
+
+// startGoJob returns the channel of its result.
+func (f *fleet) startGoJob() <-chan error {
+	sidecar, err := client.Dial(f.sidecars[2].Socket)
+	require.NoError(f.t, err)
+	f.t.Cleanup(func() { sidecar.Close() })
+	s, err := scope.Parse("acme/environment:go")
+	require.NoError(f.t, err)
+	hold, err := sidecar.Acquire(f.t.Context(), s, client.Wait(3*time.Minute), client.Grace())
+	require.NoError(f.t, err)
+	result := make(chan error, 1)
+	go func() {
+		work := f.writeUntilStopped(hold)
+		_, err := hold.Release(f.t.Context())
+		result <- errors.Join(work, err)
+	}()
+	return result
+}
+
+func (f *fleet) writeUntilStopped(hold *client.Hold) error {
+	plans, err := hold.HTTPClient("plans")
+	for err == nil && !exists(f.stopFile()) {
+		err = errors.Join(putPlan(hold.Context(), plans), clock.Wait(hold.Context(), clock.System(), time.Second))
+	}
+	return err
+}
+
+func putPlan(ctx context.Context, plans *http.Client) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://plans/plans/go", strings.NewReader("plan"))
+	if err != nil {
+		return err
+	}
+	resp, err := plans.Do(req)
+	if err != nil {
+		return err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode/100 != 2 {
+		return fmt.Errorf("the write got %s", resp.Status)
+	}
+	return nil
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
+}
+
+// pod is a job with a sidecar of its own, which enrols at its start and exits with the job.
+type pod struct {
+	name, endFile string
+	sidecar, job  *cluster.Process
+}
+
+func (f *fleet) createJoinToken() (file string) {
+	token, err := f.runCommand("concurrency", "token", "create", "--tenant", "acme", "--uses", "100")
+	require.NoError(f.t, err)
+	file = filepath.Join(f.opts.Dir, "join.token")
+	require.NoError(f.t, os.WriteFile(file, token, 0o600))
+	return file
+}
+
+func (f *fleet) startPod(name, joinToken string) *pod {
+	file := func(suffix string) string { return filepath.Join(f.opts.Dir, name+suffix) }
+	config, err := yaml.Marshal(map[string]any{
+		"node": name, "data_dir": file(".d"), "local": map[string]any{"socket": file(".sock")}, "ops": map[string]any{"listen": "127.0.0.1:0"},
+		"session": sessionSettings(), "job": map[string]any{"enabled": true, "pid_file": file(".pid")},
+		"providers": []cluster.Provider{{Name: "plans", URL: f.guardURL}},
+		"authority": map[string]any{
+			"addresses": []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, "people_address": f.replicas[0].People,
+			"ca_file": f.replicas[0].CA, "join_token_file": joinToken,
+		},
+	})
+	require.NoError(f.t, err)
+	require.NoError(f.t, os.WriteFile(file(".yaml"), config, 0o600))
+	p := &pod{name: name, endFile: file(".end")}
+	p.job = startProcess(f.t, cluster.Command{
+		Name: name, Path: "sh", Dir: f.opts.Dir, Env: f.jobEnv(file(".sock")), Args: []string{"-ec", podScript, name, p.endFile, writeOnce},
+	})
+	require.NoError(f.t, os.WriteFile(file(".pid"), fmt.Appendln(nil, p.job.PID()), 0o600))
+	p.sidecar = startProcess(f.t, cluster.Command{
+		Name: name + "-sidecar", Path: filepath.Join(f.opts.Bin, "forgeyard-sidecar"), Dir: f.opts.Dir, Args: []string{"run", "--config", file(".yaml")},
+	})
+	return p
+}
+
+func (f *fleet) awaitWriteOf(p *pod) {
+	await(f.t, p.name+" writes", func() bool {
+		require.False(f.t, hasEnded(p.job), p.job.Tail())
+		return len(f.findWrites(func(w write) bool { return w.Path == "/plans/"+p.name })) > 0
+	})
+}
+
+func (f *fleet) endPod(p *pod) { require.NoError(f.t, os.WriteFile(p.endFile, nil, 0o600)) }
+
+// requirePodSucceeded also requires that the next job gets its scope.
+func (f *fleet) requirePodSucceeded(p *pod) {
+	await(f.t, p.name+" is gone", func() bool { return hasEnded(p.job) && hasEnded(p.sidecar) })
+	require.NoError(f.t, p.job.Err(), p.job.Tail())
+	require.NoError(f.t, p.sidecar.Err(), p.sidecar.Tail())
+	require.NoError(f.t, f.runShortJob(f.sidecars[0], "environment:"+p.name))
+}
