@@ -170,7 +170,7 @@ type HoldRequest struct {
 	// The hold asks for session.grace. In an outage of the authority it is then suspended at its hard deadline,
 	// and not lost: its writes and its release wait until the authority has confirmed it. Nothing stops what the
 	// caller does without the sidecar. While the hold has work, only paused work has a grace. An older sidecar
-	// ignores this field.
+	// ignores this field over gRPC, and rejects it in JSON.
 	Grace         bool `protobuf:"varint,1042,opt,name=grace,proto3" json:"grace,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
