@@ -270,3 +270,11 @@ func TestRun_InsideASuspendedHoldOfAProgramWaits(t *testing.T) {
 	code, line := p.end()
 	require.Zero(t, code, line)
 }
+
+func TestOffline_WaitsForASuspendedLease(t *testing.T) {
+	t.Parallel()
+	s, j := suspendAcquired(t, time.Hour, "acme/device:board-1")
+	p := j.startWaitingStep(`"$FY" offline --reason "the screen stays black"`)
+	s.Authority.SetSilent(false)
+	p.requireEndAfterWait(0)
+}
