@@ -48,9 +48,12 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		AcquiredAt: ToTime(l.AcquiredAt), ClaimBy: ToTime(l.ClaimBy), MaxUntil: ToTime(l.MaxUntil), EndedAt: ToTime(l.EndedAt),
 		EndReason: string(l.EndReason), EndedBy: toLegacyEndedBy(&l), EndDetail: l.EndDetail,
 		UnknownEffects: int32(l.Unknown), Exclusive: l.Exclusive,
-		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm, OnUncleanEnd: string(l.OnUncleanEnd),
+		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
 		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
 		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable), Marks: convertMarks[string](l.CurrentMarks()),
+	}
+	if l.OnUncleanEnd != "" {
+		out.OnUncleanEnd = new(string(l.OnUncleanEnd))
 	}
 	if l.Labels != "" {
 		out.Labels = maps.Collect(l.Labels.All())

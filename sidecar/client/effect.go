@@ -30,6 +30,8 @@ type Undertaking struct {
 type Effect struct {
 	effect.Effect        // if its state is not Started, it is the stored outcome for the key: do nothing
 	Token         string // the same for every attempt, for providers that recognise retries
+	// Pauses says that this process is a part of the hold's paused work. The effect outlasts an outage with that.
+	Pauses bool
 
 	c   *Client
 	key string
@@ -61,7 +63,7 @@ func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) 
 	if err != nil {
 		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, err)
 	}
-	return &Effect{Effect: e, Token: m.GetToken(), c: c, key: holdKey}, nil
+	return &Effect{Effect: e, Token: m.GetToken(), Pauses: m.GetPauses(), c: c, key: holdKey}, nil
 }
 
 // toRefusalError is translate with the code that the gate gave.

@@ -122,7 +122,7 @@ type pod struct {
 }
 
 func (f *fleet) createJoinToken() (file string) {
-	token, err := f.runCommand("concurrency", "token", "create", "--tenant", "acme", "--uses", "100")
+	token, err := f.runCommand("token", "create", "--tenant", "acme", "--uses", "100")
 	require.NoError(f.t, err)
 	file = filepath.Join(f.opts.Dir, "join.token")
 	require.NoError(f.t, os.WriteFile(file, token, 0o600))

@@ -173,6 +173,22 @@ func TestEffect_WithoutARunAroundItGetsTermInAnOutage(t *testing.T) {
 	require.Equal(t, effect.Unknown, newest(t, s).State)
 }
 
+// As in a container that a daemon starts for the command.
+func TestEffect_BesideTheCommandOfItsRunGetsTermInAnOutage(t *testing.T) {
+	t.Parallel()
+	o := withGrace(time.Hour)
+	o.Budget.KillGrace = 6 * time.Second
+	s := sidecartest.Start(t, o)
+	run := startRun(t, s.Socket, nil, "sh", "-c", "echo $FORGEYARD_HOLD_KEY; while :; do sleep 0.1; done")
+	export := "export FORGEYARD_HOLD_KEY=" + run.hear(run.lines) + "; "
+	p := newSteps(t, s).start(export + pushEffect + `sh -c 'trap "echo stopped" TERM; echo began; while :; do sleep 0.1; done'`)
+	require.Equal(t, "began", p.hear(p.lines))
+	s.Authority.SetSilent(true)
+	require.Equal(t, "stopped", p.hear(p.lines))
+	code, line := p.end()
+	require.Equal(t, cli.ExitLost, code, line)
+}
+
 // endCommandInOutage returns a run whose command has ended with this code after the start of an outage.
 func endCommandInOutage(t *testing.T, code string, flags ...string) (*sidecartest.Sidecar, *program) {
 	t.Helper()
@@ -274,7 +290,9 @@ func TestRun_InsideASuspendedHoldOfAProgramWaits(t *testing.T) {
 func TestOffline_WaitsForASuspendedLease(t *testing.T) {
 	t.Parallel()
 	s, j := suspendAcquired(t, time.Hour, "acme/device:board-1")
-	p := j.startWaitingStep(`"$FY" offline --reason "the screen stays black"`)
+	p := j.start(`"$FY" offline --reason "the screen stays black"`)
+	p.hearUntil("the sidecar or the authority does not respond")
 	s.Authority.SetSilent(false)
-	p.requireEndAfterWait(0)
+	code, line := p.end()
+	require.Zero(t, code, line)
 }

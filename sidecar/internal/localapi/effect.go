@@ -45,8 +45,9 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 		by = withSupervision(by)
 		kill = v.s.newEffectKiller(by, held.Term)
 	}
+	command := findPausedCommand(held, by)
 	e, err := v.s.cfg.Declared.Begin(ctx, declared.Declaration{
-		CommandID: r.GetCommandId(), Lease: held.Term.Lease, Kill: kill, PartOf: findPausedCommand(held, by),
+		CommandID: r.GetCommandId(), Lease: held.Term.Lease, Kill: kill, PartOf: command,
 		Hold: key, UID: held.UID, Provider: r.GetProvider(), Operation: r.GetOperation(), Key: r.GetKey(),
 		Safety: effect.Safety(r.GetRetrySafety()), Content: r.GetContent(), Trace: tracing.Parent(ctx),
 	})
@@ -58,7 +59,7 @@ func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*p
 			return nil, toStatus(err)
 		}
 	}
-	return &pb.BeginEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node), Token: effect.Token(e.ID, effect.TokenLength)}, nil
+	return &pb.BeginEffectResponse{Effect: wire.ToEffect(e, v.s.cfg.Node), Token: effect.Token(e.ID, effect.TokenLength), Pauses: command != ""}, nil
 }
 
 // findPausedCommand returns the command of a hold if that is paused in an outage, and process is a part of it.

@@ -227,7 +227,7 @@ type Lease struct {
 	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
 	Marks map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The present policy of the scope: reconcile, free or clean. Only its node gets it, in grants and sets.
-	OnUncleanEnd  string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3" json:"on_unclean_end,omitempty"`
+	OnUncleanEnd  *string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3,oneof" json:"on_unclean_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -473,8 +473,8 @@ func (x *Lease) GetMarks() map[string]string {
 }
 
 func (x *Lease) GetOnUncleanEnd() string {
-	if x != nil {
-		return x.OnUncleanEnd
+	if x != nil && x.OnUncleanEnd != nil {
+		return *x.OnUncleanEnd
 	}
 	return ""
 }
@@ -1757,7 +1757,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\x80\v\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\x98\v\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -1792,8 +1792,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\bclaim_by\x18\x1b \x01(\v2\x1a.google.protobuf.TimestampR\aclaimBy\x12'\n" +
 	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01\x12C\n" +
 	"\x06labels\x18\x1d \x03(\v2+.forgeyard.concurrency.v1.Lease.LabelsEntryR\x06labels\x12@\n" +
-	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x12$\n" +
-	"\x0eon_unclean_end\x18\x1f \x01(\tR\fonUncleanEnd\x1a9\n" +
+	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x12)\n" +
+	"\x0eon_unclean_end\x18\x1f \x01(\tH\x01R\fonUncleanEnd\x88\x01\x01\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -1801,7 +1801,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"MarksEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x0f\n" +
-	"\r_supersedable\"\x9d\x03\n" +
+	"\r_supersedableB\x11\n" +
+	"\x0f_on_unclean_end\"\x9d\x03\n" +
 	"\aSummary\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x128\n" +

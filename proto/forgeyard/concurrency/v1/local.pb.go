@@ -1940,9 +1940,12 @@ func (x *BeginEffectRequest) GetSupervised() bool {
 }
 
 type BeginEffectResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Effect        *Effect                `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"` // started: do it now; in another state it is the stored outcome of the key: do nothing
-	Token         string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`   // the same for every attempt: for providers that recognise retries
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	Effect *Effect                `protobuf:"bytes,1,opt,name=effect,proto3" json:"effect,omitempty"` // started: do it now; in another state it is the stored outcome of the key: do nothing
+	Token  string                 `protobuf:"bytes,2,opt,name=token,proto3" json:"token,omitempty"`   // the same for every attempt: for providers that recognise retries
+	// The caller is a part of the hold's paused work, so the effect outlasts an outage with that. Any other
+	// effect is cut at the hard deadline.
+	Pauses        bool `protobuf:"varint,1000,opt,name=pauses,proto3" json:"pauses,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1989,6 +1992,13 @@ func (x *BeginEffectResponse) GetToken() string {
 		return x.Token
 	}
 	return ""
+}
+
+func (x *BeginEffectResponse) GetPauses() bool {
+	if x != nil {
+		return x.Pauses
+	}
+	return false
 }
 
 type FinishEffectRequest struct {
@@ -3009,10 +3019,11 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"command_id\x18\xe8\a \x01(\tR\tcommandId\x12\x1f\n" +
 	"\n" +
 	"supervised\x18\xe9\a \x01(\bR\n" +
-	"supervised\"e\n" +
+	"supervised\"~\n" +
 	"\x13BeginEffectResponse\x128\n" +
 	"\x06effect\x18\x01 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\x12\x14\n" +
-	"\x05token\x18\x02 \x01(\tR\x05token\"z\n" +
+	"\x05token\x18\x02 \x01(\tR\x05token\x12\x17\n" +
+	"\x06pauses\x18\xe8\a \x01(\bR\x06pauses\"z\n" +
 	"\x13FinishEffectRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06effect\x18\x02 \x01(\tR\x06effect\x12\x18\n" +

@@ -22,7 +22,6 @@ leases:
         max_remaining: null
         max_until: null
         node: node-b
-        on_unclean_end: ""
         origin: null
         purpose: hold
         scope: acme/environment:prod

@@ -207,7 +207,7 @@ func (u *effectRun) adviseRunAround(w *wrap.Watcher) string {
 // newHoldWatcher follows the hold of the effect, which another process has. A `forgeyard run` around this
 // one ends the command when a newer run replaces it.
 //
-// The watcher sees a grace only if the holder pauses its work. It then pauses the command as a nested run does.
+// The watcher sees a grace only if this process is a part of the holder's paused work. It then pauses the command as a nested run does.
 // So it waits for the next event when it resumes after the hard deadline, and does not kill the command.
 func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *client.Effect, signals <-chan os.Signal) (w *wrap.Watcher, stop func()) {
 	ctx, stop = context.WithCancel(ctx)
@@ -221,6 +221,9 @@ func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *cli
 		err := c.Follow(ctx, u.key, func(now client.Event) {
 			if now.State == ownership.Lost || now.State == ownership.Unowned {
 				end(now)
+			}
+			if !e.Pauses { // the sidecar kills the command at the hard deadline, so it needs its TERM
+				now.GraceUntil = 0
 			}
 			see(now)
 		})

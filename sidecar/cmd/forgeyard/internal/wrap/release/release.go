@@ -258,6 +258,8 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 		r.unkept = &cli.ExitError{Code: cli.ExitRefused, Text: fmt.Sprintf("%s is not kept: %s", scope, last.GetDetail())}
 	case shared:
 		r.app.Say("%s is still in use on this machine, and is released when that ends", scope)
+	case last.GetState() == string(ownership.Releasing) && !last.GetCleaning():
+		r.app.Say("%s is released on this machine. The authority has not confirmed that yet, so the sidecar keeps sending it", scope)
 	default:
 		r.app.Say("%s is released", scope)
 	}
