@@ -61,7 +61,7 @@ type AuthorityConfig struct {
 type SessionConfig struct {
 	TTL            time.Duration `config:"ttl"`             // time after the last heartbeat at which the session expires
 	Interval       time.Duration `config:"interval"`        // time between heartbeats, below `session.uncertain_after`
-	UncertainAfter time.Duration `config:"uncertain_after"` // time without a confirmed heartbeat after which new mutations are rejected. With `kill_grace` it must be below `ttl` - `margin`
+	UncertainAfter time.Duration `config:"uncertain_after"` // time without a confirmed heartbeat after which new writes wait, or are rejected if their hold has no grace. With `kill_grace` it must be below `ttl` - `margin`
 	KillGrace      time.Duration `config:"kill_grace"`      // time between SIGTERM and the hard deadline, at which a command gets SIGKILL
 	Margin         time.Duration `config:"margin"`          // time between the hard deadline and the expiry, at least 500ms. With `timing.lock_delay` it must reach 500ms + `ttl` / 5
 	Grace          time.Duration `config:"grace"`           // how long after the hard deadline a run, an acquired lease, a leader, or a hold that asks for it may still resume. With 0 they end at that deadline; default: `0s`

@@ -12,7 +12,7 @@ type Code string
 
 // The codes that this package and the proxy respond with.
 const (
-	CodeUncertain           Code = "uncertain"            // the authority has not confirmed the lease in time, or the sidecar cannot record the request
+	CodeUncertain           Code = "uncertain"            // the lease is not confirmed and the request cannot wait, or the sidecar cannot record the request
 	CodeLost                Code = "lost"                 // the lease has ended
 	CodeSuperseded          Code = "superseded"           // another job holds the scope, or a newer request is replacing this one
 	CodeStaleEpoch          Code = "stale-epoch"          // a guarded service has seen a newer fencing token. The sidecar itself does not use this code
