@@ -2,7 +2,7 @@ package sidecar
 
 import (
 	"context"
-	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync/atomic"
@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -69,7 +70,7 @@ type uplinkSigner struct{ up atomic.Pointer[uplink.Uplink] }
 
 var _ proxy.TokenSigner = (*uplinkSigner)(nil)
 
-var errStarting = errors.New("the sidecar is starting")
+var errStarting = fmt.Errorf("%w: the sidecar is starting", keeper.ErrUnreachable)
 
 // Vouch implements proxy.TokenSigner.
 func (n *uplinkSigner) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {

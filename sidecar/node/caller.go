@@ -100,15 +100,15 @@ type Binding struct {
 
 // Ending holds the options of Release.
 type Ending struct {
-	Succeeded bool // requests with a lower ordinal are outdated from now on
+	Succeeded bool `json:"succeeded,omitempty"` // requests with a lower ordinal are outdated from now on
 	// HandOnTo is the request that gets the scope next, before all others. When it
 	// does not wait any more the scope is released all the same, and the final term
 	// says NoSuccessor.
-	HandOnTo string
-	Trace    string // as in Manner; empty: that of the hold
+	HandOnTo string `json:"hand_on_to,omitempty"`
+	Trace    string `json:"trace,omitempty"` // as in Manner; empty: that of the hold
 	// NoWait says that the caller does not wait for the authority's response. The release may then wait
 	// a moment for another message, so that one transaction decides both.
-	NoWait bool
+	NoWait bool `json:"no_wait,omitempty"`
 }
 
 // Held is one hold with what belongs to its caller.
@@ -168,7 +168,7 @@ func (e *CommandIDError) Error() string {
 // ErrNoHold is returned for an event whose hold does not exist, or is in the wrong state for it.
 var ErrNoHold = errors.New("no such hold")
 
-// ErrSuspended is returned for the Release of a hold that has asked for the grace and is suspended. Nothing
-// has changed. Only the authority knows whether the caller has had the scope all the time, so retry when the
-// hold is no longer uncertain.
+// ErrSuspended is returned for the Release of a hold that has asked for the grace and is suspended. Only the
+// authority knows whether the caller has had the scope all the time, so retry when the hold is no longer
+// uncertain. After a restart the node retries by itself.
 var ErrSuspended = errors.New("the hold is suspended")

@@ -55,10 +55,7 @@ func (n *callers) startSettling(named *hold) {
 
 func (n *callers) handleRelease(named *hold, e Ending) {
 	if named.request.isGated() && slices.ContainsFunc(named.holdsForKey(), (*hold).isSuspended) {
-		n.work.Answer.Err = ErrSuspended
-		if named.request.Binding.Stream { // after a restart, its caller is back
-			n.timers.cancel(named.request.holds[0], callerTimeout, callerRecheck)
-		}
+		n.suspension.deferRelease(named, e)
 		return
 	}
 	for _, h := range named.holdsForKey() {

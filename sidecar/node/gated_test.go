@@ -118,7 +118,26 @@ func TestRelease_OfASuspendedHoldCountsAsTheReturnOfItsCaller(t *testing.T) {
 	require.ErrorIs(t, b.tryStep(node.Release{Hold: key}), node.ErrSuspended)
 	b.advance(2 * b.cfg.Budget.UncertainAfter)
 	b.register(true, l)
-	require.Equal(t, ownership.Owned, b.term(key).State)
+	require.Equal(t, lease.Released, b.next(releases).Command.Release.Why)
+}
+
+func TestRelease_ThatWaitsForTheVerdictOutlastsARestart(t *testing.T) {
+	t.Parallel()
+	for _, isConfirmed := range []bool{true, false} {
+		b := setupWithGrace(t, "a")
+		key, l := b.hold(detached, withGrace, ordinal(7))
+		b.advance(b.cfg.Budget.Interval)
+		b.beat() // it stores the history token
+		b.passDeadline(key)
+		require.ErrorIs(t, b.tryStep(node.Release{Hold: key, Ending: node.Ending{Succeeded: true}}), node.ErrSuspended)
+		b.restart()
+		b.advance(10 * time.Second)
+		if !isConfirmed {
+			b.history = "b"
+		}
+		b.register(true, l)
+		require.Equal(t, isConfirmed, b.next(releases).Command.Release.Succeeded)
+	}
 }
 
 func TestNestedRequest_WaitsForTheVerdictOnItsLease(t *testing.T) {

@@ -62,6 +62,7 @@ type endState struct {
 	activity        activity
 	graceUntil      boottime.Instant // a release that the caller sent while this process was paused is read by then
 	callerLeft      bool             // the caller needs to learn nothing more
+	waitingRelease  *Ending          // its caller has asked for it while the hold was suspended
 }
 
 func (h *hold) isRenewed() bool { return h.reliance == renewed }

@@ -97,7 +97,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.callers = callers{Node: n}
 	n.losses = losses{Node: n}
 	n.reclaims = reclaims{Node: n, sentIn: map[string]epoch.Generation{}}
-	n.suspension = suspension{Node: n, suspended: holdSet{}}
+	n.suspension = suspension{Node: n, suspended: holdSet{}, waitingReleases: holdSet{}}
 	n.ties = ties{Node: n, byProcess: map[string]holdSet{}, byJob: map[ownership.Job]holdSet{}}
 	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
 	n.survivors = survivors{Node: n, byHold: map[*hold]*holdProcesses{}, reporting: map[string]bool{}}

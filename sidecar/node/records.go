@@ -119,7 +119,7 @@ func (h *hold) toRecord() HoldRecord {
 		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.storedDigest, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots), Labels: t.Grant.Labels,
 		Shares: h.shared, Lineage: r.Lineage, Family: r.Lineage, Trace: t.Trace, KeepFor: r.KeepFor,
 		Caller: r.process(), Ordinal: r.Ordinal, Link: r.Origin.Link, Options: h.options, SharerSucceeded: h.sharerSucceeded,
-		Job: r.Job, Grace: r.Grace, Callers: strings.Join(r.callerChain, " "),
+		Job: r.Job, Grace: r.Grace, WaitingRelease: h.waitingRelease, Callers: strings.Join(r.callerChain, " "),
 	}
 	if d := h.delegation; d != nil {
 		c.Delegation, c.DelegationEpoch = d.Lease, epoch.Epoch(d.Epoch)

@@ -146,11 +146,14 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	})
 	h.setStage(restored)
 	h.ending, h.keeps = Ending{Succeeded: c.Succeeded, HandOnTo: c.HandOnTo}, c.Keeps
-	h.sharerSucceeded = c.SharerSucceeded
+	h.sharerSucceeded, h.waitingRelease = c.SharerSucceeded, c.WaitingRelease
 	if c.Options == (LeaseOptions{}) && !c.Shares { // of an earlier release
 		c.Options = h.requestedOptions()
 	}
 	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, options: c.Options, shared: c.Shares, fromRestart: true})
+	if h.waitingRelease != nil {
+		n.suspension.waitingReleases[h] = true
+	}
 	n.sharing.indexHold(h)
 	n.requests.indexRequest(r)
 	n.ties.indexRequest(r)
@@ -175,6 +178,7 @@ func (n restart) resumeHold(h *hold, c HoldRecord) {
 		if n.timers.dueAt(h, killWork) != 0 { // the session has outlived the deadline of this lease
 			n.timers.set(h, killWork, n.now.Boot)
 		}
+	case first.waitingRelease != nil: // it needs no caller any more
 	case dead:
 		n.timers.set(first, callerTimeout, n.now.Boot)
 	case c.Binding.Stream:

@@ -131,6 +131,8 @@ type HoldRecord struct {
 	Delegation      string      `json:"delegation,omitempty"` // the lease under which this node has granted it
 	DelegationEpoch epoch.Epoch `json:"delegation_epoch,omitempty"`
 
+	WaitingRelease *Ending `json:"waiting_release,omitempty"` // it waits for the verdict on the suspended hold
+
 	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none, or is of an earlier release
 }
 

@@ -33,6 +33,8 @@ type suspension struct {
 	*Node
 	history   string // token of the last applied set
 	suspended holdSet
+	// waitingReleases has the restored holds whose release waits for a verdict. Their callers may be gone.
+	waitingReleases holdSet
 }
 
 func (h *hold) isPausable() bool {
@@ -217,11 +219,28 @@ func (n *suspension) compareHistory(set *Set) {
 
 // onTrustExtended resumes the suspended holds once the hard deadline lies ahead again.
 func (n *suspension) onTrustExtended() {
-	if !n.isActive() || n.hasPassed(n.trust.Deadline) {
+	if n.hasPassed(n.trust.Deadline) {
 		return
 	}
 	for _, h := range n.suspendedHolds() {
 		n.removeHold(h)
+	}
+	for _, h := range n.waitingReleases.oldestFirst() {
+		delete(n.waitingReleases, h)
+		if h.stage.isHeld() {
+			n.callers.handleRelease(h, *h.waitingRelease)
+		}
+	}
+}
+
+// deferRelease rejects the release of a suspended gated hold, and stores it for the next process.
+func (n *suspension) deferRelease(h *hold, e Ending) {
+	n.work.Answer.Err = ErrSuspended
+	h.waitingRelease = &e
+	n.records.putHold(h)
+	if h.fromRestart {
+		n.waitingReleases[h] = true
+		n.timers.cancel(h, callerTimeout, callerRecheck) // only a first hold has them, and its release ends all
 	}
 }
 

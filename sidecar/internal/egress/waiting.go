@@ -21,6 +21,10 @@ const (
 	longestUnansweredPause = 2 * time.Second
 )
 
+// callerWakeTime is how long a request stays unsent after the confirmation of its hold. Its caller may have
+// been paused, and notices only now that its timeout has passed.
+const callerWakeTime = time.Second
+
 // IsUnanswered reports whether err says that the authority has not responded.
 func IsUnanswered(err error) bool {
 	return errors.Is(err, keeper.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)
@@ -69,7 +73,12 @@ func (w *WaitingRequest) await(ctx context.Context, refused *gate.Refusal) *gate
 		return nil
 	}
 	w.pauses = nil
+	began := w.Clock.Boot()
 	final := w.Gate.AwaitVerdict(ctx, w.Key)
+	if final == nil {
+		waited := w.Clock.Boot().Sub(began)
+		_ = clock.Wait(ctx, w.Clock, min(waited, callerWakeTime)) // ctx has the error
+	}
 	if ctx.Err() != nil {
 		return cmp.Or(final, refused)
 	}

@@ -5,10 +5,14 @@ import (
 	"fmt"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink/codec"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -134,15 +138,20 @@ func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 	return out, nil
 }
 
-// Vouch implements proxy.TokenSigner: a signed token for a lease of this node.
+// Vouch implements proxy.TokenSigner: a signed token for a lease of this node. Any error but a refusal
+// is a keeper.ErrUnreachable.
 func (u *Uplink) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
 	c, err := u.awaitConn(ctx, true)
 	if err != nil {
 		return "", 0, fmt.Errorf("ask for a signed token: %w", err)
 	}
 	got, err := c.calls.Vouch(ctx, &pb.VouchRequest{Lease: &pb.LeaseRef{Scope: t.Scope.String(), Lease: t.Lease, Epoch: uint64(t.Epoch)}})
-	if err != nil {
+	switch status.Code(err) {
+	case codes.OK:
+		return got.GetToken(), got.GetValidFor().AsDuration(), nil
+	case codes.Unimplemented, codes.FailedPrecondition, codes.NotFound, codes.InvalidArgument, codes.PermissionDenied, codes.Unauthenticated:
 		return "", 0, fmt.Errorf("ask for a signed token: %w", err)
+	default:
+		return "", 0, fmt.Errorf("ask for a signed token: %w: %w", keeper.ErrUnreachable, err)
 	}
-	return got.GetToken(), got.GetValidFor().AsDuration(), nil
 }

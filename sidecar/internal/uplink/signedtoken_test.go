@@ -12,6 +12,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -20,6 +21,9 @@ func TestASignedTokenIsAskedForByLeaseAndEpoch(t *testing.T) {
 	pki := tunneltest.NewPKI(t)
 	r := serveReplica(t, pki)
 	r.signToken = func(l *pb.LeaseRef) (*pb.VouchResponse, error) {
+		if l.GetLease() == "in an outage" {
+			return nil, status.Error(codes.Unavailable, "the store does not respond")
+		}
 		if l.GetScope() != "acme/environment:prod" || l.GetLease() != "L1" || l.GetEpoch() != 42 {
 			return nil, status.Error(codes.NotFound, "this node has no such live lease")
 		}
@@ -35,4 +39,7 @@ func TestASignedTokenIsAskedForByLeaseAndEpoch(t *testing.T) {
 	require.Equal(t, time.Hour, valid)
 	_, _, err = f.Vouch(t.Context(), ownership.Term{Scope: s, Lease: "L1", Epoch: 41})
 	require.ErrorContains(t, err, "no such live lease")
+	require.NotErrorIs(t, err, keeper.ErrUnreachable)
+	_, _, err = f.Vouch(t.Context(), ownership.Term{Scope: s, Lease: "in an outage", Epoch: 42})
+	require.ErrorIs(t, err, keeper.ErrUnreachable, "a write waits for this")
 }
