@@ -187,6 +187,7 @@ func TestEffect_BesideTheCommandOfItsRunGetsTermInAnOutage(t *testing.T) {
 	require.Equal(t, "stopped", p.hear(p.lines))
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code, line)
+	require.NotContains(t, line, "would have paused it", "there is a run")
 }
 
 // endCommandInOutage returns a run whose command has ended with this code after the start of an outage.

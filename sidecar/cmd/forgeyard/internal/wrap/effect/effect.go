@@ -77,6 +77,7 @@ type effectRun struct {
 	clock clock.Clock
 
 	hasGrace atomic.Bool // the hold outlasts its hard deadline, with or without the command
+	hasRun   atomic.Bool // its holder pauses its work, as `forgeyard run` does
 }
 
 func newEffectRun(a *cli.App, f effectFlags, args []string) (*effectRun, error) {
@@ -197,8 +198,7 @@ func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *
 // adviseRunAround returns the end of the message about a command that an outage has ended, although its
 // hold goes on.
 func (u *effectRun) adviseRunAround(w *wrap.Watcher) string {
-	isPausable := w.Timeline.Hold.GraceUntil != 0
-	if !u.hasGrace.Load() || isPausable || w.Timeline.Hold.State == ownership.Lost {
+	if !u.hasGrace.Load() || u.hasRun.Load() || w.Timeline.Hold.State == ownership.Lost {
 		return ""
 	}
 	return ". `forgeyard run` around `forgeyard effect` would have paused it until the authority is back"
@@ -221,6 +221,9 @@ func (u *effectRun) newHoldWatcher(ctx context.Context, c *client.Client, e *cli
 		err := c.Follow(ctx, u.key, func(now client.Event) {
 			if now.State == ownership.Lost || now.State == ownership.Unowned {
 				end(now)
+			}
+			if now.GraceUntil != 0 {
+				u.hasRun.Store(true)
 			}
 			if !e.Pauses { // the sidecar kills the command at the hard deadline, so it needs its TERM
 				now.GraceUntil = 0
