@@ -70,7 +70,7 @@ func (n Node) Refuses(c Certificate) string {
 	case n.State == NodeRevoked || n.State == NodeRemoved:
 		return fmt.Sprintf("node %s was %s by %s on %s: %s", n.Name, n.State, n.ChangedBy, n.ChangedAt.Format(time.RFC3339), n.Reason)
 	case c.IssuedAt.Before(n.AdmitFrom):
-		return fmt.Sprintf("node %s was removed and enrolled again; this certificate is the former one", n.Name)
+		return fmt.Sprintf("node %s was removed, so this certificate is rejected permanently", n.Name)
 	}
 	return ""
 }
@@ -158,9 +158,9 @@ type Fleet interface {
 	// ReportHealth merges each report into the Health of its node. It skips nodes that were never seen.
 	// There is at most one report for a node.
 	ReportHealth(ctx context.Context, reports []HealthReport) error
-	// ChangeNode writes a decision and its audit line, both or none. A removed node that is admitted
-	// again needs a certificate issued from now on. It fails with ErrConflict when the node's state is
-	// not c.From any more.
+	// ChangeNode writes a decision and its audit line, both or none. A removed node that gets any
+	// other state needs a certificate issued from now on. It fails with ErrConflict when the node's state
+	// is not c.From any more.
 	ChangeNode(ctx context.Context, c NodeChange) error
 
 	PutJoinToken(ctx context.Context, t JoinToken) error

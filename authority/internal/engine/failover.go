@@ -167,6 +167,11 @@ func (e *Engine) replayLost(ctx context.Context, r store.Roster, lost []recovery
 			err = e.replayNodeDecision(ctx, d)
 		}
 	}
+	for _, d := range recovery.ListRemovals(lost) {
+		if err == nil {
+			err = e.replayRemoval(ctx, d)
+		}
+	}
 	if err != nil {
 		return fmt.Errorf("write what a failover has lost: %w", err)
 	}

@@ -157,6 +157,35 @@ func TestFC51_RevocationsAndConfirmedEffectsAreWrittenAgain(t *testing.T) {
 	require.Equal(t, "lost laptop", refused[0].Reason)
 }
 
+func TestFailover_KeepsARemovalBeforeTheLastDecision(t *testing.T) {
+	const admitted, revoked, removed = store.NodeAdmitted, store.NodeRevoked, store.NodeRemoved
+	for name, decisions := range map[string][]store.NodeState{
+		"revoked":              {removed, revoked},
+		"restored":             {removed, admitted},
+		"revoked and restored": {removed, revoked, admitted},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t)
+			first, _, _, _ := c.pair()
+			n, err := c.reader.SeeNode(t.Context(), store.Visit{Node: "sold", Tenants: []string{"acme"}})
+			require.NoError(t, err)
+			standby := c.db.Snapshot()
+			old := store.Certificate{IssuedAt: n.SeenAt}
+			for _, to := range decisions {
+				c.pass(time.Second)
+				changeNode(t, first.Engine, n.Name, n.State, to)
+				n.State = to
+			}
+
+			require.False(t, c.failOver(standby))
+			after, err := c.reader.Named(t.Context(), n.Name)
+			require.NoError(t, err)
+			require.Equal(t, n.State, after[0].State)
+			require.True(t, old.IssuedAt.Before(after[0].AdmitFrom), "the former certificate stays rejected")
+		})
+	}
+}
+
 func restartSecondAfterFailover(c *cluster, _, second *member) memory.Snapshot {
 	c.silence(second)
 	c.db.Restore(c.db.Snapshot(), memory.Failover)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
@@ -71,6 +72,26 @@ func (e *Engine) readNode(ctx context.Context, c store.NodeChange) (store.Node, 
 func (e *Engine) logNodeDecision(g epoch.Generation, n store.Node) error {
 	decision := recovery.NodeDecision{NodeChange: toNodeChange("", n), At: n.ChangedAt}
 	return e.members.writeLog(g, func() { e.members.log.RecordNodeDecision(decision, e.opts.Clock.Boot()) })
+}
+
+// replayRemoval rejects the certificates from before a removal that a failover has lost, when a later
+// decision has replaced it.
+func (e *Engine) replayRemoval(ctx context.Context, d recovery.NodeDecision) error {
+	db, ok := e.store.(nodeDecisionStore)
+	if !ok {
+		return nil
+	}
+	before, err := e.readNode(ctx, d.NodeChange)
+	if err != nil || before.Name == "" {
+		return err
+	}
+	after := before
+	after.AdmitFrom = restriction.AdmitFromAfterRemoval(before, d.At)
+	if after.AdmitFrom.Equal(before.AdmitFrom) {
+		return nil
+	}
+	reason := fmt.Sprintf("the node was removed by %s on %s, so its earlier certificates stay rejected", d.By, d.At.UTC().Format(time.RFC3339))
+	return db.PutNodeDecision(ctx, before, after, lease.Audit{Actor: lease.Authority, Action: restriction.ActionRestored, Node: d.Name, Reason: reason})
 }
 
 func toNodeChange(from store.NodeState, n store.Node) store.NodeChange {

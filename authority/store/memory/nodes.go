@@ -114,7 +114,7 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 			n.key, n.Name, n.Tenants = ch.Name, ch.Name, store.Ordered(ch.Tenants)
 		}
 		n.State, n.ChangedBy, n.Reason, n.ChangedAt = ch.To, ch.By, ch.Reason, c.now()
-		if ch.From == store.NodeRemoved && ch.To == store.NodeAdmitted {
+		if ch.From == store.NodeRemoved && ch.To != store.NodeRemoved {
 			n.AdmitFrom = n.ChangedAt
 		}
 		c.nodes.put(n)

@@ -78,7 +78,7 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		query := `UPDATE node SET state = :to, changed_by = :by, reason = :reason, changed_at = :now,
-			admit_from = CASE WHEN state = 'removed' AND :to = 'admitted' THEN :now ELSE admit_from END WHERE name IN (:name, :key) AND tenants = :tenants AND state = :from`
+			admit_from = CASE WHEN state = 'removed' AND :to <> 'removed' THEN :now ELSE admit_from END WHERE name IN (:name, :key) AND tenants = :tenants AND state = :from`
 		if c.From == "" {
 			query = `INSERT INTO node (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer, issued_at, expires_at, seen_at)
 				SELECT :name, :tenants, :to, :reason, :by, :now, 0, :from, 0, 0, 0 WHERE :key <> '' ON CONFLICT (name) DO NOTHING`

@@ -20,6 +20,7 @@ func nodeCases() []Case {
 		{"node/a decision and its audit line, once", testNodeChangeIsAuditedOnce},
 		{"node/an enrolment admits a removed node from that certificate on, and no revoked one", testEnrolmentAdmitsRemovedNode},
 		{"node/a removed node that is admitted again needs another certificate", testReadmittedNodeNeedsNewCertificate},
+		{"node/a revocation does not undo a removal", testRevocationKeepsRemoval},
 		{"node/tenants have nodes of one name, each with its own state", testSameNodeNameAcrossTenants},
 		{"node/its reports are merged into its health, which every replica reads", testNodeHealthIsMerged},
 		{"node/one of a job is pruned, unless a session, a decision or a report needs it", testTransientNodesArePruned},
@@ -194,6 +195,19 @@ func testReadmittedNodeNeedsNewCertificate(t *testing.T, b *Bench) {
 		}
 	}
 	require.NotEmpty(t, n.Refuses(old), "a removed one does not")
+	require.Empty(t, n.Refuses(b.newCertificate("ca", 10)))
+}
+
+func testRevocationKeepsRemoval(t *testing.T, b *Bench) {
+	old := b.newCertificate("ca", -10)
+	n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{"acme"}, Certificate: old})
+	require.NoError(t, err)
+	for _, to := range []store.NodeState{store.NodeRemoved, store.NodeRevoked, store.NodeAdmitted} {
+		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: "n1", Tenants: []string{"acme"}, From: n.State, To: to, By: "p", Reason: "r"}))
+		n = b.loadOnlyNode(t, "n1")
+		require.NotEmpty(t, n.Refuses(old), to)
+	}
+	require.Contains(t, n.Refuses(old), "was removed, so this certificate is rejected permanently")
 	require.Empty(t, n.Refuses(b.newCertificate("ca", 10)))
 }
 

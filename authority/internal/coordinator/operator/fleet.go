@@ -38,8 +38,8 @@ func (c *Coordinator) RevokeNode(ctx context.Context, p access.Person, d NodeDec
 	return c.setStateAndEndSession(ctx, p, n, store.NodeRevoked, d.Reason)
 }
 
-// RestoreNode lets a revoked node connect again with the certificate that it has,
-// and a removed one with a certificate that is made from now on.
+// RestoreNode lets a revoked node connect again with the certificate that it has.
+// A node that was removed needs a new certificate, also if it was revoked since.
 func (c *Coordinator) RestoreNode(ctx context.Context, p access.Person, d NodeDecision) error {
 	n, err := c.checkNodeDecision(ctx, p, &d)
 	if err != nil {

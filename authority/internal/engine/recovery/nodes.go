@@ -35,3 +35,15 @@ func (d NodeDecision) FindLoss(named []store.Node) (store.NodeChange, bool) {
 	d.From = named[i].State
 	return d.NodeChange, d.From != d.To && named[i].ChangedAt.Before(d.At)
 }
+
+// ListRemovals returns every removal that the replicas have checked in. A later decision does not undo one.
+func ListRemovals(lost []Lost) (all []NodeDecision) {
+	for _, l := range lost {
+		for _, d := range l.Decisions {
+			if d.To == store.NodeRemoved {
+				all = append(all, d)
+			}
+		}
+	}
+	return all
+}

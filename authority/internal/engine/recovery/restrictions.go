@@ -1,6 +1,8 @@
 package recovery
 
 import (
+	"time"
+
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 )
@@ -15,8 +17,17 @@ func ListRestrictions(lost []Lost) (facts []restriction.Fact) {
 		}
 		facts = append(facts, known.List()...)
 	}
+	removedAt := map[string]time.Time{}
+	for _, d := range ListRemovals(lost) {
+		if d.At.After(removedAt[d.key()]) {
+			removedAt[d.key()] = d.At
+		}
+	}
 	for _, d := range ListDecisions(lost) {
 		n := restriction.Node{Name: d.Name, Tenants: d.Tenants, State: d.To, Reason: d.Reason, ChangedBy: d.By, ChangedAt: d.At}
+		if d.To != store.NodeRemoved {
+			n.AdmitFrom = removedAt[d.key()].Truncate(time.Second) // the node may have enrolled again in that second
+		}
 		facts = append(facts, restriction.Fact{Node: &n})
 	}
 	return facts

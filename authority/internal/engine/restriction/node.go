@@ -81,6 +81,12 @@ func mergeIntoRow(n Node, row store.Node) NodeUpdate {
 	if n.AdmitFrom.After(row.AdmitFrom) {
 		after.AdmitFrom = n.AdmitFrom
 	}
+	if n.State == store.NodeRemoved {
+		after.AdmitFrom = AdmitFromAfterRemoval(after, n.ChangedAt)
+	}
+	if row.State == store.NodeRemoved {
+		after.AdmitFrom = AdmitFromAfterRemoval(after, row.ChangedAt)
+	}
 	u := NodeUpdate{Before: row, After: after}
 	isUnchanged := after.State == row.State && after.ChangedAt.Equal(row.ChangedAt) && after.AdmitFrom.Equal(row.AdmitFrom)
 	if isUnchanged {
@@ -89,6 +95,17 @@ func mergeIntoRow(n Node, row store.Node) NodeUpdate {
 	reason := fmt.Sprintf("the node was %s by %s on %s: %s", after.State, after.ChangedBy, after.ChangedAt.UTC().Format(time.RFC3339), after.Reason)
 	u.Audit = &lease.Audit{Actor: lease.Authority, Action: chooseAction(after.State != store.NodeAdmitted), Node: n.Name, Reason: reason}
 	return u
+}
+
+// AdmitFromAfterRemoval returns the AdmitFrom with which row rejects the certificates from before a
+// removal, even if another decision has replaced that removal.
+func AdmitFromAfterRemoval(row store.Node, removedAt time.Time) time.Time {
+	isSameDecision := row.ChangedAt.Equal(removedAt)
+	isApplied := !row.AdmitFrom.Before(removedAt.Truncate(time.Second)) // a certificate has whole seconds
+	if row.State == store.NodeRemoved || isSameDecision || isApplied {
+		return row.AdmitFrom
+	}
+	return removedAt
 }
 
 // replaces reports whether n has come after the decision in a row. Only proof admits a node again.

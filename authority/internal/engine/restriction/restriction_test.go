@@ -212,6 +212,32 @@ func TestMergeNode_OrdersDecisions(t *testing.T) {
 	require.Empty(t, restriction.MergeNode(decision(revoked, minute(2)), namesake)[0].Before.Name, "it gets a row of its own")
 }
 
+func TestMergeNode_KeepsARemovalBesideALaterDecision(t *testing.T) {
+	t.Parallel()
+	const admitted, revoked, removed = store.NodeAdmitted, store.NodeRevoked, store.NodeRemoved
+	removedAt := minute(2).Add(time.Second / 2)
+	for name, c := range map[string]struct {
+		known restriction.Node
+		row   store.Node
+		want  time.Time
+	}{
+		"lost before a revocation":  {restriction.Node{State: removed, ChangedAt: removedAt}, store.Node{State: revoked, ChangedAt: minute(3)}, removedAt},
+		"lost before a readmission": {restriction.Node{State: removed, ChangedAt: removedAt}, store.Node{State: admitted, ChangedAt: minute(3)}, removedAt},
+		"replaced by a revocation":  {restriction.Node{State: revoked, ChangedAt: minute(3)}, store.Node{State: removed, ChangedAt: removedAt}, removedAt},
+		"enrolled in that second": {
+			restriction.Node{State: removed, ChangedAt: removedAt}, store.Node{State: revoked, ChangedAt: minute(3), AdmitFrom: minute(2)}, minute(2),
+		},
+		"enrolled by a slow clock": {
+			restriction.Node{State: removed, ChangedAt: removedAt}, store.Node{State: admitted, ChangedAt: removedAt, AdmitFrom: minute(1)}, minute(1),
+		},
+	} {
+		c.known.Name, c.row.Name = "a", "a"
+		after := restriction.MergeNode(c.known, []store.Node{c.row})[0].After
+		require.Equal(t, c.want, after.AdmitFrom, name)
+		require.Nil(t, restriction.MergeNode(c.known, []store.Node{after})[0].Audit, "%s is merged twice", name)
+	}
+}
+
 func TestSet_DropsTheOldestHistory(t *testing.T) {
 	t.Parallel()
 	var known restriction.Set
