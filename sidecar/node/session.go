@@ -46,7 +46,8 @@ var remedies = map[lease.Reason]string{
 	lease.NodeConflict:   "If both are to run, give each sidecar a node name and a data_dir of its own. After a restore of the authority, this passes within its max_ttl",
 	lease.TTLOutOfBounds: "Change session.ttl in the sidecar's configuration",
 	lease.WrongSite:      "Correct authority.addresses in the sidecar's configuration, or the name in DNS. Its data_dir belongs to one site",
-	lease.NodeRevoked:    "An administrator can allow it again with `forgeyard nodes restore`",
+	lease.NodeRevoked: "A revoked node needs `forgeyard nodes restore` by an administrator. " +
+		"A removed node must enrol again: delete node.pem and authority-ca.pem from its data_dir, give it a new join token, and restart it",
 }
 
 // isActive reports whether there is a session to keep alive.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/types/known/durationpb"
 
@@ -119,16 +121,56 @@ func describeEndedLeases(node, state string, leases int32, in *durationpb.Durati
 }
 
 func newRestoreNodeCommand(a *cli.App) *cobra.Command {
-	const long = "Allow a revoked node to reconnect with its current certificate. If that certificate may have been stolen, remove the node instead.\n\n" +
+	const long = "Allow a revoked node to reconnect with its current certificate. If that certificate may have been stolen, remove the node instead. " +
+		"A node that was removed must enrol again with a new join token, also if it was revoked since.\n\n" +
 		"A pattern such as 'lab-*' restores only revoked nodes."
+	wasRemoved := false
 	return newNodeDecisionCommand(a, "restore", "Allow a revoked node to reconnect", long, nodeAction{
 		state: nodeAdmitted,
+		check: func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) error {
+			if isPattern(d.node) {
+				return nil
+			}
+			list, err := cli.ReadPages(ctx, cli.Pages{}, &pb.ListNodesRequest{}, c.ListNodes)
+			if status.Code(err) == codes.PermissionDenied {
+				return nil // the decision names the role that it needs
+			}
+			wasRemoved = isListedAsRemoved(list.GetNodes(), d)
+			return err
+		},
 		apply: func(ctx context.Context, c pb.ConcurrencyServiceClient, d nodeDecision) (proto.Message, string, error) {
 			r, err := c.RestoreNode(ctx, &pb.RestoreNodeRequest{Node: d.node, Tenants: d.tenants, Reason: d.reason})
-			return r, d.node + " may reconnect", err
+			return r, describeRestoredNode(d.node, wasRemoved), err
 		},
 		exclude: func(n *pb.Node) string { return show.Yes(n.GetState() == nodeRevoked, "", "not revoked") },
 	})
+}
+
+// isListedAsRemoved reports whether d means a node, and every node that it can mean is removed.
+func isListedAsRemoved(nodes []*pb.Node, d nodeDecision) bool {
+	found := false
+	for _, n := range nodes {
+		if n.GetName() != d.node || d.hasOtherTenantThan(n) {
+			continue
+		}
+		if n.GetState() != nodeRemoved {
+			return false
+		}
+		found = true
+	}
+	return found
+}
+
+func (d nodeDecision) hasOtherTenantThan(n *pb.Node) bool {
+	return slices.ContainsFunc(d.tenants, func(t string) bool { return !slices.Contains(n.GetTenants(), t) })
+}
+
+// describeRestoredNode makes no promise for a revoked node, because the list does not show an earlier removal.
+func describeRestoredNode(node string, wasRemoved bool) string {
+	if wasRemoved {
+		return node + " was removed, so its certificates stay rejected. Enrol it again with a new join token: forgeyard token create --tenant TENANT"
+	}
+	return node + " may reconnect, unless its certificate is from before a removal"
 }
 
 func newRemoveNodeCommand(a *cli.App) *cobra.Command {

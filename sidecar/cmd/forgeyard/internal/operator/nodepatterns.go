@@ -57,8 +57,7 @@ func (action nodeAction) findMatches(ctx context.Context, a *cli.App, c pb.Concu
 	var matches []*pb.Node
 	excluded := map[string][]string{} // by the reason
 	for _, n := range list.GetNodes() {
-		lacksTenant := slices.ContainsFunc(d.tenants, func(t string) bool { return !slices.Contains(n.GetTenants(), t) })
-		if lacksTenant || !scope.Match(d.node, n.GetName()) {
+		if d.hasOtherTenantThan(n) || !scope.Match(d.node, n.GetName()) {
 			continue
 		}
 		if why := action.exclude(n); why != "" {
