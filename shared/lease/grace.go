@@ -23,6 +23,14 @@ func (f Facts) IsInGrace(p Policy, l Lease, s Session) bool {
 	return l.State == Live && l.Purpose == Work && f.isWithinGrace(s) && f.isSessionSilent(s, f.scopeLockDelay(p))
 }
 
+// GraceLeft returns the time until the grace of l, a lease of s, is over. It is zero if l has no grace.
+func (f Facts) GraceLeft(l Lease, s Session) time.Duration {
+	if l.State != Live || l.Purpose != Work || !f.isWithinGrace(s) {
+		return 0
+	}
+	return s.ExpiresAt.Add(f.sessionLockDelay(s) + s.Grace).Sub(f.Now)
+}
+
 // expireLeasesForGrant ends leases in their grace, one by one, until r can be granted. If that is not
 // enough, it ends none. So a lease stays whose end would only close its scope.
 func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {

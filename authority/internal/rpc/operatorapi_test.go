@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -141,6 +142,30 @@ func TestI10_ForeignAndMissingScopesAnswerAlike(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, effects.GetEffects())
 	require.Empty(t, effects.GetUnreachableNodes())
+}
+
+func TestExplain_NamesTheGraceThatIsLeft(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	a := b.connect("node-a", "acme")
+	register := a.registerFrame()
+	register.Grace = durationpb.New(time.Minute)
+	a.session = a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Register{Register: register}}).GetRegistered().GetSession()
+	b.advanceClock(ttl+lockDelay+2*time.Second, a)
+	a.hold(prod)
+	a.hold(free)
+	a.beat()
+	b.advanceClock(ttl + lockDelay + 20*time.Second)
+	for name, want := range map[string]string{
+		prod: "The grace of its session ends in 40s. Until then requests wait",
+		free: "until another request is granted the scope, or until its grace ends in 40s",
+	} {
+		got, err := b.as("reader").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: name})
+		require.NoError(t, err)
+		advice := strings.Join(got.GetAdvice(), "\n")
+		require.Contains(t, advice, want)
+		require.NotContains(t, advice, "until another request asks")
+	}
 }
 
 func TestFC85_ExplainAnswersHolderSinceLivenessAndWhatToDo(t *testing.T) {

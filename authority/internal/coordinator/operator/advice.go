@@ -151,6 +151,9 @@ func adviseExpired(x Explanation) []string {
 	if x.TimePause > 0 {
 		out = append(out, fmt.Sprintf("The authority is in an expiry pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
 	}
+	if x.GraceLeft > 0 {
+		return append(out, adviseGrace(x)...)
+	}
 	switch x.Policy.OnUncleanEnd {
 	case lease.FreeAfter:
 		out = append(out, fmt.Sprintf("You can acquire the scope: the lease ends %s after its expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay))
@@ -160,6 +163,25 @@ func adviseExpired(x Explanation) []string {
 		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until it has been reset (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
 	}
 	return append(out, "The node can still renew its lease until another request asks for the scope.")
+}
+
+// adviseGrace is for an expired lease whose node may still resume it (DESIGN 4.9).
+func adviseGrace(x Explanation) []string {
+	left := coordinator.RoundForDisplay(x.GraceLeft)
+	if x.Policy.OnUncleanEnd == lease.FreeAfter {
+		return []string{
+			fmt.Sprintf("You can acquire the scope from %s after the expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay),
+			fmt.Sprintf("The node can still renew its lease until another request is granted the scope, or until its grace ends in %s.", left),
+		}
+	}
+	until := "an operator has checked what the holder left behind"
+	if x.Policy.OnUncleanEnd == lease.CleanAfter {
+		until = "it has been reset"
+	}
+	return []string{
+		fmt.Sprintf("The grace of its session ends in %s. Until then requests wait, and the node can still renew its lease.", left),
+		fmt.Sprintf("After the grace the scope is blocked until %s (policy %s).", until, x.Policy.OnUncleanEnd),
+	}
 }
 
 func adviseDraining(x Explanation) []string {

@@ -36,7 +36,8 @@ type Explanation struct {
 	Manual     bool     // and only an operator can open it
 	Silent     []string // the nodes whose reports it waits for
 	Holder     *lease.Summary
-	HeldUntil  time.Time // the limit of the holder's lease; zero: none
+	HeldUntil  time.Time     // the limit of the holder's lease; zero: none
+	GraceLeft  time.Duration // until the grace of the holder's lease is over; zero: it has none
 	Drain      *Drain
 	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
 	Reached    bool                      // the holder's sidecar answered
@@ -130,6 +131,7 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 		x.State = StateCleaning
 	}
 	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
+	x.GraceLeft = f.GraceLeft(l, s)
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}
