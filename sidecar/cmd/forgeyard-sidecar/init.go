@@ -89,8 +89,12 @@ func (o initOptions) writeFiles(in io.Reader, out io.Writer) error {
 	case err != nil:
 		return err
 	}
-	fmt.Fprintf(out, "The sidecar of node %s is set up in %s.\n\nNext, before the join token expires:\n  %s\n  %s\n", want.Node, want.Dir, start,
-		places.CommandLine("forgeyard", "run", "--scope", "acme/environment:prod", "--wait", "1m", "--", "sh", "-c", cfg.FirstCommand()))
+	run := []string{"forgeyard", "run"}
+	if cfg.Socket() != places.UnitSocket {
+		run = append(run, "--socket", cfg.Socket())
+	}
+	run = append(run, "--scope", "acme/environment:prod", "--wait", "1m", "--", "sh", "-c", cfg.FirstCommand())
+	fmt.Fprintf(out, "The sidecar of node %s is set up in %s.\n\nNext, before the join token expires:\n  %s\n  %s\n", want.Node, want.Dir, start, places.CommandLine(run...))
 	return nil
 }
 

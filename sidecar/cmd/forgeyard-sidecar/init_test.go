@@ -67,6 +67,14 @@ func TestInitWritesAConfigurationThatPassesTheCheck(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 }
 
+func TestInit_PrintsARunWithTheSocketOfItsDirectory(t *testing.T) {
+	t.Parallel()
+	dir := dirWithCA(t)
+	out, err := runInit(t, "token", "--dir", dir)
+	require.NoError(t, err)
+	require.Contains(t, out, "forgeyard run --socket "+dir+"/sidecar/sidecar.sock --scope ")
+}
+
 func TestInitReadsTheCAFromAPipe(t *testing.T) {
 	t.Parallel()
 	ca, err := os.ReadFile(dirWithCA(t) + "/ca.pem")
