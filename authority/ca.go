@@ -77,7 +77,7 @@ func (e *StillNeededError) Error() string {
 		why = append(why, "these nodes have a certificate from it (connected nodes renew it; remove the nodes that are gone): "+strings.Join(e.Nodes, ", "))
 	}
 	if e.Server {
-		why = append(why, "it issued tls.certificate; replace that certificate first")
+		why = append(why, "it issued tls.certificate; replace that certificate first with `forgeyard-authority ca renew-server`")
 	}
 	return "the former CA is still needed: " + strings.Join(why, "; ")
 }

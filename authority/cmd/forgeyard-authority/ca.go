@@ -78,7 +78,7 @@ func newRotateCACommand(l *configLoader) *cobra.Command {
 			}
 			printCA(cmd, status, time.Now())
 			fmt.Fprintf(cmd.OutOrStdout(), "Next: copy %s to every replica and restart them. Then copy %s to every replica and restart them again. In this order each replica trusts the new CA before another one issues with it. A single authority needs one restart.\n"+
-				"Nodes renew their certificates within a minute of their next connection. Then run `forgeyard-authority ca retire`.\n", cfg.TLS.CA, cfg.TLS.NodeCAKey)
+				"Nodes renew their certificates within a minute of their next connection. Then run `forgeyard-authority ca renew-server` if the former CA issued tls.certificate, and last `forgeyard-authority ca retire`.\n", cfg.TLS.CA, cfg.TLS.NodeCAKey)
 			return nil
 		})
 }

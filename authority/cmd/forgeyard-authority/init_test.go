@@ -167,10 +167,11 @@ func TestTheServersCertificateIsRenewedForTheSameHosts(t *testing.T) {
 	require.NoError(t, err)
 	require.NotEqual(t, former, renewed)
 
-	_, err = ca(t, "rotate", "-c", config)
+	out, err = ca(t, "rotate", "-c", config)
 	require.NoError(t, err)
+	require.Regexp(t, "(?s)ca renew-server.*ca retire", out)
 	_, err = ca(t, "retire", "-c", config)
-	require.ErrorContains(t, err, "it issued tls.certificate; replace that certificate first")
+	require.ErrorContains(t, err, "it issued tls.certificate; replace that certificate first with `forgeyard-authority ca renew-server`")
 	out, err = ca(t, "renew-server", "-c", config, "--host", "other.example.com")
 	require.NoError(t, err, "no node depends on the former CA")
 	require.Contains(t, out, "valid for localhost, other.example.com, 127.0.0.1, ::1.")
