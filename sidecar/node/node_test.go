@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -191,4 +192,21 @@ func TestACloseIsAnsweredWhenItsSessionEndsFirst(t *testing.T) {
 	b.step(node.Close{})
 	w := b.node.Step(b.now, node.NotRegistered{Answer: lease.Answer{Reason: lease.NodeRevoked}})
 	require.Equal(t, &node.Result{}, w.Closed)
+}
+
+func TestWaitTimeout_NamesTheResetAndNotTheFormerHolder(t *testing.T) {
+	t.Parallel()
+	const cleaning = "cleaning: its lease expired"
+	b := setup(t)
+	key := b.wait()
+	id := b.term(key).Place.Request
+	b.step(node.Reply{To: b.next(queuePolls), Standing: node.Standing{
+		State: waitqueue.Waiting, HeldBy: &lease.Summary{Node: "node-b"}, Place: ownership.Place{Request: id},
+	}})
+	b.lists(node.Standing{Place: ownership.Place{Request: id, Parked: cleaning, ParkedFor: lease.ScopeCleaning}, State: waitqueue.Waiting})
+
+	b.advance(time.Hour)
+	require.Equal(t, ownership.WaitTimeout, b.told[key].Reason)
+	require.Contains(t, b.told[key].Detail, cleaning)
+	require.Nil(t, b.told[key].Successor)
 }

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -108,13 +109,20 @@ func (n *requests) onWaitTimeout(r *request) {
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority did not respond in time; check `forgeyard sidecar status`", nil)
 	case !n.session.connected:
 		n.failRequest(r, ownership.AuthorityUnreachable, "the authority does not respond, so the state of the scope is unknown; check `forgeyard sidecar status`", holder)
-	case isWaitingForDomain(r.holds[0].term.Place):
+	case isWaitingForDomain(r.holds[0].term.Place), isWaitingForReopening(r.holds[0].term.Place):
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the scope stayed busy for the whole wait: "+r.holds[0].term.Place.Parked, nil)
 	case holder == nil: // a pause after a restore, for example
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the scope stayed busy for the whole wait"+reasonSuffix(r.holds[0].term.Detail), nil)
 	default:
 		n.failWithCause(r, r.timeoutCause(), ownership.WaitTimeout, "the scope stayed busy for the whole wait", holder)
 	}
+}
+
+// isWaitingForReopening reports whether the scope was closed after its last lease, so that the holder
+// which the request has heard of is outdated.
+func isWaitingForReopening(p *ownership.Place) bool {
+	closed := []lease.Reason{lease.ScopeCleaning, lease.ScopeBlocked, lease.ScopeQuarantined}
+	return p != nil && slices.Contains(closed, p.ParkedFor)
 }
 
 // timeoutCause returns what the request was last known to wait for.
