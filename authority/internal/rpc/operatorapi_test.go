@@ -155,10 +155,10 @@ func TestExplain_NamesTheGraceThatIsLeft(t *testing.T) {
 	a.hold(prod)
 	a.hold(free)
 	a.beat()
-	b.advanceClock(ttl + lockDelay + 20*time.Second)
+	b.advanceClock(ttl + 22*time.Second)
 	for name, want := range map[string]string{
-		prod: "The grace of its session ends in 40s. Until then requests wait",
-		free: "until another request is granted the scope, or until its grace ends in 40s",
+		prod: "The grace of its session ends in 40.5s. Until then requests wait",
+		free: "until another request is granted the scope, or until its grace ends in 40.5s",
 	} {
 		got, err := b.as("reader").ExplainScope(t.Context(), &pb.ExplainScopeRequest{Scope: name})
 		require.NoError(t, err)
