@@ -5,12 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/move"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 )
+
+// awaitedSweeps is how long the marker of an earlier release must stay unchanged. Each sweep writes it.
+const awaitedSweeps = 3
 
 // MoveStore moves all records from the file of an embedded store to the empty Postgres database that cfg
 // names, and prints its progress. No authority may run. The file refuses to serve afterwards. Call it again
@@ -33,7 +37,15 @@ func MoveStore(ctx context.Context, cfg Config, file string, progress io.Writer)
 		return fmt.Errorf("connect to store.url: %w", err)
 	}
 	defer to.Close()
-	return move.Run(ctx, from, to, progress)
+	awaitRenewals := func(ctx context.Context) error {
+		select {
+		case <-time.After(awaitedSweeps * max(cfg.Timing.Sweep, time.Second)):
+			return nil
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return move.Run(ctx, from, to, awaitRenewals, progress)
 }
 
 // suggestMove adds the command of a move to the refusal of an empty Postgres.

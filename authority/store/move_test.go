@@ -40,7 +40,7 @@ func TestMove_KeepsEveryField(t *testing.T) {
 	to, err := postgres.OpenMoveTarget(t.Context(), cfg)
 	require.NoError(t, err)
 	defer to.Close()
-	require.NoError(t, move.Run(t.Context(), from, to, io.Discard))
+	require.NoError(t, move.Run(t.Context(), from, to, nil, io.Discard))
 
 	moved, err := postgres.Open(t.Context(), cfg)
 	require.NoError(t, err)

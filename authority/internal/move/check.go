@@ -46,6 +46,8 @@ type Marker struct {
 	Generation epoch.Generation
 	Replica    string // empty unless the marker was written for Postgres
 	Stale      string // what shows that the file is older than a marker of the embedded store
+
+	IsOfEarlierRelease bool // its writer may hold no lock on it
 }
 
 // Database is the state of a Postgres database.

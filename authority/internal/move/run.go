@@ -16,6 +16,8 @@ type Rows = iter.Seq2[[]any, error]
 type Source interface {
 	// ReadState reads the file and its restore marker, and changes neither.
 	ReadState(context.Context) (File, error)
+	// LockMarker keeps every authority from the restore marker until Close. It fails with store.ErrLocked.
+	LockMarker() error
 	// Migrate brings the schema up to date. It returns the tables, each after those that it refers to.
 	Migrate(context.Context) ([]Table, error)
 	ReadRows(context.Context, Table) Rows
@@ -42,8 +44,8 @@ type Target interface {
 }
 
 // Run moves the records of from to an empty database, and prints its progress. It does nothing if they
-// are there already.
-func Run(ctx context.Context, from Source, to Target, out io.Writer) error {
+// are there already. awaitRenewals returns when an authority that runs would have written its marker again.
+func Run(ctx context.Context, from Source, to Target, awaitRenewals func(context.Context) error, out io.Writer) error {
 	file, db, err := readStates(ctx, from, to)
 	if err != nil {
 		return err
@@ -54,6 +56,15 @@ func Run(ctx context.Context, from Source, to Target, out io.Writer) error {
 	}
 	if err := checkMove(file, db); err != nil {
 		return err
+	}
+	// The file may be a copy of one that serves. prepareStores checks the marker again.
+	if err := from.LockMarker(); err != nil {
+		return err
+	}
+	if file.Marker.IsOfEarlierRelease {
+		if err := awaitRenewals(ctx); err != nil {
+			return err
+		}
 	}
 	copies, moveID, err := prepareStores(ctx, from, to)
 	if err != nil {
@@ -143,7 +154,7 @@ func convertRow(columns []Column, row []any, p *progress) error {
 
 // switchStores retires the file before Postgres can serve.
 func switchStores(ctx context.Context, from Source, to Target, d Destination) error {
-	// If the file is a copy, an authority may have served from the original meanwhile.
+	// If the file is a copy, an authority of an earlier release may have served from the original meanwhile.
 	file, err := from.ReadState(ctx)
 	if err != nil {
 		return fmt.Errorf("read the file: %w", err)

@@ -142,6 +142,11 @@ func TestRun_Rejects(t *testing.T) {
 			require.NoError(t, os.Symlink(in.file, in.file+"x"))
 			in.file += "x"
 		}, store.ErrLocked},
+		"a copy of a file that serves": {func(t *testing.T, in *installation) {
+			copied := in.withCopy()
+			keepOpen(t, in)
+			in.file = copied.file
+		}, store.ErrLocked},
 		"a lost marker":              {func(t *testing.T, in *installation) { require.NoError(t, os.Remove(in.marker)) }, move.ErrStale},
 		"another authority's marker": {func(t *testing.T, in *installation) { in.marker = newInstallation(t).marker }, move.ErrStale},
 		"an older copy":              {func(t *testing.T, in *installation) { require.NoError(t, in.withCopy().serveFile()) }, move.ErrStale},
@@ -211,11 +216,37 @@ func TestRun_RejectsACopyWhoseOriginalServesMeanwhile(t *testing.T) {
 	original := newInstallation(t)
 	in := original.withCopy()
 	in.wrapTarget = func(to move.Target) move.Target {
-		return hookedTarget{to, func() { require.NoError(t, original.serveFile()) }}
+		return hookedTarget{to, func() {
+			require.ErrorIs(t, original.serveFile(), store.ErrLocked)
+			original.serveWithoutMarkerLock()
+		}}
 	}
 	_, err := in.move()
 	require.ErrorIs(t, err, move.ErrStale)
 	require.Equal(t, "0", in.queryPostgres(`SELECT generation FROM authority`))
+}
+
+// serveWithoutMarkerLock is serveFile of an earlier release.
+func (in *installation) serveWithoutMarkerLock() {
+	in.t.Helper()
+	require.NoError(in.t, os.Remove(in.marker+".lock"))
+	require.NoError(in.t, in.serveFile())
+}
+
+func TestRun_WatchesTheMarkerOfAnEarlierRelease(t *testing.T) {
+	t.Parallel()
+	original := newInstallation(t)
+	text, err := os.ReadFile(original.marker)
+	require.NoError(t, err)
+	earlier, _, _ := strings.Cut(string(text), `,"written_at"`)
+	require.NoError(t, os.WriteFile(original.marker, []byte(earlier+"}"), 0o600))
+	in := original.withCopy()
+	in.awaitRenewals = func(context.Context) error {
+		original.serveWithoutMarkerLock()
+		return nil
+	}
+	_, err = in.move()
+	require.ErrorIs(t, err, move.ErrStale)
 }
 
 // Every other move in these tests fails in the same way when a migration is added to one store only.

@@ -1,6 +1,7 @@
 package move_test
 
 import (
+	"context"
 	"database/sql"
 	"os"
 	"path/filepath"
@@ -28,6 +29,8 @@ type installation struct {
 	// The next move passes its ends through these, if they are set.
 	wrapSource func(move.Source) move.Source
 	wrapTarget func(move.Target) move.Target
+
+	awaitRenewals func(context.Context) error // nil unless the marker is of an earlier release
 }
 
 func newInstallation(t *testing.T) *installation {
@@ -100,7 +103,7 @@ func (in *installation) move() (string, error) {
 	}
 	in.wrapSource, in.wrapTarget = nil, nil
 	var out strings.Builder
-	err = move.Run(in.t.Context(), from, to, &out)
+	err = move.Run(in.t.Context(), from, to, in.awaitRenewals, &out)
 	return out.String(), err
 }
 

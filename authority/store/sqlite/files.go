@@ -7,7 +7,17 @@ import (
 	"os"
 	"path/filepath"
 	"syscall"
+
+	"github.com/forgeyard/concurrency/shared/filelock"
 )
+
+// lockBeside locks the file path.lock. It fails with filelock.ErrHeld.
+func lockBeside(path string) (*filelock.Lock, error) {
+	if err := createPrivateFile(path + ".lock"); err != nil {
+		return nil, err
+	}
+	return filelock.Acquire(path + ".lock")
+}
 
 // makeFolders makes the folders of a first start. Where the database exists, a
 // missing folder of the restore marker is more likely a disk that is not mounted, and

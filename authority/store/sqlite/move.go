@@ -29,6 +29,8 @@ type moveSource struct {
 	lock   *filelock.Lock
 	db     *sql.DB // one connection
 	marker markerFile
+
+	markerLock *filelock.Lock
 }
 
 // OpenMoveSource opens an existing file for authority.MoveStore. It fails with store.ErrLocked when
@@ -57,10 +59,7 @@ func OpenMoveSource(ctx context.Context, path, markerPath string) (move.Source, 
 // lockAndConnect also takes the exclusive lock of SQLite, because the lock file misses an authority that
 // has the file under another name.
 func (s *moveSource) lockAndConnect(ctx context.Context, path string) (err error) {
-	if err := createPrivateFile(path + ".lock"); err != nil {
-		return err
-	}
-	if s.lock, err = filelock.Acquire(path + ".lock"); err != nil {
+	if s.lock, err = lockBeside(path); err != nil {
 		return err
 	}
 	if s.db, err = connect(path, "_pragma=locking_mode(EXCLUSIVE)"); err != nil {
@@ -88,8 +87,15 @@ func (s *moveSource) ReadState(ctx context.Context) (f move.File, err error) {
 	m, err := s.marker.load()
 	f.Marker = move.Marker{
 		Path: s.marker.path, Authority: m.Authority, Generation: m.Generation, Replica: m.Replica, Stale: m.staleFileReason(incarnation, renewals),
+		IsOfEarlierRelease: m.Replica == "" && m.WrittenAt.IsZero(),
 	}
 	return f, err
+}
+
+// LockMarker implements move.Source.
+func (s *moveSource) LockMarker() (err error) {
+	s.markerLock, err = s.marker.lock()
+	return err
 }
 
 // Migrate implements move.Source. The catalog lists tables in the order of their creation.
@@ -176,8 +182,10 @@ func (s *moveSource) Close() (err error) {
 	if s.db != nil {
 		err = s.db.Close()
 	}
-	if s.lock != nil {
-		err = errors.Join(err, s.lock.Close())
+	for _, lock := range []*filelock.Lock{s.markerLock, s.lock} {
+		if lock != nil {
+			err = errors.Join(err, lock.Close())
+		}
 	}
 	return err
 }

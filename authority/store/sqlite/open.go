@@ -59,6 +59,7 @@ type Store struct {
 	// prepared are the statements of the writing connection.
 	prepared map[string]*sql.Stmt
 
+	markerLock *filelock.Lock                // nil if the folder of the marker is missing
 	lastMarker atomic.Pointer[restoreMarker] // what was last written to the restore marker
 }
 
@@ -68,15 +69,15 @@ var (
 )
 
 // Open opens or creates the file, with its folders, and brings its schema up to date.
-// It fails with store.ErrLocked when another process has it.
+// It fails with store.ErrLocked when another process has it, or its restore marker.
 func Open(ctx context.Context, cfg Config) (*Store, error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, fmt.Errorf("open embedded store: %w", err)
 	}
-	if err := errors.Join(cfg.makeFolders(), createPrivateFile(cfg.Path+".lock")); err != nil {
+	if err := cfg.makeFolders(); err != nil {
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
-	lock, err := filelock.Acquire(cfg.Path + ".lock")
+	lock, err := lockBeside(cfg.Path)
 	if errors.Is(err, filelock.ErrHeld) {
 		err = fmt.Errorf("%w: stop it first", store.ErrLocked)
 	}
@@ -84,7 +85,11 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
 	s := &Store{cfg: cfg, lock: lock, marker: markerFile{path: cfg.MemoryPath}}
-	if err := s.connectAndMigrate(ctx); err != nil {
+	s.markerLock, err = s.marker.lock()
+	if err == nil {
+		err = s.connectAndMigrate(ctx)
+	}
+	if err != nil {
 		s.Close()
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
@@ -176,8 +181,10 @@ func (s *Store) Close() error {
 			errs = append(errs, db.Close())
 		}
 	}
-	if s.lock != nil {
-		errs = append(errs, s.lock.Close())
+	for _, lock := range []*filelock.Lock{s.markerLock, s.lock} {
+		if lock != nil {
+			errs = append(errs, lock.Close())
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/filelock"
 )
 
 // markerFile is the file of the restore marker. A database that is behind the marker was restored.
@@ -64,6 +65,21 @@ func (m restoreMarker) nextGeneration(stored, seen epoch.Generation, now time.Ti
 		return g, err
 	}
 	return epoch.Raise(g+skippedGenerations, 0, now)
+}
+
+// lock keeps out a process that has a copy of the database file, whose own lock is a copy too. A replica on
+// Postgres takes the same lock. It returns nil if the folder is missing, because save then fails.
+func (m markerFile) lock() (*filelock.Lock, error) {
+	lock, err := lockBeside(m.path)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil, nil
+	case errors.Is(err, filelock.ErrHeld):
+		return nil, fmt.Errorf("%w: an authority or a move uses the restore marker file %s, perhaps with another copy of the store. Stop it first", store.ErrLocked, m.path)
+	case err != nil:
+		return nil, fmt.Errorf("lock the restore marker file: %w", err)
+	}
+	return lock, nil
 }
 
 // load returns a marker with only lost set if there is no file. An empty or damaged file counts as
