@@ -1,14 +1,19 @@
 package authority
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -34,8 +39,7 @@ func RecoverWithRevocations(ctx context.Context, cfg Config, reason string, revo
 	}
 	defer s.Close()
 	if !isEmpty {
-		return Recovery{}, errors.New("the store is not empty, so nothing was changed. If `recover` has run before, start the replicas, " +
-			"and revoke further nodes with `forgeyard nodes revoke`. If a replica has started before it, stop that, and replace the store with an empty one")
+		return Recovery{}, refuseUsedStore(ctx, s, cfg.Store.restoreMarkerPath())
 	}
 	for _, name := range revoked {
 		if err := revokeInEmptyStore(ctx, s, name, reason); err != nil {
@@ -47,11 +51,63 @@ func RecoverWithRevocations(ctx context.Context, cfg Config, reason string, revo
 	if err != nil {
 		return Recovery{}, err
 	}
+	if err := saveRestrictions(ctx, s, cfg.Store, marker.Authority, log); err != nil {
+		return Recovery{}, fmt.Errorf("save the revocations beside the restore marker file: %w", err)
+	}
 	st, err := newRecoveryEngine(s, cfg, log).RecoverManually(ctx, reason, known+unknownRaises)
 	if err != nil {
 		return Recovery{}, err
 	}
-	return finishRecovery(ctx, s, st, reason)
+	r, err := finishRecovery(ctx, s, st, reason)
+	return r, errors.Join(err, trustMarker(cfg.Store.restoreMarkerPath()))
+}
+
+// refuseUsedStore returns the error for a store that is not empty. Unless the call only repeats a recovery,
+// a replica may have started on the empty store, and written a marker that lacks the revocations.
+func refuseUsedStore(ctx context.Context, s store.Store, markerPath string) error {
+	if losses, ok := s.(store.DataLosses); ok {
+		loss, err := losses.ReadDataLoss(ctx)
+		if err == nil && loss.IsManual() {
+			return errors.New("the store is not empty, because `recover --revoked` has run before. Nothing was changed. " +
+				"Start the replicas, and revoke further nodes with `forgeyard nodes revoke`")
+		}
+	}
+	refusal := errors.New("the store is not empty, so no node was revoked. If a replica has started on the empty store, revoked nodes can get leases. " +
+		"Stop it, replace the store with an empty one, and repeat this command with --revoked")
+	return errors.Join(refusal, distrustMarker(markerPath))
+}
+
+// saveRestrictions writes what a recovery from a second loss needs. authorityID is that of the restore marker, or "".
+func saveRestrictions(ctx context.Context, s store.Store, cfg StoreConfig, authorityID string, log *zap.Logger) error {
+	path := cfg.restoreMarkerPath()
+	if path == "" {
+		return nil
+	}
+	ownID, err := s.AuthorityID(ctx)
+	if err != nil {
+		return err
+	}
+	refused, err := s.Refused(ctx)
+	if err != nil {
+		return err
+	}
+	if err := engine.SaveManualRecovery(cfg.restrictionMarker(cmp.Or(authorityID, ownID)), refused, log); err != nil {
+		return err
+	}
+	return giveToFolderOwner(path + restrictionsSuffix)
+}
+
+// giveToFolderOwner lets the service read a private file that root has written.
+func giveToFolderOwner(path string) error {
+	folder, err := os.Stat(filepath.Dir(path))
+	if err != nil {
+		return err
+	}
+	owner, ok := folder.Sys().(*syscall.Stat_t)
+	if !ok || os.Geteuid() != 0 {
+		return nil
+	}
+	return os.Lchown(path, int(owner.Uid), int(owner.Gid))
 }
 
 // revokeInEmptyStore accepts a revocation that an interrupted recovery has written.

@@ -35,6 +35,53 @@ func TestRecover_NeedsTheRevocationsForAnEmptyStoreWithoutAMarker(t *testing.T) 
 	})
 }
 
+func TestRecover_DistrustsTheMarkerOfAnAccidentalStart(t *testing.T) {
+	onBothStores(t, func(t *testing.T, kind string) {
+		s := newTestSite(t, kind, "").start()
+		s.stop()
+		_, err := RecoverWithRevocations(t.Context(), s.cfg, "lost", []string{"node-7"}, zap.NewNop())
+		require.ErrorContains(t, err, "the store is not empty")
+		_, err = Recover(t.Context(), s.cfg, "lost", zap.NewNop())
+		require.ErrorIs(t, err, ErrDecisionsLost)
+
+		s.useEmptyStore(kind)
+		_, err = Recover(t.Context(), s.cfg, "lost", zap.NewNop())
+		require.ErrorIs(t, err, ErrDecisionsLost)
+		_, err = RecoverWithRevocations(t.Context(), s.cfg, "lost", []string{"node-7"}, zap.NewNop())
+		require.NoError(t, err)
+		_, err = Recover(t.Context(), s.cfg, "once more", zap.NewNop())
+		require.NoError(t, err)
+	})
+}
+
+func TestRecover_KeepsAManualRecoveryThroughFurtherLosses(t *testing.T) {
+	onBothStores(t, func(t *testing.T, kind string) {
+		s := newTestSite(t, kind, "")
+		loseAndRecover := func() Recovery {
+			s.useEmptyStore(kind)
+			r, err := Recover(t.Context(), s.cfg, "lost again", zap.NewNop())
+			require.NoError(t, err)
+			return r
+		}
+		_, err := RecoverWithRevocations(t.Context(), s.cfg, "lost", []string{"node-7"}, zap.NewNop())
+		require.NoError(t, err)
+		require.True(t, loseAndRecover().NeedsOperator, "before any start")
+		s.start().stop()
+		require.True(t, loseAndRecover().NeedsOperator, "after a replica has rewritten the file")
+
+		e := s.start().state.engine.Load()
+		eventually(t, func(t require.TestingT) {
+			list, err := s.scopes.ListNodes(s.admin, &pb.ListNodesRequest{})
+			require.NoError(t, err)
+			require.Len(t, list.GetNodes(), 1)
+			require.Equal(t, "revoked", list.GetNodes()[0].GetState())
+		})
+		require.NoError(t, e.EndManualRecovery(t.Context(), *e.DataLoss()))
+		s.stop()
+		require.False(t, loseAndRecover().NeedsOperator, "after the operator has ended it")
+	})
+}
+
 func TestDescribeDoubt_TrustsOnlyARecentOriginal(t *testing.T) {
 	t.Parallel()
 	written := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)

@@ -27,6 +27,8 @@ type Recovery struct {
 	Closed     int // scopes that an operator must reconcile
 
 	Pause time.Duration // no lease is granted for so long
+
+	NeedsOperator bool // no closed scope opens by itself
 }
 
 // Recover handles a data loss that an operator declares
@@ -41,12 +43,23 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 		return Recovery{}, err
 	}
 	defer s.Close()
+	path := cfg.Store.restoreMarkerPath()
+	if err := checkMarkerIsTrusted(path); err != nil {
+		return Recovery{}, err
+	}
 	if isEmpty {
-		if err := checkMarkerIsCurrent(cfg.Store.restoreMarkerPath(), clock.System().Now()); err != nil {
+		if err := checkMarkerIsCurrent(path, clock.System().Now()); err != nil {
 			return Recovery{}, err
 		}
 	}
-	st, err := newRecoveryEngine(s, cfg, log).Recover(ctx, reason)
+	marker, _ := readSavedMarker(path) // a store that is not empty needs none
+	e := newRecoveryEngine(s, cfg, log)
+	var st store.Standing
+	if engine.HasManualRecovery(cfg.Store.restrictionMarker(marker.Authority), log) {
+		st, err = e.RecoverManually(ctx, reason, 0)
+	} else {
+		st, err = e.Recover(ctx, reason)
+	}
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -80,7 +93,7 @@ func newRecoveryEngine(s store.Store, cfg Config, log *zap.Logger) *engine.Engin
 
 // finishRecovery writes the audit line, and counts what the data loss has changed.
 func finishRecovery(ctx context.Context, s store.Store, st store.Standing, reason string) (Recovery, error) {
-	r := Recovery{Generation: st.Generation, Pause: st.Longest}
+	r := Recovery{Generation: st.Generation, Pause: st.Longest, NeedsOperator: st.DataLoss.IsManual()}
 	if err := auditAsHostUser(ctx, s, "authority-recovered", reason); err != nil {
 		return r, err
 	}

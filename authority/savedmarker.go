@@ -5,18 +5,24 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// ErrDecisionsLost says that Recover has refused an empty store, because no restore marker is known to have
+// ErrDecisionsLost says that Recover has refused a store, because no restore marker is known to have
 // the last decisions of the lost one. Use RecoverWithRevocations.
-var ErrDecisionsLost = errors.New("the store is empty, and its revocations may be lost")
+var ErrDecisionsLost = errors.New("the store was replaced, and its revocations may be lost")
 
 // restrictionsSuffix makes the name of the file of restrictions from that of the restore marker.
 const restrictionsSuffix = ".restrictions"
+
+// untrustedSuffix makes the name of the file that says that an operator has reported a loss of the store
+// which the restore marker does not know. The file holds the id of the authority in that marker.
+const untrustedSuffix = ".untrusted"
 
 const (
 	// maxMarkerAge is how long ago a current marker was written. An older one may be of a replica that
@@ -28,6 +34,7 @@ const (
 
 // savedMarker is what a recovery reads from the restore marker of either kind of store.
 type savedMarker struct {
+	Authority  string           `json:"authority"`
 	Generation epoch.Generation `json:"generation"`
 	At         time.Time        `json:"at"`         // Postgres
 	WrittenAt  time.Time        `json:"written_at"` // the embedded store
@@ -43,6 +50,47 @@ func readSavedMarker(path string) (savedMarker, error) {
 		return savedMarker{}, fmt.Errorf("%s is damaged", path)
 	}
 	return m, nil
+}
+
+// distrustMarker makes checkMarkerIsTrusted fail for the authority that the marker names now.
+func distrustMarker(path string) error {
+	marker, _ := readSavedMarker(path) // no recovery trusts one that cannot be read
+	if marker.Authority == "" {
+		return nil
+	}
+	// Everybody may read it, because root may be the writer.
+	return atomicfile.Write(path+untrustedSuffix, []byte(marker.Authority), 0o644)
+}
+
+// trustMarker undoes distrustMarker.
+func trustMarker(path string) error {
+	if path == "" {
+		return nil
+	}
+	err := os.Remove(path + untrustedSuffix)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	return err
+}
+
+// checkMarkerIsTrusted fails with ErrDecisionsLost after distrustMarker.
+func checkMarkerIsTrusted(path string) error {
+	marker, _ := readSavedMarker(path) // checkMarkerIsCurrent reports the error
+	if marker.Authority == "" {
+		return nil
+	}
+	distrusted, err := os.ReadFile(path + untrustedSuffix)
+	switch {
+	case errors.Is(err, fs.ErrNotExist):
+		return nil
+	case err != nil:
+		return fmt.Errorf("%w: %w", ErrDecisionsLost, err)
+	case string(distrusted) != marker.Authority:
+		return nil
+	}
+	return fmt.Errorf("%w: `recover --revoked` was refused earlier, so the restore marker may be from a start on an empty store. "+
+		"If no store was lost then, delete %s", ErrDecisionsLost, path+untrustedSuffix)
 }
 
 // checkMarkerIsCurrent fails with ErrDecisionsLost unless a replica has written the marker here, and recently.

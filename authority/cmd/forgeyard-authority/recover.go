@@ -43,6 +43,9 @@ func newRecoverCommand(l *configLoader) *cobra.Command {
 			if cmd.Flags().Changed("revoked") && len(revoked) == 0 {
 				return fmt.Errorf("--revoked is empty: must name nodes, or be %s", noNodes)
 			}
+			if len(revoked) > 1 && slices.Contains(revoked, noNodes) {
+				return fmt.Errorf("--revoked %q: %s must stand alone. Remove it from the list", strings.Join(revoked, ","), noNodes)
+			}
 			cfg, err := l.loadRequired(cmd)
 			if err != nil {
 				return err
@@ -90,11 +93,13 @@ func recoverStore(ctx context.Context, cfg authority.Config, reason string, revo
 func printRecovery(out io.Writer, r authority.Recovery, revoked []string) {
 	fmt.Fprintf(out, "generation %d: all former tokens are lower than the new ones\n", r.Generation)
 	fmt.Fprintf(out, "leases that are ending: %d; no lease is granted for %s\n", r.Draining, r.Pause)
-	if len(revoked) == 0 {
+	if !r.NeedsOperator {
 		fmt.Fprintf(out, "closed scopes: %d. They reopen when their nodes have reported everything, or when an operator reopens them. List them with `forgeyard blocked`\n", r.Closed)
 		return
 	}
-	fmt.Fprintf(out, "revoked nodes: %s\n", strings.Join(revoked, ", "))
+	if len(revoked) > 0 {
+		fmt.Fprintf(out, "revoked nodes: %s\n", strings.Join(revoked, ", "))
+	}
 	fmt.Fprintln(out, "each scope whose policy is not free stays closed. Start the replicas, repeat freezes and drains, and open it with `forgeyard reopen`")
 }
 

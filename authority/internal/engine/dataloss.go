@@ -64,6 +64,7 @@ func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error 
 	if e.DataLoss().IsManual() {
 		return fmt.Errorf("%w: the database has lost data again, so the recovery has not ended", store.ErrConflict)
 	}
+	e.restrictions.learnManualRecovery(false)
 	return nil
 }
 

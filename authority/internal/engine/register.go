@@ -80,6 +80,7 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	known, failed := e.History().Identity, e.members.failedRecovery()
 	inc.MayReclaim = failed.Partial.MayReclaim && e.domains.Last().Domains == ""
 	inc.StoredUntil = failed.Partial.StoredUntil
+	inc.NeedsOperator = inc.NeedsOperator || e.restrictions.isRecoveryManual()
 	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
 		f := e.buildFacts(l, lease.Pause{Whole: true})
 		if failed.Failure != "" && known.System == l.Identity.System {
@@ -123,6 +124,7 @@ func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cau
 	e.restrictions.beginMergeIfLost(st, cause, e.members.takeCheckedInRestrictions())
 	e.members.beginGeneration(st.Generation)
 	e.applyReplicaStatus(st, asked, cause)
+	e.restrictions.learnManualRecovery(e.DataLoss().IsManual())
 	e.restrictions.rewriteMarkerIfDue()
 	if err := e.domains.RefreshIfChanged(ctx, st.Domains); err != nil {
 		return err

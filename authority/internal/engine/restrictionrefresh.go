@@ -39,6 +39,7 @@ func (e *Engine) MaintainRestrictions(ctx context.Context) (hasMerged bool, err 
 			return false, err
 		}
 	}
+	k.learnManualRecovery(e.DataLoss().IsManual())
 	if now := e.opts.Clock.Boot(); !now.Before(k.refresh.dueAt) {
 		k.refresh.dueAt = now.Add(max(e.opts.Live, minLive))
 		err = e.refreshRestrictions(ctx)

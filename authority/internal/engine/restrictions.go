@@ -29,6 +29,8 @@ type RestrictionMarker interface {
 type RestrictionRecord struct {
 	restriction.Fact
 	MergedLoss time.Time `json:"merged_loss,omitzero"` // History.LostAt
+	// NeedsOperator is set where lease.DataLoss.NeedsOperator has changed.
+	NeedsOperator *bool `json:"needs_operator,omitempty"`
 }
 
 // restrictions is what this replica knows of what forbids (DESIGN 5.8). Its methods are safe for concurrent use.
@@ -39,6 +41,8 @@ type restrictions struct {
 	mu    sync.Mutex // never held during a call of the store, or while waiting for the disk
 	known restriction.Set
 	merge mergeQueue
+
+	needsOperator bool // as the last data loss did
 
 	records      int  // in the marker
 	isUnsynced   bool // the disk may lack some of them
@@ -65,6 +69,9 @@ func newRestrictions(o Options) *restrictions {
 		k.known.Put(r.Fact)
 		if !r.MergedLoss.IsZero() {
 			k.merge.mergedLoss = r.MergedLoss
+		}
+		if r.NeedsOperator != nil {
+			k.needsOperator = *r.NeedsOperator
 		}
 	}
 	return k
@@ -198,6 +205,9 @@ func (k *restrictions) listRecords() []RestrictionRecord {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	records := append(toRecords(k.known.List()), RestrictionRecord{MergedLoss: k.merge.mergedLoss})
+	if k.needsOperator {
+		records = append(records, RestrictionRecord{NeedsOperator: new(true)})
+	}
 	k.records = len(records)
 	return records
 }
