@@ -24,8 +24,8 @@ func TestAPowerLossLeavesTheOutsideMemory(t *testing.T) {
 	require.NoError(t, err)
 	_, err = s.Renew(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
+	require.NoError(t, s.Close()) // it releases the lock on the disk, and writes nothing there
 	disk.LosePower()
-	require.NoError(t, s.Close())
 
 	s, err = sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)
