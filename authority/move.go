@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
+	"github.com/forgeyard/concurrency/shared/clock"
 )
 
 // awaitedSweeps is how long the marker of an earlier release must stay unchanged. Each sweep writes it.
@@ -38,12 +39,7 @@ func MoveStore(ctx context.Context, cfg Config, file string, progress io.Writer)
 	}
 	defer to.Close()
 	awaitRenewals := func(ctx context.Context) error {
-		select {
-		case <-time.After(awaitedSweeps * max(cfg.Timing.Sweep, time.Second)):
-			return nil
-		case <-ctx.Done():
-			return ctx.Err()
-		}
+		return clock.Wait(ctx, clock.System(), awaitedSweeps*max(cfg.Timing.Sweep, time.Second))
 	}
 	return move.Run(ctx, from, to, awaitRenewals, progress)
 }
