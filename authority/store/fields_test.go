@@ -195,10 +195,10 @@ func (b bench) leases() storedRecord[lease.Lease] {
 		write: b.writeLease,
 		read: func(l lease.Lease) (lease.Lease, error) {
 			stored, err := onlyRow(b.store.Leases(b.t.Context(), store.LeaseFilter{Scope: l.Scope, Limit: 2}))
-			stored.Labels = "" // the store in memory keeps them
+			stored.Labels, stored.OnUncleanEnd = "", "" // the store in memory keeps them
 			return stored, err
 		},
-		notStored: reasons{"Labels": "each response takes them from the inventory"},
+		notStored: reasons{"Labels": "each response takes them from the inventory", "OnUncleanEnd": "each response takes it from the policy"},
 	}
 }
 

@@ -30,14 +30,14 @@ type installation struct {
 	wrapSource func(move.Source) move.Source
 	wrapTarget func(move.Target) move.Target
 
-	awaitRenewals func(context.Context) error // nil unless the marker is of an earlier release
+	awaitRenewals func(context.Context) error
 }
 
 func newInstallation(t *testing.T) *installation {
 	t.Helper()
 	in := &installation{
 		t: t, file: filepath.Join(t.TempDir(), "authority.db"), marker: filepath.Join(t.TempDir(), "marker"),
-		url: pgtest.Migrated(t, postgres.Migrate),
+		url: pgtest.Migrated(t, postgres.Migrate), awaitRenewals: func(context.Context) error { return nil },
 	}
 	require.NoError(t, in.serveFile())
 	return in
