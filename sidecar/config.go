@@ -223,3 +223,11 @@ func (c Config) Socket() string {
 	}
 	return filepath.Join(c.DataDir, "sidecar.sock")
 }
+
+// maxPause is how long an outage of the authority can pause a command.
+func (c Config) maxPause() time.Duration {
+	if c.Session.Grace == 0 {
+		return 0
+	}
+	return c.Session.TTL + c.Session.Grace
+}

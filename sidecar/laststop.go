@@ -32,10 +32,7 @@ var (
 
 // lastReportTimeout is enough for requests in flight, and for an outage that begins with the stop.
 func (c Config) lastReportTimeout() time.Duration {
-	if c.Session.Grace == 0 {
-		return c.SettleTimeout
-	}
-	return c.SettleTimeout + c.Session.TTL + c.Session.Grace
+	return c.SettleTimeout + c.maxPause()
 }
 
 // releaseAll is the stop with release_on_stop.

@@ -140,7 +140,7 @@ func (s *Sidecar) buildComponents() error {
 	s.forward, err = forward.New(forward.Config{
 		Node: s.cfg.Node, Providers: slices.Concat(to.raw, s.buildPerHoldProviders(to.perHold), read), Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
-		CheckTarget: s.former.checkProvider, Named: s.buildNamedProviders(to.http, read),
+		MaxPause: s.cfg.maxPause(), CheckTarget: s.former.checkProvider, Named: s.buildNamedProviders(to.http, read),
 	})
 	return err
 }
@@ -209,8 +209,8 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	return proxy.New(proxy.Config{
 		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Signer: &s.signer, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
-		CheckTarget: s.former.checkProvider,
-		ServeNamed:  func(w http.ResponseWriter, r *http.Request) { s.forward.ServeNamed(w, r) }, // that is made later
+		MaxPause: s.cfg.maxPause(), CheckTarget: s.former.checkProvider,
+		ServeNamed: func(w http.ResponseWriter, r *http.Request) { s.forward.ServeNamed(w, r) }, // that is made later
 	})
 }
 
@@ -351,7 +351,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 		Explain: up.Explain, ListenForJob: s.listenForJob,
 		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term, AwaitVerdict: s.gate.AwaitVerdict,
-		Providers: providers, NoGrace: s.cfg.Session.Grace == 0,
+		Providers: providers, NoGrace: s.cfg.Session.Grace == 0, MaxPause: s.cfg.maxPause(),
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

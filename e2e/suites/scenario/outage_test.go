@@ -95,3 +95,31 @@ func TestEffect_InAStepOutlastsAnOutage(t *testing.T) {
 	j.requireSuccess()
 	require.NotContains(t, j.Tail(), "unknown")
 }
+
+// connectThenAsk is paused between its connects and its requests.
+const connectThenAsk = `
+import json, os, socket, subprocess, time
+status = json.loads(subprocess.check_output(["forgeyard", "sidecar", "status", "-o", "json"]))
+host, port = status["proxy"].split(":")
+proxy = socket.create_connection((host, int(port)))
+local = socket.socket(socket.AF_UNIX)
+local.connect(os.environ["FORGEYARD_SOCKET"])
+print("began", flush=True)
+while not os.path.exists("outage"):
+    time.sleep(0.1)
+for name, c in ("proxy", proxy), ("local API", local):
+    c.sendall(b"GET /v1/status HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    assert c.recv(4) == b"HTTP", name + " has closed the connection"
+`
+
+func TestRun_KeepsTheConnectionsThatItOpenedBeforeItsPause(t *testing.T) {
+	t.Parallel()
+	const headerTimeout = 10 * time.Second // of the sidecar, without a grace
+	b := start(t, "sqlite")
+	j := b.startOutageJob(`forgeyard run --scope $S --wait 1m -- python3 -c '` + connectThenAsk + `'`)
+	timeout := time.NewTimer(headerTimeout + time.Second)
+	b.killAuthorityUntilSuspended(j)
+	<-timeout.C
+	require.NoError(t, b.authority.Resurrect(t.Context()))
+	j.requireSuccess()
+}

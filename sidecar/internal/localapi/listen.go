@@ -50,7 +50,7 @@ func (v *service) handleListen(w http.ResponseWriter, r *http.Request, callers *
 		return
 	}
 	// The errors of these two show at the read.
-	_ = conn.SetDeadline(v.s.cfg.Clock.Now().Add(offerTimeout))
+	_ = conn.SetDeadline(v.s.cfg.Clock.Now().Add(offerTimeout + v.s.cfg.MaxPause))
 	_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+jobnet.Protocol+"\r\n\r\n")
 	response := jobnet.Accepted
 	if err := v.receiveOffer(r.Context(), local); err != nil {

@@ -116,6 +116,8 @@ type Config struct {
 	CountAdmitted func(lease string) (n int64, known bool)
 	Providers     []string // the names of the configured providers
 	NoGrace       bool     // the node has no grace, so it ties no requests by their ancestors
+	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
+	MaxPause time.Duration
 }
 
 // Server serves the local API. Use New, then Serve.
@@ -207,9 +209,10 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true)
+	limits := door.Limits{Bytes: maxBody, Within: door.BodyTimeout + s.cfg.MaxPause}
 	srv := &http.Server{
-		Handler:     s.withLocalRPC(svc, callers, s.cfg.Tracer.Handler(door.New(withUncancellableRelease(calls), json, door.Limits{Bytes: maxBody, Within: door.BodyTimeout}))),
-		ConnContext: callers.newConnContext, ConnState: callers.onConnState, ReadHeaderTimeout: 10 * time.Second, MaxHeaderBytes: 64 << 10, Protocols: protocols,
+		Handler:     s.withLocalRPC(svc, callers, s.cfg.Tracer.Handler(door.New(withUncancellableRelease(calls), json, limits))),
+		ConnContext: callers.newConnContext, ConnState: callers.onConnState, ReadHeaderTimeout: 10*time.Second + s.cfg.MaxPause, MaxHeaderBytes: 64 << 10, Protocols: protocols,
 		HTTP2:    &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 		ErrorLog: zap.NewStdLog(s.cfg.Log.Named("localapi")),
 	}

@@ -38,11 +38,11 @@ type bufferedConn struct {
 func (a bufferedConn) Read(b []byte) (int, error) { return a.read.Read(b) }
 
 // readConnectRequest also finds the provider that the request is for.
-func (w destination) readConnectRequest(caller tcpConn, now time.Time) (bufferedConn, destination, *gate.Refusal) {
+func (w destination) readConnectRequest(caller tcpConn, deadline time.Time) (bufferedConn, destination, *gate.Refusal) {
 	w.isConnect = true
 	head := &io.LimitedReader{R: caller, N: headBytes}
 	c := bufferedConn{tcpConn: caller, read: bufio.NewReader(head)}
-	_ = caller.SetReadDeadline(now.Add(headTimeout)) // a closed connection needs none
+	_ = caller.SetReadDeadline(deadline) // a closed connection needs none
 	r, err := http.ReadRequest(c.read)
 	if err != nil {
 		return c, w, &gate.Refusal{Code: gate.CodeBadRequest, Detail: "no HTTP request was received: " + egress.Cause(err)}

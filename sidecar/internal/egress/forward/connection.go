@@ -72,7 +72,7 @@ type connection struct {
 // directions and records the outcome.
 func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	if len(w.targets) > 0 && !w.isConnect { // else the request has been read
-		asked, to, refused := w.readConnectRequest(caller.(tcpConn), f.cfg.Clock.Now())
+		asked, to, refused := w.readConnectRequest(caller.(tcpConn), f.cfg.Clock.Now().Add(headTimeout+f.cfg.MaxPause))
 		if caller, w = asked, to; refused != nil {
 			f.recordRefusal(w, refused)
 			w.rejectCaller(caller, refused)

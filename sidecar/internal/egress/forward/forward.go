@@ -45,6 +45,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 	Watchdog   *watchdog.Watchdog // nil: none
 	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
+	MaxPause   time.Duration      // for which an outage can pause a caller; the timeouts for its requests allow for that
 	Dir        string             // private; for the sockets of unix providers
 
 	Listen func(network, address string) (net.Listener, error) // nil: net.Listen

@@ -110,6 +110,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 	Watchdog   *watchdog.Watchdog // nil: none
 	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
+	MaxPause   time.Duration      // for which an outage can pause a caller; the timeouts for its requests allow for that
 	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string             // for bodies above 1 MiB; default the system's

@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -123,6 +124,20 @@ func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request) {
 // They are compared as a whole, so an interactive stream cannot have a key.
 const keyedGRPCReadTimeout = 5 * time.Second
 
+// limitKeyedGRPCRead applies keyedGRPCReadTimeout. It counts anew after an outage, which may have paused the caller.
+func (p *Proxy) limitKeyedGRPCRead(w http.ResponseWriter, permit gate.Permit) (cancel func()) {
+	wasWaiting := false
+	return clock.Repeat(p.cfg.Clock, keyedGRPCReadTimeout, func() time.Duration {
+		isWaiting := permit.Check().MayWait()
+		if !isWaiting && !wasWaiting {
+			stopReading(w)
+			return 0
+		}
+		wasWaiting = isWaiting
+		return keyedGRPCReadTimeout
+	})
+}
+
 // receiveBody stops when the hold is lost, so that a slow caller cannot keep the hold in flight. It goes on
 // while the hold is suspended, because nothing leaves.
 func (p *Proxy) receiveBody(w http.ResponseWriter, r *http.Request, c call, permit gate.Permit) (*body, *gate.Refusal) {
@@ -130,10 +145,12 @@ func (p *Proxy) receiveBody(w http.ResponseWriter, r *http.Request, c call, perm
 		return c.streamingBody(r), c.checkNotKeylessRetry(r)
 	}
 	uncut := runAtEvent(p.cfg.Gate.OnLoss, permit.Key(), func() { stopReading(w) })
+	cancelTimeout := func() {}
 	if isGRPC(r) {
-		_ = http.NewResponseController(w).SetReadDeadline(p.cfg.Clock.Now().Add(keyedGRPCReadTimeout))
+		cancelTimeout = p.limitKeyedGRPCRead(w, permit)
 	}
 	content, err := p.readBody(r, c)
+	cancelTimeout()
 	uncut()
 	if err == nil {
 		return content, nil

@@ -95,7 +95,7 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true) // gRPC
 	srv := &http.Server{
-		Handler: p, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, MaxHeaderBytes: maxHeaderBytes,
+		Handler: p, ReadHeaderTimeout: headerTimeout + p.cfg.MaxPause, IdleTimeout: idleTimeout + p.cfg.MaxPause, MaxHeaderBytes: maxHeaderBytes,
 		ErrorLog: newRedactedLogger(p.cfg.Log), ConnContext: newConnContext, Protocols: protocols,
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
