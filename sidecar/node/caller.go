@@ -100,15 +100,15 @@ type Binding struct {
 
 // Ending holds the options of Release.
 type Ending struct {
-	Succeeded bool `json:"succeeded,omitempty"` // requests with a lower ordinal are outdated from now on
+	Succeeded bool // requests with a lower ordinal are outdated from now on
 	// HandOnTo is the request that gets the scope next, before all others. When it
 	// does not wait any more the scope is released all the same, and the final term
 	// says NoSuccessor.
-	HandOnTo string `json:"hand_on_to,omitempty"`
-	Trace    string `json:"trace,omitempty"` // as in Manner; empty: that of the hold
+	HandOnTo string
+	Trace    string // as in Manner; empty: that of the hold
 	// NoWait says that the caller does not wait for the authority's response. The release may then wait
 	// a moment for another message, so that one transaction decides both.
-	NoWait bool `json:"no_wait,omitempty"`
+	NoWait bool
 }
 
 // Held is one hold with what belongs to its caller.
