@@ -38,7 +38,7 @@ type Node struct {
 	State       NodeState
 	Reason      string
 	ChangedBy   string
-	ChangedAt   time.Time // zero: never
+	ChangedAt   time.Time // zero: never. It rises with each decision, even if the clock was set back.
 	AdmitFrom   time.Time // certificates issued earlier are rejected
 	Certificate Certificate
 	SeenAt      time.Time

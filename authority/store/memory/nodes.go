@@ -113,12 +113,14 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 		if !exists {
 			n.key, n.Name, n.Tenants = ch.Name, ch.Name, store.Ordered(ch.Tenants)
 		}
-		n.State, n.ChangedBy, n.Reason, n.ChangedAt = ch.To, ch.By, ch.Reason, c.now()
+		now := c.now()
+		n.State, n.ChangedBy, n.Reason = ch.To, ch.By, ch.Reason
+		n.ChangedAt = slices.MaxFunc([]time.Time{now, n.ChangedAt.Add(time.Microsecond)}, time.Time.Compare)
 		if ch.From == store.NodeRemoved && ch.To != store.NodeRemoved {
-			n.AdmitFrom = n.ChangedAt
+			n.AdmitFrom = now
 		}
 		c.nodes.put(n)
-		c.audit.add(lease.Audit{At: n.ChangedAt, Actor: ch.By, Action: "node-" + string(ch.To), Node: ch.Name, Reason: ch.Reason})
+		c.audit.add(lease.Audit{At: now, Actor: ch.By, Action: "node-" + string(ch.To), Node: ch.Name, Reason: ch.Reason})
 		return nil
 	})
 }

@@ -68,7 +68,8 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	const line = `INSERT INTO audit (at, actor, action, scope, lease, node, epoch, reason)
 		SELECT clock_timestamp(), $3::text, 'node-' || $2::text, '', '', $1::text, 0, $4::text FROM changed`
-	query := `WITH changed AS (UPDATE node SET state = $2, changed_by = $3, reason = $4, changed_at = clock_timestamp(),
+	query := `WITH changed AS (UPDATE node SET state = $2, changed_by = $3, reason = $4,
+		changed_at = GREATEST(clock_timestamp(), changed_at + interval '1 microsecond'),
 		admit_from = CASE WHEN state = 'removed' AND $2::text <> 'removed' THEN clock_timestamp() ELSE admit_from END
 		WHERE name IN ($1, $6) AND tenants @> $7 AND tenants <@ $7 AND state = $5 RETURNING name) ` + line
 	if c.From == "" {

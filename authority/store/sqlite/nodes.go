@@ -77,7 +77,7 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 // ChangeNode implements store.Fleet.
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
-		query := `UPDATE node SET state = :to, changed_by = :by, reason = :reason, changed_at = :now,
+		query := `UPDATE node SET state = :to, changed_by = :by, reason = :reason, changed_at = max(:now, changed_at + 1),
 			admit_from = CASE WHEN state = 'removed' AND :to <> 'removed' THEN :now ELSE admit_from END WHERE name IN (:name, :key) AND tenants = :tenants AND state = :from`
 		if c.From == "" {
 			query = `INSERT INTO node (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer, issued_at, expires_at, seen_at)

@@ -47,3 +47,20 @@ func testLostNodeDecisionKeepsItsTimes(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.Len(t, lines, 3)
 }
+
+// The recovery from a failover orders the decisions about a node by their times.
+func testNodeDecisionTimesRise(t *testing.T, b *Bench) {
+	db, ok := b.Store.(nodeDecisionStore)
+	if !ok {
+		t.Skip("the store has no PutNodeDecision")
+	}
+	beforeClockStep := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+	admitted := store.Node{Name: "a", State: store.NodeAdmitted, ChangedBy: "op", ChangedAt: beforeClockStep}
+	line := lease.Audit{Actor: lease.Authority, Action: "restriction-lifted", Node: "a"}
+	require.NoError(t, db.PutNodeDecision(t.Context(), store.Node{}, admitted, line))
+
+	revoke := store.NodeChange{Name: "a", From: store.NodeAdmitted, To: store.NodeRevoked, By: "op"}
+	require.NoError(t, b.Store.ChangeNode(t.Context(), revoke))
+
+	require.True(t, b.loadOnlyNode(t, "a").ChangedAt.After(beforeClockStep))
+}

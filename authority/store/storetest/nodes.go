@@ -17,6 +17,7 @@ func nodeCases() []Case {
 	return []Case{
 		{"node/what it came with comes back, its state stays", testSeeNodeKeepsState},
 		{"node/a lost decision comes back with its times", testLostNodeDecisionKeepsItsTimes},
+		{"node/a decision has a later time than the one before, whatever the clock says", testNodeDecisionTimesRise},
 		{"node/a decision and its audit line, once", testNodeChangeIsAuditedOnce},
 		{"node/an enrolment admits a removed node from that certificate on, and no revoked one", testEnrolmentAdmitsRemovedNode},
 		{"node/a removed node that is admitted again needs another certificate", testReadmittedNodeNeedsNewCertificate},
