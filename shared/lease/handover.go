@@ -124,12 +124,20 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 		}
 		if r, err = r.Release(Authority, why+" without it", f.Stamp()); err == nil {
 			ch, _ = f.recordReservation(ch, c, r, Authority, string(r.Kind)+"-released", r.EndDetail)
+		} else {
+			// It has expired. Until that is stored, a step of the clock would put it in force again.
+			ch.Promises = append(ch.Promises, r)
 		}
 	}
 	for _, r := range p.Add {
-		if _, err := c.currentReservation(r); err != nil {
-			ch, _ = f.recordReservation(ch, c, r.At(f.Stamp()), Authority, string(r.Kind)+"-made", why+": "+r.String())
+		if _, err := c.currentReservation(r); err == nil {
+			continue
 		}
+		stored := r.At(f.Stamp())
+		if !stored.State.Alive() && f.Calendar(Policy{}, c).Paused { // the clock may be ahead
+			stored = r
+		}
+		ch, _ = f.recordReservation(ch, c, stored, Authority, string(r.Kind)+"-made", why+": "+r.String())
 	}
 	return ch.merge(f.importOrdinal(c, p, why)), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }

@@ -2,12 +2,14 @@ package lease_test
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
 func TestASlowReplicaUnpacksNothingOnceTheQuestionIsClosed(t *testing.T) {
@@ -33,5 +35,21 @@ func TestS10_TheReportsAfterACutOpenNoScopeThatATakeOverMayHaveClosed(t *testing
 		rec := lease.Record{State: lease.Blocked, Forgotten: true, Epoch: takenOver<<epoch.CounterBits + 1} // of a reconciler
 		_, a := lease.ReopenAfterCut(f, lease.Policy{}, lease.Case{Scope: rec}, rec)
 		require.Equal(t, want, a.Code, a.Detail)
+	}
+}
+
+func TestUnpack_ExpiresAFreezeOnlyByATrustedClock(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
+	freeze := reservation.Reservation{ID: "f", Kind: reservation.Freeze, On: "acme/*", State: reservation.Active, ExpiresAt: now.Add(-time.Hour)}
+	row := domain.Row{Claim: domain.Claim{Pattern: "acme/*", Site: "east"}, Nonce: "asked"}
+	for isTrusted, want := range map[bool]reservation.State{true: reservation.Expired, false: reservation.Active} {
+		f := lease.Facts{Now: now, MaxTTL: time.Minute, Pause: lease.Pause{ClockTrusted: isTrusted}}
+		f.Domains = domain.State{Site: "west", Rows: []domain.Row{row}}.Index()
+
+		ch, _ := lease.Unpack(f, lease.Case{}, lease.Parcel{Domain: "acme/*", Nonce: "asked", From: "east", Add: []reservation.Reservation{freeze}})
+
+		require.Len(t, ch.Promises, 1)
+		require.Equal(t, want, ch.Promises[0].State)
 	}
 }

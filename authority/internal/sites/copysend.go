@@ -226,7 +226,6 @@ func (b *updateBuilder) addSnapshot(u *copyUpdate, snap snapshot, known string) 
 
 // liveState is what snapshots are cut from.
 type liveState struct {
-	now          time.Time
 	reservations []reservation.Reservation
 	openKeys     []idempotency.Record // at most one more than maxOpenKeys
 	closed       []closedScope
@@ -235,7 +234,7 @@ type liveState struct {
 }
 
 func (s *Service) readLiveState(ctx context.Context, now time.Time) (l liveState, err error) {
-	l.now, l.hasLostData = now, !s.cache.Last().Standing.CutAt.IsZero()
+	l.hasLostData = !s.cache.Last().Standing.CutAt.IsZero()
 	if l.reservations, err = s.listLiveFreezesAndDrains(ctx, now); err == nil {
 		l.openKeys, err = s.listOpenKeys(ctx)
 	}
@@ -274,7 +273,7 @@ func (l liveState) snapshotOf(m *domain.Map, p domain.Pattern, own domainCopy) s
 	if own.isImported() {
 		alive := fingerprintsOf(out.Closings)
 		out.Lifted = slices.DeleteFunc(freezesAndDrainsIn(m, p, own.Snapshot.Closings), func(r reservation.Reservation) bool {
-			return alive[reservationFingerprint(r)] || !r.At(l.now).State.Alive()
+			return alive[reservationFingerprint(r)]
 		})
 	}
 	return out

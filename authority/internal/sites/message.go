@@ -117,7 +117,7 @@ func (s *Service) Learn(ctx context.Context, a Letter) (Learnt, error) {
 		if putBack = state.CheckHistories(a.Message); err != nil || putBack != nil {
 			return ch, err
 		}
-		usable, behind, err := s.receiveDomainState(ctx, state, ch.State, f.Now, a)
+		usable, behind, err := s.receiveDomainState(ctx, state, ch.State, a)
 		out, unstored = classifyAnswer(state, usable), err
 		out.Behind = behind
 		return state.Learn(f, usable)

@@ -163,9 +163,8 @@ func tooMuchObstacle(p domain.Pattern, limit int, what string) Obstacle {
 
 // snapshotSizeObstacles reports a domain whose freezes and drains would not fit into an answer.
 func (s *Service) snapshotSizeObstacles(ctx context.Context, m *domain.Map, p domain.Pattern, own domainCopy) ([]Obstacle, error) {
-	now := s.replica.Engine.StoreNow()
-	alive, err := s.listLiveFreezesAndDrains(ctx, now)
-	switch snap := (liveState{now: now, reservations: alive}).snapshotOf(m, p, own); {
+	alive, err := s.listLiveFreezesAndDrains(ctx, s.replica.Engine.StoreNow())
+	switch snap := (liveState{reservations: alive}).snapshotOf(m, p, own); {
 	case len(snap.Closings) > MaxClosings:
 		return []Obstacle{tooMuchObstacle(p, MaxClosings, "freezes and drains")}, nil
 	case len(encodeJSON(snap)) > maxSnapshotBytes/2:

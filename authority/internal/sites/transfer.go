@@ -18,7 +18,6 @@ type transfer struct {
 	before domain.State
 	after  *domain.Map
 	from   string
-	now    time.Time
 	gains  map[domain.Pattern]domain.Entry // by an answer
 }
 
@@ -33,7 +32,7 @@ func (t transfer) incoming(p domain.Pattern) incomingDomain {
 func (s *Service) importDomain(ctx context.Context, t transfer, all copies, p domain.Pattern, c domainCopy) (copies, error) {
 	v, c := t.incoming(p), c.restrictTo(t.after, p)
 	if !c.isImported() {
-		alive, err := s.listLiveReservations(ctx, p, t.now)
+		alive, err := s.listLiveReservations(ctx, p, untilEndIsStored)
 		if err != nil {
 			return all, err
 		}
@@ -73,8 +72,8 @@ func (s *Service) markImported(ctx context.Context, t transfer, all copies, p do
 
 // receiveDomainState stores the domain state in an answer, and imports the domains that this site
 // gains by it. It returns the answer without the gains that have to wait, also with an error.
-func (s *Service) receiveDomainState(ctx context.Context, before, after domain.State, now time.Time, a Letter) (_ domain.Message, behind bool, _ error) {
-	t := transfer{before: before, after: after.Index(), from: a.From, now: now, gains: map[domain.Pattern]domain.Entry{}}
+func (s *Service) receiveDomainState(ctx context.Context, before, after domain.State, a Letter) (_ domain.Message, behind bool, _ error) {
+	t := transfer{before: before, after: after.Index(), from: a.From, gains: map[domain.Pattern]domain.Entry{}}
 	for _, d := range a.Domains {
 		if next, _ := after.Row(d.Pattern); next.Site == after.Site && before.Gains(a.From, d) {
 			t.gains[d.Pattern] = d
@@ -127,7 +126,7 @@ type takeoverImport struct {
 // the audit lines up to when that is. A dry run imports nothing.
 func (s *Service) importForTakeover(ctx context.Context, before domain.State, ch domain.Change, now time.Time, dryRun bool) (takeoverImport, error) {
 	all, err := s.readCopies(ctx)
-	t := transfer{before: before, after: ch.State.Index(), now: now}
+	t := transfer{before: before, after: ch.State.Index()}
 	out := takeoverImport{until: map[domain.Pattern]time.Time{}}
 	for i, e := range ch.Events {
 		if e.Action != domain.TakenOver || err != nil {
