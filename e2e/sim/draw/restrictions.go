@@ -11,7 +11,7 @@ import (
 func (a *author) loseRestrictions() {
 	const name, lag, lasts = "workflow-group:guarded", 8 * time.Second, 130 * time.Second
 	t := a.target()
-	at, site := min(max(t.at, 5*time.Second), a.busy-lasts-lag), t.authority.Name
+	at, site := min(max(t.at, a.begin+5*time.Second), a.busy-lasts-lag), t.authority.Name
 	a.add(0, story.Scope{Name: name})
 	if a.OneIn(2) {
 		a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })

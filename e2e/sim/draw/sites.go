@@ -144,7 +144,12 @@ func (a *siteAuthor) workAlone() {
 			a.lines[i].At += alone
 		}
 	}
-	first, later := oneOf(a.author, a.nodes...), alone+settled
+	// The features that are drawn later must not start jobs at both authorities before the join.
+	a.begin, a.busy = a.begin+alone, a.busy+alone
+	for i := range a.jobs {
+		a.jobs[i].at += alone
+	}
+	first, later := oneOf(a.author, a.nodes...), a.begin
 	for i, s := range someOf(a.author, 3, a.scopes) {
 		key, next := "early"+strconv.Itoa(i), a.extraJob(later+a.span(), s.Name)
 		next.Ordinal = a.ordinalAt(next.at)
