@@ -83,7 +83,7 @@ func (m *membership) advanceWait(r store.Roster, now boottime.Instant) recovery.
 	if recovery.HaveAllCheckedIn(r) {
 		watch = &m.waitedForReplay
 	}
-	return recovery.Wait{Watched: watch.advance(now, m.cfg.Sweep()), Absent: m.absence(now)}
+	return recovery.Wait{Watched: watch.advance(now, m.cfg.Sweep()), Absent: m.timeSinceRoster(now)}
 }
 
 // declareFailoverLost ends a recovery as a data loss.

@@ -227,8 +227,8 @@ func (m *membership) hasServed() bool {
 	return m.wasMember
 }
 
-// absence returns for how long this replica has read no roster of its own history.
-func (m *membership) absence(now boottime.Instant) time.Duration {
+// timeSinceRoster returns for how long this replica has read no roster of its own history.
+func (m *membership) timeSinceRoster(now boottime.Instant) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.peers.Absence(now)

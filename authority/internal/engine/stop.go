@@ -48,7 +48,7 @@ func (s *Stop) Retire(ctx context.Context) error {
 		return nil
 	}
 	for {
-		err := s.e.retire(context.WithoutCancel(ctx))
+		err := s.e.retireReplica(context.WithoutCancel(ctx))
 		if err == nil || !s.pauseBeforeRetry(ctx, err) {
 			return err
 		}
@@ -84,7 +84,7 @@ func (s *Stop) pauseBeforeRetry(ctx context.Context, why error) bool {
 
 func (s *Stop) timeLeft() time.Duration {
 	m, now := s.e.members, s.e.opts.Clock.Boot()
-	return recovery.StopDelay(m.cfg, m.currentState(), now.Sub(s.began), m.absence(now))
+	return recovery.StopDelay(m.cfg, m.currentState(), now.Sub(s.began), m.timeSinceRoster(now))
 }
 
 // longestWait is timeLeft if the database returns for a recovery.
@@ -107,8 +107,8 @@ func (e *Engine) checkRoster(ctx context.Context) error {
 	return nil
 }
 
-// retire fails like checkRoster.
-func (e *Engine) retire(ctx context.Context) error {
+// retireReplica fails like checkRoster.
+func (e *Engine) retireReplica(ctx context.Context) error {
 	ctx, cancel := e.driver.withTimeout(ctx, stopCallTimeout)
 	defer cancel()
 	m, asked := e.members, e.opts.Clock.Boot()

@@ -94,7 +94,7 @@ func (s *moveSource) ReadState(ctx context.Context) (f move.File, err error) {
 
 // LockMarker implements move.Source.
 func (s *moveSource) LockMarker() (err error) {
-	s.markerLock, err = s.marker.lock()
+	s.markerLock, err = s.marker.lockMarker()
 	return err
 }
 

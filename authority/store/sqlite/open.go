@@ -85,7 +85,7 @@ func Open(ctx context.Context, cfg Config) (*Store, error) {
 		return nil, fmt.Errorf("open embedded store %s: %w", cfg.Path, err)
 	}
 	s := &Store{cfg: cfg, lock: lock, marker: markerFile{path: cfg.MemoryPath}}
-	s.markerLock, err = s.marker.lock()
+	s.markerLock, err = s.marker.lockMarker()
 	if err == nil {
 		err = s.connectAndMigrate(ctx)
 	}

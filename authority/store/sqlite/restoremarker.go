@@ -67,9 +67,9 @@ func (m restoreMarker) nextGeneration(stored, seen epoch.Generation, now time.Ti
 	return epoch.Raise(g+skippedGenerations, 0, now)
 }
 
-// lock keeps out a process that has a copy of the database file, whose own lock is a copy too. A replica on
+// lockMarker keeps out a process that has a copy of the database file, whose own lock is a copy too. A replica on
 // Postgres takes the same lock. It returns nil if the folder is missing, because save then fails.
-func (m markerFile) lock() (*filelock.Lock, error) {
+func (m markerFile) lockMarker() (*filelock.Lock, error) {
 	lock, err := lockBeside(m.path)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):

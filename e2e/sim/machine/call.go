@@ -72,7 +72,7 @@ func (p *process) wakeWaitingCalls() {
 func (c *call) send(err error) {
 	refused := c.permit.Check()
 	if err == nil && refused.MayWait() {
-		c.settle(effect.Failed)
+		c.recordOutcome(effect.Failed)
 		c.waiting = append(c.waiting, waitingCall{c.job, c.permit.Key()})
 		return
 	}
@@ -90,12 +90,12 @@ func (c *call) send(err error) {
 		c.sentAt = c.agenda.Now() + time.Millisecond
 	}
 	c.After(takes, func() { c.end(effect.Succeeded) })
-	c.guard()
+	c.cutWithHold()
 	c.job.actor.After(0, c.job.sent)
 }
 
-// guard cuts the call with its hold. If it has left in full, the gate decides whether it outlasts a suspension.
-func (c *call) guard() {
+// cutWithHold cuts the call with its hold. If it has left in full, the gate decides whether it outlasts a suspension.
+func (c *call) cutWithHold() {
 	stopAtLoss := c.gate.OnLoss(c.permit.Key(), func() { c.end(effect.Unknown) })
 	var onSuspension, stopAtSuspension func()
 	onSuspension = func() {
@@ -124,12 +124,12 @@ func (c *call) isConnected() bool {
 
 func (c *call) end(outcome effect.State) {
 	if slices.Contains(c.calls, c) {
-		c.settle(outcome)
+		c.recordOutcome(outcome)
 		c.job.actor.After(0, c.job.rest)
 	}
 }
 
-func (c *call) settle(outcome effect.State) {
+func (c *call) recordOutcome(outcome effect.State) {
 	c.calls = without(c.calls, c)
 	if outcome == effect.Succeeded {
 		c.uncut()

@@ -52,7 +52,7 @@ func TestRunbook_TheAuthorityIsGone(t *testing.T) {
 			t.Run(store+"/"+string(fate), func(t *testing.T) {
 				t.Parallel()
 				d := newLostStore(t, store)
-				d.follow("tar -C / -czf")
+				d.followRunbook("tar -C / -czf")
 				d.startFleet(fate)
 				d.loseStore(fate)
 				began := time.Now()
@@ -150,7 +150,7 @@ func (d *lostStore) mustRun(line string) string {
 	return out
 }
 
-func (d *lostStore) follow(want string) string {
+func (d *lostStore) followRunbook(want string) string {
 	d.t.Helper()
 	return d.mustRun(d.next(want))
 }
@@ -254,8 +254,8 @@ func (d *lostStore) loseStore(fate markerFate) {
 
 func (d *lostStore) recoverByRunbook(fate markerFate) {
 	d.next("systemctl stop")
-	d.follow("tar -C / -xzf")
-	d.follow("migrate")
+	d.followRunbook("tar -C / -xzf")
+	d.followRunbook("migrate")
 	out, err := d.shell(d.next("recover"))
 	withRevocations := d.next("--revoked")
 	if fate == markerKept {
@@ -265,11 +265,11 @@ func (d *lostStore) recoverByRunbook(fate markerFate) {
 		require.Contains(d.t, out, "revocations may be lost")
 		d.mustRun(withRevocations)
 	}
-	d.follow("chown")
+	d.followRunbook("chown")
 	d.next("systemctl start")
 	require.NoError(d.t, d.authority.Resurrect(d.t.Context()))
-	require.Contains(d.t, d.follow("status"), "expiry pause")
-	d.follow("reservations")
+	require.Contains(d.t, d.followRunbook("status"), "expiry pause")
+	d.followRunbook("reservations")
 	d.retry("grep -q 'the command is paused' " + d.path("job-"+url.PathEscape(killedScope)+".log"))
 	d.lateLink.Heal()
 }

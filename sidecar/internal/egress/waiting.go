@@ -67,7 +67,7 @@ func (w *WaitingRequest) Readmit(ctx context.Context, refused *gate.Refusal) (ga
 // await returns nil if the request should try again.
 func (w *WaitingRequest) await(ctx context.Context, refused *gate.Refusal) *gate.Refusal {
 	if refused.Unanswered {
-		if !w.pause(ctx) {
+		if !w.pauseBeforeRetry(ctx) {
 			return refused
 		}
 		return nil
@@ -85,8 +85,8 @@ func (w *WaitingRequest) await(ctx context.Context, refused *gate.Refusal) *gate
 	return final
 }
 
-// pause reports whether the request should ask the authority again.
-func (w *WaitingRequest) pause(ctx context.Context) bool {
+// pauseBeforeRetry reports whether the request should ask the authority again.
+func (w *WaitingRequest) pauseBeforeRetry(ctx context.Context) bool {
 	now := w.Clock.Boot()
 	if w.pauses == nil {
 		w.pauses = clock.NewBackoff(firstUnansweredPause, longestUnansweredPause, 0)

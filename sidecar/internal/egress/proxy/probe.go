@@ -146,7 +146,7 @@ func (q *prober) startProbeLoop(id string) {
 		defer stop()
 		pauses := clock.NewBackoff(q.op.Probe.Window/firstPauseDivisor, math.MaxInt64, 0)
 		for range maxProbes {
-			if clock.Wait(q.p.probeCtx, q.p.cfg.Clock, pauses.NextBackOff()) != nil {
+			if clock.Wait(q.p.stopCtx, q.p.cfg.Clock, pauses.NextBackOff()) != nil {
 				return
 			}
 			if now, _ := q.p.cfg.Journal.Get(id); now.State != effect.Unknown || now.Repeats != e.Repeats || q.probeAndSettle() {
@@ -162,7 +162,7 @@ func (q *prober) probeAndSettle() bool {
 	select {
 	case q.p.probeSlots <- struct{}{}:
 		defer func() { <-q.p.probeSlots }()
-	case <-q.p.probeCtx.Done():
+	case <-q.p.stopCtx.Done():
 		return true
 	}
 	// By boottime: a wall clock that is set must not end the window.
@@ -191,7 +191,7 @@ func (q *prober) probeAndSettle() bool {
 }
 
 func (q *prober) sendProbe() (effect.Sight, error) {
-	ctx, cancel := context.WithTimeout(q.p.probeCtx, probeTimeout)
+	ctx, cancel := context.WithTimeout(q.p.stopCtx, probeTimeout)
 	defer cancel()
 	req := (&http.Request{
 		Method: cmp.Or(q.op.Probe.Method, http.MethodGet), URL: q.target, Host: q.host, Header: q.header.Clone(),

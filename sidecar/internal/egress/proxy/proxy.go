@@ -33,23 +33,23 @@ const (
 
 // Proxy is the base-URL listener. Use New, then Serve.
 type Proxy struct {
-	cfg          Config
-	effects      egress.Effects
-	tokens       *tokenCache
-	providers    map[string]*upstream
-	metrics      metrics
-	buffers      bufferPool
-	origins      *http.CrossOriginProtection
-	calls        sync.WaitGroup // started effects, also those without a caller
-	callCtx      context.Context
-	cancelCalls  context.CancelFunc    // cancels callCtx
-	probes       sync.WaitGroup        // running probe loops
-	probeCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
-	cancelProbes context.CancelFunc    // cancels probeCtx
-	handedOver   *egress.QueueListener // connections to the dedicated addresses of holds
-	probeSlots   chan struct{}         // one element for each running probe
-	watched      changeTracker
-	unsettled    unsettledAttempts
+	cfg         Config
+	effects     egress.Effects
+	tokens      *tokenCache
+	providers   map[string]*upstream
+	metrics     metrics
+	buffers     bufferPool
+	origins     *http.CrossOriginProtection
+	calls       sync.WaitGroup // started effects, also those without a caller
+	callCtx     context.Context
+	cancelCalls context.CancelFunc    // cancels callCtx
+	probes      sync.WaitGroup        // running probe loops
+	stopCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
+	beginStop   context.CancelFunc    // cancels stopCtx
+	handedOver  *egress.QueueListener // connections to the dedicated addresses of holds
+	probeSlots  chan struct{}         // one element for each running probe
+	watched     changeTracker
+	unsettled   unsettledAttempts
 
 	mu       sync.Mutex
 	address  string
@@ -69,7 +69,7 @@ func New(cfg Config) (*Proxy, error) {
 	}
 	p.tokens = newTokenCache(p.cfg)
 	p.callCtx, p.cancelCalls = context.WithCancel(context.Background())
-	p.probeCtx, p.cancelProbes = context.WithCancel(context.Background())
+	p.stopCtx, p.beginStop = context.WithCancel(context.Background())
 	client := &http1.Client{Clock: cfg.Clock}
 	var errs []error
 	for i, provider := range cfg.Providers {
@@ -121,7 +121,7 @@ func (p *Proxy) shutDown(srv *http.Server) {
 	for _, u := range p.providers {
 		defer u.closeIdle()
 	}
-	p.cancelProbes()
+	p.beginStop()
 	grace, cancel := context.WithTimeout(context.Background(), min(stopGrace, p.cfg.TTL/5))
 	defer cancel()
 	if srv.Shutdown(grace) != nil {

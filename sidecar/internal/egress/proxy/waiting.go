@@ -35,7 +35,7 @@ func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused
 		zap.Stringer("epoch", refused.Term.Epoch))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	defer context.AfterFunc(p.probeCtx, cancel)()
+	defer context.AfterFunc(p.stopCtx, cancel)()
 	permit, final := waiting.Readmit(ctx, refused)
 	if final == nil && hasCallerLeft(r) {
 		permit.Done()

@@ -49,7 +49,7 @@ func newNodeDecisionCommand(a *cli.App, use, short, long string, action nodeActi
 	cmd := &cobra.Command{Use: use + " <node>", Short: short, Long: long, Args: cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			d.node = args[0]
-			return a.Authority(func(c pb.ConcurrencyServiceClient) error { return action.run(cmd.Context(), a, c, d) })
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error { return action.applyDecision(cmd.Context(), a, c, d) })
 		}}
 	cmd.Flags().StringVar(&d.reason, "reason", "", "reason, shown to the node and in the audit log (required)")
 	cmd.Flags().StringSliceVar(&d.tenants, "tenant", nil, "`tenants` of the node; needed when several tenants have a node of that name")
@@ -57,7 +57,7 @@ func newNodeDecisionCommand(a *cli.App, use, short, long string, action nodeActi
 	return cmd
 }
 
-func (action nodeAction) run(ctx context.Context, a *cli.App, c pb.ConcurrencyServiceClient, d nodeDecision) error {
+func (action nodeAction) applyDecision(ctx context.Context, a *cli.App, c pb.ConcurrencyServiceClient, d nodeDecision) error {
 	if action.check != nil {
 		if err := action.check(ctx, c, d); err != nil {
 			return err
