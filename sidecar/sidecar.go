@@ -351,7 +351,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		CheckOwner: up.CheckOwner, Tenants: cred.Tenants, Proxy: s.proxy.Address, Uplink: up.Address, Site: up.Site, Warning: s.formatWarnings, Authority: up, Clock: s.clock, Log: s.log, Tracer: s.traces.Tracer(),
 		Explain: up.Explain, ListenForJob: s.listenForJob,
 		CountAdmitted: s.gate.CountAdmitted, Term: s.gate.Term, AwaitVerdict: s.gate.AwaitVerdict,
-		Providers: providers, NoGrace: s.cfg.Session.Grace == 0, MaxPause: s.cfg.maxPause(),
+		Providers: providers, MaxPause: s.cfg.maxPause(),
 	})
 	s.woken.setCallback(func() {
 		server.Wake()

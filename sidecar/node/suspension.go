@@ -1,7 +1,6 @@
 package node
 
 import (
-	"slices"
 	"strings"
 	"time"
 
@@ -145,10 +144,10 @@ func (n *suspension) pauseReportWait() time.Duration {
 // newPauseCheck returns a function that reports whether the work of a hold is paused. A nested caller
 // cannot report that if it is paused itself, as a part of the work around it.
 func (n *suspension) newPauseCheck() func(*hold) bool {
-	spared := map[string][]string{} // by each process that has reported
+	reporters := map[string]Binding{} // by process
 	for _, h := range n.holds.byKey {
 		if r := h.request; r.pausedFor != 0 && r.pausedFor == n.trust.Since && h.isPausable() {
-			spared[r.Binding.processChain()[0]] = strings.Fields(r.Binding.Spared)
+			reporters[r.Binding.processChain()[0]] = r.Binding
 		}
 	}
 	return func(h *hold) bool {
@@ -156,8 +155,11 @@ func (n *suspension) newPauseCheck() func(*hold) bool {
 			return true
 		}
 		chain := h.request.Binding.processChain()
-		for i, process := range chain {
-			if except, reported := spared[process]; reported && (i == 0 && h.request.pausedFor == n.trust.Since || i > 0 && !slices.Contains(except, chain[i-1])) {
+		if _, reported := reporters[chain[0]]; reported && h.request.pausedFor == n.trust.Since {
+			return true
+		}
+		for i := 1; i < len(chain); i++ {
+			if outer, reported := reporters[chain[i]]; reported && !outer.Spares(chain[i-1]) {
 				return true
 			}
 		}

@@ -30,6 +30,9 @@ type tieState struct {
 // ProcessID names the process of b as Spared and Ancestors do.
 func (b Binding) ProcessID() string { return fmt.Sprintf("%d@%d", b.PID, b.StartTime) }
 
+// Spares reports whether a child of the process of b is no part of its work. It takes a ProcessID.
+func (b Binding) Spares(child string) bool { return slices.Contains(strings.Fields(b.Spared), child) }
+
 // noteCallers keeps the ancestry of a new request, which its records store.
 func (n *ties) noteCallers(r *request) {
 	if n.cfg.Grace == 0 {
@@ -87,7 +90,7 @@ func (n *ties) tieRequest(r *request) {
 func (n *ties) tieToAncestors(r *request, chain []string) {
 	for i := 1; i < len(chain); i++ {
 		for outer := range n.byProcess[chain[i]] {
-			if !slices.Contains(strings.Fields(outer.request.Binding.Spared), chain[i-1]) {
+			if !outer.request.Binding.Spares(chain[i-1]) {
 				r.tieTo(outer.request)
 			}
 		}

@@ -3,8 +3,6 @@ package localapi
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -69,7 +67,7 @@ func findPausedCommand(held node.Held, process node.Binding) string {
 	}
 	ancestry := toBindings(toProcess(process).Ancestry())
 	for i := 1; i < len(ancestry); i++ {
-		isSpared := slices.Contains(strings.Fields(held.Binding.Spared), ancestry[i-1].ProcessID())
+		isSpared := held.Binding.Spares(ancestry[i-1].ProcessID())
 		if ancestry[i].ProcessID() == held.Binding.ProcessID() && !isSpared {
 			return held.Term.PausedCommand
 		}

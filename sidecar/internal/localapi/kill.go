@@ -42,9 +42,8 @@ func withSupervision(b node.Binding) node.Binding {
 // session or parent are still below it (prctl(2), PR_SET_CHILD_SUBREAPER). It fails if it cannot list the
 // children of the caller.
 func listCommand(caller node.Binding) ([]observe.Process, error) {
-	spared := strings.Fields(caller.Spared)
 	children, err := toProcess(caller).Children()
-	isSpared := func(p observe.Process) bool { return slices.Contains(spared, toBinding(p).ProcessID()) }
+	isSpared := func(p observe.Process) bool { return caller.Spares(toBinding(p).ProcessID()) }
 	return observe.WithDescendants(slices.DeleteFunc(children, isSpared)), err
 }
 

@@ -67,7 +67,7 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 func (v *service) listCallers(ctx context.Context, peer Peer, r *pb.HoldRequest) []node.Binding {
 	mayHaveLineage := r.GetLineage() != "" || r.GetParent() != ""
 	switch {
-	case mayHaveLineage || !v.s.cfg.NoGrace:
+	case mayHaveLineage || v.s.cfg.MaxPause > 0:
 		return ancestryFromContext(ctx)
 	case peer.StartTime == 0:
 		return nil

@@ -115,8 +115,8 @@ type Config struct {
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
 	CountAdmitted func(lease string) (n int64, known bool)
 	Providers     []string // the names of the configured providers
-	NoGrace       bool     // the node has no grace, so it ties no requests by their ancestors
 	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
+	// It is 0 on a node without a grace.
 	MaxPause time.Duration
 }
 

@@ -87,7 +87,7 @@ func (p *Parts) LocalAPI(baseURLs, addresses func(ownership.Key) map[string]stri
 		Intents: egress.Intents{Node: m.Node, Journal: p.Journal, Confirmer: p.Keeper, Log: m.Log, TTL: m.Budget.TTL},
 	})
 	return localapi.New(localapi.Config{
-		Node: m.Node, Software: "test", NoGrace: m.Grace == 0, Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
+		Node: m.Node, Software: "test", MaxPause: m.Grace, Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
 		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log, CountAdmitted: p.Gate.CountAdmitted, Term: p.Gate.Term,
 		AwaitVerdict: p.Gate.AwaitVerdict, Tenants: func() []string { return tenants }, Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
 		CheckOwner: func(ctx context.Context, _ []string) (bool, string, error) {

@@ -138,7 +138,7 @@ func (f *Forwarder) Addresses(key ownership.Key) map[string]string {
 	f.listeners[key] = d
 	f.mu.Unlock()
 	f.cfg.Gate.OnForget(key, func() { f.closeAllListeners(key) })
-	f.cfg.Gate.OnFinalCut(key, func() { f.closeListenersOnCut(key) })
+	f.cfg.Gate.OnLoss(key, func() { f.closeListenersOnCut(key) })
 	if _, held := f.heldTerm(key); !held { // it may have been cut and forgotten before
 		f.closeListenersOnCut(key)
 	}
