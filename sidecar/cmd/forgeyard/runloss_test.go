@@ -316,7 +316,7 @@ func ended(pid int) bool {
 		return true
 	}
 	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err != nil || strings.Contains(string(text), ") Z ")
+	return err != nil || strings.Contains(string(text), ") Z ") || strings.Contains(string(text), ") X ")
 }
 
 // stat returns the fields of /proc/PID/stat after the name.

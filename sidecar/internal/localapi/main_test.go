@@ -5,7 +5,9 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
+	"syscall"
 	"testing"
 )
 
@@ -22,8 +24,23 @@ func TestMain(m *testing.M) {
 	if socket := os.Getenv(asController); socket != "" {
 		os.Exit(controller(socket))
 	}
+	if os.Getenv(asExitingProcess) != "" {
+		exitFirstThread()
+	}
 	os.Exit(m.Run())
 }
+
+// asExitingProcess makes the test program stay as a killed process is for a moment: its first thread has
+// exited, and others have not.
+const asExitingProcess = "TEST_AS_EXITING_PROCESS"
+
+func init() {
+	if os.Getenv(asExitingProcess) != "" {
+		runtime.LockOSThread() // TestMain then runs on the first thread
+	}
+}
+
+func exitFirstThread() { _, _, _ = syscall.Syscall(syscall.SYS_EXIT, 0, 0, 0) }
 
 func controller(socket string) int {
 	resp, err := dial(socket).Post("http://sidecar"+os.Getenv(controllerPath), "application/json", strings.NewReader(os.Getenv(controllerBody)))

@@ -36,19 +36,20 @@ func SearchProcesses(s node.Search) []node.Survivor {
 	return append(unknown, toSurvivors(append(supervised, orphans...))...)
 }
 
-// searchTree lists the descendants of the supervisor. Without a supervisor it finds the processes by their variable.
+// searchTree lists the descendants of the supervisor. Once that has begun to exit, it also finds the processes
+// by their variable: an exiting process closes its connections and loses its children before it is gone.
 func searchTree(tree node.ProcessTree) (found []observe.Process, hasSupervisor bool, err error) {
 	if tree.Supervisor.PID != 0 {
 		found, err = listCommand(tree.Supervisor)
 		if err == nil && len(found) == 0 { // one pass can miss a process while it changes its parent
 			found, err = listCommand(tree.Supervisor)
 		}
-		if toProcess(tree.Supervisor).State() != observe.Gone {
+		if !toProcess(tree.Supervisor).HasBegunToExit() {
 			return found, true, err
 		}
 	}
-	found, err = observe.FindByVariable(tree.Variable, tree.Supervisor.StartTime)
-	return found, false, err
+	marked, err := observe.FindByVariable(tree.Variable, tree.Supervisor.StartTime)
+	return append(found, marked...), false, err
 }
 
 // killOrphans spares the topmost parents while there is a process that may not be signalled. An inner

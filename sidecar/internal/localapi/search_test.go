@@ -6,7 +6,9 @@ import (
 	"os"
 	"os/exec"
 	"runtime"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -61,4 +63,35 @@ func TestI5_SearchProcesses_FindsWhatCannotBeKilled(t *testing.T) {
 	require.NoError(t, child.AwaitExit(t.Context()), "an orphan is killed")
 	search.Known = want
 	require.Empty(t, localapi.SearchProcesses(search))
+}
+
+// The kernel gives the children of a killed process to another parent before that process is gone.
+func TestI5_SearchProcesses_FindsTheOrphansOfAnExitingSupervisor(t *testing.T) {
+	t.Parallel()
+	start := func(cmd *exec.Cmd, variable string) observe.Process {
+		cmd.Env = append(os.Environ(), variable)
+		require.NoError(t, cmd.Start())
+		t.Cleanup(func() {
+			_ = cmd.Process.Kill()
+			_ = cmd.Wait()
+		})
+		p, err := observe.Identify(cmd.Process.Pid)
+		require.NoError(t, err)
+		return p
+	}
+	variable := fmt.Sprint("EXITING_TEST=", os.Getpid())
+	supervisor := start(exec.Command(os.Args[0]), asExitingProcess+"=1")
+	orphan := start(exec.Command("sleep", "1000"), variable)
+	isReady := func() bool {
+		stat, _ := observe.ReadStat(supervisor.PID)
+		return stat.IsDead() && slices.Contains(observe.Environment(orphan.PID), variable)
+	}
+	require.Eventually(t, isReady, patience, 10*time.Millisecond)
+	require.Equal(t, observe.Alive, supervisor.State())
+
+	tree := node.ProcessTree{Supervisor: node.Binding{PID: supervisor.PID, StartTime: supervisor.StartTime}, Variable: variable}
+	found := localapi.SearchProcesses(node.Search{Trees: []node.ProcessTree{tree}})
+
+	require.Len(t, found, 1)
+	require.Equal(t, orphan.PID, found[0].PID)
 }

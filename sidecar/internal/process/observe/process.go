@@ -51,6 +51,13 @@ func (p Process) State() State {
 	return Gone
 }
 
+// HasBegunToExit reports whether p is gone, or is seen to exit. Its children may have another parent by then.
+func (p Process) HasBegunToExit() bool {
+	stat, err := ReadStat(p.PID)
+	isExiting := err == nil && stat.Process() == p && stat.IsExiting()
+	return isExiting || p.State() == Gone
+}
+
 // MayRun reports whether a process is not known to be gone.
 func MayRun(pid int, startTime uint64) bool { return Process{pid, startTime}.State() != Gone }
 
