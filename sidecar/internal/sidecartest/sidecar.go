@@ -10,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -108,7 +109,8 @@ func (s *Sidecar) Stop() { s.once.Do(s.stop) }
 func (s *Sidecar) Run() {
 	t := s.t
 	ctx, cancel := context.WithCancel(context.Background())
-	log, system := zaptest.NewLogger(t), clock.System()
+	level := zap.NewAtomicLevelAt(zap.DebugLevel)
+	log, system := zaptest.NewLogger(t, zaptest.Level(level)), clock.System()
 	s.Parts = Open(t, Machine{
 		Node: thisNode, Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
 		Budget: s.opts.Budget, Grace: s.opts.Grace, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
@@ -141,6 +143,7 @@ func (s *Sidecar) Run() {
 		running.Wait()
 		l.Close() // Serve does not if it has not begun
 		s.Close()
+		level.SetLevel(zap.FatalLevel) // an unfinished effect ends at its deadline, when the test may be over
 	}
 }
 
