@@ -27,7 +27,7 @@ func gatedGuards() []mutant {
 	const wrap, command = "sidecar/cmd/forgeyard/internal/wrap/", "./sidecar/cmd/forgeyard"
 	const proxy, declared = "./sidecar/internal/egress/proxy", "./sidecar/internal/egress/declared"
 	return []mutant{
-		{"only a caller that asks is suspended", suspension, `return r.Grace && r.Binding.Work == ""`, `return r.Binding.Work == ""`, story("grace-gated-write-waits")},
+		{"only a caller that asks is suspended", suspension, `return r.Grace && r.Binding.Work == ""`, `return r.Binding.Work == ""`, node + " -run=TestGatedHold_IsSuspendedOnlyIfItHasAsked"},
 		{"named work cancels the grace", suspension, `return r.Grace && r.Binding.Work == ""`, "return r.Grace", node + " -run=TestGatedHold_HasNoGraceWhile"},
 		{"a waiting write needs the same history token", suspension, "n.loseAllHolds(historyGap)", "", storyBreaks("grace-gated-forgotten-successor", "I5")},
 		{"a gated hold is lost by request", "sidecar/node/ties.go", "!first.request.isGated() && ", "", story("grace-gated-is-lost-by-request")},
@@ -40,7 +40,7 @@ func gatedGuards() []mutant {
 		{"a waiting write ends with its caller", waiting, "final == nil && hasCallerLeft(r)", "false", proxy + " -run=TestWaitingWrite_NeverLeavesAfterAClose"},
 		{"a response is kept only under reconcile", gateFile, "p.Term().OnUncleanEnd == lease.ReconcileAfter", "p.Term().OnUncleanEnd != lease.CleanAfter", storyBreaks("grace-cuts-response-under-free", "I5")},
 		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.isClaim = true", "", story("grace-keeps-response")},
-		{"a request with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", " && !HasUnackedBytes(*c)", "", proxy + " -run=TestUpload_IsCut"},
+		{"a request with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", " && !HasUnackedBytes(*c)", "", "./sidecar/internal/egress -run=TestKeepsResponse"},
 		{"a raw connection is not stalled", "sidecar/internal/egress/deadlineguard.go", "return c != nil && t.permit.KeepsResponse() && !HasUnackedBytes(*c)", "return c == nil || t.permit.KeepsResponse()", "./sidecar/internal/egress/forward -run=TestConnection_IsCutWhenItsHoldIsSuspended"},
 		{"an effect pauses only with its own command", "sidecar/internal/egress/declared/declared.go", " && a.PartOf == life.Permit.Term().PausedCommand", "", declared + " -run=TestEffect_Outlasts"},
 	}

@@ -1,0 +1,52 @@
+package egress_test
+
+import (
+	"io"
+	"net"
+	"os"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/node"
+)
+
+func TestKeepsResponse_OnlyWhenTheProviderHasAcknowledgedTheRequest(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	defer l.Close()
+	conn, err := net.DialTCP("tcp", nil, l.Addr().(*net.TCPAddr))
+	require.NoError(t, err)
+	defer conn.Close()
+	provider, err := l.Accept()
+	require.NoError(t, err)
+	defer provider.Close()
+
+	g, key := hold(t)
+	term := g.Term(key)
+	term.GraceUntil, term.OnUncleanEnd = term.Deadline.Add(time.Hour), lease.ReconcileAfter
+	g.Publish(node.Entry{Term: term})
+	guarded := egress.DeadlineGuard{Gate: g, Clock: clock.System()}.Guard(admit(t, g, key), func() {})
+	defer guarded.Release()
+	require.False(t, guarded.KeepsResponse(), "the request is not written yet")
+
+	require.NoError(t, provider.(*net.TCPConn).SetReadBuffer(64<<10))
+	var written int64
+	for more := make([]byte, 32<<20); written < 1<<20; {
+		require.NoError(t, conn.SetWriteDeadline(time.Now().Add(100*time.Millisecond)))
+		n, err := conn.Write(more)
+		require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the provider does not read")
+		written += int64(n)
+	}
+	guarded.UnwatchWhenAcked(conn)
+	require.False(t, guarded.KeepsResponse(), "the kernel still has a part of the request")
+
+	_, err = io.CopyN(io.Discard, provider, written)
+	require.NoError(t, err)
+	require.Eventually(t, guarded.KeepsResponse, time.Minute, 10*time.Millisecond)
+}
