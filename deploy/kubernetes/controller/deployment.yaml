@@ -12,8 +12,6 @@ data:
       people_address: authority.example.com:7401
       ca_file: /etc/forgeyard-join/ca.pem
       join_token_file: /etc/forgeyard-join/join.token
-    session:
-      grace: 2m
     job:
       enabled: true   # the authority forgets the node of a pod that is gone
     session:
