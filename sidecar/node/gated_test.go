@@ -118,6 +118,7 @@ func TestRelease_OfASuspendedHoldCountsAsTheReturnOfItsCaller(t *testing.T) {
 	require.ErrorIs(t, b.tryStep(node.Release{Hold: key}), node.ErrSuspended)
 	b.advance(2 * b.cfg.Budget.UncertainAfter)
 	b.register(true, l)
+	b.advance(time.Millisecond)
 	require.Equal(t, lease.Released, b.next(releases).Command.Release.Why)
 }
 
@@ -136,6 +137,7 @@ func TestRelease_ThatWaitsForTheVerdictOutlastsARestart(t *testing.T) {
 			b.history = "b"
 		}
 		b.register(true, l)
+		b.advance(time.Millisecond)
 		require.Equal(t, isConfirmed, b.next(releases).Command.Release.Succeeded)
 	}
 }

@@ -229,9 +229,18 @@ func (n *suspension) onTrustExtended() {
 	}
 	for _, h := range n.waitingReleases.oldestFirst() {
 		delete(n.waitingReleases, h)
-		if h.stage.isHeld() {
-			n.callers.handleRelease(h, *h.waitingRelease)
-		}
+		n.timers.set(h, repeatRelease, n.fromNow(nextStep))
+	}
+}
+
+// nextStep is the shortest delay that leaves a task to a later step.
+const nextStep = time.Millisecond
+
+// repeatRelease does what a caller does after the verdict. It has a step of its own, so the confirmation is
+// published first, and no hold ends while the gate still has it as suspended.
+func (n *suspension) repeatRelease(h *hold) {
+	if h.stage.isHeld() {
+		n.callers.handleRelease(h, *h.waitingRelease)
 	}
 }
 

@@ -41,6 +41,7 @@ const (
 	forgetLoss
 	useTimeout
 	refreshPolicy
+	repeatRelease
 )
 
 // fireTimers does everything that is due, the earliest first.
@@ -102,6 +103,8 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 		n.delegations.closeDelegation(h.delegation)
 	case refreshPolicy:
 		n.sets.fetchAfterHeartbeat()
+	case repeatRelease:
+		n.suspension.repeatRelease(h)
 	}
 }
 
