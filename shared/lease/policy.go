@@ -16,6 +16,16 @@ const (
 	CleanAfter     OnUncleanEnd = "clean"     // run the reset hook under a new lease
 )
 
+// ResetHook says what the nodes have declared about the reset hook of a scope.
+type ResetHook string
+
+// The kinds of reset hooks.
+const (
+	NoResetHook ResetHook = ""
+	PlainHook   ResetHook = "plain"   // a failed reset is final
+	HealingHook ResetHook = "healing" // a failed reset is retried, and the idle scope is checked
+)
+
 // Requirement says what kind of coordination a scope needs.
 type Requirement string
 
@@ -77,6 +87,8 @@ type Policy struct {
 	AllowCheck bool `json:"allow_check,omitempty"`
 	// SupersedeCleanup lets a superseded holder send writes until it releases.
 	SupersedeCleanup bool `json:"supersede_cleanup,omitempty"`
+	// ResetHook comes from the nodes, not from the configuration. It is set only under CleanAfter.
+	ResetHook ResetHook `json:"-"`
 	// Delegate is how long a node keeps an unused delegation; zero: it gets none. See AllowsDelegation.
 	Delegate time.Duration `json:"delegate,omitempty"`
 

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -41,6 +42,7 @@ type Registration struct {
 	Address     string // that it connects from, for display
 	OneJob      bool   // the sidecar ends with its job
 	Grace       time.Duration
+	ResetHooks  []store.ResetHook // in the order of its configuration: the first that matches runs
 }
 
 // Register opens or resumes the session of a node. Valid receipts ahead of the
