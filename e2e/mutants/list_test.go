@@ -87,7 +87,7 @@ func all() []mutant {
 		{"a request counts for its own scope", "shared/lease/secondoperator.go", " || line.Scope != r.Scope.String()", "", rules + " -run=TestARequestForAForceRelease"},
 		{"a request ends with its lease", "shared/lease/secondoperator.go", "forces && target.ID == line.Lease", "forces && (true || target.ID == \"\")", rules + " -run=TestARequestForAForceRelease"},
 		{"a device that nobody gave back is reset first (FC-82)", "shared/lease/clean.go", "return p.OnUncleanEnd == CleanAfter && why != Released", "return false && why != Released", rules},
-		{"an account is no reset (FC-82)", "shared/lease/account.go", "if l.Unknown == 0 && !p.needsResetAfter(l.EndReason) {", "if l.Unknown == 0 {", rules},
+		{"an account is no reset (FC-82)", "shared/lease/account.go", "case l.Unknown > 0, needsReset:", "case l.Unknown > 0, needsReset && false:", rules},
 		{"a reset hides nobody whom the store forgot (FC-98)", "shared/lease/clean.go", "return rec.Forgotten && (l.Purpose != Clean || l.EndReason != Released)", "return false", rules},
 		{"I6: a reset settles nothing that a neighbour left", "shared/lease/clean.go", "return l.Purpose == Work || (", "return l.ID == \"\" || (", rules},
 		{"I6: a node's word does not undo a cut of history", "shared/lease/account.go", "c.Scope.State != Blocked || c.Scope.Forgotten ||", "c.Scope.State != Blocked ||", rules},

@@ -49,7 +49,12 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	if l.Unknown == 0 {
 		said.Evidence = append(said.Evidence, f.closeEvidenceOfLease(c, l, "settled by its node")...) // the report of an outcome may have been lost
 	}
-	if l.Unknown == 0 && !p.needsResetAfter(l.EndReason) {
+	needsReset := p.needsResetAfter(l.EndReason) || l.ResetFailure() != ""
+	switch {
+	case l.Unknown > 0, needsReset:
+	case p.ResetHook != NoResetHook:
+		l.setMark(markResetDue, "")
+	default:
 		l.Unsettled, action = false, "lease-settled"
 	}
 	if closedOnlyBySurvivors {

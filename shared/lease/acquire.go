@@ -90,6 +90,11 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool)
 	if a, closed := f.checkScopeState(p, c, r.Purpose); closed {
 		return a, false
 	}
+	if r.Purpose == Clean {
+		if refused := f.checkMayRetryReset(c); refused != nil {
+			return *refused, false
+		}
+	}
 	k, kept := c.findKeepFor(r)
 	if a := f.checkDomainAllowsGrant(c, r, kept); a != nil {
 		return *a, false
@@ -161,7 +166,7 @@ func unknownSessionDetail(id string) string { return "session " + id + " is unkn
 
 // checkScopeState refuses what the stored state of a scope does not admit. A
 // blocked scope admits requests to reconcile, and requests to clean where the policy
-// says so. An open one has nothing to reconcile.
+// says so. An open one has nothing to reconcile, and admits a request to clean only as a health check.
 func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
 	r := f.Seen(p, c.Scope)
 	a := Answer{Code: Rejected, Detail: r.Reason, Epoch: r.Epoch}
@@ -175,6 +180,8 @@ func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
 		a.Reason = ScopeQuarantined
 	case r.State == Blocked && !admitted:
 		a.Reason = ScopeBlocked
+	case r.State == Open && want == Clean && f.mayCheckHealth(p, c):
+		return Answer{}, false
 	case r.State == Open && want != Work:
 		a.Reason, a.Detail = NotBlocked, "the scope is open: there is nothing to "+string(want)
 	default:

@@ -25,10 +25,10 @@ type CleanedRequest struct {
 // Cleaned ends the lease that r names when its session reports that the
 // reset hook has run. That settles what the session and earlier holders left, and
 // the scope opens unless somebody who worked beside the session has left something
-// too. A scope whose hook failed goes to quarantine until an operator has resolved it.
+// too. A scope whose hook failed goes to quarantine until an operator has resolved it, unless the hook is retried.
 // Like Release it answers AlreadyEnded to a retry.
 func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
-	ch, a := Release(f, p, c, r.ReleaseRequest)
+	ch, a := f.releaseLease(p, c, r.ReleaseRequest, true)
 	if a.Code != Done {
 		return ch, a
 	}
@@ -36,7 +36,7 @@ func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
 	after := c.Apply(ch)
 	switch {
 	case r.Failed != "":
-		ch = ch.merge(f.quarantineAfterFailedReset(after, by, r.Failed))
+		ch = ch.merge(f.recordFailedReset(p, after, *a.Lease, r.Failed))
 	case after.Scope.State == Blocked && !mayHaveUnrecordedHolder(after.Scope, *a.Lease):
 		ch = ch.merge(f.settleAfterReset(after, by, *a.Lease))
 		a.Lease.Unsettled = false

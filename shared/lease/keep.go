@@ -73,11 +73,20 @@ func Keep(f Facts, p Policy, c Case, ch Change, a Answer, r KeepRequest) (Change
 	if a.Code != Done {
 		return ch, a
 	}
+	release := ch
+	isResetDue := a.Lease.IsResetDue() && c.Scope.State == Open
+	if isResetDue {
+		ch = postponeReset(release, *a.Lease)
+	}
 	after := c.Apply(ch)
 	k, why := f.buildKeep(p, c, after, *a.Lease, r)
 	if why != "" {
 		a.Reason, a.Detail = NotKept, why
-		return ch, a
+		return release, a
+	}
+	if isResetDue {
+		k.setMark(markResetDue, "")
+		a.Lease = new(ch.Leases[0])
 	}
 	rec := after.Scope
 	rec.Epoch = k.Epoch
@@ -204,6 +213,10 @@ func (f Facts) continueKeep(p Policy, c Case, s Session, r AcquireRequest, k Lea
 	ch, a := f.grantLease(p, c.withoutKeep(p, k, r), s, r, k.Slots)
 	if a.Code != Acquired {
 		return ch, a
+	}
+	if k.hasMark(markResetDue) { // the grant may end unclaimed
+		a.Lease.setMark(markResetDue, "")
+		ch = ch.merge(Change{Leases: []Lease{*a.Lease}})
 	}
 	return f.endKeep(p, c, k, Continued, "node "+s.Node, "by "+r.Holder.String()).merge(ch), a
 }

@@ -32,6 +32,11 @@ type ReleaseRequest struct {
 // AlreadyEnded and changes nothing (FC-10). A process that another one resumed
 // is refused with WrongNonce: its report says nothing about the gate of the process that has the session now.
 func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
+	return f.releaseLease(p, c, r, false)
+}
+
+// releaseLease is Release. hookRan says that the node has run the reset hook under the lease.
+func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (Change, Answer) {
 	if refused := r.checkFields(); refused != nil {
 		return Change{}, *refused
 	}
@@ -51,6 +56,7 @@ func Release(f Facts, p Policy, c Case, r ReleaseRequest) (Change, Answer) {
 	}
 	l.clearSurvivors()
 	how := endDetails{by: "node " + s.Node, unknown: r.Quiescence.Unknown, accounted: !r.Quiescence.Partial, clean: r.Quiescence.Unknown == 0 && !r.Quiescence.Partial}
+	how.hookRan = hookRan
 	if how.unknown > 0 {
 		how.leftBehind = fmt.Sprintf("the outcome of %d of its effects is unknown", how.unknown)
 	}

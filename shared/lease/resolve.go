@@ -66,7 +66,11 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 	opened := f.openScope(c, by, "scope-reopened", r.auditReason())
 	ch = ch.merge(opened)
 	ch = ch.merge(f.endOperatorLease(p, c.Apply(opened), &l, by))
-	return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch, Detail: "the scope is open"}
+	a := Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch, Detail: "the scope is open"}
+	if p.ResetHook != NoResetHook {
+		a.Detail = "the scope opens when its reset hook has run"
+	}
+	return ch, a
 }
 
 // endOperatorLease ends the lease of an operator who has reconciled an open scope, so that the next request

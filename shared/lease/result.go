@@ -28,6 +28,12 @@ type ResultRequest struct {
 // release would have done (DESIGN 5.9). It ends no lease and opens no scope. A failed reset no longer
 // counts once its lease is settled and the scope was granted again. A retry answers AlreadyEnded.
 func RecordResult(f Facts, c Case, r ResultRequest) (Change, Answer) {
+	return f.RecordResult(Policy{}, c, r)
+}
+
+// RecordResult is the function RecordResult under a policy. The failure of a HealingHook quarantines no scope
+// that is blocked, or that the end of its lease will block: the hook runs again there.
+func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
 	switch {
 	case s.ID == "":
@@ -50,7 +56,9 @@ func RecordResult(f Facts, c Case, r ResultRequest) (Change, Answer) {
 		ch = rec.recordSuccess(r.Ordinal, r.Epoch)
 		ch.Audit = []Audit{line}
 	}
-	if r.ResetFailed != "" && rec.State != Quarantined && (counts || r.Epoch >= rec.Epoch) {
+	isRetried := p.ResetHook == HealingHook && (rec.State == Blocked || counts)
+	hasFailedLast := r.ResetFailed != "" && (counts || r.Epoch >= rec.Epoch)
+	if hasFailedLast && !isRetried && rec.State != Quarantined {
 		ch = ch.merge(f.quarantineAfterFailedReset(c.Apply(ch), by, r.ResetFailed))
 	}
 	if ch.Scope == nil {

@@ -110,6 +110,7 @@ type endDetails struct {
 	unknown    int
 	accounted  bool // its node has reported what it leaves
 	clean      bool // quiescent: nothing can be running or unknown under it
+	hookRan    bool // the reset hook has run under it, with whichever result
 }
 
 // endLease makes the tombstone, raises the session's set version, and closes the
@@ -120,11 +121,17 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	if l.State == Granted {
 		ch.Promises = f.restoreConsumedReservation(c, l)
 	}
+	isResetDue := p.isResetDueAfter(c, l, why, how)
 	l.State, l.EndedAt = Ended, f.Now
 	l.setEnd(why, how.by, how.detail)
 	l.Unknown = how.unknown
 	l.Accounted = how.accounted || l.IsKeep()
 	l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter
+	l.Marks = l.Marks.without(markResetDue)
+	if isResetDue {
+		l.Unsettled, l.Accounted = true, true
+		l.setMark(markResetDue, "")
+	}
 	if l.hasSurvivors() && !how.clean { // whatever the policy says
 		l.Unsettled = true
 		how.leftBehind = "its processes were last seen running: " + l.Survivors()
@@ -135,7 +142,11 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		ch.Sessions = []Session{s}
 	}
 	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(why), l, how.detail)}
-	if l.Unsettled && c.Scope.State == Open {
+	switch {
+	case c.Scope.State != Open:
+	case isResetDue:
+		ch = ch.merge(f.closeUntilReset(c.Scope, l))
+	case l.Unsettled:
 		rec := c.Scope
 		rec.State = Blocked
 		rec.Reason = blockedScopeReason(l, how.leftBehind)

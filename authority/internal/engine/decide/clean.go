@@ -65,3 +65,8 @@ func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
 		return s.isDrainedOrFrozen(f, a) || unseen || rec.State == lease.Quarantined || (s.isBlockedWithoutHook(a.Scope) && !expected)
 	})
 }
+
+// OpenWithoutHook opens a scope that waits for a reset hook which no node has any more.
+func OpenWithoutHook(s scope.Scope) Action {
+	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.OpenWithoutHook}
+}

@@ -225,8 +225,8 @@ func Account(s scope.Scope, r lease.AccountRequest) Action {
 // RecordResult is what a node repeats of a release that came late or was lost.
 func RecordResult(s scope.Scope, r lease.ResultRequest) Action {
 	return Action{Verb: VerbRecordResult, Scope: s, Session: r.Session, evidence: true,
-		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
-			return lease.RecordResult(f, c, r)
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return f.RecordResult(p, c, r)
 		}}
 }
 
