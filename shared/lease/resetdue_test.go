@@ -35,7 +35,7 @@ func (b *bench) passes(d time.Duration) {
 	}
 }
 
-func (b *bench) reopens() {
+func (b *bench) claimsAndReopens() {
 	b.t.Helper()
 	claim := lease.ReconcileRequest{Actor: "person:sre", LeaseID: "P1", Reason: "repaired", For: time.Hour, Quarantined: true}
 	require.Equal(b.t, lease.Acquired, b.applyChange(lease.ReconcileByPerson(b.facts, b.pol, b.c, claim)).Code)
@@ -82,7 +82,7 @@ func TestResolve_ReopensADeviceOnlyForItsHook(t *testing.T) {
 	b := deviceWith(t, lease.PlainHook)
 	b.cleaned("a", "L1", b.owns("a", "L1"), 0, "no cable")
 	require.Equal(t, lease.Quarantined, b.c.Scope.State)
-	b.reopens()
+	b.claimsAndReopens()
 	require.Equal(t, lease.ScopeBlocked, b.acquire("a", "L2").Reason)
 	b.resets("R1", "")
 	require.Equal(t, lease.Acquired, b.acquire("a", "L2").Code)
