@@ -1,6 +1,8 @@
 package draw
 
 import (
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
@@ -40,4 +42,31 @@ func (a *author) wantDevices(v story.Run, name string) story.Run {
 		v.Scopes, v.Units, v.Supersede, v.Latest = nil, 0, false, false
 	}
 	return v
+}
+
+// varyHooks takes the reset hook from one node, and lets those of some others heal.
+func (a *author) varyHooks() {
+	laptop, heals := oneOf(a, a.nodes...).Name, !a.OneIn(3)
+	for i, line := range a.lines {
+		n, ok := line.Do.(story.Node)
+		if !ok {
+			continue
+		}
+		n.NoHook = n.Name == laptop
+		n.Heals = heals && !n.NoHook && !a.OneIn(4)
+		a.lines[i].Do = n
+		if n.Heals {
+			a.checkHealth(n.Name)
+		}
+	}
+}
+
+// checkHealth lets a node try a health check of each device, once.
+func (a *author) checkHealth(node string) {
+	for _, line := range slices.Clone(a.lines) {
+		if s, ok := line.Do.(story.Scope); ok && strings.HasPrefix(s.Name, "device:") {
+			name := "health-" + node + "-" + strings.TrimPrefix(s.Name, "device:")
+			a.add(a.begin+a.UpTo(a.busy-a.begin), story.Run{Job: name, On: node, Scopes: []string{s.Name}, Resets: true})
+		}
+	}
 }

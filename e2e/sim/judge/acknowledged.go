@@ -60,6 +60,7 @@ func (j *Judge) now() time.Duration { return j.notes.Agenda.Now() }
 func (j *Judge) SuspendLost(copiedAt time.Duration) {
 	j.suspendFacts(copiedAt)
 	j.forgetCopiedBlocks()
+	j.forgetAllHooks()
 	if j.partner != nil {
 		copiedAt = 0
 	}

@@ -35,6 +35,7 @@ type Judge struct {
 	closures     []*Closure
 	refusedBy    map[string]reservation.Reservation // by the detail of the response
 	executions   []execution
+	hooks        hooks
 	losses
 }
 
@@ -146,6 +147,7 @@ func (j *Judge) Committed(c memory.Commit) {
 	}
 	j.noteAccounts(c.Audit)
 	j.countDelegations(c.Audit)
+	j.countResets(c.Audit)
 	for _, r := range c.Scopes {
 		if of := j.ledger(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)

@@ -13,6 +13,8 @@ type trace struct {
 	under    *Grant
 	effect   string
 	answered bool // only a device keeps such a trace, until its reset
+	// awaitsHook says that no hook follows by itself: its node has none, or an operator has reopened the device.
+	awaitsHook bool
 }
 
 // Began notes that the first byte of an effect has left.
@@ -25,10 +27,11 @@ func (g *Grant) Began(effect string) {
 
 // Answered notes that its holder has seen the outcome of an effect.
 func (g *Grant) Answered(effect string) {
+	hasHook := !g.judge.hooks.missingOn[g.lease.Node]
 	switch i := slices.Index(g.of.traces, trace{under: g, effect: effect}); {
 	case i < 0:
-	case g.of.policy.OnUncleanEnd == lease.CleanAfter:
-		g.of.traces[i].answered = true
+	case g.of.policy.OnUncleanEnd == lease.CleanAfter && (hasHook || g.judge.knowsHook()):
+		g.of.traces[i].answered, g.of.traces[i].awaitsHook = true, !hasHook
 	default:
 		g.of.traces = slices.Delete(g.of.traces, i, i+1)
 	}
@@ -44,10 +47,20 @@ func (g *Grant) Reset() {
 	}
 }
 
-// Checked notes that a person has checked the provider, for all effects but the skipped ones.
+// Checked notes that a person has checked the provider, for all effects but the skipped ones. That is no reset
+// of a device that has a hook.
 func (j *Judge) Checked(s scope.Scope, skipped []string) {
+	isChecked := func(t trace) bool { return t.answered || !slices.Contains(skipped, t.effect) }
+	needsReset := j.policy(s).OnUncleanEnd == lease.CleanAfter && j.knowsHook()
 	for _, of := range j.ledgers(s) {
-		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.answered || !slices.Contains(skipped, t.effect) })
+		for i, t := range of.traces {
+			if isChecked(t) {
+				of.traces[i].answered, of.traces[i].awaitsHook = true, true
+			}
+		}
+		if !needsReset {
+			of.traces = slices.DeleteFunc(of.traces, isChecked)
+		}
 		of.unseen = false
 	}
 }
@@ -59,7 +72,7 @@ func (t trace) isExempt(of *ledger) bool {
 }
 
 // checkTraces judges I6: nobody is granted a scope to work while an ended lease has left a trace in
-// it. A device that is handed on is taken as it is.
+// it. A device that is handed on is taken as it is, and so is one that a node without a hook has kept.
 func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 	if g.lease.Purpose != lease.Work {
 		return
@@ -69,6 +82,8 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 		case t.isExempt(g.of):
 		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
 			g.of.traces[i].under, g.handedOnBy = g, t.under
+		case t.awaitsHook && t.isKeptFor(g, endedWith):
+			g.of.traces[i].under = g
 		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:
 			j.Break("I6", "%s is granted, and nobody knows the outcome of an effect under %s", g, t.under)

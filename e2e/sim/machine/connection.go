@@ -101,7 +101,7 @@ func (c *connection) close() {
 // peer is the process as the replica sees it.
 func (c *connection) peer() nodetest.Peer {
 	peer := nodetest.Peer{
-		Node: c.settings.Name, Tenants: []string{site.Tenant}, Inspect: c.inspect,
+		Node: c.settings.Name, Tenants: []string{site.Tenant}, Inspect: c.inspect, ResetHooks: c.listDeclaredHooks(),
 		Nudged:  func(v lease.SetVersion) { c.toProcess(func() { c.step(node.Nudged{Version: v}) }) },
 		Dropped: func() { c.toProcess(c.end) },
 	}

@@ -63,6 +63,9 @@ type Job struct {
 func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	plan.Bound = plan.Bound || plan.Acquire > 0 // it has no stream either
 	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: cmp.Or(plan.Pipeline, plan.Job), todo: plan.Calls}
+	if plan.Resets {
+		j.purpose, j.plan.Bound = lease.Clean, true
+	}
 	j.startedAt = m.agenda.Now()
 	j.deadline = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.onDeadline}
 	j.pause.due = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.updatePause}

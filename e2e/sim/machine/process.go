@@ -56,7 +56,7 @@ func (m *Machine) startProcess() {
 func (p *process) config() node.Config {
 	cfg := node.Config{
 		Node: p.settings.Name, BootID: p.bootID, LockFile: p.lockFile, Nonce: p.newName(), Budget: p.budget,
-		SettleTimeout: settleTimeout, FetchCost: p.settings.FetchCost, FetchPause: p.settings.FetchCost, Journal: p.disk.journal.id, Resets: hasHook,
+		SettleTimeout: settleTimeout, FetchCost: p.settings.FetchCost, FetchPause: p.settings.FetchCost, Journal: p.disk.journal.id, Resets: p.hasHook,
 		Grace: p.settings.Grace, CacheLostAt: p.disk.cacheLostAt, SearchesProcesses: true,
 	}
 	copy(cfg.Seed[:], p.name+p.agenda.Now().String())

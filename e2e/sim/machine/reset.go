@@ -5,10 +5,10 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -20,7 +20,17 @@ const (
 	hookDies   = 100 * time.Millisecond
 )
 
-func hasHook(s scope.Scope) bool { return s.Kind() == scope.Device }
+const hookPattern = site.Tenant + "/device:*"
+
+func (m *Machine) hasHook(s scope.Scope) bool { return s.Kind() == scope.Device && !m.settings.NoHook }
+
+// listDeclaredHooks returns what the node tells the authority. The first release tells nothing.
+func (m *Machine) listDeclaredHooks() []store.ResetHook {
+	if m.settings.NoHook || m.settings.Claims {
+		return nil
+	}
+	return []store.ResetHook{{Match: hookPattern, Heals: m.settings.Heals}}
+}
 
 // hookFault makes the hooks fail, or take long, that start before a time.
 type hookFault struct{ until, slow, outlives time.Duration }
@@ -72,14 +82,14 @@ func (p *process) endReset(r *reset, result node.Reset) {
 func (p *process) pollDirtyDevices() {
 	p.After(cleanEvery, p.pollDirtyDevices)
 	c := p.uplink.current
-	if !p.uplink.usable() || !p.judge.AnyBlocked(hasHook) { // that saves time only
+	if !p.uplink.usable() || !p.judge.AnyBlocked(p.hasHook) { // that saves time only
 		return
 	}
 	c.toReplica(func(ctx context.Context) func() {
-		dirty, _ := c.conn.ToClean(ctx, []string{site.Tenant + "/device:*"}) // the next look asks again
+		dirty, _ := c.conn.ToClean(ctx, []string{hookPattern}) // the next look asks again
 		return func() {
 			for _, r := range dirty {
-				p.Run(story.Run{Job: "cleaner-" + p.name, Scopes: []string{"device:" + r.Scope.Name()}, Bound: true}, nil).purpose = lease.Clean
+				p.Run(story.Run{Job: "cleaner-" + p.name, Scopes: []string{"device:" + r.Scope.Name()}, Resets: true}, nil)
 			}
 		}
 	})

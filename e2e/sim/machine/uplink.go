@@ -71,6 +71,7 @@ func (u *uplink) registered(answer node.Registered, err error) {
 	if err == nil {
 		u.notes.Say("%s is registered (resumed: %t)", u.name, answer.Resumed)
 		u.current.phase = joining
+		u.judge.NoteHooks(u.settings.Name, !u.settings.NoHook, len(u.listDeclaredHooks()) > 0)
 		if !answer.Resumed {
 			u.watch.allow(answer.SentAt, u.budget.TTL)
 		}

@@ -61,6 +61,8 @@ const (
 	ProcessSurvived  = "process survived"
 	SurvivorReported = "survivor reported"
 	DeviceChosen     = "device chosen"
+	ResetWasDue      = "reset was due"
+	ResetRetried     = "reset retried"
 
 	CheckStarted      = "check started"
 	CheckPassed       = "check passed"
@@ -84,6 +86,6 @@ func Actions() []string {
 		KeyExecuted, KeyReplayed, KeyResolved, KeepMade, KeepContinued, LeaseShared, NestedAwaited, OtherJobSpared, KeyPaused, QuotaRejected,
 		CommandTidied, CommandPaused, HoldSuspended, CommandResumed, PausedKilled, ProcessSurvived, SurvivorReported, DeviceChosen,
 		GatedResumed, CallWaited, ResponseKept, ReleaseWaited,
-		CheckStarted, CheckPassed, CheckFoundOrdinal,
+		ResetWasDue, ResetRetried, CheckStarted, CheckPassed, CheckFoundOrdinal,
 		Delegated, DelegationUsed, DelegationRecalled, UseConverted, UseReported)
 }

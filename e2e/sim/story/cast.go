@@ -44,6 +44,8 @@ type (
 		NoResults bool          // as with an authority of an earlier release: the results of its leases are refused
 		Jitter    time.Duration // each message and each write takes up to this much longer
 		Grace     time.Duration // session.grace; its jobs with a command pause that
+		NoHook    bool          // it has no reset hook for devices, as a laptop
+		Heals     bool          // its reset hook is retried, and may check an idle device
 	}
 	// Run starts a job that acquires scopes, calls a provider under them, and releases them. With
 	// Key it has no scopes, and executes one request for the time Each, as `forgeyard once` does.
@@ -86,6 +88,7 @@ type (
 		Ordinal     int
 		Rollback    bool
 		Override    bool   // freezes do not apply
+		Resets      bool   // it is no job: its sidecar acquires the device to run the reset hook
 		Fails       bool   // it ends without success
 		Check       bool   // it checks its scopes if they are blocked, as `forgeyard run --check` does
 		Finds       bool   // that check names killed commands as succeeded

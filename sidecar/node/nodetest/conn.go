@@ -38,7 +38,9 @@ type Conn struct {
 // *RefusedError.
 func Connect(ctx context.Context, to *inmemory.Replica, p Peer, r node.Registration) (*Conn, node.Registered, error) {
 	caller := inmemory.Caller{Node: p.Node, Tenants: p.Tenants}
-	a, _, err := to.Nodes.Register(ctx, caller, toRegistration(to.NewID(), r))
+	registration := toRegistration(to.NewID(), r)
+	registration.ResetHooks = p.ResetHooks
+	a, _, err := to.Nodes.Register(ctx, caller, registration)
 	if err != nil {
 		return nil, node.Registered{}, toNodeError(err)
 	}
