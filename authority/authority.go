@@ -119,6 +119,9 @@ func (a *Authority) Run(ctx context.Context) error {
 	if err := p.site.service.CheckStore(ctx); err != nil {
 		return err
 	}
+	if err := startEngine(ctx, p.core.RefreshResetHooks, a.log); err != nil {
+		return err
+	}
 	if err := startEngine(ctx, p.engine.Start, a.log); err != nil {
 		return err
 	}

@@ -76,6 +76,9 @@ func New(cfg Config) (*Replica, error) {
 // Start registers the replica with the database. Call it before any request. An expiry pause
 // begins, as at every start.
 func (r *Replica) Start(ctx context.Context) error {
+	if err := r.core.RefreshResetHooks(ctx); err != nil {
+		return err
+	}
 	if err := r.engine.Start(ctx); err != nil {
 		return err
 	}

@@ -46,7 +46,8 @@ type Node struct {
 	Via         string    // the replica that it last connected to
 	Software    string    // program and build at its last connection
 	Health      nodehealth.Health
-	OneJob      bool // its sidecar ends with its job, as reported at its last connection
+	OneJob      bool        // its sidecar ends with its job, as reported at its last connection
+	ResetHooks  []ResetHook // as declared at its last registration; see the interface ResetHooks
 }
 
 // Visit is a connection or an enrolment of a node, with its certificate.

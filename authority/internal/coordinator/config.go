@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/join"
+	"github.com/forgeyard/concurrency/authority/internal/resethooks"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -81,6 +82,7 @@ type Config struct {
 	JoinRules   *join.Rules           // nil: no identity token is accepted
 	Quotas      *quota.Limiter        // nil: none
 	Devices     *inventory.Current    // the same as that of the engine; nil: none
+	ResetHooks  *resethooks.Registry  // the one that Policies reads; nil: one that no policy reads
 	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
 	Serial bool
 	// Sleep suspends a call; nil: by a timer of Clock.

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/refusals"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/resethooks"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -37,6 +38,9 @@ func New(cfg Config) *Core {
 	}
 	if cfg.Devices == nil {
 		cfg.Devices = &inventory.Current{}
+	}
+	if cfg.ResetHooks == nil {
+		cfg.ResetHooks = resethooks.New(cfg.Store, cfg.Devices, cfg.NodeGrants)
 	}
 	return &Core{cfg: cfg, auditLog: newAuditLog(cfg), refusals: newRefusals(cfg), metrics: newMetrics(cfg.Metrics)}
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/resethooks"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -29,8 +30,10 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 	var core *coordinator.Core
 	c, t, keep := cfg.Core, cfg.Policies.timing, cfg.Retention
 	c.Devices = &inventory.Current{}
+	c.ResetHooks = resethooks.New(c.Store, c.Devices, c.NodeGrants)
+	policies := PoliciesWithHooks{Policies: cfg.Policies, Hooks: c.ResetHooks}
 	e := engine.New(c.Store, engine.Options{
-		Policies: cfg.Policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
+		Policies: policies.Of, MaxTTL: t.MaxTTL, LockDelay: t.LockDelay, Interval: t.Interval, Aging: t.Aging, Live: t.Live(),
 		Clock: c.Clock, Sealer: c.Sealer, Incarnation: c.Incarnation, Scheduler: cfg.Scheduler, DomainMarker: cfg.DomainMarker,
 		RestrictionMarker: cfg.RestrictionMarker, Devices: c.Devices, MayAcquire: c.NodeGrants.MayAcquire,
 		Recovers: cfg.Recovers, Lossless: cfg.Lossless, Log: c.Log.Named("engine"), Metrics: c.Metrics,
@@ -42,7 +45,7 @@ func Assemble(cfg Config) (*engine.Engine, *coordinator.Core) {
 			core.HandleCommit(commands, out)
 		},
 	})
-	c.Engine, c.Policies, c.Serial, c.Log = e, cfg.Policies, cfg.Scheduler != nil, c.Log.Named("coordinator")
+	c.Engine, c.Policies, c.Serial, c.Log = e, policies, cfg.Scheduler != nil, c.Log.Named("coordinator")
 	if c.Serial {
 		c.Sleep = cfg.Scheduler.Sleep
 	}

@@ -57,12 +57,13 @@ func (c *Maintenance) Sweep(ctx context.Context) error {
 	unmerged := c.core.MaintainRestrictions(ctx)
 	uncounted := c.cfg.Engine.CountServedTime(ctx)
 	unread := c.cfg.Engine.RefreshDataLoss(ctx)
+	stale := c.core.RefreshResetHooks(ctx)
 	due, err := c.cfg.Store.Due(ctx, c.cfg.SweepGrace, sweepLimit)
 	if err != nil {
 		return fmt.Errorf("list due scopes: %w", err)
 	}
 	c.core.SettleAll(ctx, due)
-	return errors.Join(unmerged, uncounted, unread, c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx), c.core.RecallForHandovers(ctx))
+	return errors.Join(unmerged, uncounted, unread, stale, c.disconnectRefusedNodes(ctx), c.scanClosedScopes(ctx), c.breakDeadlock(ctx), c.core.RecallForHandovers(ctx))
 }
 
 // Prune deletes rows that were kept long enough, a bounded number at a time, and

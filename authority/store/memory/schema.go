@@ -27,6 +27,8 @@ type records struct {
 	refusals  refusalLog
 	webhooks  map[string]store.WebhookCursor
 
+	nodesWithHooks *partialIndex[nodeRow] // admitted ones
+
 	scopes       *table[scope.Scope, lease.Record]
 	closedScopes *partialIndex[lease.Record]
 	timedScopes  *partialIndex[lease.Record] // with a time at which they are due
@@ -72,6 +74,7 @@ func newRecords(a authorityRow) *records {
 		nodes:     newTable(func(n *nodeRow) string { return n.key }, strings.Compare, cloneNode),
 		tokens:    newTable(func(t *store.JoinToken) [32]byte { return t.Hash }, compareHashes, cloneToken),
 	}
+	r.nodesWithHooks = newPartialIndex(r.nodes, isAdmittedWithHooks, r.nodes.order)
 	r.createScopeTable()
 	r.createSessionTable()
 	r.createLeaseTable()

@@ -17,23 +17,23 @@ import (
 // ErrNodeRevoked says that an operator has revoked or removed the node.
 var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
 
-// admitAndRecordVisit records the visit of a node. It returns why the node is refused, or "".
-func (c *Coordinator) admitAndRecordVisit(ctx context.Context, caller Caller, r Registration) (refusal string, err error) {
+// admitAndRecordVisit records the visit of a node. It returns the stored node, and why it is refused, or "".
+func (c *Coordinator) admitAndRecordVisit(ctx context.Context, caller Caller, r Registration) (_ store.Node, refusal string, err error) {
 	software := buildinfo.WithRelease(r.Software)
 	if input.CheckOptionalName("software", software) != nil {
 		software = "unreadable" // only displayed, so no reason to reject the node
 	}
 	if refusal, err := c.nodeRefusalReason(ctx, caller); err != nil || refusal != "" {
-		return refusal, err
+		return store.Node{}, refusal, err
 	}
 	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{
 		Node: caller.Node, Tenants: caller.Tenants, Certificate: caller.Certificate, Via: c.cfg.Replica,
 		Software: software, OneJob: r.OneJob,
 	})
 	if err != nil {
-		return "", fmt.Errorf("admit node: %w", err)
+		return store.Node{}, "", fmt.Errorf("admit node: %w", err)
 	}
-	return n.Refuses(caller.Certificate), nil
+	return n, n.Refuses(caller.Certificate), nil
 }
 
 // nodeRefusalReason returns why the caller is not served, or "" if it is.

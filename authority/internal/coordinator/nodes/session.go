@@ -51,6 +51,10 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if err := c.checkRegistration(r); err != nil {
 		return lease.Answer{}, false, err
 	}
+	hooks, err := parseResetHooks(r.ResetHooks)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
 	if r.TTL < lease.TTLFloor || r.TTL > c.cfg.MaxTTL {
 		return coordinator.Refuse(lease.TTLOutOfBounds, fmt.Sprintf("session ttl %s: must be %s to %s with this authority", r.TTL, lease.TTLFloor, c.cfg.MaxTTL))
 	}
@@ -61,7 +65,8 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 	if err != nil {
 		return coordinator.RefuseCommand(err)
 	}
-	if refusal, err := c.admitAndRecordVisit(ctx, caller, r); err != nil || refusal != "" {
+	node, refusal, err := c.admitAndRecordVisit(ctx, caller, r)
+	if err != nil || refusal != "" {
 		return c.refuseNode(caller, refusal, err)
 	}
 	request := lease.RegisterRequest{
@@ -78,17 +83,25 @@ func (c *Coordinator) Register(ctx context.Context, caller Caller, r Registratio
 		return a, replayed, err
 	case a.Code == lease.Wait:
 		a.Detail += c.describeConflictHosts(ctx, caller, r.Address)
-		c.metrics.nodeConflicts.Inc()
-		c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", a.Detail))
-		if err := c.dropRequestsOfExpiredSession(ctx, caller); err != nil { // they end with the pause
-			c.cfg.Log.Warn("the requests of an expired session stay queued", zap.String("node", caller.Node), zap.Error(err))
-		}
+		c.handleNodeConflict(ctx, caller, a.Detail)
 	case a.Session != nil:
 		if refusal, err := c.endSessionIfRevoked(ctx, caller); err != nil || refusal != "" {
 			return c.refuseNode(caller, refusal, err)
 		}
+		// Only now: a second process under the node's name must not replace the hooks of the first.
+		if err := c.cfg.ResetHooks.Declare(ctx, node, hooks); err != nil {
+			return lease.Answer{}, false, err
+		}
 	}
 	return a, replayed, nil
+}
+
+func (c *Coordinator) handleNodeConflict(ctx context.Context, caller Caller, detail string) {
+	c.metrics.nodeConflicts.Inc()
+	c.cfg.Log.Warn("node conflict", zap.String("node", caller.Node), zap.String("detail", detail))
+	if err := c.dropRequestsOfExpiredSession(ctx, caller); err != nil { // they end with the pause
+		c.cfg.Log.Warn("the requests of an expired session stay queued", zap.String("node", caller.Node), zap.Error(err))
+	}
 }
 
 // resumeDuringRecovery lets a process reconnect to its session, which changes no record. So the nodes of a

@@ -108,6 +108,7 @@ func Start(t testing.TB, c Config) *Replica {
 		Replica: c.Name, Software: c.Software, NodeGrants: c.NodeGrants, Incarnation: ulid.Make().String(),
 	}})
 	r.Nodes, r.Operator = nodes.New(r.Core), operator.New(r.Core)
+	require.NoError(t, r.Core.RefreshResetHooks(t.Context()))
 	require.NoError(t, r.Engine.Start(t.Context()))
 	t.Cleanup(r.Engine.Close)
 	return r
