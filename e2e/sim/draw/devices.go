@@ -61,12 +61,16 @@ func (a *author) varyHooks() {
 	}
 }
 
-// checkHealth lets a node try a health check of each device, once.
+// checkHealth lets a node try a health check of each device, once. Half of these fail.
 func (a *author) checkHealth(node string) {
 	for _, line := range slices.Clone(a.lines) {
 		if s, ok := line.Do.(story.Scope); ok && strings.HasPrefix(s.Name, "device:") {
 			name := "health-" + node + "-" + strings.TrimPrefix(s.Name, "device:")
-			a.add(a.begin+a.UpTo(a.busy-a.begin), story.Run{Job: name, On: node, Scopes: []string{s.Name}, Resets: true})
+			at := a.begin + a.UpTo(a.busy-a.begin)
+			a.add(at, story.Run{Job: name, On: node, Scopes: []string{s.Name}, Resets: true})
+			if a.OneIn(2) {
+				a.add(at, story.BreakHook{Node: node, For: time.Second + a.span()})
+			}
 		}
 	}
 }
