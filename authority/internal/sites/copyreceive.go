@@ -54,7 +54,7 @@ func (s *Service) storeUpdates(ctx context.Context, t transfer, all copies, a Le
 	}
 	r := copyReceipt{transfer: t, answer: a, version: s.replica.NewID(), history: historyID(s.cache.Last().Standing)}
 	if slices.ContainsFunc(updates, func(u copyUpdate) bool { return u.Snapshot != nil }) {
-		if r.alive, err = s.listLiveFreezesAndDrains(ctx, untilEndIsStored); err != nil {
+		if r.alive, err = s.listLiveFreezesAndDrains(ctx, untilEndIsStored()); err != nil {
 			return all, false, err
 		}
 	}

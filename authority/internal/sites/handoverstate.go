@@ -100,9 +100,9 @@ func (s *Service) importHandoverState(ctx context.Context, t transfer, all copie
 	return s.importDomain(ctx, t, all, p, domainCopy{From: t.from, Snapshot: snapshot{Closings: sent[i].Closings, Untracked: true}})
 }
 
-// untilEndIsStored is the time for a list that also has the expired reservations whose end is not stored.
+// untilEndIsStored returns the time for a list that also has the expired reservations whose end is not stored.
 // Those count as alive while the clock is in doubt, so a site has to learn that one was lifted.
-var untilEndIsStored time.Time
+func untilEndIsStored() time.Time { return time.Time{} }
 
 // listLiveReservations lists the live reservations that overlap p, also in the domains inside it.
 func (s *Service) listLiveReservations(ctx context.Context, p domain.Pattern, now time.Time) ([]reservation.Reservation, error) {

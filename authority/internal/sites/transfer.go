@@ -32,7 +32,7 @@ func (t transfer) incoming(p domain.Pattern) incomingDomain {
 func (s *Service) importDomain(ctx context.Context, t transfer, all copies, p domain.Pattern, c domainCopy) (copies, error) {
 	v, c := t.incoming(p), c.restrictTo(t.after, p)
 	if !c.isImported() {
-		alive, err := s.listLiveReservations(ctx, p, untilEndIsStored)
+		alive, err := s.listLiveReservations(ctx, p, untilEndIsStored())
 		if err != nil {
 			return all, err
 		}
