@@ -29,7 +29,7 @@ func TestMove_KeepsEveryField(t *testing.T) {
 		writeVariants(b, bench.scopes), writeVariants(b, bench.sessions), writeVariants(b, bench.leases),
 		writeVariants(b, bench.effects), writeVariants(b, bench.waiters), writeVariants(b, bench.reservations),
 		writeVariants(b, bench.keys), writeVariants(b, bench.auditLines), writeVariants(b, bench.refusals),
-		writeVariants(b, bench.joinTokens),
+		writeVariants(b, bench.joinTokens), writeResetHooks(b),
 	}
 	require.NoError(t, file.Close())
 
@@ -47,6 +47,19 @@ func TestMove_KeepsEveryField(t *testing.T) {
 	defer moved.Close()
 	for _, check := range checks {
 		check(bench{t, moved})
+	}
+}
+
+// writeResetHooks declares a hook. It returns a check that another store lists it.
+func writeResetHooks(b bench) func(bench) {
+	d := store.DeclaredHooks{Node: "host", Tenants: []string{"acme"}, Hooks: []store.ResetHook{{Match: "acme/device:*", Heals: true}}}
+	_, err := b.store.SeeNode(b.t.Context(), store.Visit{Node: d.Node, Tenants: d.Tenants})
+	require.NoError(b.t, err)
+	require.NoError(b.t, b.store.(store.ResetHooks).SaveResetHooks(b.t.Context(), d))
+	return func(other bench) {
+		listed, err := other.store.(store.ResetHooks).ListResetHooks(b.t.Context())
+		require.NoError(b.t, err)
+		require.Equal(b.t, []store.DeclaredHooks{d}, listed)
 	}
 }
 

@@ -114,3 +114,15 @@ func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 		require.Less(t, read(q.Text+` LIMIT 10`, q.Args...), 500.0, q.Text)
 	}
 }
+
+func TestListResetHooks_ReadsOnlyNodesWithHooks(t *testing.T) {
+	t.Parallel()
+	conn := connectToMigrated(t)
+	_, err := conn.Exec(t.Context(), `INSERT INTO node (name, tenants, state, reason, changed_by, issuer, reset_hooks)
+		SELECT 'n' || i, '{acme}', 'admitted', '', '', '', CASE WHEN i % 5000 = 0 THEN '[{"match":"acme/*"}]' ELSE '' END
+		FROM generate_series(1, 50000) i; ANALYZE node`)
+	require.NoError(t, err)
+	var plans []struct{ Plan step }
+	require.NoError(t, conn.QueryRow(t.Context(), `EXPLAIN (ANALYZE, FORMAT JSON) `+declaredHooksQuery).Scan(&plans))
+	require.InDelta(t, 10, plans[0].Plan.read(), 0)
+}

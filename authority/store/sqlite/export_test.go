@@ -16,7 +16,8 @@ func (s *Store) Waited() int64 { return s.write.Stats().WaitCount }
 // and those of lists.
 func Queries() []string {
 	out := append(writerStatements(), effectsOfScope, unsettledAnywhere, unsettledByID, dueScopesQuery,
-		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyReservations, surveySessions, namedSessions, surveyClosed, namedScopes, reservationsOnScopes)
+		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyReservations, surveySessions, namedSessions, surveyClosed, namedScopes, reservationsOnScopes,
+		declaredHooksQuery)
 	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {
 		out = append(out, q.Text)
 	}

@@ -4,13 +4,16 @@ import "github.com/forgeyard/concurrency/authority/store"
 
 // NodeColumns are the columns that ScanNode reads, of the table node named n.
 const NodeColumns = `n.name, n.tenants, n.state, n.reason, n.changed_by, n.changed_at, n.admit_from,
-	n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health, n.one_job`
+	n.issuer, n.issued_at, n.expires_at, n.seen_at, n.via, n.software, n.reported_at, n.health, n.one_job, n.reset_hooks`
 
 // ScanNode reads NodeColumns.
 func ScanNode(r Row) (n store.Node, err error) {
-	var health string
+	var health, hooks string
 	err = r.Decode(&n.Name, &n.Tenants, &n.State, &n.Reason, &n.ChangedBy, &n.ChangedAt, &n.AdmitFrom,
-		&n.Certificate.Issuer, &n.Certificate.IssuedAt, &n.Certificate.ExpiresAt, &n.SeenAt, &n.Via, &n.Software, &n.ReportedAt, &health, &n.OneJob)
+		&n.Certificate.Issuer, &n.Certificate.IssuedAt, &n.Certificate.ExpiresAt, &n.SeenAt, &n.Via, &n.Software, &n.ReportedAt, &health, &n.OneJob, &hooks)
+	if err == nil {
+		n.ResetHooks, err = decodeResetHooks(hooks)
+	}
 	if err != nil {
 		return store.Node{}, wrapWithRowKey("node", n.Name, err)
 	}
