@@ -28,8 +28,8 @@ func (w *closedScopePager) nextPage(ctx context.Context) (page []lease.Record, l
 	return page, len(page) < w.size, nil
 }
 
-// scanClosedScopes wakes reconcilers for the scopes of one page that have become blocked. After the last page
-// it sets the gauges.
+// scanClosedScopes wakes reconcilers for the scopes of one page that have become blocked, and opens those
+// that wait for a reset hook which is gone. After the last page it sets the gauges.
 func (c *Maintenance) scanClosedScopes(ctx context.Context) error {
 	closed, last, err := c.watched.nextPage(ctx)
 	if err != nil {
@@ -44,5 +44,5 @@ func (c *Maintenance) scanClosedScopes(ctx context.Context) error {
 		clear(c.counted)
 	}
 	c.core.Wake(closed, last)
-	return nil
+	return c.openScopesWithoutHook(ctx, closed)
 }

@@ -26,9 +26,10 @@ type Maintenance struct {
 	core *coordinator.Core
 	cfg  coordinator.Config
 
-	watched, reported closedScopePager         // of Sweep, and of CollectReports
-	counted           map[lease.ScopeState]int // in the pages of watched so far
-	nextSessionCheck  boottime.Instant         // when endAbandonedSessions checks again
+	watched, reported closedScopePager               // of Sweep, and of CollectReports
+	counted           map[lease.ScopeState]int       // in the pages of watched so far
+	nextSessionCheck  boottime.Instant               // when endAbandonedSessions checks again
+	nextHookCheck     map[blockedAt]boottime.Instant // when openScopesWithoutHook checks a scope again
 
 	blocked     prometheus.Gauge
 	quarantined prometheus.Gauge
@@ -41,7 +42,7 @@ func NewMaintenance(core *coordinator.Core) *Maintenance {
 		return promauto.With(cfg.Metrics).NewGauge(prometheus.GaugeOpts{Name: name, Help: help})
 	}
 	return &Maintenance{
-		core: core, cfg: cfg, counted: map[lease.ScopeState]int{},
+		core: core, cfg: cfg, counted: map[lease.ScopeState]int{}, nextHookCheck: map[blockedAt]boottime.Instant{},
 		watched: closedScopePager{store: cfg.Store, size: sweepLimit}, reported: closedScopePager{store: cfg.Store, size: coordinator.MaxRows},
 		blocked:     gauge("concurrency_scopes_blocked", "Scopes that wait for reconciliation."),
 		quarantined: gauge("concurrency_scopes_quarantined", "Scopes with contradicting records or a failed reset hook. An operator must check each."),
