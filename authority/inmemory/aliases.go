@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 )
 
@@ -54,6 +55,7 @@ type (
 	Caller       = nodes.Caller
 	Registration = nodes.Registration
 	Receipt      = nodes.Receipt
+	ResetHook    = store.ResetHook
 	Request      = nodes.Request
 	Ref          = nodes.Ref
 	Acquisition  = nodes.Acquisition
