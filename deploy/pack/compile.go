@@ -21,10 +21,22 @@ func targets() []target {
 	return []target{
 		{"linux", "amd64", all},
 		{"linux", "arm64", all},
+		{"linux", "arm", all},
 		{"darwin", "amd64", []string{command}},
 		{"darwin", "arm64", []string{command}},
 		{"windows", "amd64", []string{command}},
 	}
+}
+
+// armVersion is that of the oldest Raspberry Pis and of the 32-bit Raspberry Pi OS. Later processors run it too.
+const armVersion = "6"
+
+// packageArch is nfpm's name for the architecture. It turns arm6 into Debian's armhf.
+func (t target) packageArch() string {
+	if t.arch == "arm" {
+		return t.arch + armVersion
+	}
+	return t.arch
 }
 
 // build is what was compiled for one target.
@@ -45,7 +57,7 @@ func compile(t target, dir string) (build, error) {
 	}
 	args := append([]string{"build", "-trimpath", stamp, "-ldflags=-s -w", "-o", dir + string(filepath.Separator)}, t.programs...)
 	cmd := exec.Command("go", args...)
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+t.os, "GOARCH="+t.arch)
+	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+t.os, "GOARCH="+t.arch, "GOARM="+armVersion)
 	cmd.Stdout, cmd.Stderr = os.Stderr, os.Stderr
 	if err := cmd.Run(); err != nil {
 		return build{}, fmt.Errorf("compile: %w", err)

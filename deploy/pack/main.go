@@ -90,6 +90,9 @@ func pack(t target, bin, into string) error {
 	if t.os != "linux" {
 		return nil
 	}
+	if t.arch == "arm" { // for the hosts of device labs, which need no image
+		return writePackages(b, into)
+	}
 	return errors.Join(writePackages(b, into), writeImage(b, into))
 }
 
@@ -107,7 +110,7 @@ func choose(only string) ([]target, error) {
 			}
 		}
 		if !found {
-			return nil, fmt.Errorf("-only %q: must be among linux/amd64, linux/arm64, darwin/amd64, darwin/arm64 and windows/amd64", name)
+			return nil, fmt.Errorf("-only %q: must be among linux/amd64, linux/arm64, linux/arm, darwin/amd64, darwin/arm64 and windows/amd64", name)
 		}
 	}
 	return out, nil

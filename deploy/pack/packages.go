@@ -29,7 +29,7 @@ func writePackages(b build, into string) error {
 
 func writePackage(b build, path, format, into string) error {
 	config, err := nfpm.ParseFileWithEnvMapping(path, func(name string) string {
-		return map[string]string{"BIN": b.dir, "ARCH": b.arch, "VERSION": b.packageVersion()}[name]
+		return map[string]string{"BIN": b.dir, "ARCH": b.packageArch(), "VERSION": b.packageVersion()}[name]
 	})
 	if err != nil {
 		return err
