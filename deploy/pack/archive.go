@@ -17,7 +17,7 @@ type entry struct {
 }
 
 // writeArchive packs the programs with the licence: a zip file for Windows, else a
-// compressed tar file.
+// compressed tar file. Linux also gets the systemd units and the drop-in.
 func writeArchive(b build, into string) error {
 	programs, err := os.ReadDir(b.dir)
 	if err != nil {
@@ -26,6 +26,11 @@ func writeArchive(b build, into string) error {
 	entries := []entry{{"LICENSE", "LICENSE", 0o644}}
 	for _, p := range programs {
 		entries = append(entries, entry{p.Name(), filepath.Join(b.dir, p.Name()), 0o755})
+	}
+	if b.os == "linux" {
+		for _, file := range []string{"forgeyard-authority.service", "forgeyard-sidecar.service", "devices.conf"} {
+			entries = append(entries, entry{"systemd/" + file, "deploy/systemd/" + file, 0o644})
+		}
 	}
 	name := filepath.Join(into, "forgeyard-"+b.os+"-"+b.arch)
 	if b.os == "windows" {

@@ -23,6 +23,14 @@ contents:
   - src: deploy/systemd/forgeyard-sidecar.service
     dst: /usr/lib/systemd/system/forgeyard-sidecar.service
     file_info: {mode: 0644}
+  # Has no effect until `forgeyard-sidecar init --devices` or the operator links it. It is
+  # not in /usr/share/doc, which minimal systems leave out.
+  - dst: /usr/share/forgeyard-sidecar
+    type: dir
+    file_info: {mode: 0755}
+  - src: deploy/systemd/devices.conf
+    dst: /usr/share/forgeyard-sidecar/devices.conf
+    file_info: {mode: 0644}
   - src: deploy/packages/sidecar/needrestart.conf
     dst: /etc/needrestart/conf.d/forgeyard-sidecar.conf
     type: config
