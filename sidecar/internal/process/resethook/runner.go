@@ -90,6 +90,7 @@ func (c *Runner) Clean(ctx context.Context, t ownership.Term) node.Reset {
 	var out tailBuffer
 	err := c.runHook(timed, h, t, &out)
 	done := toResetResult(ctx, timed, h, err, out.lastLine())
+	done = addSandboxAdvice(done)
 	c.runs.WithLabelValues(string(done.Result)).Inc()
 	level := zap.InfoLevel
 	if done.Result != node.ResetDone {
