@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 	"github.com/forgeyard/concurrency/sidecar/internal/setup"
 )
 
@@ -37,6 +38,7 @@ const (
 type initOptions struct {
 	dir, node, caFile string
 	hosts, providers  []string
+	devices           bool
 }
 
 func newInitCommand() *cobra.Command {
@@ -56,6 +58,7 @@ func newInitCommand() *cobra.Command {
 	f.StringVar(&o.caFile, "ca-file", "", "`file` with the CA certificate of the authority (default: ca.pem in --dir)")
 	f.StringVar(&o.node, "node", "", "unique `name` of this node (default: the short host name)")
 	f.StringVar(&o.dir, "dir", packagedDir, "`directory` for the files. Any other than the default also gets the sidecar's data")
+	f.BoolVar(&o.devices, "devices", false, "install the systemd drop-in that lets reset hooks use serial ports, USB, home directories, Node.js and adb")
 	return cmdline.StrictUsage(cmd)
 }
 
@@ -81,7 +84,7 @@ func (o initOptions) writeFiles(in io.Reader, out io.Writer) error {
 			return err
 		}
 	}
-	switch err := setup.Write(want); {
+	switch err := o.install(want); {
 	case errors.Is(err, setup.ErrExists):
 		return fmt.Errorf("%w: move it away, or name another --dir", err)
 	case errors.Is(err, fs.ErrPermission):
@@ -95,6 +98,27 @@ func (o initOptions) writeFiles(in io.Reader, out io.Writer) error {
 	}
 	run = append(run, "--scope", "acme/environment:prod", "--wait", "1m", "--", "sh", "-c", cfg.FirstCommand())
 	fmt.Fprintf(out, "The sidecar of node %s is set up in %s.\n\nNext, before the join token expires:\n  %s\n  %s\n", want.Node, want.Dir, start, places.CommandLine(run...))
+	return nil
+}
+
+// install links the drop-in last, so that an init that is rejected leaves the sandbox as it is.
+func (o initOptions) install(want setup.Options) error {
+	if !o.devices {
+		return setup.Write(want)
+	}
+	if err := checkDropIn(resethook.DropIn, dropInLink); err != nil {
+		return err
+	}
+	err := setup.Write(want)
+	if errors.Is(err, setup.ErrExists) {
+		return fmt.Errorf("to add only the drop-in, follow the steps in %s. %w", resethook.DropIn, err)
+	}
+	if err != nil {
+		return err
+	}
+	if err := linkDropIn(resethook.DropIn, dropInLink); err != nil {
+		return fmt.Errorf("the sidecar is set up without the drop-in, and %s says how to add it: %w", resethook.DropIn, err)
+	}
 	return nil
 }
 
@@ -112,6 +136,9 @@ func (o initOptions) toSetupOptions() (setup.Options, error) {
 	want := setup.Options{Dir: dir, DataDir: filepath.Join(dir, "sidecar"), Node: cmp.Or(o.node, host), Hosts: o.hosts}
 	if dir == packagedDir {
 		want.DataDir, want.Socket = packagedData, places.UnitSocket
+	}
+	if o.devices && dir != packagedDir {
+		return want, cmdline.Usagef("--devices is for the systemd unit, which reads %s: leave out --devices or --dir", packagedDir)
 	}
 	if len(o.hosts) == 0 {
 		return want, cmdline.Usagef(`--authority "": must name a host`)
