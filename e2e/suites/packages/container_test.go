@@ -1,0 +1,137 @@
+package packages_test
+
+import (
+	"context"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+)
+
+// container is a copy of this machine with real systemd as process 1, and only a loopback network.
+type container struct {
+	*testing.T
+	leader string // the pid of its systemd
+}
+
+// bootContainer returns when systemd has started. The test must be alone.
+func bootContainer(t *testing.T, root string) container {
+	t.Helper()
+	for _, dir := range []string{"proc", "dev"} { // systemd-nspawn mounts its own
+		require.NoError(t, syscall.Unmount(filepath.Join(root, dir), syscall.MNT_DETACH))
+	}
+	require.NoError(t, os.RemoveAll(filepath.Join(root, "etc/systemd/system"))) // the services of this machine
+	require.NoError(t, os.Mkdir(filepath.Join(root, "etc/systemd/system"), 0o755))
+	require.NoError(t, syscall.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755")) // systemd-nspawn keeps files there
+
+	socket := filepath.Join(shortdir.New(t), "notify")
+	notices, err := net.ListenPacket("unixgram", socket)
+	require.NoError(t, err)
+	// With bpf, systemd enforces the device lists of units as it does on a real machine.
+	cmd := exec.CommandContext(t.Context(), "systemd-nspawn", "--directory", root, "--machine", "lab-1", "--private-network",
+		"--register=no", "--keep-unit", "--link-journal=no", "--resolv-conf=off", "--timezone=off", "--console=pipe",
+		"--system-call-filter=bpf", "--notify-ready=yes", "--boot", "systemd.unit=basic.target")
+	cmd.Env = append(os.Environ(), "NOTIFY_SOCKET="+socket)
+	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
+	cmd.SysProcAttr = &syscall.SysProcAttr{UseCgroupFD: true, CgroupFD: makeCgroup(t), Pdeathsig: syscall.SIGTERM}
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) } // an orderly shutdown
+	require.NoError(t, cmd.Start())
+	ended := make(chan struct{})
+	go func() {
+		defer close(ended)
+		_ = cmd.Wait() // an early end shows as a closed socket
+		_ = notices.Close()
+	}()
+	t.Cleanup(func() { <-ended })
+	return container{T: t, leader: awaitBoot(t, notices)}
+}
+
+// awaitBoot reads the notices of systemd-nspawn, and returns the pid of the container's systemd.
+func awaitBoot(t *testing.T, notices net.PacketConn) (leader string) {
+	t.Helper()
+	require.NoError(t, notices.SetReadDeadline(time.Now().Add(3*time.Minute)))
+	notice := make([]byte, 4096)
+	for isReady := false; !isReady || leader == ""; {
+		n, _, err := notices.ReadFrom(notice)
+		require.NoError(t, err, "the container has not booted")
+		for line := range strings.SplitSeq(string(notice[:n]), "\n") {
+			isReady = isReady || line == "READY=1"
+			if pid, found := strings.CutPrefix(line, "X_NSPAWN_LEADER_PID="); found {
+				leader = pid
+			}
+		}
+	}
+	return leader
+}
+
+// makeCgroup opens a new cgroup below that of the test. It shows only version 2 to systemd-nspawn, also
+// on a machine that has both versions.
+func makeCgroup(t *testing.T) (fd int) {
+	t.Helper()
+	const mountPoint = "/sys/fs/cgroup"
+	var mounted unix.Statfs_t
+	require.NoError(t, unix.Statfs(mountPoint, &mounted))
+	if mounted.Type != unix.CGROUP2_SUPER_MAGIC {
+		require.NoError(t, syscall.Mount(mountPoint+"/unified", mountPoint, "", syscall.MS_BIND, ""))
+	}
+	cgroups, err := os.ReadFile("/proc/self/cgroup")
+	require.NoError(t, err)
+	own := regexp.MustCompile(`(?m)^0::(.*)$`).FindSubmatch(cgroups)
+	require.NotNil(t, own, "this process is in no cgroup of version 2")
+	dir, err := os.MkdirTemp(mountPoint+string(own[1]), "forgeyard-test-")
+	require.NoError(t, err)
+	require.NoError(t, os.Chmod(dir, 0o755))
+	opened, err := os.Open(dir)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		require.NoError(t, opened.Close())
+		removeCgroup(t, dir)
+	})
+	return int(opened.Fd())
+}
+
+func removeCgroup(t *testing.T, dir string) {
+	t.Helper()
+	var groups []string
+	require.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.IsDir() {
+			groups = append(groups, path)
+		}
+		return err
+	}))
+	for _, group := range slices.Backward(groups) {
+		require.NoError(t, os.Remove(group))
+	}
+}
+
+// try runs a script as root of the container.
+func (c container) try(script string) (output string, err error) {
+	ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, "nsenter", "--all", "--target", c.leader, "bash", "-euo", "pipefail", "-c", script)
+	cmd.Env = []string{"PATH=/usr/sbin:/usr/bin:/sbin:/bin", "HOME=/root"}
+	out, err := cmd.CombinedOutput()
+	return string(out), err
+}
+
+// run is try for a script that must succeed.
+func (c container) run(script string) {
+	c.Helper()
+	out, err := c.try(script)
+	if err != nil {
+		journal, _ := c.try("journalctl --no-pager --lines 40")
+		c.Fatalf("%s\n%v:\n%s\n%s", script, err, out, journal)
+	}
+}
