@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -19,7 +20,8 @@ import (
 type CleaningConfig struct {
 	Match   string        `config:"match"`   // scope pattern. The first hook that matches runs; required
 	Command []string      `config:"command"` // program and arguments; required
-	Timeout time.Duration `config:"timeout"` // time after which the hook has failed and the scope is quarantined; required
+	Timeout time.Duration `config:"timeout"` // time after which the hook has failed; required
+	Every   time.Duration `config:"every"`   // interval of health checks of idle devices, at least 10s. It also turns on retries of a failed reset. 0: no checks, and a failed reset quarantines the scope
 }
 
 func (c Config) parseResetHooks() ([]resethook.Hook, error) {
@@ -29,7 +31,7 @@ func (c Config) parseResetHooks() ([]resethook.Hook, error) {
 		at := fmt.Sprintf("[%d]", i)
 		match, err := scope.ParsePattern(conf.Match)
 		p.Add(at+".match", err)
-		out[i] = resethook.Hook{Match: match, Command: conf.Command, Timeout: conf.Timeout}
+		out[i] = resethook.Hook{Match: match, Command: conf.Command, Timeout: conf.Timeout, Every: conf.Every}
 		p.Add(at, out[i].Validate())
 	}
 	return out, p.Err()
@@ -48,6 +50,15 @@ func (s *Sidecar) newResetHookRunner() (*resethook.Runner, error) {
 		Node: s.cfg.Node, Hooks: hooks, Self: node.Binding{PID: self.PID, StartTime: self.StartTime},
 		Clock: s.clock, Log: s.log, Registerer: s.reg, ArmWatchdog: s.watchHoldDeadline, FindFormerHook: s.findFormerHook,
 	}), nil
+}
+
+// declareResetHooks returns what each registration says about the hooks.
+func (s *Sidecar) declareResetHooks() []uplink.ResetHook {
+	var out []uplink.ResetHook
+	for _, h := range s.resetHooks.Hooks() {
+		out = append(out, uplink.ResetHook{Match: h.Match.String(), Heals: h.Heals()})
+	}
+	return out
 }
 
 func (s *Sidecar) watchHoldDeadline(key ownership.Key) (stop func()) {

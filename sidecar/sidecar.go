@@ -338,6 +338,7 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 		Addresses: shuffledCopy(a.Addresses), Credential: cred, Node: s.cfg.Node, Software: buildinfo.Software(Software), OneJob: s.cfg.Job.Enabled,
 		Registrar: s.keeper, Inspector: inspector{s}, Woken: s.woken.runCallback, Clock: s.clock, Log: s.log, Tunnel: options,
 		MaxPause: min(s.cfg.Session.Interval, 3*time.Second), HeartbeatTimeout: replicaTimeout(s.cfg.Session), Site: a.Site, WrongSite: s.newWrongSiteCounter(),
+		ResetHooks: s.declareResetHooks(),
 	}), cred, nil
 }
 

@@ -54,6 +54,7 @@ type Cleaning struct {
 	Match   string        `yaml:"match"`
 	Command []string      `yaml:"command"`
 	Timeout time.Duration `yaml:"timeout"`
+	Every   time.Duration `yaml:"every,omitempty"`
 }
 
 // SidecarConfig is the part of a sidecar's configuration that scenarios set.

@@ -12,6 +12,7 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -215,4 +216,19 @@ func TestTheAuthorityCanCallTheNode(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, nodeName, got.GetNode())
 	require.Equal(t, "connected", got.GetState())
+}
+
+func TestRegister_DeclaresTheResetHooksInOrder(t *testing.T) {
+	t.Parallel()
+	pki := tunneltest.NewPKI(t)
+	r := serveReplica(t, pki)
+	runWith(t, pki, newRegistrar(), func(c *uplink.Config) {
+		c.Addresses = []string{r.addr}
+		c.ResetHooks = []uplink.ResetHook{{Match: "acme/device:rack-*", Heals: true}, {Match: "acme/device:*"}}
+	})
+	var declared []uplink.ResetHook
+	for _, h := range r.next(t).frame().GetRegister().GetResetHooks() {
+		declared = append(declared, uplink.ResetHook{Match: h.GetMatch(), Heals: h.GetHeals()})
+	}
+	require.Equal(t, []uplink.ResetHook{{Match: "acme/device:rack-*", Heals: true}, {Match: "acme/device:*"}}, declared)
 }

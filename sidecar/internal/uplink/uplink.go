@@ -59,6 +59,12 @@ type Credential interface {
 // expired.
 const CertificateExpired lease.Reason = "certificate-expired"
 
+// ResetHook is what a registration declares about a reset hook.
+type ResetHook struct {
+	Match string // a scope pattern
+	Heals bool   // it retries a failed reset, and checks idle devices
+}
+
 // Config is what an Uplink needs.
 type Config struct {
 	Addresses  []string // host:port of the authority's node listener, at least one
@@ -68,6 +74,7 @@ type Config struct {
 	Site       string             // the only one to work with; empty: any
 	WrongSite  func(found string) // an authority is of another site, or of none; may be nil
 	OneJob     bool               // the sidecar ends with its job, and the authority may forget the node then
+	ResetHooks []ResetHook        // in the order of the configuration
 	Registrar  Registrar
 	Inspector  Inspector
 	Woken      func() // the authority hints that scopes wait for a reconciler; may be nil

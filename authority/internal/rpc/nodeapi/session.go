@@ -142,6 +142,9 @@ func fromRegister(r *pb.Register, address string) nodes.Registration {
 			Scope: have.GetScope(), Epoch: epoch.Epoch(have.GetEpoch()), Seal: have.GetSeal(),
 		})
 	}
+	for _, h := range r.GetResetHooks() {
+		out.ResetHooks = append(out.ResetHooks, store.ResetHook{Match: h.GetMatch(), Heals: h.GetHeals()})
+	}
 	return out
 }
 

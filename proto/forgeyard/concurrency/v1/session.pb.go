@@ -898,6 +898,7 @@ type Register struct {
 	Site string `protobuf:"bytes,1011,opt,name=site,proto3" json:"site,omitempty"`
 	// For this long after its expiry, a lease of the session is ended only to grant its scope.
 	Grace         *durationpb.Duration `protobuf:"bytes,1012,opt,name=grace,proto3" json:"grace,omitempty"`
+	ResetHooks    []*ResetHook         `protobuf:"bytes,1013,rep,name=reset_hooks,json=resetHooks,proto3" json:"reset_hooks,omitempty"` // in the order of the configuration: the first that matches runs
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1044,6 +1045,66 @@ func (x *Register) GetGrace() *durationpb.Duration {
 	return nil
 }
 
+func (x *Register) GetResetHooks() []*ResetHook {
+	if x != nil {
+		return x.ResetHooks
+	}
+	return nil
+}
+
+// ResetHook is what a sidecar declares about one of its reset hooks.
+type ResetHook struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Match         string                 `protobuf:"bytes,1,opt,name=match,proto3" json:"match,omitempty"`  // a scope pattern
+	Heals         bool                   `protobuf:"varint,2,opt,name=heals,proto3" json:"heals,omitempty"` // it retries a failed reset, and checks idle devices
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ResetHook) Reset() {
+	*x = ResetHook{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ResetHook) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ResetHook) ProtoMessage() {}
+
+func (x *ResetHook) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ResetHook.ProtoReflect.Descriptor instead.
+func (*ResetHook) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ResetHook) GetMatch() string {
+	if x != nil {
+		return x.Match
+	}
+	return ""
+}
+
+func (x *ResetHook) GetHeals() bool {
+	if x != nil {
+		return x.Heals
+	}
+	return false
+}
+
 type Registered struct {
 	state            protoimpl.MessageState `protogen:"open.v1"`
 	Code             string                 `protobuf:"bytes,1,opt,name=code,proto3" json:"code,omitempty"` // registered, resumed, wait, rejected
@@ -1064,7 +1125,7 @@ type Registered struct {
 
 func (x *Registered) Reset() {
 	*x = Registered{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1076,7 +1137,7 @@ func (x *Registered) String() string {
 func (*Registered) ProtoMessage() {}
 
 func (x *Registered) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1089,7 +1150,7 @@ func (x *Registered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registered.ProtoReflect.Descriptor instead.
 func (*Registered) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Registered) GetCode() string {
@@ -1193,7 +1254,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1205,7 +1266,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1218,7 +1279,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Heartbeat) GetSession() string {
@@ -1280,7 +1341,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1292,7 +1353,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1305,7 +1366,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *HeartbeatAnswer) GetCode() string {
@@ -1369,7 +1430,7 @@ type FetchSet struct {
 
 func (x *FetchSet) Reset() {
 	*x = FetchSet{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1381,7 +1442,7 @@ func (x *FetchSet) String() string {
 func (*FetchSet) ProtoMessage() {}
 
 func (x *FetchSet) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1394,7 +1455,7 @@ func (x *FetchSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSet.ProtoReflect.Descriptor instead.
 func (*FetchSet) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *FetchSet) GetSession() string {
@@ -1449,7 +1510,7 @@ type LeaseSet struct {
 
 func (x *LeaseSet) Reset() {
 	*x = LeaseSet{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1461,7 +1522,7 @@ func (x *LeaseSet) String() string {
 func (*LeaseSet) ProtoMessage() {}
 
 func (x *LeaseSet) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1474,7 +1535,7 @@ func (x *LeaseSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseSet.ProtoReflect.Descriptor instead.
 func (*LeaseSet) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *LeaseSet) GetSession() string {
@@ -1565,7 +1626,7 @@ type Ended struct {
 
 func (x *Ended) Reset() {
 	*x = Ended{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1577,7 +1638,7 @@ func (x *Ended) String() string {
 func (*Ended) ProtoMessage() {}
 
 func (x *Ended) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1590,7 +1651,7 @@ func (x *Ended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ended.ProtoReflect.Descriptor instead.
 func (*Ended) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Ended) GetLease() *Lease {
@@ -1638,7 +1699,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1650,7 +1711,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1663,7 +1724,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *Command) GetCommandId() string {
@@ -1955,7 +2016,7 @@ type LostGrant struct {
 
 func (x *LostGrant) Reset() {
 	*x = LostGrant{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1967,7 +2028,7 @@ func (x *LostGrant) String() string {
 func (*LostGrant) ProtoMessage() {}
 
 func (x *LostGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1980,7 +2041,7 @@ func (x *LostGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostGrant.ProtoReflect.Descriptor instead.
 func (*LostGrant) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LostGrant) GetLease() *Lease {
@@ -2060,7 +2121,7 @@ type Acquire struct {
 
 func (x *Acquire) Reset() {
 	*x = Acquire{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2072,7 +2133,7 @@ func (x *Acquire) String() string {
 func (*Acquire) ProtoMessage() {}
 
 func (x *Acquire) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2085,7 +2146,7 @@ func (x *Acquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquire.ProtoReflect.Descriptor instead.
 func (*Acquire) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Acquire) GetScope() string {
@@ -2318,7 +2379,7 @@ type News struct {
 
 func (x *News) Reset() {
 	*x = News{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2330,7 +2391,7 @@ func (x *News) String() string {
 func (*News) ProtoMessage() {}
 
 func (x *News) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2343,7 +2404,7 @@ func (x *News) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use News.ProtoReflect.Descriptor instead.
 func (*News) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *News) GetVersion() *SetVersion {
@@ -2381,7 +2442,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2393,7 +2454,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2406,7 +2467,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Ask) GetScope() string {
@@ -2456,7 +2517,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2468,7 +2529,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2481,7 +2542,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Cancel) GetRequest() string {
@@ -2509,7 +2570,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2521,7 +2582,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2534,7 +2595,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *LeaseRef) GetScope() string {
@@ -2568,7 +2629,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2580,7 +2641,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2593,7 +2654,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *RenewLease) GetLease() *LeaseRef {
@@ -2635,7 +2696,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2647,7 +2708,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2660,7 +2721,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Release) GetLease() *LeaseRef {
@@ -2755,7 +2816,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2767,7 +2828,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2780,7 +2841,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Use) GetLease() *LeaseRef {
@@ -2836,7 +2897,7 @@ type ConvertUse struct {
 
 func (x *ConvertUse) Reset() {
 	*x = ConvertUse{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2848,7 +2909,7 @@ func (x *ConvertUse) String() string {
 func (*ConvertUse) ProtoMessage() {}
 
 func (x *ConvertUse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2861,7 +2922,7 @@ func (x *ConvertUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertUse.ProtoReflect.Descriptor instead.
 func (*ConvertUse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ConvertUse) GetDelegation() *LeaseRef {
@@ -2888,7 +2949,7 @@ type ReportUses struct {
 
 func (x *ReportUses) Reset() {
 	*x = ReportUses{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +2961,7 @@ func (x *ReportUses) String() string {
 func (*ReportUses) ProtoMessage() {}
 
 func (x *ReportUses) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +2974,7 @@ func (x *ReportUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUses.ProtoReflect.Descriptor instead.
 func (*ReportUses) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *ReportUses) GetUses() []*Use {
@@ -2934,7 +2995,7 @@ type GiveBack struct {
 
 func (x *GiveBack) Reset() {
 	*x = GiveBack{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2946,7 +3007,7 @@ func (x *GiveBack) String() string {
 func (*GiveBack) ProtoMessage() {}
 
 func (x *GiveBack) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2959,7 +3020,7 @@ func (x *GiveBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBack.ProtoReflect.Descriptor instead.
 func (*GiveBack) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *GiveBack) GetScope() string {
@@ -2987,7 +3048,7 @@ type DrainDevice struct {
 
 func (x *DrainDevice) Reset() {
 	*x = DrainDevice{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3060,7 @@ func (x *DrainDevice) String() string {
 func (*DrainDevice) ProtoMessage() {}
 
 func (x *DrainDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3073,7 @@ func (x *DrainDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainDevice.ProtoReflect.Descriptor instead.
 func (*DrainDevice) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *DrainDevice) GetLease() *LeaseRef {
@@ -3041,7 +3102,7 @@ type Cleaned struct {
 
 func (x *Cleaned) Reset() {
 	*x = Cleaned{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3053,7 +3114,7 @@ func (x *Cleaned) String() string {
 func (*Cleaned) ProtoMessage() {}
 
 func (x *Cleaned) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3066,7 +3127,7 @@ func (x *Cleaned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cleaned.ProtoReflect.Descriptor instead.
 func (*Cleaned) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *Cleaned) GetRelease() *Release {
@@ -3099,7 +3160,7 @@ type LeaseResult struct {
 
 func (x *LeaseResult) Reset() {
 	*x = LeaseResult{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3111,7 +3172,7 @@ func (x *LeaseResult) String() string {
 func (*LeaseResult) ProtoMessage() {}
 
 func (x *LeaseResult) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3124,7 +3185,7 @@ func (x *LeaseResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseResult.ProtoReflect.Descriptor instead.
 func (*LeaseResult) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *LeaseResult) GetLease() *LeaseRef {
@@ -3166,7 +3227,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3178,7 +3239,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3191,7 +3252,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *CloseSession) GetNothingLeftIn() uint64 {
@@ -3215,7 +3276,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3227,7 +3288,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3240,7 +3301,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Account) GetLease() *LeaseRef {
@@ -3277,7 +3338,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3289,7 +3350,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3302,7 +3363,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *Resolve) GetLease() *LeaseRef {
@@ -3347,7 +3408,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3359,7 +3420,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3372,7 +3433,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *Confirm) GetSession() string {
@@ -3412,7 +3473,7 @@ type EvidenceQuery struct {
 
 func (x *EvidenceQuery) Reset() {
 	*x = EvidenceQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3424,7 +3485,7 @@ func (x *EvidenceQuery) String() string {
 func (*EvidenceQuery) ProtoMessage() {}
 
 func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3437,7 +3498,7 @@ func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceQuery.ProtoReflect.Descriptor instead.
 func (*EvidenceQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *EvidenceQuery) GetScope() string {
@@ -3451,14 +3512,16 @@ type BlockedQuery struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Kinds []string               `protobuf:"bytes,1,rep,name=kinds,proto3" json:"kinds,omitempty"` // of scopes
 	// Instead of kinds: patterns of the scopes that this node has reset hooks for.
-	Cleaning      []string `protobuf:"bytes,2,rep,name=cleaning,proto3" json:"cleaning,omitempty"`
+	Cleaning []string `protobuf:"bytes,2,rep,name=cleaning,proto3" json:"cleaning,omitempty"`
+	// With cleaning: list the idle devices instead of the blocked scopes. An older authority lists none.
+	Idle          bool `protobuf:"varint,1000,opt,name=idle,proto3" json:"idle,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BlockedQuery) Reset() {
 	*x = BlockedQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3470,7 +3533,7 @@ func (x *BlockedQuery) String() string {
 func (*BlockedQuery) ProtoMessage() {}
 
 func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3483,7 +3546,7 @@ func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedQuery.ProtoReflect.Descriptor instead.
 func (*BlockedQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *BlockedQuery) GetKinds() []string {
@@ -3500,6 +3563,13 @@ func (x *BlockedQuery) GetCleaning() []string {
 	return nil
 }
 
+func (x *BlockedQuery) GetIdle() bool {
+	if x != nil {
+		return x.Idle
+	}
+	return false
+}
+
 // WaitingQuery asks how a request of the session stands, and who goes first.
 type WaitingQuery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3510,7 +3580,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3522,7 +3592,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3535,7 +3605,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -3565,7 +3635,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3577,7 +3647,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3590,7 +3660,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -3690,7 +3760,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3702,7 +3772,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3715,7 +3785,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{40}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -3760,7 +3830,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3772,7 +3842,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3785,7 +3855,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{41}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -3832,7 +3902,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3844,7 +3914,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3857,19 +3927,21 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
 }
 
 type BlockedScopes struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Scopes        []*ClosedState         `protobuf:"bytes,1,rep,name=scopes,proto3" json:"scopes,omitempty"`
+	Idle          []*ClosedState         `protobuf:"bytes,1000,rep,name=idle,proto3" json:"idle,omitempty"`                          // open devices without a lease or a waiting job, if the query asks for them
+	MayCheck      uint32                 `protobuf:"varint,1001,opt,name=may_check,json=mayCheck,proto3" json:"may_check,omitempty"` // how many of those may be checked at once, beside the checks that are running
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3881,7 +3953,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3894,7 +3966,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -3902,6 +3974,20 @@ func (x *BlockedScopes) GetScopes() []*ClosedState {
 		return x.Scopes
 	}
 	return nil
+}
+
+func (x *BlockedScopes) GetIdle() []*ClosedState {
+	if x != nil {
+		return x.Idle
+	}
+	return nil
+}
+
+func (x *BlockedScopes) GetMayCheck() uint32 {
+	if x != nil {
+		return x.MayCheck
+	}
+	return 0
 }
 
 var File_forgeyard_concurrency_v1_session_proto protoreflect.FileDescriptor
@@ -3962,7 +4048,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tmalformed\x18\x03 \x01(\bR\tmalformed\x12:\n" +
 	"\vretry_after\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\n" +
 	"retryAfter\x12\x16\n" +
-	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xaf\x04\n" +
+	"\x06reason\x18\x05 \x01(\tR\x06reason\"\xf6\x04\n" +
 	"\bRegister\x12!\n" +
 	"\fprotocol_min\x18\x01 \x01(\rR\vprotocolMin\x12!\n" +
 	"\fprotocol_max\x18\x02 \x01(\rR\vprotocolMax\x12\x14\n" +
@@ -3983,7 +4069,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\tabilities\x18\r \x03(\tR\tabilities\x12\x18\n" +
 	"\aone_job\x18\xf2\a \x01(\bR\x06oneJob\x12\x13\n" +
 	"\x04site\x18\xf3\a \x01(\tR\x04site\x120\n" +
-	"\x05grace\x18\xf4\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\"\xbf\x03\n" +
+	"\x05grace\x18\xf4\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12E\n" +
+	"\vreset_hooks\x18\xf5\a \x03(\v2#.forgeyard.concurrency.v1.ResetHookR\n" +
+	"resetHooks\"7\n" +
+	"\tResetHook\x12\x14\n" +
+	"\x05match\x18\x01 \x01(\tR\x05match\x12\x14\n" +
+	"\x05heals\x18\x02 \x01(\bR\x05heals\"\xbf\x03\n" +
 	"\n" +
 	"Registered\x12\x12\n" +
 	"\x04code\x18\x01 \x01(\tR\x04code\x12\x16\n" +
@@ -4187,10 +4278,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x05lease\x18\x03 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x128\n" +
 	"\x06effect\x18\x04 \x01(\v2 .forgeyard.concurrency.v1.EffectR\x06effect\"%\n" +
 	"\rEvidenceQuery\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"@\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"U\n" +
 	"\fBlockedQuery\x12\x14\n" +
 	"\x05kinds\x18\x01 \x03(\tR\x05kinds\x12\x1a\n" +
-	"\bcleaning\x18\x02 \x03(\tR\bcleaning\"(\n" +
+	"\bcleaning\x18\x02 \x03(\tR\bcleaning\x12\x13\n" +
+	"\x04idle\x18\xe8\a \x01(\bR\x04idle\"(\n" +
 	"\fWaitingQuery\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\"\xf3\x02\n" +
 	"\x12IdempotencyRequest\x12\x18\n" +
@@ -4214,9 +4306,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x03ref\x18\x03 \x01(\tR\x03ref\x12\x14\n" +
 	"\x05rerun\x18\x04 \x01(\bR\x05rerun\x12\x1c\n" +
 	"\texit_code\x18\xe8\a \x01(\x05R\bexitCode\"\x10\n" +
-	"\x0eInspectAttempt\"N\n" +
+	"\x0eInspectAttempt\"\xa8\x01\n" +
 	"\rBlockedScopes\x12=\n" +
-	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x06scopes2\xc0\x02\n" +
+	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x06scopes\x12:\n" +
+	"\x04idle\x18\xe8\a \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x04idle\x12\x1c\n" +
+	"\tmay_check\x18\xe9\a \x01(\rR\bmayCheck2\xc0\x02\n" +
 	"\x0eSessionService\x12Y\n" +
 	"\x04Open\x12%.forgeyard.concurrency.v1.OpenRequest\x1a&.forgeyard.concurrency.v1.OpenResponse(\x010\x01\x12y\n" +
 	"\x10RenewCertificate\x121.forgeyard.concurrency.v1.RenewCertificateRequest\x1a2.forgeyard.concurrency.v1.RenewCertificateResponse\x12X\n" +
@@ -4234,7 +4328,7 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 44)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*VouchRequest)(nil),             // 0: forgeyard.concurrency.v1.VouchRequest
 	(*VouchResponse)(nil),            // 1: forgeyard.concurrency.v1.VouchResponse
@@ -4246,172 +4340,175 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*DownFrame)(nil),                // 7: forgeyard.concurrency.v1.DownFrame
 	(*Fault)(nil),                    // 8: forgeyard.concurrency.v1.Fault
 	(*Register)(nil),                 // 9: forgeyard.concurrency.v1.Register
-	(*Registered)(nil),               // 10: forgeyard.concurrency.v1.Registered
-	(*Heartbeat)(nil),                // 11: forgeyard.concurrency.v1.Heartbeat
-	(*HeartbeatAnswer)(nil),          // 12: forgeyard.concurrency.v1.HeartbeatAnswer
-	(*FetchSet)(nil),                 // 13: forgeyard.concurrency.v1.FetchSet
-	(*LeaseSet)(nil),                 // 14: forgeyard.concurrency.v1.LeaseSet
-	(*Ended)(nil),                    // 15: forgeyard.concurrency.v1.Ended
-	(*Command)(nil),                  // 16: forgeyard.concurrency.v1.Command
-	(*LostGrant)(nil),                // 17: forgeyard.concurrency.v1.LostGrant
-	(*Acquire)(nil),                  // 18: forgeyard.concurrency.v1.Acquire
-	(*News)(nil),                     // 19: forgeyard.concurrency.v1.News
-	(*Ask)(nil),                      // 20: forgeyard.concurrency.v1.Ask
-	(*Cancel)(nil),                   // 21: forgeyard.concurrency.v1.Cancel
-	(*LeaseRef)(nil),                 // 22: forgeyard.concurrency.v1.LeaseRef
-	(*RenewLease)(nil),               // 23: forgeyard.concurrency.v1.RenewLease
-	(*Release)(nil),                  // 24: forgeyard.concurrency.v1.Release
-	(*Use)(nil),                      // 25: forgeyard.concurrency.v1.Use
-	(*ConvertUse)(nil),               // 26: forgeyard.concurrency.v1.ConvertUse
-	(*ReportUses)(nil),               // 27: forgeyard.concurrency.v1.ReportUses
-	(*GiveBack)(nil),                 // 28: forgeyard.concurrency.v1.GiveBack
-	(*DrainDevice)(nil),              // 29: forgeyard.concurrency.v1.DrainDevice
-	(*Cleaned)(nil),                  // 30: forgeyard.concurrency.v1.Cleaned
-	(*LeaseResult)(nil),              // 31: forgeyard.concurrency.v1.LeaseResult
-	(*CloseSession)(nil),             // 32: forgeyard.concurrency.v1.CloseSession
-	(*Account)(nil),                  // 33: forgeyard.concurrency.v1.Account
-	(*Resolve)(nil),                  // 34: forgeyard.concurrency.v1.Resolve
-	(*Confirm)(nil),                  // 35: forgeyard.concurrency.v1.Confirm
-	(*EvidenceQuery)(nil),            // 36: forgeyard.concurrency.v1.EvidenceQuery
-	(*BlockedQuery)(nil),             // 37: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),             // 38: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),       // 39: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),             // 40: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),          // 41: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),           // 42: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),            // 43: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),      // 44: google.protobuf.Duration
-	(*CheckOwnerRequest)(nil),        // 45: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*ExplainRequest)(nil),           // 46: forgeyard.concurrency.v1.ExplainRequest
-	(*Answer)(nil),                   // 47: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 48: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 49: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),       // 50: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*ExplainResponse)(nil),          // 51: forgeyard.concurrency.v1.ExplainResponse
-	(*IdempotencyAnswer)(nil),        // 52: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 53: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 54: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 55: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 56: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 57: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 58: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 59: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 60: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 61: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 62: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 63: forgeyard.concurrency.v1.ClosedState
+	(*ResetHook)(nil),                // 10: forgeyard.concurrency.v1.ResetHook
+	(*Registered)(nil),               // 11: forgeyard.concurrency.v1.Registered
+	(*Heartbeat)(nil),                // 12: forgeyard.concurrency.v1.Heartbeat
+	(*HeartbeatAnswer)(nil),          // 13: forgeyard.concurrency.v1.HeartbeatAnswer
+	(*FetchSet)(nil),                 // 14: forgeyard.concurrency.v1.FetchSet
+	(*LeaseSet)(nil),                 // 15: forgeyard.concurrency.v1.LeaseSet
+	(*Ended)(nil),                    // 16: forgeyard.concurrency.v1.Ended
+	(*Command)(nil),                  // 17: forgeyard.concurrency.v1.Command
+	(*LostGrant)(nil),                // 18: forgeyard.concurrency.v1.LostGrant
+	(*Acquire)(nil),                  // 19: forgeyard.concurrency.v1.Acquire
+	(*News)(nil),                     // 20: forgeyard.concurrency.v1.News
+	(*Ask)(nil),                      // 21: forgeyard.concurrency.v1.Ask
+	(*Cancel)(nil),                   // 22: forgeyard.concurrency.v1.Cancel
+	(*LeaseRef)(nil),                 // 23: forgeyard.concurrency.v1.LeaseRef
+	(*RenewLease)(nil),               // 24: forgeyard.concurrency.v1.RenewLease
+	(*Release)(nil),                  // 25: forgeyard.concurrency.v1.Release
+	(*Use)(nil),                      // 26: forgeyard.concurrency.v1.Use
+	(*ConvertUse)(nil),               // 27: forgeyard.concurrency.v1.ConvertUse
+	(*ReportUses)(nil),               // 28: forgeyard.concurrency.v1.ReportUses
+	(*GiveBack)(nil),                 // 29: forgeyard.concurrency.v1.GiveBack
+	(*DrainDevice)(nil),              // 30: forgeyard.concurrency.v1.DrainDevice
+	(*Cleaned)(nil),                  // 31: forgeyard.concurrency.v1.Cleaned
+	(*LeaseResult)(nil),              // 32: forgeyard.concurrency.v1.LeaseResult
+	(*CloseSession)(nil),             // 33: forgeyard.concurrency.v1.CloseSession
+	(*Account)(nil),                  // 34: forgeyard.concurrency.v1.Account
+	(*Resolve)(nil),                  // 35: forgeyard.concurrency.v1.Resolve
+	(*Confirm)(nil),                  // 36: forgeyard.concurrency.v1.Confirm
+	(*EvidenceQuery)(nil),            // 37: forgeyard.concurrency.v1.EvidenceQuery
+	(*BlockedQuery)(nil),             // 38: forgeyard.concurrency.v1.BlockedQuery
+	(*WaitingQuery)(nil),             // 39: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),       // 40: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),             // 41: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),          // 42: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),           // 43: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),            // 44: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),      // 45: google.protobuf.Duration
+	(*CheckOwnerRequest)(nil),        // 46: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*ExplainRequest)(nil),           // 47: forgeyard.concurrency.v1.ExplainRequest
+	(*Answer)(nil),                   // 48: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                 // 49: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                  // 50: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),       // 51: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*ExplainResponse)(nil),          // 52: forgeyard.concurrency.v1.ExplainResponse
+	(*IdempotencyAnswer)(nil),        // 53: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                  // 54: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),               // 55: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                   // 56: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),             // 57: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),    // 58: google.protobuf.Timestamp
+	(*Lease)(nil),                    // 59: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                  // 60: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                   // 61: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),               // 62: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),           // 63: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),              // 64: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
-	22,  // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44,  // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	23,  // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	45,  // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
 	6,   // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
 	7,   // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
 	9,   // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
-	11,  // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
-	16,  // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
-	13,  // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
-	35,  // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
-	36,  // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
-	37,  // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	38,  // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	45,  // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	46,  // 13: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
-	39,  // 14: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	10,  // 15: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	12,  // 16: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	47,  // 17: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	14,  // 18: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	12,  // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
+	17,  // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
+	14,  // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
+	36,  // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
+	37,  // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
+	38,  // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
+	39,  // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	46,  // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	47,  // 13: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
+	40,  // 14: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	11,  // 15: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	13,  // 16: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	48,  // 17: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	15,  // 18: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
 	8,   // 19: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	48,  // 20: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	43,  // 21: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	49,  // 22: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	19,  // 23: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	50,  // 24: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	51,  // 25: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
-	52,  // 26: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	44,  // 27: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	44,  // 28: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	53,  // 29: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	44,  // 30: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	54,  // 31: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	44,  // 32: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	44,  // 33: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	54,  // 34: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	55,  // 35: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	56,  // 36: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	54,  // 37: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	44,  // 38: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	57,  // 39: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	54,  // 40: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	44,  // 41: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	58,  // 42: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	15,  // 43: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	58,  // 44: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	49,  // 45: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	58,  // 46: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	59,  // 47: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	18,  // 48: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	22,  // 49: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	23,  // 50: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	24,  // 51: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	32,  // 52: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	33,  // 53: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	34,  // 54: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	21,  // 55: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	30,  // 56: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	28,  // 57: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	31,  // 58: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	22,  // 59: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	29,  // 60: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
-	26,  // 61: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
-	27,  // 62: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
-	17,  // 63: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
-	58,  // 64: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
-	60,  // 65: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	20,  // 66: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	44,  // 67: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	24,  // 68: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	44,  // 69: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	18,  // 70: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
-	44,  // 71: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	54,  // 72: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	47,  // 73: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	22,  // 74: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	44,  // 75: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	22,  // 76: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	55,  // 77: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	44,  // 78: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	22,  // 79: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	60,  // 80: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
-	44,  // 81: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
-	22,  // 82: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
-	25,  // 83: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
-	25,  // 84: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
-	22,  // 85: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	24,  // 86: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	22,  // 87: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	22,  // 88: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	55,  // 89: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	22,  // 90: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	61,  // 91: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	22,  // 92: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	55,  // 93: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	62,  // 94: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	40,  // 95: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	41,  // 96: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	42,  // 97: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	63,  // 98: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,   // 99: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,   // 100: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,   // 101: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,   // 102: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,   // 103: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,   // 104: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	102, // [102:105] is the sub-list for method output_type
-	99,  // [99:102] is the sub-list for method input_type
-	99,  // [99:99] is the sub-list for extension type_name
-	99,  // [99:99] is the sub-list for extension extendee
-	0,   // [0:99] is the sub-list for field type_name
+	49,  // 20: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	44,  // 21: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	50,  // 22: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	20,  // 23: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	51,  // 24: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	52,  // 25: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
+	53,  // 26: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	45,  // 27: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	45,  // 28: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	54,  // 29: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	45,  // 30: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	10,  // 31: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
+	55,  // 32: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	45,  // 33: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	45,  // 34: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	55,  // 35: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	56,  // 36: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	57,  // 37: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	55,  // 38: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	45,  // 39: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	58,  // 40: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	55,  // 41: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	45,  // 42: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	59,  // 43: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	16,  // 44: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	59,  // 45: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	50,  // 46: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	59,  // 47: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	60,  // 48: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	19,  // 49: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	23,  // 50: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	24,  // 51: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	25,  // 52: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	33,  // 53: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	34,  // 54: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	35,  // 55: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	22,  // 56: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	31,  // 57: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	29,  // 58: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	32,  // 59: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	23,  // 60: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	30,  // 61: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	27,  // 62: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
+	28,  // 63: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
+	18,  // 64: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
+	59,  // 65: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
+	61,  // 66: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	21,  // 67: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	45,  // 68: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	25,  // 69: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	45,  // 70: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	19,  // 71: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
+	45,  // 72: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	55,  // 73: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	48,  // 74: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	23,  // 75: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	45,  // 76: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	23,  // 77: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	56,  // 78: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	45,  // 79: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	23,  // 80: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	61,  // 81: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
+	45,  // 82: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
+	23,  // 83: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
+	26,  // 84: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
+	26,  // 85: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
+	23,  // 86: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	25,  // 87: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	23,  // 88: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	23,  // 89: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	56,  // 90: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	23,  // 91: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	62,  // 92: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	23,  // 93: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	56,  // 94: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	63,  // 95: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	41,  // 96: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	42,  // 97: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	43,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	64,  // 99: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	64,  // 100: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,   // 101: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	2,   // 102: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	0,   // 103: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	5,   // 104: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	3,   // 105: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	1,   // 106: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	104, // [104:107] is the sub-list for method output_type
+	101, // [101:104] is the sub-list for method input_type
+	101, // [101:101] is the sub-list for extension type_name
+	101, // [101:101] is the sub-list for extension extendee
+	0,   // [0:101] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -4451,7 +4548,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*DownFrame_Explain)(nil),
 		(*DownFrame_Idempotency)(nil),
 	}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[16].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{
 		(*Command_Acquire)(nil),
 		(*Command_Claim)(nil),
 		(*Command_Renew)(nil),
@@ -4469,9 +4566,9 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_ReportUses)(nil),
 		(*Command_ReclaimLostGrant)(nil),
 	}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[18].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[20].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[39].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[21].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[40].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -4482,7 +4579,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   44,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

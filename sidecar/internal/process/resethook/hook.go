@@ -15,7 +15,14 @@ type Hook struct {
 	Match   scope.Pattern
 	Command []string
 	Timeout time.Duration
+	Every   time.Duration // the interval of health checks; 0: none, and no retries
 }
+
+// minEvery leaves a device idle between its checks.
+const minEvery = 10 * time.Second
+
+// Heals reports whether the hook checks idle devices, and is retried after a failure.
+func (h Hook) Heals() bool { return h.Every > 0 }
 
 // Validate checks every field; the program must be there.
 func (h Hook) Validate() error {
@@ -26,10 +33,16 @@ func (h Hook) Validate() error {
 		return fmt.Errorf("command %q: %w", h.Command[0], err)
 	}
 	if h.Timeout <= 0 {
-		return fmt.Errorf("timeout %s: must be above 0, for example 30s; a scope whose hook takes longer is quarantined", h.Timeout)
+		return fmt.Errorf("timeout %s: must be above 0, for example 30s; a hook that takes longer has failed", h.Timeout)
+	}
+	if h.Every != 0 && h.Every < minEvery {
+		return fmt.Errorf("every %s: must be at least %s, for example 5m; remove it to turn off health checks and retries", h.Every, minEvery)
 	}
 	return nil
 }
+
+// Hooks returns the configured hooks, in their order. The caller must not change the list.
+func (c *Runner) Hooks() []Hook { return c.cfg.Hooks }
 
 // findHook returns the hook that a scope had at its grant, or else the first one that matches.
 func (c *Runner) findHook(s scope.Scope) (Hook, bool) {
