@@ -15,6 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
+var _ resethook.Inventory = (*uplink.Uplink)(nil)
+
 // CleaningConfig is a reset hook: a command that returns a scope to the state that its next holder
 // expects.
 type CleaningConfig struct {

@@ -89,19 +89,43 @@ func (u *Uplink) ToClean(ctx context.Context, patterns []string) ([]lease.Record
 	return u.queryBlockedScopes(ctx, &pb.BlockedQuery{Cleaning: patterns})
 }
 
-func (u *Uplink) queryBlockedScopes(ctx context.Context, q *pb.BlockedQuery) ([]lease.Record, error) {
-	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: q}})
+// ListIdleDevices implements resethook.Inventory. An older authority lists none.
+func (u *Uplink) ListIdleDevices(ctx context.Context, pattern string) (idle []lease.Record, mayCheck int, err error) {
+	found, err := u.sendBlockedQuery(ctx, &pb.BlockedQuery{Cleaning: []string{pattern}, Idle: true})
+	if err == nil {
+		idle, err = fromScopeStates(found.GetIdle())
+	}
+	if err != nil {
+		return nil, 0, fmt.Errorf("ask for idle devices: %w", err)
+	}
+	return idle, int(found.GetMayCheck()), nil
+}
+
+func (u *Uplink) queryBlockedScopes(ctx context.Context, q *pb.BlockedQuery) (blocked []lease.Record, err error) {
+	found, err := u.sendBlockedQuery(ctx, q)
+	if err == nil {
+		blocked, err = fromScopeStates(found.GetScopes())
+	}
 	if err != nil {
 		return nil, fmt.Errorf("ask for blocked scopes: %w", err)
 	}
-	if down.GetBlocked() == nil {
-		return nil, fmt.Errorf("ask for blocked scopes: %w", unexpectedResponseError(down))
+	return blocked, nil
+}
+
+func (u *Uplink) sendBlockedQuery(ctx context.Context, q *pb.BlockedQuery) (*pb.BlockedScopes, error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Blocked{Blocked: q}})
+	if err == nil && down.GetBlocked() == nil {
+		err = unexpectedResponseError(down)
 	}
+	return down.GetBlocked(), err
+}
+
+func fromScopeStates(states []*pb.ClosedState) ([]lease.Record, error) {
 	var out []lease.Record
-	for _, m := range down.GetBlocked().GetScopes() {
+	for _, m := range states {
 		r, err := wire.FromClosed(m)
 		if err != nil {
-			return nil, fmt.Errorf("ask for blocked scopes: %w", err)
+			return nil, err
 		}
 		out = append(out, r)
 	}

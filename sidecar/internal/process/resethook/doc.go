@@ -1,8 +1,9 @@
 // Package resethook runs reset hooks: commands that prepare a device, or another
 // scope, for its next holder (DESIGN 3, ScopePolicy 3).
 //
-// The keeper calls Clean before it releases a scope. Watch resets scopes that were
-// not released cleanly, each under a lease of its own.
+// The keeper calls Clean before it releases a scope. Watch resets the scopes that the
+// authority lists, each under a lease of its own: those that no reset has followed, and
+// those whose failed reset is due again. It also runs a hook with Every on idle devices.
 //
 // # Guarantees
 //
@@ -19,6 +20,9 @@
 //     neither does the former one (TestFC82_ADelayedCommandDuringTheResetIsRefused).
 //   - A scope that was not released cleanly is reset under a new epoch before it is
 //     granted again (TestFC82_WhatWasLeftDirtyIsResetUnderALeaseOfItsOwn).
+//   - An idle device is checked once in each interval, by one node, and never within an
+//     interval after a job (TestHealthCheck_RunsOncePerInterval, TestHealthCheck_SkipsAUsedDevice,
+//     TestHealthCheck_LeavesADeviceToOneNode).
 //
 // Not guaranteed: that a hook which reports success has cleaned the scope, and that a
 // hook runs only once. After a crash of the sidecar it may run again.

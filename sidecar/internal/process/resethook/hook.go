@@ -51,11 +51,16 @@ func (c *Runner) findHook(s scope.Scope) (Hook, bool) {
 			return former, true
 		}
 	}
-	i := slices.IndexFunc(c.cfg.Hooks, func(h Hook) bool { return h.Match.Matches(s) })
+	i := c.findHookIndex(s)
 	if i < 0 {
 		return Hook{}, false
 	}
 	return c.cfg.Hooks[i], true
+}
+
+// findHookIndex returns that of the first hook that matches, or -1.
+func (c *Runner) findHookIndex(s scope.Scope) int {
+	return slices.IndexFunc(c.cfg.Hooks, func(h Hook) bool { return h.Match.Matches(s) })
 }
 
 func (c *Runner) hookPatterns() []string {

@@ -2,14 +2,17 @@ package resethook
 
 import (
 	"context"
+	"errors"
 	"os"
 	"sync"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -40,8 +43,8 @@ func (c *Runner) Wake() {
 	}
 }
 
-// Watch resets scopes that were not released cleanly, each under a lease of its own with a
-// new epoch. It blocks until ctx ends.
+// Watch resets the scopes that wait for a reset, each under a lease of its own with a new epoch.
+// If the authority is an Inventory, it also checks idle devices. It blocks until ctx ends.
 func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error {
 	if len(c.cfg.Hooks) == 0 {
 		<-ctx.Done()
@@ -50,6 +53,13 @@ func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error
 	var running sync.WaitGroup
 	defer running.Wait()
 	taken := newScopeSet()
+	inventory, listsDevices := authority.(Inventory)
+	for i, h := range c.cfg.Hooks {
+		if h.Heals() && listsDevices {
+			checker := &healthChecker{Runner: c, hook: i, inventory: inventory, keeper: k, taken: taken}
+			running.Go(func() { checker.run(ctx) })
+		}
+	}
 	timer := c.cfg.Clock.NewTimer(pollInterval)
 	defer timer.Stop()
 	for {
@@ -57,7 +67,7 @@ func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error
 			if taken.add(s) {
 				running.Go(func() {
 					defer taken.remove(s)
-					c.acquireAndReset(ctx, k, s)
+					c.acquireAndReset(ctx, k, node.Ask{Scope: s})
 				})
 			}
 		}
@@ -87,21 +97,32 @@ func (c *Runner) listDirtyScopes(ctx context.Context, authority Authority) []sco
 	return out
 }
 
-// acquireAndReset acquires the scope and releases it, which runs the hook. Another node may have been
-// faster.
-func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, s scope.Scope) {
+// acquireAndReset acquires the scope and releases it, which runs the hook. It never waits for the
+// scope. It returns the epoch of its lease, or 0 if it got none.
+func (c *Runner) acquireAndReset(ctx context.Context, k Keeper, ask node.Ask) epoch.Epoch {
 	t, err := k.Acquire(ctx, node.Request{
-		Ask: node.Ask{Scope: s}, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: node.ResetHookHolder(),
+		Ask: ask, Purpose: lease.Clean, UID: uint32(os.Getuid()), Binding: c.cfg.Self, Holder: node.ResetHookHolder(),
 	})
-	if err == nil {
-		_, err = k.Release(ctx, t.Key, node.Ending{})
+	if err != nil {
+		c.logNotCleaned(ask.Scope, err)
+		return 0
 	}
+	_, err = k.Release(ctx, t.Key, node.Ending{})
 	if err == nil {
 		err = k.AwaitEnd(ctx, t.Key)
 	}
 	if err != nil {
-		c.cfg.Log.Info("scope not cleaned here", zap.Stringer("scope", s), zap.String("node", c.cfg.Node), zap.Error(err))
+		c.logNotCleaned(ask.Scope, err)
 	}
+	return t.Epoch
+}
+
+func (c *Runner) logNotCleaned(s scope.Scope, err error) {
+	level := zap.InfoLevel
+	if _, isRefusal := errors.AsType[*keeper.RefusedError](err); isRefusal { // the keeper has logged it
+		level = zap.DebugLevel
+	}
+	c.cfg.Log.Log(level, "scope not cleaned here", zap.Stringer("scope", s), zap.String("node", c.cfg.Node), zap.Error(err))
 }
 
 // scopeSet has the scopes that are being reset.
