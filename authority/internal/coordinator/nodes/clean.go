@@ -37,18 +37,11 @@ const MaxPatterns = 1000
 const maxPatternsPerQuery = 100
 
 // ToClean lists the blocked scopes that may be opened by a reset hook and that
-// the caller has one for; patterns say of which scopes.
+// the caller has one for; patterns say of which scopes. It leaves out those whose healing hook must wait.
 func (c *Coordinator) ToClean(ctx context.Context, caller Caller, patterns []string) ([]lease.Record, error) {
-	if len(patterns) > MaxPatterns {
-		return nil, &input.Error{Field: "cleaning", Value: fmt.Sprint(len(patterns)), Problem: fmt.Sprintf("must be at most %d", MaxPatterns)}
-	}
-	hooks, canonical := make(scope.Patterns, len(patterns)), make([]string, len(patterns))
-	for i, text := range patterns {
-		var err error
-		if hooks[i], err = scope.ParsePattern(text); err != nil {
-			return nil, &input.Error{Field: fmt.Sprintf("cleaning[%d]", i), Value: input.Clip(text), Problem: err.Error()}
-		}
-		canonical[i] = hooks[i].String()
+	hooks, canonical, err := parseHookPatterns(patterns)
+	if err != nil {
+		return nil, err
 	}
 	var within store.Selection
 	if 0 < len(hooks) && len(hooks) <= maxPatternsPerQuery {
@@ -57,5 +50,23 @@ func (c *Coordinator) ToClean(ctx context.Context, caller Caller, patterns []str
 	blocked, err := c.listAndWatchBlocked(ctx, caller, lease.Clean, within, func(s scope.Scope) bool {
 		return c.cfg.Policies.Find(s).Policy.OnUncleanEnd == lease.CleanAfter && hooks.Admit(s)
 	})
-	return slices.DeleteFunc(blocked, func(r lease.Record) bool { return c.core.Inventory().WasOfOtherNodes(r, caller.Node) }), err
+	if err != nil {
+		return nil, err
+	}
+	blocked = slices.DeleteFunc(blocked, func(r lease.Record) bool { return c.core.Inventory().WasOfOtherNodes(r, caller.Node) })
+	return c.dropPostponedResets(ctx, blocked)
+}
+
+func parseHookPatterns(patterns []string) (hooks scope.Patterns, canonical []string, err error) {
+	if len(patterns) > MaxPatterns {
+		return nil, nil, &input.Error{Field: "cleaning", Value: fmt.Sprint(len(patterns)), Problem: fmt.Sprintf("must be at most %d", MaxPatterns)}
+	}
+	hooks, canonical = make(scope.Patterns, len(patterns)), make([]string, len(patterns))
+	for i, text := range patterns {
+		if hooks[i], err = scope.ParsePattern(text); err != nil {
+			return nil, nil, &input.Error{Field: fmt.Sprintf("cleaning[%d]", i), Value: input.Clip(text), Problem: err.Error()}
+		}
+		canonical[i] = hooks[i].String()
+	}
+	return hooks, canonical, nil
 }

@@ -80,6 +80,9 @@ func (s *stream) handleEvidenceQuery(ctx context.Context, q *pb.EvidenceQuery) *
 
 // handleBlockedQuery lists what waits for a node's reconcilers, or for its reset hooks.
 func (s *stream) handleBlockedQuery(ctx context.Context, q *pb.BlockedQuery) *pb.DownFrame {
+	if q.GetIdle() {
+		return s.handleIdleQuery(ctx, q)
+	}
 	var records []lease.Record
 	var err error
 	if len(q.GetCleaning()) > 0 {
@@ -93,6 +96,19 @@ func (s *stream) handleBlockedQuery(ctx context.Context, q *pb.BlockedQuery) *pb
 	out := &pb.BlockedScopes{}
 	for _, r := range records {
 		out.Scopes = append(out.Scopes, wire.ToClosed(r))
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Blocked{Blocked: out}}
+}
+
+// handleIdleQuery lists the devices that a node may check.
+func (s *stream) handleIdleQuery(ctx context.Context, q *pb.BlockedQuery) *pb.DownFrame {
+	idle, err := s.service.Coordinator.ListIdleDevices(ctx, s.caller(), q.GetCleaning())
+	if err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
+	}
+	out := &pb.BlockedScopes{MayCheck: uint32(idle.MayCheck)}
+	for _, r := range idle.Records {
+		out.Idle = append(out.Idle, wire.ToClosed(r))
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Blocked{Blocked: out}}
 }
