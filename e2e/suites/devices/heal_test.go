@@ -1,0 +1,80 @@
+package devices_test
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// startHealingNode starts a sidecar whose hook fails while the file unplugged exists. It notes each result.
+func (l *lab) startHealingNode(name string) *cluster.Sidecar {
+	l.t.Helper()
+	const script = `cd "$0"; if test -e unplugged; then echo failed >>resets; exit 1; fi; rm -f dirty; echo "$FORGEYARD_LABEL_SERIAL" >>resets`
+	node, err := cluster.StartSidecar(l.t.Context(), l.opts, l.authority, cluster.SidecarConfig{
+		Node: name, Session: cluster.LongSession(),
+		Cleaning: []cluster.Cleaning{{
+			Match: "acme/device:*", Command: []string{"/bin/sh", "-c", script, l.opts.Dir}, Timeout: waitTimeout, Every: 10 * time.Second,
+		}},
+	})
+	require.NoError(l.t, err)
+	l.t.Cleanup(func() { _ = node.Kill() })
+	return node
+}
+
+func (l *lab) unplug() {
+	require.NoError(l.t, os.WriteFile(filepath.Join(l.opts.Dir, "unplugged"), nil, 0o600))
+}
+
+func (l *lab) replug() { require.NoError(l.t, os.Remove(filepath.Join(l.opts.Dir, "unplugged"))) }
+
+func (l *lab) awaitLastReset(result string) {
+	l.t.Helper()
+	l.await("the last reset has noted "+result, func() bool {
+		resets := l.resets()
+		return len(resets) > 0 && resets[len(resets)-1] == result
+	})
+}
+
+func TestHealing_RetriesAFailedResetWhileJobsKeepTheirPlace(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	node := l.startHealingNode("lab")
+	const work = `cd; test ! -e dirty; touch dirty; echo started`
+	holder := l.startJob(node, work, "--any", "model=pixel8")
+	require.Equal(t, "started", holder.line())
+	first := l.startJob(node, work, "--any", "model=pixel8")
+	first.awaitQueued()
+
+	l.unplug()
+	holder.finish()
+	l.awaitLastReset("failed")
+	second := l.startJob(node, work, "--any", "model=pixel8")
+	second.awaitQueued()
+	l.replug()
+
+	require.Equal(t, "started", first.line())
+	first.finish()
+	require.Equal(t, "started", second.line())
+	second.finish()
+}
+
+func TestHealing_TakesOutAnIdleDeviceAndPutsItBack(t *testing.T) {
+	t.Parallel()
+	l := startLab(t, cluster.Serving{}, phone(1))
+	l.unplug()
+	node := l.startHealingNode("lab")
+	l.awaitLastReset("failed")
+	require.NotEqual(t, "free", l.states())
+	job := l.startJob(node, `cd; test ! -e unplugged; echo started`, "--any", "model=pixel8")
+	job.awaitQueued()
+
+	l.replug()
+	require.Equal(t, "started", job.line())
+	require.Contains(t, l.resets(), "P8-1", "the hook gets the labels of a device that no job has had")
+	job.finish()
+}
