@@ -45,6 +45,7 @@ func (c *Core) RecordEvents(ev decide.Events) {
 		c.cfg.Log.Warn("scope closed", zap.Stringer("scope", r.Scope), zap.String("state", string(r.State)), zap.String("reason", r.Reason), zap.Int("waiting", r.Queued))
 	}
 	for _, r := range ev.Reopened {
+		c.wakers.forgetWakeup(r.Scope)
 		c.cfg.Log.Info("scope reopened", zap.Stringer("scope", r.Scope), zap.Stringer("epoch", r.Epoch))
 	}
 	for _, w := range ev.Served {

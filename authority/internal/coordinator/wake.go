@@ -103,6 +103,14 @@ func (w *wakeRegistry) collectWakeups(closed []lease.Record, last bool, now boot
 	return out
 }
 
+// forgetWakeup lets the next walk wake the nodes for a scope that has opened, if it is blocked again by then.
+func (w *wakeRegistry) forgetWakeup(s scope.Scope) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.notified, s.ID())
+	delete(w.stillBlocked, s.ID())
+}
+
 // Wake wakes the nodes that handle those closed scopes that have become blocked since the
 // last walk. closed is one page of a walk over all closed scopes, and last says that it ends the walk.
 func (c *Core) Wake(closed []lease.Record, last bool) {
