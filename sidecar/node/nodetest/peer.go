@@ -5,7 +5,6 @@ import (
 	"errors"
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -16,7 +15,7 @@ type Peer struct {
 	Node    string
 	Tenants []string
 	// ResetHooks are declared with the registration.
-	ResetHooks []store.ResetHook
+	ResetHooks []inmemory.ResetHook
 
 	Nudged  func(lease.SetVersion) // the set of the session has reached that version
 	News    func(node.News)        // the same with grants; nil: Nudged is called
