@@ -49,7 +49,11 @@ func (a *author) useGatedHolds() {
 		}
 		a.lines[i].Do = v
 	}
-	if withGrace := a.listNodesWithLongGrace(); len(withGrace) > 0 {
+	withGrace := a.listNodesWithLongGrace()
+	if len(withGrace) == 0 {
+		return
+	}
+	for range 2*len(a.authorities) - 1 { // with two sites, the scopes are often the other one's
 		a.cutOffGatedJobs(oneOf(a, withGrace...))
 	}
 }
