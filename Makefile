@@ -71,6 +71,7 @@ install: build ## Install the programs into /usr/bin, with their units and users
 	for service in authority sidecar; do sh deploy/packages/$$service/preinstall.sh; done
 	install -p -m 0755 $(BIN)/forgeyard $(BIN)/forgeyard-supervisor $(BIN)/forgeyard-authority $(BIN)/forgeyard-sidecar /usr/bin/
 	install -D -m 0644 -t /usr/lib/systemd/system deploy/systemd/forgeyard-authority.service deploy/systemd/forgeyard-sidecar.service
+	install -D -m 0644 -t /usr/share/forgeyard-sidecar deploy/systemd/devices.conf
 	sh deploy/packages/authority/postinstall.sh
 
 .PHONY: bin/demo
