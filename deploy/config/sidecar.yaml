@@ -107,14 +107,16 @@ providers:
     scopes: [acme/device:*]               # http providers may have this too
 
 # Reset hooks, for scopes with the policy on_unclean_end: clean (devices have
-# it). One runs before its scope is given back, or, when the holder vanished,
-# under a lease of its own on any node that has it. FORGEYARD_SCOPE, _LEASE and
+# it). One runs before its scope is given back. After any other end it runs
+# under a lease of its own, on any node that has it. FORGEYARD_SCOPE, _LEASE and
 # _EPOCH are in its environment; it may be run again after a crash. When it fails
-# or takes too long, the scope is quarantined.
+# or takes too long, the scope is quarantined. With `every` it is retried first,
+# and also checks each device that has been idle for so long.
 cleaning:
   - match: acme/device:*
     command: [/bin/sh, /etc/forgeyard/reset-device.sh]
     timeout: 2m
+    every: 15m
 
 # For a sidecar that serves one job and ends with it, in a pod or on a hosted runner.
 # See docs/guides/kubernetes.md.
