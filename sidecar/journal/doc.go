@@ -41,6 +41,8 @@
 //     (TestSettledEffectsAreKeptUpToANumberAndAnAge), in the store only. Memory grows with
 //     the open, unknown and unreported effects, and the store with all that are kept
 //     (TestTheFileGrowsWithWhatIsKeptOnly). Open and unknown effects are always kept.
+//   - Summarize replaces unknown effects by one that keeps their lease unclean
+//     (TestSummarize_BoundsUnknownEffectsAndKeepsTheLeaseUnclean).
 //   - Open compacts a file that is mostly free space. It stays the same journal
 //     (TestAFileThatIsMostlyFreeIsCompacted).
 //   - Open reads every page, and renames a damaged store

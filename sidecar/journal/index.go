@@ -26,6 +26,7 @@ type record struct {
 type unsettledEffects struct {
 	ids           map[string]struct{}
 	open, unknown int
+	summaries     map[string]string // by provider: the id of its latest summary, see Summarize
 }
 
 func (u *unsettledEffects) adjustCount(s effect.State, n int) {
