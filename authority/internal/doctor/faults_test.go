@@ -47,6 +47,20 @@ func TestEachPlantedFaultIsFoundExactly(t *testing.T) {
 	}
 }
 
+func TestUnknownCalls_CountOnlyIfTheyWouldBlock(t *testing.T) {
+	t.Parallel()
+	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
+		const shop = "acme/custom:shop"
+		b := newBench(t, db)
+		b.connectOwner(b.node, b.node.Hold(shop, "leader"), 50)
+		b.requireNoFindings()
+
+		changed := append(rules(3), policy.Rule{Match: shop, Why: "it deploys now", OnUncleanEnd: lease.ReconcileAfter})
+		require.Empty(t, b.Policies.Replace(policy.Config{Version: 1, Rules: changed}))
+		b.requireFinding("unknown-calls", Warning, "has 50 calls")
+	})
+}
+
 // The step that a finding names must end it. Each of these is what the command does.
 func TestTheNextStepEndsTheFinding(t *testing.T) {
 	t.Parallel()

@@ -30,10 +30,10 @@ func (d *Doctor) inspectNodeHolds(ctx context.Context, f *facts, n *replicaNote)
 	slices.SortFunc(connected, func(a, b connections.Node) int { return strings.Compare(nodeKey(a), nodeKey(b)) })
 	targets := d.carried.pickNodesToInspect(connected)
 	reports, _ := d.core.Connections.Inspect(ctx, targets, connections.Question{})
-	disputed, doubtful, suspects := compareHolds(&f.records, reports)
+	disputed, doubtful, suspects := compareHolds(f, reports)
 	if len(disputed) > 0 && clock.Wait(ctx, d.core.Clock, recheckDelay) == nil {
 		again, _ := d.core.Connections.Inspect(ctx, suspects, connections.Question{})
-		disputed, _, _ = compareHolds(&f.records, again)
+		disputed, _, _ = compareHolds(f, again)
 	}
 	d.carried.recordSuspectNodes(suspects)
 	n.Connected, n.Answered = len(connected), len(reports)
@@ -43,8 +43,8 @@ func (d *Doctor) inspectNodeHolds(ctx context.Context, f *facts, n *replicaNote)
 func nodeKey(n connections.Node) string { return store.NodeKey(n.Name, n.Tenants) }
 
 // compareHolds returns the owned holds that the store has given to another, those with unknown
-// calls, and the nodes of both. It believes a node only about the scopes of its own tenants.
-func compareHolds(r *records, reports []connections.Report) (disputed, doubtful []hold, suspects []connections.Node) {
+// calls that would block their scope, and the nodes of both. It believes a node only about the scopes of its own tenants.
+func compareHolds(f *facts, reports []connections.Report) (disputed, doubtful []hold, suspects []connections.Node) {
 	for _, report := range reports {
 		before := len(disputed) + len(doubtful)
 		for _, h := range report.Holds {
@@ -52,9 +52,9 @@ func compareHolds(r *records, reports []connections.Report) (disputed, doubtful 
 			if err != nil || h.State != "owned" || !access.NodeOf(report.Tenants, s.Tenant()) {
 				continue
 			}
-			leases := r.held[s]
+			leases := f.held[s]
 			if slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.ID == h.Lease && l.Node == report.Node }) {
-				if h.Unknown > 0 {
+				if h.Unknown > 0 && f.policy(s).OnUncleanEnd != lease.FreeAfter {
 					doubtful = append(doubtful, hold{Node: report.Node, Scope: s, Epoch: h.Epoch, Unknown: h.Unknown})
 				}
 			} else if slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.Epoch >= h.Epoch }) {
