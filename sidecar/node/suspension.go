@@ -91,12 +91,14 @@ func (n *suspension) onWorkChanged(h *hold) {
 	}
 }
 
-// notePolicy records the policy that the authority has named for the lease of h.
+// notePolicy records the policy that the authority has named for the lease of h. Without a grace, sets name
+// none, and that of the grant stays.
 func (n *suspension) notePolicy(h *hold, policy lease.OnUncleanEnd) {
-	if n.cfg.Grace == 0 {
+	hasGrace := n.cfg.Grace > 0
+	if !hasGrace && policy == "" {
 		return
 	}
-	if policy == lease.ReconcileAfter {
+	if hasGrace && policy == lease.ReconcileAfter {
 		n.timers.set(h, refreshPolicy, n.fromNow(policyRefreshInterval))
 	}
 	if h.term.OnUncleanEnd != policy {

@@ -143,3 +143,20 @@ func TestASidecarThatIsLateAtTheDeadlineReadsTheReportsThatHaveCome(t *testing.T
 		require.Equal(t, want, b.term(key).State)
 	}
 }
+
+func TestPolicy_OfTheClaimStaysWithoutAGrace(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key, granted := b.start(), b.grant()
+	b.step(granted)
+	l := *granted.Answer.Lease
+	l.State, l.OnUncleanEnd = lease.Live, lease.FreeAfter
+	b.step(b.reply(b.next(claims), lease.Claimed, &l))
+	require.Equal(t, lease.FreeAfter, b.term(key).OnUncleanEnd)
+
+	b.version.Version++
+	b.step(node.Nudged{Version: b.version})
+	l.OnUncleanEnd = ""
+	b.set(l)
+	require.Equal(t, lease.FreeAfter, b.term(key).OnUncleanEnd)
+}
