@@ -112,7 +112,7 @@ type ProviderConfig struct {
 
 	FencingSignature bool `config:"fencing_signature"` // send signed fencing tokens. The authority needs `signing.key_file`
 
-	ReuseWithin time.Duration `config:"reuse_within"` // let a write that is not safe to retry reuse a connection that has been idle for less than this, at most 5s. If the provider closes it just then, the outcome is unknown; default: 0s, no reuse
+	ReuseWithin time.Duration `config:"reuse_within"` // let a write that is not safe to retry reuse a connection that has been idle for less than this, at most 5s. If the provider closes it just then, the outcome is unknown; default: no reuse, but 1s for a `leader` whose scope has the policy `free`
 
 	Leader *leader.Settings `config:"leader"` // fence a Kubernetes controller by its Lease. It needs `profile: kubernetes`
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -31,6 +32,8 @@ type RunningEffect struct {
 	Effect effect.Effect
 	Permit gate.Permit
 	First  *effect.Effect // not nil: Effect only fetches the provider's response to this one, which has succeeded
+
+	Summarized bool // End has left it unknown, and the journal lists it only in a summary
 
 	effects Effects
 	free    func() // its key
@@ -99,6 +102,9 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	}
 	state, reason = x.Journal.Settle(e.ID, state, reason, status)
 	l.free()
+	if state == effect.Unknown && !l.IsOutcomeNeeded() {
+		l.Summarized = x.Journal.Summarize(e.ID)
+	}
 	endFenceSpan(l.span, e, string(state), nil)
 	x.Metrics.Running.Dec()
 	x.Metrics.Ended.WithLabelValues(string(state)).Inc()
@@ -113,6 +119,13 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 		}, more...)...)
 	}
 	return state
+}
+
+// IsOutcomeNeeded reports whether a decision depends on the outcome: about the next holder of the scope, or
+// about a retry with the same key. It does unless the authority has named the policy free. That policy can
+// change without notice, so an unknown outcome must be recorded in any case.
+func (l *RunningEffect) IsOutcomeNeeded() bool {
+	return l.Effect.Key != "" || l.Permit.Term().OnUncleanEnd != lease.FreeAfter
 }
 
 // AppendOutcome lets the outcome survive the end of this process.

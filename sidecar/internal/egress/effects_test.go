@@ -34,6 +34,8 @@ func (r *record) Settle(_ string, state effect.State, reason string, _ int) (eff
 
 func (r *record) Refuse(_ effect.Effect, code string) { r.refused = append(r.refused, code) }
 
+func (r *record) Summarize(string) bool { return false }
+
 func (r *record) Find(string, string, string) (effect.Effect, bool) { return effect.Effect{}, false }
 
 // hold is an owned hold behind a gate.

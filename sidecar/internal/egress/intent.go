@@ -22,6 +22,8 @@ type Journal interface {
 	Begin(ctx context.Context, e effect.Effect) error
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	Refuse(e effect.Effect, code string)
+	// Summarize may replace an unknown effect that no decision needs, and reports whether it did.
+	Summarize(id string) bool
 	// AppendOutcomes must precede each response that tells an outcome, so that the outcome survives
 	// kill -9 (I11). It may wait for the disk, so no cut may call it.
 	AppendOutcomes()

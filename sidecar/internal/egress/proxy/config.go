@@ -47,7 +47,7 @@ type Provider struct {
 	FencingSignature bool // it requires signed tokens
 
 	// ReuseWithin is how long after its last response a connection may carry a mutation of the same
-	// hold that is not safe to retry. 0: never.
+	// hold that is not safe to retry. 0: never, except as mutation.reuseWindow says.
 	ReuseWithin time.Duration
 }
 

@@ -15,7 +15,8 @@
 //     durable, then uses a connection that never retries
 //     (TestFC63_OneReceiptPerEffect). Only a mutation that is safe to retry gets an idle
 //     connection (TestTrap03_WhatIsNotSafeToRepeatMeetsNoIdleConnection), unless its provider
-//     has ReuseWithin. It is then still sent once
+//     has ReuseWithin, or it is a leader's and no decision depends on its outcome
+//     (TestReuse_IsTheDefaultOfALeaderUnderFree). It is then still sent once
 //     (TestTrap03_AMutationOnAReusedConnectionIsSentOnce).
 //   - TLS sessions are resumed, and checked against the present CAs of their provider
 //     (TestTLSSessionsAreResumed, TestAResumedSessionNeedsATrustedCertificate).
@@ -38,7 +39,10 @@
 //     (TestFC62_APublishThatLandedIsFoundByItsDigest,
 //     TestFC70_NothingFoundInsideTheWindowFreesNoKey,
 //     TestFC70_WhatWasThereAndIsGoneIsNotAbsent). The search ends with a restart, because
-//     credentials are never written to disk.
+//     credentials are never written to disk. Probes are bounded in number and rate
+//     (TestProbeQueue_BoundsNumberAndRate), and an effect beyond that is logged
+//     (TestProbe_LogsAnEffectBeyondTheLimit). None is sent if no decision depends on the outcome
+//     (TestProbe_IsSentOnlyIfTheOutcomeIsNeeded).
 //   - A request without a precondition that its route requires is refused
 //     (TestAMissingPreconditionIsRefusedBeforeAnythingIsSent).
 //   - A body selects a route only if it is whole and has at most 1 MiB. The provider receives it

@@ -4,9 +4,10 @@ import "github.com/prometheus/client_golang/prometheus"
 
 // metrics are those of the proxy alone. egress.Metrics has the shared ones.
 type metrics struct {
-	proven  *prometheus.CounterVec
-	reads   prometheus.Counter
-	repeats *prometheus.CounterVec
+	proven   *prometheus.CounterVec
+	unprobed prometheus.Counter
+	reads    prometheus.Counter
+	repeats  *prometheus.CounterVec
 }
 
 // The results of a retry.
@@ -22,6 +23,9 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		proven: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_proven_effects_total", Help: "Unknown effects that a probe settled, by outcome.",
 		}, []string{"outcome"}),
+		unprobed: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "forgeyard_sidecar_unprobed_effects_total", Help: "Unknown effects that got no probe because too many waited for one.",
+		}),
 		repeats: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_repeated_calls_total", Help: "Calls that repeated an earlier one, by what became of them.",
 		}, []string{"result"}),
@@ -29,6 +33,6 @@ func newMetrics(reg prometheus.Registerer) metrics {
 			Name: "forgeyard_sidecar_reads_total", Help: "Reads that were passed on.",
 		}),
 	}
-	reg.MustRegister(m.proven, m.reads, m.repeats)
+	reg.MustRegister(m.proven, m.unprobed, m.reads, m.repeats)
 	return m
 }

@@ -20,6 +20,9 @@ const (
 	sweepInterval = 15 * time.Second // closes the older ones
 )
 
+// leaderReuseWithin is the default of Provider.ReuseWithin for the writes of a Kubernetes controller.
+const leaderReuseWithin = time.Second
+
 // pooledConn is one HTTP/1.1 connection to a provider.
 type pooledConn struct {
 	client      *http1.Conn

@@ -6,7 +6,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"math"
 	"net/http"
 	"net/url"
 	"strings"
@@ -16,7 +15,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
@@ -24,13 +22,12 @@ import (
 
 // Limits of the probes for the outcome of an Unknown effect. The pauses between them double, from a
 // sixteenth of the probe's window. Four probes are inside the window, where only a found result
-// counts. Three follow it, the last one after eight windows.
+// counts. Three follow it, the last one after eight windows. A busy probeQueue delays them.
 const (
-	maxProbes           = 7
-	firstPauseDivisor   = 16 // of the window
-	maxConcurrentProbes = 4  // for all providers together
-	probeTimeout        = 30 * time.Second
-	maxResponseSize     = 16 << 20 // bytes; a longer response is not inspected
+	maxProbes         = 7
+	firstPauseDivisor = 16 // of the window
+	probeTimeout      = 30 * time.Second
+	maxResponseSize   = 16 << 20 // bytes; a longer response is not inspected
 )
 
 // prober finds the outcome of an effect without a response. It uses the probe of the route and the
@@ -46,12 +43,18 @@ type prober struct {
 	header        http.Header
 	requestValues map[route.Place]string // what the request had
 	resource      resource
-	changed       atomic.Bool // something else was at the resource, or was put there, since the attempt
+	changed       atomic.Bool   // something else was at the resource, or was put there, since the attempt
+	stopWatching  func()        // ends the updates of changed
+	probes        int           // that were sent
+	pause         time.Duration // before the next one
 }
 
-// canProbe is false if an operator must decide, or if the caller's signature is valid for one
-// request only.
-func (s *mutation) canProbe() bool {
+// shouldProbe is false if no decision depends on the outcome, if an operator must decide, or if the caller's
+// signature is valid for one request only.
+func (s *mutation) shouldProbe() bool {
+	if !s.life.IsOutcomeNeeded() {
+		return false
+	}
 	op := s.call.op
 	return len(op.Probe.Answers) > 0 && op.Safety != effect.ManualOnly && !s.call.upstream.isSignedRequest(s.outgoing.Header, s.outgoing.URL.RawQuery)
 }
@@ -59,9 +62,6 @@ func (s *mutation) canProbe() bool {
 // startProbing does nothing if the attempt cannot be probed. It reads the body, which must be open.
 func (s *mutation) startProbing(target *url.URL, header http.Header) {
 	op := s.call.op
-	if !s.canProbe() {
-		return
-	}
 	q := &prober{p: s.p, upstream: s.call.upstream, op: op, host: s.call.hostHeader(), requestValues: map[route.Place]string{}}
 	q.saveRequestValues(message{header: header, query: target.RawQuery, body: s.content.inspectReader})
 	path, ok := op.Probe.Path.Fill(q.escapedPathValue)
@@ -80,7 +80,7 @@ func (s *mutation) startProbing(target *url.URL, header http.Header) {
 	}
 	q.target, q.header = s.call.providerURL(path, query), q.buildProbeHeaders(header)
 	q.resource = resource{q.upstream, path}
-	q.startProbeLoop(s.life.Effect.ID)
+	q.enqueueProbes(s.life.Effect.ID)
 }
 
 // saveRequestValues keeps what the probe will need to know of the request.
@@ -133,38 +133,43 @@ func (q *prober) buildProbeHeaders(from http.Header) http.Header {
 	return h
 }
 
-// startProbeLoop probes in the background until the outcome is proven, the effect changes, or
+// enqueueProbes has the effect probed in the background until its outcome is proven, it changes, or
 // maxProbes is reached.
-func (q *prober) startProbeLoop(id string) {
+func (q *prober) enqueueProbes(id string) {
 	e, ok := q.p.cfg.Journal.Get(id)
 	if !ok || e.State != effect.Unknown {
 		return
 	}
 	q.effect, q.ended = e, q.p.cfg.Clock.Boot()
-	stop := q.p.watched.watch(q.resource, &q.changed)
-	q.p.probes.Go(func() {
-		defer stop()
-		pauses := clock.NewBackoff(q.op.Probe.Window/firstPauseDivisor, math.MaxInt64, 0)
-		for range maxProbes {
-			if clock.Wait(q.p.stopCtx, q.p.cfg.Clock, pauses.NextBackOff()) != nil {
-				return
-			}
-			if now, _ := q.p.cfg.Journal.Get(id); now.State != effect.Unknown || now.Repeats != e.Repeats || q.probeAndSettle() {
-				return
-			}
-		}
-	})
+	q.pause = q.op.Probe.Window / firstPauseDivisor
+	q.stopWatching = q.p.watched.watch(q.resource, &q.changed)
+	if q.p.probes.tryAdd(q.p.stopCtx, q, q.pause) {
+		return
+	}
+	q.close()
+	q.p.metrics.unprobed.Inc()
+	q.p.cfg.Log.Warn("too many effects wait for a probe, so an operator has to find out the outcome of this one",
+		zap.Stringer("scope", e.Scope), zap.String("node", q.p.cfg.Node), zap.Stringer("epoch", e.Epoch), zap.String("effect", e.ID),
+		zap.String("provider", e.Provider), zap.String("operation", e.Operation), zap.Int("limit", maxProbedEffects))
 }
 
+func (q *prober) isObsolete() bool {
+	now, _ := q.p.cfg.Journal.Get(q.effect.ID)
+	return now.State != effect.Unknown || now.Repeats != q.effect.Repeats
+}
+
+func (q *prober) probeOnce() (pause time.Duration, again bool) {
+	settled := q.probeAndSettle()
+	q.probes++
+	q.pause *= 2
+	return q.pause, !settled && q.probes < maxProbes
+}
+
+func (q *prober) close() { q.stopWatching() }
+
 // probeAndSettle probes once, and settles the effect if effect.Again accepts the result as proof.
-// It reports whether probing should stop.
+// It reports whether it did.
 func (q *prober) probeAndSettle() bool {
-	select {
-	case q.p.probeSlots <- struct{}{}:
-		defer func() { <-q.p.probeSlots }()
-	case <-q.p.stopCtx.Done():
-		return true
-	}
 	// By boottime: a wall clock that is set must not end the window.
 	asked := q.effect.SettledAt.Add(q.p.cfg.Clock.Boot().Sub(q.ended))
 	seen, err := q.sendProbe()

@@ -43,11 +43,10 @@ type Proxy struct {
 	calls       sync.WaitGroup // started effects, also those without a caller
 	callCtx     context.Context
 	cancelCalls context.CancelFunc    // cancels callCtx
-	probes      sync.WaitGroup        // running probe loops
 	stopCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
 	beginStop   context.CancelFunc    // cancels stopCtx
 	handedOver  *egress.QueueListener // connections to the dedicated addresses of holds
-	probeSlots  chan struct{}         // one element for each running probe
+	probes      *probeQueue
 	watched     changeTracker
 	unsettled   unsettledAttempts
 
@@ -60,7 +59,7 @@ type Proxy struct {
 func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		cfg: cfg.withDefaults(), providers: map[string]*upstream{}, metrics: newMetrics(cfg.Registerer),
-		origins: http.NewCrossOriginProtection(), probeSlots: make(chan struct{}, maxConcurrentProbes), handedOver: egress.NewQueueListener(),
+		origins: http.NewCrossOriginProtection(), probes: newProbeQueue(cfg.Clock), handedOver: egress.NewQueueListener(),
 		effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
@@ -117,7 +116,7 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 
 // shutDown ends the running requests. The journal has every outcome when it returns.
 func (p *Proxy) shutDown(srv *http.Server) {
-	defer p.probes.Wait()
+	defer p.probes.awaitStop()
 	for _, u := range p.providers {
 		defer u.closeIdle()
 	}

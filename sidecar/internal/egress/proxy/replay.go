@@ -127,9 +127,9 @@ func (s *mutation) unknownOutcomeAdvice() string {
 	switch {
 	case first != nil:
 		return ". It repeated effect " + first.ID + ", which has succeeded: send it again to get the provider's response"
-	case safe && s.life.Permit.Check() == nil:
+	case safe && !s.life.Summarized && s.life.Permit.Check() == nil:
 		return ". Or send the same request again under this lease: that is safe, and its success settles the outcome"
-	case s.canProbe():
+	case s.wantsProbe && s.p.probes.hasRoom():
 		return ". The sidecar now asks the provider, and `forgeyard effects` shows what it finds"
 	}
 	return s.call.formatRouteNote()

@@ -103,7 +103,7 @@ func (s *mutation) settleEarlierAttempts() {
 		p.settleByRetry(e, effect.Failed, "the provider's response to the retry stands for every attempt")
 		s.state = effect.Reconciled
 	case s.call.op.Safety != effect.Idempotent || !s.canMatchByDigest():
-	case s.state == effect.Unknown:
+	case s.state == effect.Unknown && !s.life.Summarized:
 		p.unsettled.add(e, s.incoming)
 	case s.state == effect.Succeeded:
 		for _, earlier := range p.unsettled.takeMatching(e, s.incoming) {

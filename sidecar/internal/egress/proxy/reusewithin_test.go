@@ -31,10 +31,14 @@ type idleClock struct {
 	elapsed atomic.Int64
 }
 
+func newIdleClock() *idleClock {
+	return &idleClock{Clock: clock.System(), start: clock.System().Boot()}
+}
+
 func (c *idleClock) Boot() boottime.Instant { return c.start.Add(time.Duration(c.elapsed.Load())) }
 
 func setupReuse(t *testing.T, upstream string, o options) (*bench, *idleClock) {
-	c := &idleClock{Clock: clock.System(), start: clock.System().Boot()}
+	c := newIdleClock()
 	o.clock, o.reuseWithin = c, reuseWithin
 	o.routes = []route.Route{{Name: "idempotent", Path: "/idempotent", Kind: route.Mutation, Safety: effect.Idempotent}}
 	return setup(t, upstream, o), c

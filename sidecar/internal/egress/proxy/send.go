@@ -6,6 +6,7 @@ import (
 	"errors"
 	"net/http"
 	"sync"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -42,6 +43,7 @@ type mutation struct {
 	dialErr      error         // why no connection to the provider was made
 	state        effect.State
 	attempt      effect.Attempt
+	wantsProbe   bool // decided with the outcome: a hold that is gone has no policy
 }
 
 // sendAndRespond makes the only attempt, and responds. The attempt continues when the caller disconnects. Only
@@ -98,7 +100,7 @@ func (s *mutation) probeIfUnknown(req *http.Request) {
 	if s.deferred != nil {
 		return
 	}
-	if s.state != effect.Unknown {
+	if !s.wantsProbe {
 		s.content.close()
 		return
 	}
@@ -120,6 +122,7 @@ func (s *mutation) recordOutcome() {
 	}
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
 	s.settleEarlierAttempts()
+	s.wantsProbe = s.state == effect.Unknown && s.shouldProbe()
 	s.life.AppendOutcome()
 }
 
@@ -178,9 +181,20 @@ func (s *mutation) guardConn(conn *fencedConn) {
 	s.guard = egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Watchdog: s.p.cfg.Watchdog}.Guard(s.life.Permit, conn.reset)
 }
 
+// reuseWindow is how long a connection may have been idle if the request is not safe to retry. A stale
+// connection makes an outcome unknown, so a leader reuses by default only where that costs nothing.
+func (s *mutation) reuseWindow() time.Duration {
+	configured := s.call.upstream.provider.ReuseWithin
+	isLeader := !s.call.fixedScope.IsZero()
+	if configured == 0 && isLeader && !s.life.IsOutcomeNeeded() {
+		return leaderReuseWithin
+	}
+	return configured
+}
+
 // sendOnce dials, binds the connection to the permit and sends once.
 func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
-	l, err := s.call.upstream.getConn(s.ctx, s.life.Permit.Key(), s.call.op.Safety)
+	l, err := s.call.upstream.getConn(s.ctx, s.life.Permit.Key(), s.call.op.Safety, s.reuseWindow())
 	if err != nil {
 		s.dialErr = err
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}

@@ -63,21 +63,21 @@ func HostAndPort(u *url.URL) string {
 }
 
 // takeIdleConn returns an idle connection that a mutation may use, or nil. On a stale one an attempt
-// can end Unknown. So a mutation that is not safe to retry gets one only within Provider.ReuseWithin,
+// can end Unknown. So a mutation that is not safe to retry gets one only within reuseWithin,
 // and only from its own hold.
-func (u *upstream) takeIdleConn(key ownership.Key, safety effect.Safety) *pooledConn {
+func (u *upstream) takeIdleConn(key ownership.Key, safety effect.Safety, reuseWithin time.Duration) *pooledConn {
 	switch {
 	case safety == effect.Idempotent || safety == effect.ProviderIdempotent:
 		return u.idle.takeIdle()
-	case u.provider.ReuseWithin > 0:
-		return u.idle.takeRecent(key, u.provider.ReuseWithin)
+	case reuseWithin > 0:
+		return u.idle.takeRecent(key, reuseWithin)
 	}
 	return nil
 }
 
 // getConn returns an idle or a new connection for a mutation of a hold.
-func (u *upstream) getConn(ctx context.Context, key ownership.Key, safety effect.Safety) (*pooledConn, error) {
-	if l := u.takeIdleConn(key, safety); l != nil {
+func (u *upstream) getConn(ctx context.Context, key ownership.Key, safety effect.Safety, reuseWithin time.Duration) (*pooledConn, error) {
+	if l := u.takeIdleConn(key, safety, reuseWithin); l != nil {
 		return l, nil
 	}
 	conn, raw, err := u.dialer.dial(ctx, u.address)
