@@ -128,6 +128,7 @@ func (n *claims) onHoldStored(id string, err error) {
 // later waits at least that long, or for this node's confirmation.
 func (n *claims) openLiveGrant(h *hold) {
 	n.markClaimed(h)
+	n.suspension.notePolicy(h, lease.FreeAfter) // no other policy grants without a claim
 	if !n.trust.isCertain() || n.limits.pending[h] {
 		n.heartbeat.sendSoon()
 		return

@@ -35,6 +35,7 @@ func TestALiveGrantNeedsNoClaim(t *testing.T) {
 	b.step(b.grantLive())
 	require.Equal(t, ownership.Owned, b.term(key).State)
 	require.False(t, b.pendingMessages(claims) || b.pendingMessages(fetches))
+	require.Equal(t, lease.FreeAfter, b.term(key).OnUncleanEnd)
 }
 
 func TestFC92_ALiveGrantThatASetHasOvertakenIsClaimed(t *testing.T) {
