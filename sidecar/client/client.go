@@ -130,7 +130,7 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	}
 	if err != nil {
 		cancel()
-		return nil, toClientError(err)
+		return nil, toCallError(ctx, err)
 	}
 	h := newHold(c, s, o.request, cancel)
 	h.trace = trace
@@ -153,6 +153,25 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	h.listenInContainer(ctx, h.lastEvent())
 	return h, nil
 }
+
+// toCallError is toClientError for a call with the caller's context. A cancelled call says nothing about the
+// sidecar. After a timeout the error is both: the sidecar has not responded in time.
+func toCallError(ctx context.Context, err error) error {
+	err = toClientError(err)
+	switch {
+	case !errors.Is(err, ErrUnreachable) || ctx.Err() == nil:
+		return err
+	case errors.Is(ctx.Err(), context.Canceled):
+		return ctx.Err()
+	}
+	return &timeoutError{err}
+}
+
+// timeoutError is an ErrUnreachable that also matches context.DeadlineExceeded.
+type timeoutError struct{ error }
+
+// Unwrap implements errors.
+func (e *timeoutError) Unwrap() []error { return []error{e.error, context.DeadlineExceeded} }
 
 // toClientError converts a gRPC or connection error to the errors of this package.
 func toClientError(err error) error {

@@ -62,7 +62,7 @@ func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline b
 		case code == codes.Unimplemented:
 			return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: "this sidecar is too old: it cannot detach a hold; upgrade the sidecar"}
 		case code != codes.Unavailable || !c.clock.Boot().Before(deadline):
-			return toClientError(err)
+			return toCallError(ctx, err)
 		}
 		if clock.Wait(ctx, c.clock, pauses.NextBackOff()) != nil {
 			return ctx.Err()

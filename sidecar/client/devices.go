@@ -29,7 +29,7 @@ func (p Part) Labels() device.Labels {
 }
 
 // TakeOffline drains the device: nobody else gets it until an operator lifts the drain. The hold goes on.
-// A retry does no harm. Errors: *RefusedError, ErrUnreachable.
+// A retry does no harm. Errors: *RefusedError, ErrUnreachable, ctx's.
 func (p Part) TakeOffline(ctx context.Context, reason string) error {
 	if err := p.hold.c.TakeOffline(ctx, p.Key(), reason); err != nil {
 		return fmt.Errorf("take %s offline: %w", p.scope, err)
@@ -44,7 +44,7 @@ func (c *Client) TakeOffline(ctx context.Context, key, reason string) error {
 		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to take a device offline (" + string(ability.Devices) + ")"}
 	}
 	if err != nil {
-		return toClientError(err)
+		return toCallError(ctx, err)
 	}
 	return nil
 }

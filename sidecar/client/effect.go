@@ -57,7 +57,7 @@ func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) 
 		CommandId: u.CommandID, Supervised: u.Supervised,
 	})
 	if err != nil {
-		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, toRefusalError(err))
+		return nil, fmt.Errorf("begin %q of %q: %w", u.Operation, u.Provider, toRefusalError(ctx, err))
 	}
 	e, err := wire.FromEffect(m.GetEffect())
 	if err != nil {
@@ -66,14 +66,14 @@ func (c *Client) BeginUnder(ctx context.Context, holdKey string, u Undertaking) 
 	return &Effect{Effect: e, Token: m.GetToken(), Pauses: m.GetPauses(), c: c, key: holdKey}, nil
 }
 
-// toRefusalError is translate with the code that the gate gave.
-func toRefusalError(err error) error {
+// toRefusalError is toCallError with the code that the gate gave.
+func toRefusalError(ctx context.Context, err error) error {
 	for _, detail := range status.Convert(err).Details() {
 		if e, ok := detail.(*pb.HoldEvent); ok {
 			return &RefusedError{Reason: e.GetReason(), Detail: e.GetDetail(), Scope: e.GetScope(), Cause: e.GetCause()}
 		}
 	}
-	return toClientError(err)
+	return toCallError(ctx, err)
 }
 
 // Finish records the outcome of the effect: Succeeded, Failed if nothing was done, or
@@ -95,7 +95,7 @@ func (c *Client) retryWhileUnavailable(ctx context.Context, call func() error) e
 			return nil
 		}
 		if status.Code(err) != codes.Unavailable && ctx.Err() == nil {
-			return toClientError(err)
+			return toCallError(ctx, err)
 		}
 		if err := clock.Wait(ctx, c.clock, pauses.NextBackOff()); err != nil {
 			return err

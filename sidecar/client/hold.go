@@ -230,7 +230,7 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 			err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "the work of a holder (" + string(ability.Work) + ")"}
 		}
 		if status.Code(err) != codes.Unavailable || clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
-			return h.wrapWorkError(toClientError(err))
+			return h.wrapWorkError(toCallError(ctx, err))
 		}
 	}
 }

@@ -46,7 +46,7 @@ func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (b
 		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to give a scope back (" + string(ability.Keeps) + ")"}
 	}
 	if err != nil {
-		return false, toClientError(err)
+		return false, toCallError(ctx, err)
 	}
 	return m.GetGivenBack(), nil
 }

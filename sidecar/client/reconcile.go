@@ -23,7 +23,7 @@ type Evidence struct {
 func (c *Client) Evidence(ctx context.Context, s scope.Scope) (Evidence, error) {
 	m, err := c.api.Evidence(ctx, &pb.EvidenceRequest{Scope: s.String()})
 	if err != nil {
-		return Evidence{}, fmt.Errorf("evidence of %s: %w", s, toClientError(err))
+		return Evidence{}, fmt.Errorf("evidence of %s: %w", s, toCallError(ctx, err))
 	}
 	e, err := fromEvidence(m.GetEvidence())
 	if err != nil {
@@ -67,7 +67,7 @@ func (c *Client) WatchBlocked(ctx context.Context, kinds []scope.Kind, f func([]
 	}
 	stream, err := c.api.WatchBlocked(ctx, req)
 	if err != nil {
-		return fmt.Errorf("watch blocked scopes: %w", toClientError(err))
+		return fmt.Errorf("watch blocked scopes: %w", toCallError(ctx, err))
 	}
 	for {
 		m, err := stream.Recv()
@@ -75,7 +75,7 @@ func (c *Client) WatchBlocked(ctx context.Context, kinds []scope.Kind, f func([]
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			return fmt.Errorf("watch blocked scopes: %w", toClientError(err))
+			return fmt.Errorf("watch blocked scopes: %w", toCallError(ctx, err))
 		}
 		var blocked []lease.Record
 		for _, one := range m.GetScopes() {
@@ -97,7 +97,7 @@ func (c *Client) WatchBlocked(ctx context.Context, kinds []scope.Kind, f func([]
 func (h *Hold) Resolve(ctx context.Context, seen ...lease.Resolution) error {
 	_, err := h.c.api.Resolve(ctx, &pb.LocalResolveRequest{HoldKey: h.Key(), Resolutions: wire.ToResolutions(seen)})
 	if err != nil {
-		return fmt.Errorf("resolve %s: %w", h.scope, toClientError(err))
+		return fmt.Errorf("resolve %s: %w", h.scope, toCallError(ctx, err))
 	}
 	return nil
 }
@@ -108,7 +108,7 @@ func (h *Hold) Resolve(ctx context.Context, seen ...lease.Resolution) error {
 func (h *Hold) Reopen(ctx context.Context, seen string) error {
 	_, err := h.c.api.Resolve(ctx, &pb.LocalResolveRequest{HoldKey: h.Key(), Reopen: true, Seen: seen})
 	if err != nil {
-		return fmt.Errorf("reopen %s: %w", h.scope, toClientError(err))
+		return fmt.Errorf("reopen %s: %w", h.scope, toCallError(ctx, err))
 	}
 	return nil
 }

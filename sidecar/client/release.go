@@ -21,6 +21,8 @@ import (
 // anyway. With Succeeded and an Ordinal, nil means that the success is stored. Errors:
 // ErrUnreachable, *RefusedError, ctx's, and with such a success *LostError.
 //
+// With a ctx that has ended, the hold ends uncleanly. To release after a signal, pass context.WithoutCancel(ctx).
+//
 // With Grace, Release retries until the end of the grace. It waits until a suspended hold is confirmed, and
 // returns a *LostError for a hold that was lost. If ctx ends during that wait, the hold is lost.
 func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err error) {
@@ -68,7 +70,7 @@ func (h *Hold) sendRelease(ctx context.Context, r *pb.LocalReleaseRequest, repea
 			h.lostBefore.Store(h.newLostError(h.unknownHoldEvent()))
 		}
 		if status.Code(err) != codes.Unavailable || !h.c.clock.Boot().Before(deadline) {
-			return 0, fmt.Errorf("release %s: %w", h.scope, toClientError(err))
+			return 0, fmt.Errorf("release %s: %w", h.scope, toCallError(ctx, err))
 		}
 		if clock.Wait(ctx, h.c.clock, pauses.NextBackOff()) != nil {
 			return 0, fmt.Errorf("release %s: %w", h.scope, ctx.Err())

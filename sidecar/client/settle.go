@@ -23,7 +23,7 @@ func (h *Hold) Settle(ctx context.Context) (unknown int, err error) {
 		if ctx.Err() != nil {
 			return 0, fmt.Errorf("settle %s: %w", h.scope, ctx.Err())
 		}
-		return 0, fmt.Errorf("settle %s: %w", h.scope, toClientError(err))
+		return 0, fmt.Errorf("settle %s: %w", h.scope, toCallError(ctx, err))
 	}
 	return int(m.GetUnknownEffects()), nil
 }
