@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -16,13 +17,12 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
+	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
 // askDevice prints the serial number of the label, of the phone behind adb, and of the board behind ser2net.
 const askDevice = `
-adb connect "$FORGEYARD_ADDR_ADB" >/dev/null
-phone=$(adb -s "$FORGEYARD_ADDR_ADB" shell getprop ro.serialno </dev/null)
-adb disconnect "$FORGEYARD_ADDR_ADB" >/dev/null
+phone=$(TMPDIR=$HOME sh "$HOME/ui-tests.sh" </dev/null 2>/dev/null | tail -n 1)
 exec 3<>"/dev/tcp/${FORGEYARD_ADDR_CONSOLE/://}"
 echo >&3
 read -r board <&3
@@ -55,7 +55,7 @@ func (l *lab) startServer(port int, path string, args ...string) {
 }
 
 // startPhoneLab has three phones with a serial console each, and two nodes that reach them.
-func startPhoneLab(t *testing.T, adb, ser2net string) (*lab, []*cluster.Sidecar) {
+func startPhoneLab(t *testing.T, ser2net string) (*lab, []*cluster.Sidecar) {
 	out, err := exec.Command("ip", "address", "add", "127.0.0.2/8", "dev", "lo").CombinedOutput() // or ser2net resolves no address
 	require.NoError(t, err, "%s", out)
 	var devices []map[string]any
@@ -69,7 +69,7 @@ func startPhoneLab(t *testing.T, adb, ser2net string) (*lab, []*cluster.Sidecar)
 	config := filepath.Join(l.opts.Dir, "ser2net.yaml")
 	require.NoError(t, os.WriteFile(config, []byte(consoles.String()), 0o600))
 	l.startServer(4003, ser2net, "-n", "-u", "-c", config, "-P", filepath.Join(l.opts.Dir, "ser2net.pid"))
-	l.startServer(5037, adb, "nodaemon", "server")
+	l.saveGuideScript("ui-tests.sh")
 	providers := []cluster.Provider{
 		{Name: "adb", URL: "tcp://127.0.0.1:{labels.adb_port}", Scopes: []string{"acme/device:*"}},
 		{Name: "console", URL: "tcp://127.0.0.1:{labels.console_port}", Scopes: []string{"acme/device:*"}},
@@ -81,11 +81,12 @@ func startPhoneLab(t *testing.T, adb, ser2net string) (*lab, []*cluster.Sidecar)
 
 func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	t.Parallel()
-	adb, ser2net := requireProgram(t, "adb"), requireProgram(t, "ser2net")
-	if !ownnet.Enter(t, programs) { // adb has a fixed port, and scans for emulators
+	requireProgram(t, "adb")
+	ser2net := requireProgram(t, "ser2net")
+	if !ownnet.Enter(t, programs) { // the consoles have fixed ports
 		return
 	}
-	l, nodes := startPhoneLab(t, adb, ser2net)
+	l, nodes := startPhoneLab(t, ser2net)
 	reaches := func(j *job, n int) {
 		t.Helper()
 		require.Equal(t, fmt.Sprintf("P8-%d P8-%[1]d P8-%[1]d", n), j.line())
@@ -137,4 +138,117 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	l.awaitStates("free quarantined free")
 	t.Logf("after a failed reset the other two served on: %v\n%s", served, l.run(nil, 0, "devices"))
 	require.Contains(t, l.run(nodes[0], 118, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true"), "acme/device:rack-2 is quarantined")
+}
+
+// readGuideBlock returns the bash block of the guide whose first comment begins with title.
+func readGuideBlock(t *testing.T, title string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/guides/devices.md")
+	require.NoError(t, err)
+	for _, block := range archtest.CodeBlocks(string(page), "bash") {
+		if strings.HasPrefix(block, "# "+title) {
+			return block
+		}
+	}
+	require.FailNow(t, "the guide has no such block", title)
+	return ""
+}
+
+func (l *lab) saveGuideScript(name string) {
+	l.t.Helper()
+	require.NoError(l.t, os.WriteFile(filepath.Join(l.opts.Dir, name), []byte(readGuideBlock(l.t, name)), 0o600))
+}
+
+// startGuideLab has two phones at the port of the guide. adb would take the first for an emulator.
+func startGuideLab(t *testing.T) *lab {
+	t.Helper()
+	var devices []map[string]any
+	for n := 1; n <= 2; n++ {
+		host := fmt.Sprint("127.0.0.", n)
+		servePhoneAt(t, host+":5555", fmt.Sprint("P8-", n))
+		devices = append(devices, phone(n, "host", host))
+	}
+	l := startLab(t, cluster.Serving{}, devices...)
+	l.saveGuideScript("ui-tests.sh")
+	l.saveGuideScript("reset-device.sh")
+	return l
+}
+
+// startGuideNode starts a sidecar with the hook of the guide. The phone that the hook reaches is noted as reset.
+func (l *lab) startGuideNode(opts cluster.Options) *cluster.Sidecar {
+	l.t.Helper()
+	const hook = `cd "$0" && HOME=$0 TMPDIR=$0 sh reset-device.sh >"$FORGEYARD_LABEL_SERIAL" && tail -n 1 "$FORGEYARD_LABEL_SERIAL" >>resets`
+	node, err := cluster.StartSidecar(l.t.Context(), opts, l.authority, cluster.SidecarConfig{
+		Node: "lab-1", Session: cluster.LongSession(),
+		Providers: []cluster.Provider{{Name: "adb", URL: "tcp://{labels.host}:5555", Scopes: []string{"acme/device:*"}}},
+		Cleaning:  []cluster.Cleaning{{Match: "acme/device:*", Timeout: waitTimeout, Command: []string{"/bin/sh", "-c", hook, l.opts.Dir}}},
+	})
+	require.NoError(l.t, err)
+	l.t.Cleanup(func() { _ = node.Kill() })
+	return node
+}
+
+// countADBServers counts the private servers in the network namespace of the test.
+func countADBServers(t *testing.T) int {
+	t.Helper()
+	sockets, err := os.ReadFile("/proc/net/unix")
+	require.NoError(t, err)
+	paths := regexp.MustCompile(`(?m)/\S+/adb$`).FindAllString(string(sockets), -1)
+	slices.Sort(paths)
+	return len(slices.Compact(paths))
+}
+
+// adbJob runs the script of the guide. For each line of its input, it then prints the serial numbers of all
+// phones that its server has.
+const adbJob = `
+export TMPDIR=$HOME
+{ . "$HOME/ui-tests.sh"; } </dev/null >"$HOME/job-$$" 2>&1
+tail -n 1 "$HOME/job-$$"
+while read -r order; do
+  [ "$order" != die ] || kill -KILL $$
+  for phone in $(adb devices </dev/null | grep -v '^List' | cut -f1); do
+    adb -s "$phone" shell getprop ro.serialno </dev/null
+  done | xargs
+done`
+
+func (j *job) send(order string) {
+	j.t.Helper()
+	_, err := fmt.Fprintln(j.in, order)
+	require.NoError(j.t, err)
+}
+
+func (j *job) listPhones() string {
+	j.t.Helper()
+	j.send("list")
+	return j.line()
+}
+
+func TestTheADBRecipeShowsEachJobOnlyItsOwnPhone(t *testing.T) {
+	t.Parallel()
+	requireProgram(t, "adb")
+	if !ownnet.Enter(t, programs) {
+		return
+	}
+	l := startGuideLab(t)
+	node := l.startGuideNode(l.opts)
+	first, second := l.startJob(node, adbJob, "--any", "serial=P8-1"), l.startJob(node, adbJob, "--any", "serial=P8-2")
+	require.Equal(t, "P8-1", first.line())
+	require.Equal(t, "P8-2", second.line())
+	require.Equal(t, "P8-1", first.listPhones())
+	require.Equal(t, "P8-2", second.listPhones())
+	require.Equal(t, 2, countADBServers(t))
+
+	first.finish()
+	l.awaitStates("free held")
+	require.Equal(t, []string{"P8-1"}, l.resets())
+	require.Equal(t, "P8-2", second.listPhones(), "the hook has neither added its phone nor ended this server")
+	require.Equal(t, 1, countADBServers(t))
+
+	second.send("die") // so that its trap does not run
+	require.Error(t, second.cmd.Wait())
+	l.awaitStates("free free")
+	require.Equal(t, []string{"P8-1", "P8-2"}, l.resets())
+	require.Zero(t, countADBServers(t))
+	_, err := net.Dial("tcp", "127.0.0.1:5037")
+	require.Error(t, err, "nobody has started a shared server")
 }

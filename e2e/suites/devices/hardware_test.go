@@ -23,7 +23,12 @@ type adbHeader struct {
 // the serial number.
 func servePhone(t *testing.T, serial string) int {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	return servePhoneAt(t, "127.0.0.1:0", serial)
+}
+
+func servePhoneAt(t *testing.T, address, serial string) int {
+	t.Helper()
+	listener, err := net.Listen("tcp", address)
 	require.NoError(t, err)
 	t.Cleanup(func() { listener.Close() })
 	go func() {

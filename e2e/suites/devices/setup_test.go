@@ -130,7 +130,7 @@ func (l *lab) awaitStates(want string) {
 type job struct {
 	t   *testing.T
 	cmd *exec.Cmd
-	in  io.Closer
+	in  io.WriteCloser
 	out *bufio.Reader
 	log *bufio.Reader
 }
