@@ -22,10 +22,11 @@ func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	page, err := os.ReadFile("../../../docs/guides/python.md")
 	require.NoError(t, err)
 	examples := archtest.CodeBlocks(string(page), "python")
-	require.Len(t, examples, 2)
+	require.Len(t, examples, 3)
 	const behindProxy = "import os\nos.environ.update(http_proxy='http://127.0.0.1:1', no_proxy='intranet')\n"
 	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "deploy.py"), []byte(behindProxy+examples[0]), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_apps.py"), []byte(examples[1]), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_firmware.py"), []byte(examples[2]), 0o600))
 
 	tokens := make(chan string, 1)
 	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -49,6 +50,8 @@ func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	require.Equal(t, "deployed with token "+<-tokens+"\n", out)
 
 	pytest := s.startPython(node.Socket, "-m", "pytest", "-q", "-n", "2", "test_apps.py")
+	require.Contains(t, pytest.wait(), "3 passed in ")
+	pytest = s.startPython(node.Socket, "-m", "pytest", "-q", "-n", "2", "--dist", "loadfile", "test_firmware.py")
 	require.Contains(t, pytest.wait(), "3 passed in ")
 	promise.Kept(t, device.Judge(lab.Log()))
 }

@@ -9,7 +9,8 @@ becomes uncertain, and is attached to the next sidecar by its key. It is lost wh
 and at the hard deadline by this process's own clock when the sidecar says nothing. A hold that has asked
 for the grace lasts until the end of that instead. A loss is final.
 
-This module is also a pytest plugin with the fixture forgeyard_hold.
+This module is also a pytest plugin with the fixtures forgeyard_hold, forgeyard_module_hold and
+forgeyard_session_hold.
 
 Not guaranteed: that work stops which neither calls Hold.check nor passes on_stop.
 """
@@ -619,30 +620,70 @@ def hold(
     held._finish()
 
 
-class _TestHolds:
-    """The holds of one pytest test. An error of any of them is raised in the test."""
+class _FixtureHolds:
+    """The holds of one pytest fixture: of a test, a module or the session."""
 
-    def __init__(self, test_id: str, run_test: Callable[[], None]) -> None:
-        self._holder = "run:" + test_id.encode(errors="replace")[-200:].decode(errors="ignore")
-        self._run_test = run_test
+    def __init__(self, node_id: str) -> None:
+        self._holder = "run:" + node_id.encode(errors="replace")[-200:].decode(errors="ignore")
         self._stack = contextlib.ExitStack()
-        self._holds: list[Hold] = []
-        self._stopped: Error | None = None
-        self._raised: BaseException | None = None
-        self._interruptible = False
+        self.holds: list[Hold] = []
+        self.stopped: Error | None = None
+        self.reported: set[Error] = set()  # tests have failed with these
+        self.test: _GuardedTest | None = None  # the latest one that uses the fixture
 
     def acquire(self, scope: str, *, wait: float = 600, **options: Any) -> Hold:
         options.setdefault("holder", self._holder)
-        self._holds.append(self._stack.enter_context(hold(scope, wait=wait, on_stop=self._send_signal, **options)))
-        return self._holds[-1]
+        self.holds.append(self._stack.enter_context(hold(scope, wait=wait, on_stop=self._interrupt_test, **options)))
+        return self.holds[-1]
 
-    def run_test(self) -> None:
+    def release(self) -> None:
         try:
-            self._run_interruptibly()
+            self._stack.close()
+        except LostError as error:
+            if error not in self.reported:
+                raise error.with_traceback(None)  # without the frames of contextlib
+
+    def _interrupt_test(self, error: Error) -> None:
+        self.stopped = error
+        if test := self.test:
+            test.interrupt()
+
+
+class _GuardedTest:
+    """One pytest test. An error of any hold of its fixtures is raised in the test."""
+
+    def __init__(self, run_test: Callable[[], None], fixtures: list[_FixtureHolds]) -> None:
+        self._run_test = run_test
+        self._fixtures = fixtures
+        self._interruptible = False
+
+    def run(self) -> None:
+        for fixture in self._fixtures:
+            fixture.test = self
+        try:
+            with self._handle_signals():
+                self._run_interruptibly()
             self._check_holds()  # the test may have caught the error
         except Error as error:
-            self._raised = error
+            for fixture in self._fixtures:
+                fixture.reported.add(error)
             raise
+
+    def interrupt(self) -> None:
+        # Only a signal interrupts a blocking call. SIGURG is ignored by default, so a late one does no harm.
+        while self._interruptible:  # Python misses a signal that arrives just before such a call
+            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGURG)
+            time.sleep(_RETRY_PAUSE)
+
+    @contextlib.contextmanager
+    def _handle_signals(self) -> Iterator[None]:
+        with contextlib.ExitStack() as stack:
+            if threading.current_thread() is threading.main_thread():
+                previous = signal.signal(signal.SIGURG, self._raise_if_stopped)
+                stack.callback(signal.signal, signal.SIGURG, previous or signal.SIG_DFL)
+            else:
+                warnings.warn("forgeyard: a loss cannot interrupt a test outside the main thread: call check()")
+            yield
 
     def _run_interruptibly(self) -> None:
         try:
@@ -655,55 +696,61 @@ class _TestHolds:
         except Error:
             raise
         except Exception as error:  # if a loss has caused it, the test fails with that
-            if isinstance(error, ConnectionError) and self._holds:
-                self._holds[0].sleep(1)  # the sidecar cuts connections before it sends the event
+            if isinstance(error, ConnectionError) and (holds := self._list_holds()):
+                holds[0].sleep(1)  # the sidecar cuts connections before it sends the event
             self._check_holds()
             raise
 
-    def release(self) -> None:
-        try:
-            self._stack.close()
-        except LostError as error:
-            if error is not self._raised:  # else the test has failed with it already
-                raise error.with_traceback(None)  # without the frames of contextlib
+    def _raise_if_stopped(self, *_: object) -> None:
+        for fixture in self._fixtures:
+            if self._interruptible and fixture.stopped:
+                self._interruptible = False  # only once, so that the test can clean up
+                if not fixture.stopped._raised_in_main_thread:
+                    raise fixture.stopped
 
-    def handle_signal(self, *_: object) -> None:
-        if self._interruptible and self._stopped:
-            self._interruptible = False  # only once, so that the test can clean up
-            if not self._stopped._raised_in_main_thread:
-                raise self._stopped
-
-    def _send_signal(self, error: Error) -> None:
-        self._stopped = error
-        # Only a signal interrupts a blocking call. SIGURG is ignored by default, so a late one does no harm.
-        while self._interruptible:  # Python misses a signal that arrives just before such a call
-            signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGURG)
-            time.sleep(_RETRY_PAUSE)
+    def _list_holds(self) -> list[Hold]:
+        return [held for fixture in self._fixtures for held in fixture.holds]
 
     def _check_holds(self) -> None:
-        for held in self._holds:
+        for held in self._list_holds():
             held.check()
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Register the fixture. Only pytest calls this, so other programs do not import pytest."""
+    """Register the fixtures. Only pytest calls this, so other programs do not import pytest."""
     import pytest
+
+    active: dict[str | None, _FixtureHolds] = {}  # by the name of the fixture
+
+    def serve_holds(request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+        holds = active[request.fixturename] = _FixtureHolds(request.node.nodeid or "pytest")
+        yield holds.acquire
+        del active[request.fixturename]
+        holds.release()
 
     class Fixtures:
         @pytest.fixture
-        def forgeyard_hold(self, request: pytest.FixtureRequest) -> Callable[..., Hold]:
+        def forgeyard_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
             """A function like forgeyard.hold that holds a scope until the test ends. A loss fails the test."""
-            holds = _TestHolds(request.node.nodeid, request.node.runtest)
-            # An exception that is raised inside runtest fails one test. Elsewhere it could end the session.
-            patch = pytest.MonkeyPatch()
-            patch.setattr(request.node, "runtest", holds.run_test)
-            request.addfinalizer(patch.undo)
-            if threading.current_thread() is threading.main_thread():
-                previous = signal.signal(signal.SIGURG, holds.handle_signal)
-                request.addfinalizer(lambda: signal.signal(signal.SIGURG, previous or signal.SIG_DFL))
-            else:
-                warnings.warn("forgeyard: a loss cannot interrupt a test outside the main thread: call check()")
-            request.addfinalizer(holds.release)
-            return holds.acquire
+            yield from serve_holds(request)
+
+        @pytest.fixture(scope="module")
+        def forgeyard_module_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+            """Like forgeyard_hold, until the module ends. A loss also fails the later tests that use the fixture."""
+            yield from serve_holds(request)
+
+        @pytest.fixture(scope="session")
+        def forgeyard_session_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+            """Like forgeyard_module_hold, until the session ends."""
+            yield from serve_holds(request)
+
+        def pytest_runtest_call(self, item: pytest.Item) -> None:
+            """Guard the test. This runs before pytest's own hook, which was registered earlier and calls runtest."""
+            names = ["forgeyard_hold", *getattr(item, "fixturenames", ())]  # the first is active only for this test
+            if used := [holds for name, holds in active.items() if name in names]:
+                # An exception that is raised inside runtest fails one test. Elsewhere it could end the session.
+                patch = pytest.MonkeyPatch()
+                patch.setattr(item, "runtest", _GuardedTest(item.runtest, used).run)
+                item.addfinalizer(patch.undo)
 
     config.pluginmanager.register(Fixtures(), "forgeyard-fixtures")
