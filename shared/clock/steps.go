@@ -6,13 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 
 	"golang.org/x/sys/unix"
 )
 
-// farAhead is a wall time in seconds at which no timer of ours has to fire.
-const farAhead = 1 << 33
+// farAhead is a wall time in seconds at which no timer of ours has to fire. With 32 bits it is in 2038.
+const farAhead = min(1<<33, math.MaxInt)
 
 // WatchSteps calls f, until ctx ends, at once after somebody set the wall clock
 // or the machine woke up: the moment to compare the clocks. A clock that is
@@ -35,7 +36,9 @@ func WatchSteps(ctx context.Context, f func()) error {
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && !errors.Is(err, unix.ECANCELED):
+		case err == nil: // farAhead has passed. The timer still reports steps, and would fire at once if armed again
+			continue
+		case !errors.Is(err, unix.ECANCELED):
 			return fmt.Errorf("watch wall clock: %w", err)
 		}
 		// Armed first: a step after this one is not missed.

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"io"
+	"math"
 	"net"
 	"sync"
 
@@ -54,7 +55,7 @@ func readFrame(r *bufio.Reader, limit int) (f frame, err error) {
 	if err != nil {
 		return f, err
 	}
-	size := int(binary.BigEndian.Uint32(header))
+	size := int(min(uint(binary.BigEndian.Uint32(header)), math.MaxInt)) // an int may have 32 bits
 	f.call, f.kind = binary.BigEndian.Uint32(header[4:]), frameKind(header[8])
 	_, _ = r.Discard(headerSize) // they are in the buffer
 	switch {

@@ -162,7 +162,7 @@ func (s spoolFile) Write(p []byte) (int, error) {
 func freeDiskSpace(f *os.File) (int64, error) {
 	var s unix.Statfs_t
 	err := unix.Fstatfs(int(f.Fd()), &s)
-	return int64(s.Bavail) * s.Bsize, err
+	return int64(s.Bavail) * int64(s.Bsize), err
 }
 
 // sendReader returns the body for the one send.

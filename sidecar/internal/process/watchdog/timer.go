@@ -12,12 +12,12 @@ import (
 // It counts while the machine is awake: after a sleep the process has a chance first.
 type killTimer struct{ id int32 }
 
-// sigevent is struct sigevent.
+// sigevent is struct sigevent. It has 64 bytes, whatever the size of a pointer.
 type sigevent struct {
-	value  uint64
+	value  uintptr
 	signal int32
 	notify int32 // 0, SIGEV_SIGNAL: to the whole process
-	_      [48]byte
+	_      [56 - unsafe.Sizeof(uintptr(0))]byte
 }
 
 func newKillTimer() (killTimer, error) {
