@@ -97,6 +97,15 @@ test: ## Run the tests of every package, against real Postgres too (RACE=-race, 
 	@CGO_ENABLED=$(if $(RACE),1,0) TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test --cached $(UNIT) $(if $(RACE),,$(SIM))
 	@$(if $(and $(RACE),$(SIM)),GO="$(GO)" .ci/test --cached $(SIM))
 
+ARM := GOOS=linux GOARCH=arm GOARM=6
+.PHONY: test-arm
+test-arm: ## Vet the programs for linux/arm, and run the tests that depend on 32 bits under qemu-user
+	@deploy/deps install arm
+	$(ARM) $(GO) vet ./authority/cmd/... ./sidecar/cmd/...
+	@# qemu-user lacks the ioctl with which a test cuts the power of a disk.
+	$(ARM) $(GO) test -count=1 -timeout=30m -exec=qemu-arm -skip=PowerLoss ./shared/clock ./shared/line ./sidecar/node ./sidecar/journal
+	$(ARM) $(GO) test -count=1 -exec=qemu-arm -run=TestTheKernelAcceptsAKillTimer ./sidecar/internal/process/watchdog
+
 .PHONY: sim
 sim: ## Play simulated histories on all cores (FROM=1 SEEDS=200, or FOR=1h)
 	cd e2e/sim && $(GO) test -count=1 -v -timeout=0 -run=TestSeeds -from=$(or $(FROM),1) -seeds=$(or $(SEEDS),200) -for=$(or $(FOR),0)
