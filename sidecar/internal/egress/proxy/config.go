@@ -114,6 +114,7 @@ type Config struct {
 	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string             // for bodies above 1 MiB; default the system's
+	Silence    SilenceLimits
 	// ServeNamed takes the CONNECT requests of confined jobs. It may be nil.
 	ServeNamed http.HandlerFunc
 	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
