@@ -12,7 +12,7 @@ import (
 
 // handleAPIRequest serves a request for the API server.
 func (s *Server) handleAPIRequest(w http.ResponseWriter, r *http.Request) {
-	call := s.cfg.Proxy.RouteFixed(w, r, proxy.FixedTarget{Scope: s.election.scope, Provider: s.cfg.Provider})
+	call := s.cfg.Proxy.RouteFixed(w, r, proxy.FixedTarget{Scope: s.election.scope, Provider: s.cfg.Provider, IsAPIServer: true})
 	if call == nil {
 		return
 	}

@@ -100,7 +100,8 @@
 // compared. This is not possible for a bidirectional stream. Without a key, messages are forwarded as
 // they arrive, and the effect is Unknown if the caller disconnects before its last message. A
 // response must be complete within Config.CallLimit. The response to a read, a gRPC call or a
-// tunnel must begin within that time, and may last longer.
+// tunnel must begin within that time, and may last longer. A silent connection to a Kubernetes API
+// server is found sooner, see SilenceLimits (TestPings_EndTheReadsOfASilentConnection).
 //
 // The proxy writes its own framing: it sends the body that it has read, and ignores whether the
 // caller used chunks or a length. The provider therefore cannot read the request differently.
@@ -114,6 +115,6 @@
 //
 // That a client uses only the proxy, if it finds other addresses in a response or makes them up.
 //
-// Other protocols to providers than HTTP/1.1, and HTTP/2 for gRPC. Paths that servers read
-// differently, see package route.
+// Other protocols to providers than HTTP/1.1, and HTTP/2 for gRPC and for reads of Kubernetes. Paths
+// that servers read differently, see package route.
 package proxy

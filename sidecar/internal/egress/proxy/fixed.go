@@ -19,6 +19,7 @@ type FixedTarget struct {
 	Provider    string
 	Prefix      string // of the escaped path, before that of the provider
 	Intercepted bool   // the sidecar terminates TLS in the provider's name
+	IsAPIServer bool   // the address is a controller's API server, and serves only this provider
 }
 
 // FixedCall is a classified request to a fixed address. Call one of Reject, SendUnfenced and
@@ -33,7 +34,7 @@ type FixedCall struct {
 func (p *Proxy) RouteFixed(w http.ResponseWriter, r *http.Request, to FixedTarget) *FixedCall {
 	binding := connBinding{provider: to.Provider, intercepted: to.Intercepted}
 	f := &FixedCall{p: p, r: r.WithContext(context.WithValue(r.Context(), bindingKey{}, binding)), call: call{
-		upstream: p.providers[to.Provider], fixedScope: to.Scope, base: to.Prefix,
+		upstream: p.providers[to.Provider], fixedScope: to.Scope, base: to.Prefix, isFromController: to.IsAPIServer,
 		path: "/" + strings.TrimPrefix(strings.TrimPrefix(r.URL.EscapedPath(), to.Prefix), "/"),
 	}}
 	if refused := f.checkAndRoute(to); refused != nil {

@@ -192,6 +192,8 @@ type call struct {
 	interceptedHost string // the Host of an intercepted request; else empty
 	op              route.Operation
 	fixedScope      scope.Scope // of a request to a fixed address; else zero
+
+	isFromController bool // see FixedTarget.IsAPIServer
 }
 
 // ServeHTTP implements http.Handler.

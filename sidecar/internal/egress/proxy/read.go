@@ -51,6 +51,10 @@ func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, c call) {
 		p.forwardGRPCRead(w, r, c, req)
 		return
 	}
+	if c.needsPings(r) {
+		p.forwardPingedRead(w, r, c, req)
+		return
+	}
 	var upload *streamedBody
 	if r.ContentLength != 0 {
 		upload = &streamedBody{from: r.Body}

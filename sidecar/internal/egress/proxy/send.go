@@ -123,11 +123,11 @@ func (s *mutation) recordOutcome() {
 	s.life.AppendOutcome()
 }
 
-// newTimeoutContext bounds the attempt by CallLimit. A stream may last as long as the hold, so its
+// newTimeoutContext bounds the attempt by at most CallLimit. A stream may last as long as the hold, so its
 // timeout ends with s.stopTimeout.
 func (s *mutation) newTimeoutContext() context.Context {
 	if !s.stream {
-		ctx, cancel := context.WithTimeout(s.p.callCtx, s.p.cfg.CallLimit)
+		ctx, cancel := context.WithTimeout(s.p.callCtx, s.p.chooseWriteTimeout(s.call))
 		s.cancel = cancel
 		return ctx
 	}

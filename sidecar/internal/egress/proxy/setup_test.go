@@ -66,6 +66,8 @@ type options struct {
 	dial   proxy.DialFunc
 	clock  clock.Clock // of the proxy; nil: the system's
 
+	silence proxy.SilenceLimits
+
 	reuseWithin time.Duration
 	// aliases are p's; more are providers beside it.
 	aliases []*url.URL
@@ -101,7 +103,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	b := &bench{t: t, gate: gate.New(clock.System()), journal: j, file: path, logs: logs}
 	b.proxy, err = proxy.New(proxy.Config{
 		Node: "n1", Providers: append([]proxy.Provider{{Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes, Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form, Roots: o.roots, CAFile: o.caFile, ReuseWithin: o.reuseWithin, FencingSignature: o.signer != nil}}, o.more...), Gate: b.gate, Journal: j, Confirmer: confirmer(o.confirm), Signer: o.signer, Clock: cmp.Or(o.clock, clock.System()), Dial: o.dial, Log: log,
-		Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, CallLimit: o.limit, BodyLimit: o.body, SpoolDir: t.TempDir(), Free: o.free,
+		Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, CallLimit: o.limit, BodyLimit: o.body, SpoolDir: t.TempDir(), Free: o.free, Silence: o.silence,
 	})
 	require.NoError(t, err)
 	l, err := net.Listen("tcp", "127.0.0.1:0")

@@ -37,7 +37,7 @@ const (
 // *tls.Conn. If a handshake that offered a session fails, it makes a full one on a new connection:
 // the session may have a certificate that is no longer trusted, or the server may fail to resume.
 // No byte of a request has been written by then.
-func (c *tlsClient) wrapDial(connect DialFunc, protocol string) DialFunc {
+func (c *tlsClient) wrapDial(connect DialFunc, protocols ...string) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		for resume := true; ; resume = false {
 			raw, err := connect(ctx, network, address)
@@ -45,7 +45,7 @@ func (c *tlsClient) wrapDial(connect DialFunc, protocol string) DialFunc {
 				return nil, err
 			}
 			sessions := &handshakeCache{ClientSessionCache: c.sessions, resume: resume}
-			conn := tls.Client(raw, c.newConfig(protocol, sessions))
+			conn := tls.Client(raw, c.newConfig(protocols, sessions))
 			if err = conn.HandshakeContext(ctx); err == nil {
 				return conn, nil
 			}
@@ -56,8 +56,8 @@ func (c *tlsClient) wrapDial(connect DialFunc, protocol string) DialFunc {
 	}
 }
 
-func (c *tlsClient) newConfig(protocol string, sessions tls.ClientSessionCache) *tls.Config {
-	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: c.roots, ServerName: c.host, NextProtos: []string{protocol}, ClientSessionCache: sessions}
+func (c *tlsClient) newConfig(protocols []string, sessions tls.ClientSessionCache) *tls.Config {
+	config := &tls.Config{MinVersion: tls.VersionTLS12, RootCAs: c.roots, ServerName: c.host, NextProtos: protocols, ClientSessionCache: sessions}
 	if c.caFile != nil { // RootCAs cannot change, so the file takes over the verification, also of resumed sessions
 		config.InsecureSkipVerify, config.VerifyConnection = true, c.caFile.verifyConnection
 	}

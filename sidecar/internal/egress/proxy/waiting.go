@@ -46,7 +46,7 @@ func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused
 
 type callerSocketKey struct{}
 
-// WithCallerSocket lets the requests of a connection find its socket.
+// WithCallerSocket lets the requests of a connection find its socket, and share their connection to an API server.
 func WithCallerSocket(ctx context.Context, c net.Conn) context.Context {
 	if bound, ok := c.(boundConn); ok {
 		c = bound.Conn
@@ -54,7 +54,7 @@ func WithCallerSocket(ctx context.Context, c net.Conn) context.Context {
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	return context.WithValue(ctx, callerSocketKey{}, c)
+	return context.WithValue(withPingedTransport(ctx), callerSocketKey{}, c)
 }
 
 // hasCallerLeft asks the kernel. net/http notices a closed connection late if this process was paused, and
