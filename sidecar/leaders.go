@@ -42,7 +42,7 @@ func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
 		}
 		server, err := leader.Open(leader.Config{
 			Settings: *conf.Leader, Provider: conf.Name, CAFile: filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
-			Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.interception,
+			ClusterCAFile: conf.CAFile, Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.interception,
 			Listen: s.listenForLeader, Clock: s.clock, Log: s.log,
 		})
 		if err != nil {

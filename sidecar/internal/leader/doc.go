@@ -27,6 +27,8 @@
 //     (TestElection_OnlyALeaderRenewsAfterARestartInAnOutage).
 //   - A standby keeps its reads and the declared routes (TestAStandbyKeepsReadsAndDeclaredRoutes).
 //   - Calls to other providers are fenced in the same way (TestOtherProvidersAreFencedByTheLease).
+//   - Reads and renewals use HTTP/2, whose pings find a silent connection (TestServer_ReadsAndRenewsOverHTTP2).
+//   - The controller keeps the cluster's CA, also after its rotation (TestClientFiles_FollowTheClustersCA).
 //   - A process that the sidecar cannot see writes nothing (TestAnInvisibleProcessOnlyReads).
 //
 // # Not guaranteed

@@ -21,6 +21,18 @@ func TestTheLinksFollowTheTokenFile(t *testing.T) {
 	}
 }
 
+func TestClientFiles_KeepTheClustersCAWhileItsFileIsReplaced(t *testing.T) {
+	t.Parallel()
+	f := &clientFiles{settings: Settings{Dir: t.TempDir()}, ownCA: []byte("own "), clusterCAFile: filepath.Join(t.TempDir(), "ca.crt")}
+	require.NoError(t, f.write([]byte("cluster")))
+	f.refresh() // it is missing
+	require.NoError(t, os.WriteFile(f.clusterCAFile, []byte("-----BEGIN CERTIFICATE-----\nAAAA"), 0o600))
+	f.refresh()
+	written, err := os.ReadFile(filepath.Join(f.settings.Dir, "ca.crt"))
+	require.NoError(t, err)
+	require.Equal(t, "own cluster", string(written))
+}
+
 func TestTheFilesOfAnAccountAreNotReplaced(t *testing.T) {
 	t.Parallel()
 	plain, projected := t.TempDir(), t.TempDir()

@@ -33,22 +33,24 @@ const (
 // Config is what a Server needs.
 type Config struct {
 	Settings
-	Provider     string // the API server, as the Proxy knows it
-	CAFile       string // private; keeps the CA of Listen over restarts
-	Keeper       Keeper
-	Gate         *gate.Gate
-	Proxy        *proxy.Proxy
-	Forwarder    *forward.Forwarder
-	Interception *intercept.Authority // nil if no provider is intercepted
-	Listen       func(network, address string) (net.Listener, error)
-	Clock        clock.Clock
-	Log          *zap.Logger
+	Provider      string // the API server, as the Proxy knows it
+	CAFile        string // private; keeps the CA of Listen over restarts
+	ClusterCAFile string // the ca_file of the provider; empty: none
+	Keeper        Keeper
+	Gate          *gate.Gate
+	Proxy         *proxy.Proxy
+	Forwarder     *forward.Forwarder
+	Interception  *intercept.Authority // nil if no provider is intercepted
+	Listen        func(network, address string) (net.Listener, error)
+	Clock         clock.Clock
+	Log           *zap.Logger
 }
 
 // Server serves the controllers of one Lease. Use Open, then Serve.
 type Server struct {
 	cfg         Config
 	election    *election
+	files       *clientFiles
 	standby     route.Table
 	api         net.Listener
 	providers   net.Listener // nil without proxy_listen
@@ -80,7 +82,8 @@ func Open(cfg Config) (*Server, error) {
 			return nil, errors.Join(fmt.Errorf("leader.proxy_listen: %w", err), plain.Close())
 		}
 	}
-	if err := writeClientFiles(cfg.Settings, plain.Addr().String(), ca.Certificate()); err != nil {
+	s.files = &clientFiles{settings: cfg.Settings, address: plain.Addr().String(), ownCA: ca.Certificate(), clusterCAFile: cfg.ClusterCAFile, log: cfg.Log}
+	if err := s.files.write(readCertificates(cfg.ClusterCAFile)); err != nil {
 		if s.providers != nil {
 			s.providers.Close()
 		}
@@ -108,6 +111,10 @@ func newElection(cfg Config) (*election, error) {
 func (s *Server) Serve(ctx context.Context) error {
 	s.election.resumeReleases(ctx)
 	stopChecks := clock.Repeat(s.cfg.Clock, checkInterval, s.election.checkLeader)
+	if s.cfg.ClusterCAFile != "" {
+		stopRefresh := clock.Repeat(s.cfg.Clock, clusterCAInterval, s.files.refresh)
+		defer stopRefresh()
+	}
 	servers, ctx := errgroup.WithContext(ctx)
 	servers.Go(func() error { return s.serveListener(ctx, s.api, s.handleAPIRequest) })
 	if s.providers != nil {

@@ -191,6 +191,8 @@ type fixture struct {
 	roots    []byte
 	stop     func()
 
+	clusterCAFile string // empty: none
+
 	mu   sync.Mutex
 	next http.HandlerFunc // handles the next request in place of the provider
 }
@@ -208,7 +210,7 @@ func setupWith(t *testing.T, opts sidecartest.Options) *fixture {
 		Lease: "system/shop", Scope: shop, Listen: host + ":6444", ProxyListen: host + ":6445", Dir: t.TempDir(),
 		Standby: []leader.StandbyRoute{{Methods: []string{"POST"}, Path: "/api/v1/namespaces/*/events"}},
 	}
-	f.provider = httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	f.provider = httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
 		handle := f.next
 		f.next = nil
@@ -218,6 +220,8 @@ func setupWith(t *testing.T, opts sidecartest.Options) *fixture {
 		}
 		fmt.Fprint(w, "token "+r.Header.Get(proxy.HeaderToken))
 	}))
+	f.provider.TLS = &tls.Config{NextProtos: []string{"h2", "http/1.1"}}
+	f.provider.StartTLS()
 	t.Cleanup(f.provider.Close)
 	f.serve()
 	t.Cleanup(func() { f.stop() })
@@ -286,7 +290,7 @@ func (f *fixture) serve() {
 	require.NoError(t, err)
 	server, err := leader.Open(leader.Config{
 		Settings: f.settings, Provider: "cluster", CAFile: filepath.Join(f.private, "ca.pem"), Keeper: s.Keeper, Gate: s.Gate,
-		Proxy: p, Forwarder: forwarder, Interception: ca, Listen: net.Listen, Clock: f.clock, Log: log,
+		ClusterCAFile: f.clusterCAFile, Proxy: p, Forwarder: forwarder, Interception: ca, Listen: net.Listen, Clock: f.clock, Log: log,
 	})
 	require.NoError(t, err)
 	own, err := os.ReadFile(filepath.Join(f.settings.Dir, "ca.crt"))
