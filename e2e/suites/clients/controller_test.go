@@ -1,6 +1,7 @@
 package clients_test
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/http"
@@ -9,6 +10,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -185,6 +187,7 @@ type controlPlane struct {
 	created               atomic.Int64
 	authority             *cluster.Authority // nil without a sidecar
 	listen                string             // of the last sidecar
+	lease                 string             // its name in kube-system; empty: shop
 }
 
 func newControlPlane(t *testing.T) *controlPlane {
@@ -223,7 +226,7 @@ func (k *controlPlane) startSidecar(c cluster.SidecarConfig, tokenFile string) (
 	c.More = map[string]any{
 		"providers": []any{map[string]any{
 			"name": "cluster", "url": k.front.url, "ca_file": k.front.caFile, "profile": "kubernetes",
-			"leader": map[string]any{"lease": "kube-system/shop", "scope": leaderScope, "listen": k.listen, "dir": dir, "token_file": tokenFile},
+			"leader": map[string]any{"lease": "kube-system/" + cmp.Or(k.lease, "shop"), "scope": leaderScope, "listen": k.listen, "dir": dir, "token_file": tokenFile},
 		}},
 	}
 	sidecar, err := cluster.StartSidecar(t.Context(), opts, k.authority, c)
@@ -237,10 +240,10 @@ func controllerFlags() []string {
 	return []string{"--secure-port", "0", "--controllers", "replicaset-controller", "--leader-elect-resource-name", "shop", "--kube-api-qps", "5", "--kube-api-burst", "1"}
 }
 
-func (k *controlPlane) startController(name, kubeconfig string) *cluster.Process {
+func (k *controlPlane) startController(name, kubeconfig string, flags ...string) *cluster.Process {
 	s := k.site
 	p, err := cluster.Start(cluster.Command{
-		Name: name, Path: "kube-controller-manager", Args: append(controllerFlags(), "--kubeconfig", kubeconfig), Dir: s.dir,
+		Name: name, Path: "kube-controller-manager", Args: slices.Concat(controllerFlags(), flags, []string{"--kubeconfig", kubeconfig}), Dir: s.dir,
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = s.dir, s.env },
 	})
 	require.NoError(s.t, err)

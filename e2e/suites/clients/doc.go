@@ -24,6 +24,9 @@
 //   - docs/guides/scripts.md works as printed, from the set-up of the machine on (TestTheScriptGuideWorksAsPrinted).
 //   - A kube-controller-manager that wakes after a takeover creates no pod, and does without a sidecar
 //     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
+//   - After silent connections, restarts, errors of the API server, a new token and a rolling update, a fenced
+//     kube-controller-manager works again within 60 s beside its own backoff, and exits only if a plain one does
+//     (TestController_RecoversFromFaultsAsWithoutASidecar, with LONG=1).
 //   - docker, against a mock of its engine, and aws print what they print without the sidecar
 //     (TestDockerRunsAContainerAsDirectly, TestBotocoreReadsTheSameMetadataAsDirectly).
 //   - The guard for S3 works on a real store (TestOnARunningStackAnS3PointerRefusesAFormerHolder).

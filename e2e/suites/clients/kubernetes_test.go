@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
 // kubeconfig names the sidecar as the proxy. Clients of Kubernetes send credentials only over TLS.
@@ -85,6 +87,13 @@ func kubectlCommands() []command {
 
 // startAPIServer runs kube-apiserver on an etcd, without controllers and nodes.
 func startAPIServer(s *site) http.Handler {
+	address, start := prepareAPIServer(s)
+	start()
+	return passTo("https", address)
+}
+
+// prepareAPIServer runs etcd. start runs kube-apiserver, also again after its end, and waits until it is ready.
+func prepareAPIServer(s *site) (address string, start func() *cluster.Process) {
 	store, peers, address := "http://"+loopback(), "http://"+loopback(), loopback()
 	etcd := s.start("etcd", "--data-dir", filepath.Join(s.dir, "etcd"), "--listen-client-urls", store, "--advertise-client-urls", store,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
@@ -92,15 +101,18 @@ func startAPIServer(s *site) http.Handler {
 	host, port, err := net.SplitHostPort(address)
 	require.NoError(s.t, err)
 	key := s.write("accounts.pem", signingKey(s))
-	apiserver := s.start("kube-apiserver", "--etcd-servers", store, "--bind-address", host, "--advertise-address", host, "--secure-port", port,
-		"--cert-dir", filepath.Join(s.dir, "certificates"), "--service-account-issuer", "https://"+address,
+	flags := []string{"--etcd-servers", store, "--bind-address", host, "--advertise-address", host, "--secure-port", port,
+		"--cert-dir", filepath.Join(s.dir, "certificates"), "--service-account-issuer", "https://" + address,
 		"--service-account-key-file", key, "--service-account-signing-key-file", key,
 		"--token-auth-file", s.write("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
-		"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none")
-	for _, path := range []string{"/readyz", "/api/v1/namespaces/default"} {
-		s.await(apiserver, "https://"+address+path, http.Header{"Authorization": {"Bearer dummy"}})
+		"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none"}
+	return address, func() *cluster.Process {
+		apiserver := s.start("kube-apiserver", flags...)
+		for _, path := range []string{"/readyz", "/api/v1/namespaces/default"} {
+			s.await(apiserver, "https://"+address+path, http.Header{"Authorization": {"Bearer dummy"}})
+		}
+		return apiserver
 	}
-	return passTo("https", address)
 }
 
 func signingKey(s *site) string {
