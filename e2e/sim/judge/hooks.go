@@ -24,7 +24,8 @@ func (j *Judge) NoteHooks(node string, hasHook, isDeclared bool) {
 		h.missingOn, h.declaredAt = map[string]bool{}, map[string]time.Duration{}
 	}
 	h.missingOn[node] = !hasHook
-	if _, isKnown := h.declaredAt[node]; isDeclared && !isKnown {
+	isRevoked := j.revocations[node] != nil // it can register in a restored database, until the merge
+	if _, isKnown := h.declaredAt[node]; isDeclared && !isKnown && !isRevoked {
 		h.declaredAt[node] = j.now()
 	}
 }

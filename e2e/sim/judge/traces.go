@@ -82,6 +82,7 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 		case t.isExempt(g.of):
 		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
 			g.of.traces[i].under, g.handedOnBy = g, t.under
+			g.of.traces[i].awaitsHook = j.hooks.missingOn[g.lease.Node]
 		case t.awaitsHook && t.isKeptFor(g, endedWith):
 			g.of.traces[i].under = g
 		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
@@ -90,6 +91,9 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 		default:
 			j.Break("FC-82", "%s is granted, and the device was not reset after %s", g, t.under)
 		}
+	}
+	if !j.knowsHook() { // an heir without a hook takes it as it is
+		g.of.traces = slices.DeleteFunc(g.of.traces, func(t trace) bool { return t.awaitsHook })
 	}
 }
 
