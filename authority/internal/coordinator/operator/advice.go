@@ -15,7 +15,8 @@ import (
 
 // buildAdvice returns sentences for the operator: the state of the scope, and what the reader can do.
 func buildAdvice(x Explanation) []string {
-	return slices.Concat(adviseSiteState(x), adviseReservations(x), adviseHolder(x), adviseApproval(x), adviseQueue(x), adviseOrdinal(x), adviseSilentNodes(x), adviseDataLoss(x))
+	return slices.Concat(adviseSiteState(x), adviseReservations(x), adviseHolder(x), adviseApproval(x), adviseDevice(x),
+		adviseQueue(x), adviseLabelQueue(x), adviseOrdinal(x), adviseSilentNodes(x), adviseDataLoss(x))
 }
 
 // adviseDataLoss says what the scope may lack when it reopens.
@@ -83,7 +84,7 @@ func adviseHolder(x Explanation) []string {
 		return adviseAfterTakeover(x)
 	case x.State == string(lease.Blocked) && x.Manual:
 		return adviseAfterLostStore(x)
-	case x.State == string(lease.Blocked) && x.Policy.OnUncleanEnd == lease.CleanAfter:
+	case x.Reset != nil:
 		return adviseAwaitingReset(x)
 	case x.State == string(lease.Blocked):
 		return adviseBlocked(x)
@@ -234,26 +235,6 @@ func adviseAfterLostStore(x Explanation) []string {
 	}
 }
 
-// adviseCleaning is for a scope whose reset hook is running.
-func adviseCleaning(x Explanation) []string {
-	h := x.Holder
-	return append([]string{fmt.Sprintf("Node %s has been resetting the scope since %s, with epoch %d, because the former holder did not release it.", h.Node, formatTime(h.Since), h.Epoch)},
-		append(describeSidecarReport(x), "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")...)
-}
-
-// adviseAwaitingReset is for a scope that waits for its reset hook.
-func adviseAwaitingReset(x Explanation) []string {
-	out := []string{"The scope is blocked until it has been reset: " + x.Reason + "."}
-	if len(x.Cleaners) > 0 {
-		out = append(out, "These nodes have a reset hook for it, and the next free one runs it: "+strings.Join(x.Cleaners, ", ")+".")
-	} else {
-		out = append(out, "No node that is connected to this replica has a reset hook for it. Configure one where the device can be reached: `cleaning` in the sidecar's configuration.")
-	}
-	return append(out,
-		"You can also claim the scope and reset it by hand: "+reconcileCommandLine(x),
-		"If the scope needs no reset, give it the policy on_unclean_end: free. To open it as it is: "+forceReleaseCommandLine(x, x.Epoch, true))
-}
-
 func reconcileCommandLine(x Explanation) string {
 	return fmt.Sprintf("forgeyard concurrency reconcile %s --reason \"<why>\"", x.Scope)
 }
@@ -263,9 +244,10 @@ func adviseFree(x Explanation) []string {
 		return []string{"Requests for any device wait in the queue of this scope, and never hold it. List the devices: forgeyard devices"}
 	}
 	out := []string{fmt.Sprintf("Nobody holds it; its last epoch is %d.", x.Epoch)}
+	isReserved := slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active })
 	if x.First != nil {
 		out = append(out, adviseFirstWaiter(x, *x.First))
-	} else if !x.Site.isWorthReporting() && !slices.ContainsFunc(x.Promises, func(r reservation.Reservation) bool { return r.State == reservation.Active }) {
+	} else if !x.Site.isWorthReporting() && !isReserved && !x.isDeviceWithheld() {
 		out[0] += fmt.Sprintf(" Acquire it with: forgeyard run --scope %s -- <command>", x.Scope)
 	}
 	if len(x.Recent) > 0 {

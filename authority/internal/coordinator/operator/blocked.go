@@ -74,6 +74,9 @@ func (c *Coordinator) Closures(ctx context.Context, closed []lease.Record) ([]Cl
 			return nil, err
 		}
 	}
+	if err := c.addResets(ctx, out); err != nil {
+		return nil, err
+	}
 	return out, c.addRefusalCounts(ctx, of)
 }
 

@@ -15,7 +15,8 @@ const (
 	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
 	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not reported what it left
 	CauseUnknown    Cause = "unknown-outcome" // it has, and a call got no response
-	CauseReset      Cause = "awaits-reset"    // a reset hook must run
+	CauseReset      Cause = "awaits-reset"    // a reset must run, and no hook is expected to do it
+	CauseResetting  Cause = "resetting"       // a reset hook takes it, so it needs no operator
 	CauseQuarantine Cause = "quarantined"     // a reset failed, or the records contradict each other
 	CauseOther      Cause = "other"           // the record has the reason
 )
@@ -30,6 +31,7 @@ type Closure struct {
 	Unsettled  []lease.Lease    // that ended uncleanly
 	Calls      []lease.Evidence // of those, without an outcome
 	Silent     []string         // nodes that have not reported since a data loss
+	Reset      *Reset           // with CauseReset and CauseResetting
 	TurnedAway int              // requests that were refused since it closed
 }
 
@@ -37,7 +39,8 @@ type Closure struct {
 // together with others. It is no proof that nothing ran: see IsHolderUnreported.
 func (c Closure) Clean() bool {
 	unknown := slices.ContainsFunc(c.Unsettled, func(l lease.Lease) bool { return l.Unknown > 0 })
-	return len(c.Calls) == 0 && !unknown && c.Present.ID == "" && c.Cause != CauseQuarantine && c.Cause != CauseReset
+	needsReset := c.Cause == CauseQuarantine || c.Cause == CauseReset || c.Cause == CauseResetting
+	return len(c.Calls) == 0 && !unknown && c.Present.ID == "" && !needsReset
 }
 
 // Unreported names the nodes that may know of calls which Calls lacks.

@@ -32,15 +32,17 @@ const (
 	DeviceBlocked     DeviceState = "blocked"
 	DeviceReserved    DeviceState = "reserved"
 	DeviceHeld        DeviceState = "held"
+	DeviceKept        DeviceState = "kept" // nobody holds it, and a request for several is served first
 	DeviceFree        DeviceState = "free"
 )
 
 // Device is an entry of the inventory with its state.
 type Device struct {
 	*inventory.Device
-	State  DeviceState
-	Reason string // why it is closed, or held under a former inventory
-	Leases []lease.Lease
+	State   DeviceState
+	Reason  string // why no job gets it now; empty if it is free, or simply held
+	Leases  []lease.Lease
+	ByLabel LabelQueue
 }
 
 // DeviceQuery selects devices. Zero fields select all.
@@ -78,25 +80,57 @@ func (c *Coordinator) Devices(ctx context.Context, p access.Person, q DeviceQuer
 	if err != nil {
 		return none, err
 	}
-	records, err := c.readDeviceRecords(ctx, of.And("*/"+string(scope.Device)+":*"))
-	if err != nil {
-		return none, fmt.Errorf("read the state of the devices: %w", err)
-	}
-	f, view := c.core.Facts(c.cfg.Engine.StoreNow()), ViewOf(p)
-	devices := page.Map(found, func(d *inventory.Device) Device {
-		state, reason := records.stateOf(f, d.Scope)
-		return Device{Device: d, State: state, Reason: view.Text(reason), Leases: records.leases[d.Scope]}
-	})
-	if err := c.explainFormerUses(ctx, inv, view, devices.Rows); err != nil {
+	devices := page.Map(found, func(d *inventory.Device) Device { return Device{Device: d} })
+	if err := c.addDeviceStates(ctx, inv, ViewOf(p), of.And("*/"+string(scope.Device)+":*"), devices.Rows); err != nil {
 		return none, fmt.Errorf("read the state of the devices: %w", err)
 	}
 	return devices, nil
 }
 
+// FindDevices returns the devices that the user reads and that match, by name. It reads no state.
+func (c *Coordinator) FindDevices(p access.Person, matches func(*inventory.Device) bool) []*inventory.Device {
+	view := ViewOf(p)
+	found := slices.DeleteFunc(slices.Clone(c.core.Inventory().All()), func(d *inventory.Device) bool { return !view.Reads(d.Scope) || !matches(d) })
+	slices.SortFunc(found, func(a, b *inventory.Device) int { return a.Scope.Compare(b.Scope) })
+	return found
+}
+
+// Device returns one row of Devices, or nil if the inventory lacks s or the user does not read it.
+func (c *Coordinator) Device(ctx context.Context, p access.Person, s scope.Scope) (*Device, error) {
+	inv, view := c.core.Inventory(), ViewOf(p)
+	if inv.Find(s) == nil || !view.Reads(s) {
+		return nil, nil
+	}
+	rows := []Device{{Device: inv.Find(s)}}
+	if err := c.addDeviceStates(ctx, inv, view, store.Selection{}.And(s.String()), rows); err != nil {
+		return nil, fmt.Errorf("read the state of %s: %w", s, err)
+	}
+	return &rows[0], nil
+}
+
+// addDeviceStates completes rows that have only their entries. of selects at least these.
+func (c *Coordinator) addDeviceStates(ctx context.Context, inv *inventory.Inventory, view View, of store.Selection, rows []Device) error {
+	records, err := c.readDeviceRecords(ctx, of)
+	if err != nil {
+		return err
+	}
+	f := c.core.Facts(c.cfg.Engine.StoreNow())
+	for i := range rows {
+		state, reason := records.stateOf(f, rows[i].Scope)
+		rows[i].State, rows[i].Reason, rows[i].Leases = state, view.Text(reason), records.leases[rows[i].Scope]
+	}
+	c.showResetsUnderJobLeases(ctx, rows)
+	if err := c.explainFormerUses(ctx, inv, view, rows); err != nil {
+		return err
+	}
+	return c.addLabelQueues(ctx, inv, view, rows)
+}
+
 // deviceRecords is what keeps devices from being free.
 type deviceRecords struct {
 	leases       map[scope.Scope][]lease.Lease
-	closed       map[scope.Scope]lease.Record
+	closed       map[scope.Scope]Closure
+	keptFor      map[scope.Scope]lease.Holder // of the first request that names it, and waits for other scopes too
 	reservations []reservation.Reservation
 }
 
@@ -104,14 +138,26 @@ func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection)
 	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: of, Limit: noLimit})
 	closed, errClosed := c.cfg.Store.ClosedAfter(ctx, of, scope.ID{}, noLimit)
 	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: of, AsOf: c.cfg.Engine.StoreNow()})
-	out := deviceRecords{leases: map[scope.Scope][]lease.Lease{}, closed: map[scope.Scope]lease.Record{}, reservations: reservations}
+	closures, errClosures := c.Closures(ctx, closed)
+	waiters, errWaiters := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scopes: of, Limit: coordinator.MaxRows})
+	out := deviceRecords{
+		leases: map[scope.Scope][]lease.Lease{}, closed: map[scope.Scope]Closure{}, keptFor: map[scope.Scope]lease.Holder{}, reservations: reservations,
+	}
 	for _, l := range leases {
 		out.leases[l.Scope] = append(out.leases[l.Scope], l)
 	}
-	for _, r := range closed {
-		out.closed[r.Scope] = r
+	for _, closure := range closures {
+		out.closed[closure.Record.Scope] = closure
 	}
-	return out, errors.Join(errLeases, errClosed, err)
+	now := c.cfg.Engine.StoreNow()
+	for _, w := range slices.Backward(waiters) {
+		for _, s := range w.Scopes() {
+			if w.IsSet() && blocksLaterRequests(w, s) && !w.LetsPass(s, now) {
+				out.keptFor[s] = w.Holder
+			}
+		}
+	}
+	return out, errors.Join(errLeases, errClosed, errClosures, errWaiters, err)
 }
 
 func (r deviceRecords) stateOf(f lease.Facts, s scope.Scope) (state DeviceState, reason string) {
@@ -121,23 +167,44 @@ func (r deviceRecords) stateOf(f lease.Facts, s scope.Scope) (state DeviceState,
 			active[res.Kind] = res.String()
 		}
 	}
-	switch rec, elsewhere := r.closed[s], f.Elsewhere(s); {
+	closure := r.closed[s]
+	hook := slices.IndexFunc(r.leases[s], func(l lease.Lease) bool { return l.Purpose == lease.Clean })
+	switch rec, elsewhere := closure.Record, f.Elsewhere(s); {
 	case elsewhere != nil:
 		return DeviceElsewhere, elsewhere.Detail
 	case rec.State == lease.Quarantined:
 		return DeviceQuarantined, rec.Reason
+	case closure.Reset != nil && closure.Reset.IsStopped:
+		return DeviceDrained, active[reservation.Drain] + "; " + closure.Reset.String()
 	case active[reservation.Drain] != "":
 		return DeviceDrained, active[reservation.Drain]
 	case active[reservation.Freeze] != "":
 		return DeviceFrozen, active[reservation.Freeze]
-	case slices.ContainsFunc(r.leases[s], func(l lease.Lease) bool { return l.Purpose == lease.Clean }):
+	case closure.Cause == CauseResetting:
+		return DeviceResetting, closure.Reset.String()
+	case hook >= 0 && rec.State == lease.Blocked:
 		return DeviceResetting, rec.Reason
+	case hook >= 0:
+		return DeviceResetting, "node " + r.leases[s][hook].Node + " is checking its health"
+	case closure.Reset != nil && closure.Reset.IsOverdue:
+		return DeviceBlocked, "its reset is overdue: " + rec.Reason
 	case rec.State == lease.Blocked:
 		return DeviceBlocked, rec.Reason
 	case active[reservation.Units] != "":
 		return DeviceReserved, active[reservation.Units]
 	case len(r.leases[s]) > 0:
 		return DeviceHeld, ""
+	}
+	return r.stateOfIdle(f, s)
+}
+
+// stateOfIdle is stateOf for an open device without a lease or a reservation.
+func (r deviceRecords) stateOfIdle(f lease.Facts, s scope.Scope) (state DeviceState, reason string) {
+	if barred := f.Barred(s.String(), false); barred != nil {
+		return DeviceFrozen, barred.Detail
+	}
+	if holder, isKept := r.keptFor[s]; isKept {
+		return DeviceKept, holder.String() + " is served first, and waits for other scopes too"
 	}
 	return DeviceFree, ""
 }

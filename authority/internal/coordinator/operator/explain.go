@@ -54,6 +54,9 @@ type Explanation struct {
 	PolicyFrom string
 	TimePause  time.Duration
 	Cleaners   []string             // connected nodes that have a reset hook for it, where the policy wants one
+	Reset      *Reset               // nil unless it is blocked until a reset
+	IsChecked  bool                 // its holder is a health check
+	Device     *Device              // nil: it is not in the inventory
 	Forces     []lease.PendingForce // force releases that wait for a second operator
 	Site       SiteState
 	Advice     []string
@@ -111,12 +114,29 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	if x.Forces, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Explanation{}, err
 	}
+	if err := c.explainDevice(ctx, p, view, &x); err != nil {
+		return Explanation{}, err
+	}
 	if x.State == StateFree && x.First != nil {
 		x.State = StateKept
 	}
 	ViewOf(p).redactExplanation(&x)
 	x.Advice = buildAdvice(x)
 	return x, nil
+}
+
+// explainDevice adds the entry in the inventory, and the progress of a reset.
+func (c *Coordinator) explainDevice(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) (err error) {
+	if x.Device, err = c.Device(ctx, p, x.Scope); err != nil {
+		return err
+	}
+	x.IsChecked = x.State == StateCleaning && view.Record.State == lease.Open
+	f := ResetFacts{
+		Now: x.Now, Record: view.Record, OnUncleanEnd: x.Policy.OnUncleanEnd, HasHook: HasResetHook(c.core, x.Scope),
+		Held: view.Leases, Unsettled: x.Unsettled, Reservations: x.Promises,
+	}
+	x.Reset = f.DeriveReset()
+	return nil
 }
 
 func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x *Explanation) {

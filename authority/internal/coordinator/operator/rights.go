@@ -69,6 +69,11 @@ func (c *Coordinator) isKnownScope(ctx context.Context, view store.ScopeView, ro
 	if wasGranted || rec.Queued != 0 || rec.Ordinal != 0 {
 		return true, nil
 	}
+	inv := c.core.Inventory()
+	isListed := inv.Find(rec.Scope) != nil || len(inv.Pool(rec.Scope)) > 0
+	if isListed && role == access.Read && c.core.CheckOwnedHere(rec.Scope) == nil {
+		return true, nil
+	}
 	site, err := c.readSiteState(ctx, rec)
 	if err != nil || site.isWorthReporting() {
 		return true, err

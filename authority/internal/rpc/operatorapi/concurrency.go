@@ -110,6 +110,10 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
 	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
+	if d := x.Device; d != nil {
+		out.Queued += int32(d.ByLabel.Count)
+		out.Queue = append(out.Queue, s.toWaitingList(d.ByLabel.First)...)
+	}
 	for _, r := range x.Promises {
 		out.Reservations = append(out.Reservations, wire.ToReservation(&r))
 	}

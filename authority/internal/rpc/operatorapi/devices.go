@@ -36,6 +36,11 @@ func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesReques
 		for _, l := range d.Leases {
 			row.Leases = append(row.Leases, wire.ToLease(l, s.Coordinator.StoreNow()))
 		}
+		row.Waiting = int32(d.ByLabel.Count)
+		for _, place := range d.ByLabel.First {
+			w := place.Waiter
+			row.Waiters = append(row.Waiters, &pb.DeviceWaiter{Id: w.ID, Holder: wire.ToHolder(w.Holder), Labels: w.Selectors()})
+		}
 		out.Devices = append(out.Devices, row)
 	}
 	return out, nil

@@ -966,8 +966,8 @@ type ExplainScopeResponse struct {
 	Audit       []*AuditEntry `protobuf:"bytes,9,rep,name=audit,proto3" json:"audit,omitempty"`                                // The last entries of the audit log.
 	Advice      []string      `protobuf:"bytes,10,rep,name=advice,proto3" json:"advice,omitempty"`                             // What the caller can do, as sentences.
 	Policy      *Policy       `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
-	Queued      int32         `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"` // The number of waiting requests.
-	Queue       []*Waiting    `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`    // The first of the waiting requests.
+	Queued      int32         `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"` // The number of waiting requests. For a device, those that wait for its labels count too.
+	Queue       []*Waiting    `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`    // The first of the waiting requests: those that name the scope, then those for its labels.
 	// The reservations, drains and freezes of the scope that have not ended.
 	Reservations []*Reservation `protobuf:"bytes,30,rep,name=reservations,proto3" json:"reservations,omitempty"`
 	// The force releases that wait for a second person, the oldest first.

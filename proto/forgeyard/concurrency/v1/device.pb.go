@@ -155,11 +155,15 @@ type Device struct {
 	Scope  string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
 	Labels map[string]string      `protobuf:"bytes,2,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Nodes  []string               `protobuf:"bytes,3,rep,name=nodes,proto3" json:"nodes,omitempty"` // Patterns of the nodes that can reach it. Empty if all can.
-	// free, held, resetting, reserved, frozen, drained, blocked, quarantined or other-site. A device that is
-	// held and also closed to the next job has the state that closes it.
-	State         string   `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
-	Reason        string   `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"` // Why it is closed. Empty if it is free or held.
-	Leases        []*Lease `protobuf:"bytes,6,rep,name=leases,proto3" json:"leases,omitempty"` // Its holders, with their nodes.
+	// free, kept, held, resetting, reserved, frozen, drained, blocked, quarantined or other-site. A device that
+	// is held and also closed to the next job has the state that closes it. A device is resetting also while it
+	// waits for its hook or for a retry, and during a health check. It is kept for a job that needs several.
+	State   string   `protobuf:"bytes,4,opt,name=state,proto3" json:"state,omitempty"`
+	Reason  string   `protobuf:"bytes,5,opt,name=reason,proto3" json:"reason,omitempty"`    // Why no job gets it now. Empty if it is free, or simply held.
+	Leases  []*Lease `protobuf:"bytes,6,rep,name=leases,proto3" json:"leases,omitempty"`    // Its holders, with their nodes.
+	Waiting int32    `protobuf:"varint,7,opt,name=waiting,proto3" json:"waiting,omitempty"` // The number of requests that wait by labels, and that it could serve.
+	// The first ten of them. Empty if the caller may not read their queue, TENANT/device:@any.
+	Waiters       []*DeviceWaiter `protobuf:"bytes,8,rep,name=waiters,proto3" json:"waiters,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -236,6 +240,81 @@ func (x *Device) GetLeases() []*Lease {
 	return nil
 }
 
+func (x *Device) GetWaiting() int32 {
+	if x != nil {
+		return x.Waiting
+	}
+	return 0
+}
+
+func (x *Device) GetWaiters() []*DeviceWaiter {
+	if x != nil {
+		return x.Waiters
+	}
+	return nil
+}
+
+// DeviceWaiter is a request that waits for any device with certain labels.
+type DeviceWaiter struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Id            string                 `protobuf:"bytes,1,opt,name=id,proto3" json:"id,omitempty"`         // The id of the request.
+	Holder        *Holder                `protobuf:"bytes,2,opt,name=holder,proto3" json:"holder,omitempty"` // The job that waits.
+	Labels        []string               `protobuf:"bytes,3,rep,name=labels,proto3" json:"labels,omitempty"` // The labels of each device that it wants, for example model=pixel8,os=14.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviceWaiter) Reset() {
+	*x = DeviceWaiter{}
+	mi := &file_forgeyard_concurrency_v1_device_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviceWaiter) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviceWaiter) ProtoMessage() {}
+
+func (x *DeviceWaiter) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_device_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviceWaiter.ProtoReflect.Descriptor instead.
+func (*DeviceWaiter) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_device_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *DeviceWaiter) GetId() string {
+	if x != nil {
+		return x.Id
+	}
+	return ""
+}
+
+func (x *DeviceWaiter) GetHolder() *Holder {
+	if x != nil {
+		return x.Holder
+	}
+	return nil
+}
+
+func (x *DeviceWaiter) GetLabels() []string {
+	if x != nil {
+		return x.Labels
+	}
+	return nil
+}
+
 var File_forgeyard_concurrency_v1_device_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
@@ -250,17 +329,23 @@ const file_forgeyard_concurrency_v1_device_proto_rawDesc = "" +
 	"\x13ListDevicesResponse\x12:\n" +
 	"\adevices\x18\x01 \x03(\v2 .forgeyard.concurrency.v1.DeviceR\adevices\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\x9c\x02\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xf8\x02\n" +
 	"\x06Device\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12D\n" +
 	"\x06labels\x18\x02 \x03(\v2,.forgeyard.concurrency.v1.Device.LabelsEntryR\x06labels\x12\x14\n" +
 	"\x05nodes\x18\x03 \x03(\tR\x05nodes\x12\x14\n" +
 	"\x05state\x18\x04 \x01(\tR\x05state\x12\x16\n" +
 	"\x06reason\x18\x05 \x01(\tR\x06reason\x127\n" +
-	"\x06leases\x18\x06 \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\x1a9\n" +
+	"\x06leases\x18\x06 \x03(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x06leases\x12\x18\n" +
+	"\awaiting\x18\a \x01(\x05R\awaiting\x12@\n" +
+	"\awaiters\x18\b \x03(\v2&.forgeyard.concurrency.v1.DeviceWaiterR\awaiters\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x012{\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"p\n" +
+	"\fDeviceWaiter\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\tR\x02id\x128\n" +
+	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x16\n" +
+	"\x06labels\x18\x03 \x03(\tR\x06labels2{\n" +
 	"\rDeviceService\x12j\n" +
 	"\vListDevices\x12,.forgeyard.concurrency.v1.ListDevicesRequest\x1a-.forgeyard.concurrency.v1.ListDevicesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
@@ -276,25 +361,29 @@ func file_forgeyard_concurrency_v1_device_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_device_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_device_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_forgeyard_concurrency_v1_device_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_forgeyard_concurrency_v1_device_proto_goTypes = []any{
 	(*ListDevicesRequest)(nil),  // 0: forgeyard.concurrency.v1.ListDevicesRequest
 	(*ListDevicesResponse)(nil), // 1: forgeyard.concurrency.v1.ListDevicesResponse
 	(*Device)(nil),              // 2: forgeyard.concurrency.v1.Device
-	nil,                         // 3: forgeyard.concurrency.v1.Device.LabelsEntry
-	(*Lease)(nil),               // 4: forgeyard.concurrency.v1.Lease
+	(*DeviceWaiter)(nil),        // 3: forgeyard.concurrency.v1.DeviceWaiter
+	nil,                         // 4: forgeyard.concurrency.v1.Device.LabelsEntry
+	(*Lease)(nil),               // 5: forgeyard.concurrency.v1.Lease
+	(*Holder)(nil),              // 6: forgeyard.concurrency.v1.Holder
 }
 var file_forgeyard_concurrency_v1_device_proto_depIdxs = []int32{
 	2, // 0: forgeyard.concurrency.v1.ListDevicesResponse.devices:type_name -> forgeyard.concurrency.v1.Device
-	3, // 1: forgeyard.concurrency.v1.Device.labels:type_name -> forgeyard.concurrency.v1.Device.LabelsEntry
-	4, // 2: forgeyard.concurrency.v1.Device.leases:type_name -> forgeyard.concurrency.v1.Lease
-	0, // 3: forgeyard.concurrency.v1.DeviceService.ListDevices:input_type -> forgeyard.concurrency.v1.ListDevicesRequest
-	1, // 4: forgeyard.concurrency.v1.DeviceService.ListDevices:output_type -> forgeyard.concurrency.v1.ListDevicesResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	4, // 1: forgeyard.concurrency.v1.Device.labels:type_name -> forgeyard.concurrency.v1.Device.LabelsEntry
+	5, // 2: forgeyard.concurrency.v1.Device.leases:type_name -> forgeyard.concurrency.v1.Lease
+	3, // 3: forgeyard.concurrency.v1.Device.waiters:type_name -> forgeyard.concurrency.v1.DeviceWaiter
+	6, // 4: forgeyard.concurrency.v1.DeviceWaiter.holder:type_name -> forgeyard.concurrency.v1.Holder
+	0, // 5: forgeyard.concurrency.v1.DeviceService.ListDevices:input_type -> forgeyard.concurrency.v1.ListDevicesRequest
+	1, // 6: forgeyard.concurrency.v1.DeviceService.ListDevices:output_type -> forgeyard.concurrency.v1.ListDevicesResponse
+	6, // [6:7] is the sub-list for method output_type
+	5, // [5:6] is the sub-list for method input_type
+	5, // [5:5] is the sub-list for extension type_name
+	5, // [5:5] is the sub-list for extension extendee
+	0, // [0:5] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_device_proto_init() }
@@ -309,7 +398,7 @@ func file_forgeyard_concurrency_v1_device_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_device_proto_rawDesc), len(file_forgeyard_concurrency_v1_device_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

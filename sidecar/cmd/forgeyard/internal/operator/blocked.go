@@ -19,6 +19,9 @@ import (
 // maxAdvisedScopes is for how many scopes with unknown calls `blocked` prints the command.
 const maxAdvisedScopes = 10
 
+// causeResetting is the cause of a closed scope that its reset hook takes.
+const causeResetting = "resetting"
+
 func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
@@ -33,13 +36,17 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 					return err
 				}
 				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), compareByUrgency)
+				urgent = slices.DeleteFunc(urgent, func(s *pb.ClosedState) bool { return s.GetClosure().GetCause() == causeResetting })
 				if err = a.PrintList(pages, list, func(g *show.Grid) { writeBlockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
+					if n := len(list.GetScopes()) - len(urgent); n > 0 {
+						a.Say("not listed, because their reset hooks need no operator: %d. See `forgeyard devices`", n)
+					}
 					if left := reportsDueIn(cmd.Context(), c, urgent); left > 0 {
 						a.Say("the nodes report their unfinished requests in %s, and scopes without any then reopen automatically. List them again after that", left)
 						return nil
 					}
 					printUnknownCallAdvice(a, urgent)
-					if int(list.GetTotal()) <= len(urgent) { // the pattern would also match scopes that were not printed
+					if int(list.GetTotal()) <= len(list.GetScopes()) { // the pattern would also match scopes that were not printed
 						printReopenCleanAdvice(a, cmp.Or(r.GetScope(), "*"), urgent)
 					}
 				}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"fmt"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -15,6 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
+
+// maxNamedWaiters is how many waiting jobs the row of a device names.
+const maxNamedWaiters = 2
 
 func newDevicesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListDevicesRequest{}
@@ -56,6 +60,22 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 			hosts = d.GetNodes()
 		}
 		labels, _ := device.NewLabels(d.GetLabels()) // the authority has checked them
-		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), d.GetReason())
+		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), describeDevice(d))
 	}
+}
+
+// describeDevice says why no job gets a device now, and which jobs wait for its labels.
+func describeDevice(d *pb.Device) string {
+	if d.GetWaiting() == 0 {
+		return d.GetReason()
+	}
+	text := fmt.Sprintf("waiting: %d", d.GetWaiting())
+	waiters := d.GetWaiters()
+	for _, w := range waiters[:min(len(waiters), maxNamedWaiters)] {
+		text += fmt.Sprintf(", %s for %s", show.Holder(w.GetHolder()), strings.Join(w.GetLabels(), " and "))
+	}
+	if d.GetReason() == "" {
+		return text
+	}
+	return d.GetReason() + "; " + text
 }

@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -43,7 +45,11 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 }
 
 func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
-	g.Line("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+	if s, err := scope.Parse(r.GetScope()); err == nil && device.IsQueue(s) {
+		g.Line("%s is the queue for any device", s)
+	} else {
+		g.Line("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+	}
 	if r.GetReason() != "" {
 		g.Line("  because: %s", r.GetReason())
 	}

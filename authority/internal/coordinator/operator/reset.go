@@ -1,0 +1,144 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+const (
+	// maxResetPause is how long a scope may wait for the next run of its hook. Retries pause for less.
+	maxResetPause = 5 * time.Minute
+	// maxResetTime bounds all runs together, because a node that crashes in each one reports no failure.
+	maxResetTime = time.Hour
+)
+
+// Reset is the progress of a blocked scope that its policy leaves to a reset hook.
+type Reset struct {
+	// IsAutomatic says that no operator is needed: a hook takes the scope, or a drain has stopped it on purpose.
+	IsAutomatic bool
+	IsOverdue   bool   // a hook should have opened it by now
+	IsStopped   bool   // a drain stops the retries
+	Node        string // that runs the hook now; empty: none
+	Failures    int
+	LastFailure string
+}
+
+// ResetFacts are the records of one scope from which its Reset follows.
+type ResetFacts struct {
+	Now          time.Time
+	Record       lease.Record
+	OnUncleanEnd lease.OnUncleanEnd
+	HasHook      bool
+	Held         []lease.Lease
+	Unsettled    []lease.Lease
+	Reservations []reservation.Reservation // may include those of other scopes
+}
+
+// HasResetHook reports whether some node resets s after an unclean end. Sidecars of 0.3 declare no
+// hooks, and only the replica that they poll knows of theirs.
+func HasResetHook(core *coordinator.Core, s scope.Scope) bool {
+	p := core.Config().Policies.Find(s).Policy
+	if p.OnUncleanEnd != lease.CleanAfter {
+		return false
+	}
+	return p.ResetHook != lease.NoResetHook || len(core.Cleaners(s)) > 0
+}
+
+// DeriveReset returns nil unless the scope is blocked until a reset.
+func (f ResetFacts) DeriveReset() *Reset {
+	if f.Record.State != lease.Blocked || f.OnUncleanEnd != lease.CleanAfter {
+		return nil
+	}
+	r := &Reset{}
+	if at := slices.IndexFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Clean }); at >= 0 {
+		r.Node = f.Held[at].Node
+	}
+	ends := slices.SortedFunc(slices.Values(f.Unsettled), func(a, b lease.Lease) int { return a.EndedAt.Compare(b.EndedAt) })
+	for _, l := range ends {
+		if l.ResetFailure() != "" {
+			r.Failures++
+			r.LastFailure = l.ResetFailure()
+		}
+	}
+	r.IsStopped = r.Failures > 0 && r.Node == "" && f.isDrained()
+	if hasHook := f.HasHook || r.Node != ""; !hasHook || len(ends) == 0 || f.isBeyondHook() {
+		return r
+	}
+	isIdleTooLong := len(f.Held) == 0 && f.Now.Sub(ends[len(ends)-1].EndedAt) > maxResetPause
+	isClosedTooLong := f.Now.Sub(ends[0].EndedAt) > maxResetTime
+	r.IsOverdue = !r.IsStopped && (isIdleTooLong || isClosedTooLong)
+	r.IsAutomatic = !r.IsOverdue
+	return r
+}
+
+func (f ResetFacts) isDrained() bool {
+	return slices.ContainsFunc(f.Reservations, func(r reservation.Reservation) bool {
+		return r.Kind == reservation.Drain && r.Covers(f.Record.Scope) && r.At(f.Now).State == reservation.Active
+	})
+}
+
+// isBeyondHook reports whether a successful reset may not be enough, or an operator has taken over.
+func (f ResetFacts) isBeyondHook() bool {
+	isClaimed := slices.ContainsFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Reconcile })
+	hasSurvivors := slices.ContainsFunc(f.Unsettled, func(l lease.Lease) bool { return l.Survivors() != "" })
+	return f.Record.Forgotten || isClaimed || hasSurvivors
+}
+
+// String says what happens to the scope, as a sentence without its full stop.
+func (r *Reset) String() string {
+	failed := fmt.Sprintf("its reset has failed %d times", r.Failures)
+	if r.Failures == 1 {
+		failed = "its reset has failed once"
+	}
+	switch {
+	case r.IsOverdue && r.Failures > 0:
+		return failed + ", and the retries are overdue: " + r.LastFailure
+	case r.IsOverdue:
+		return "its reset is overdue"
+	case r.IsStopped:
+		return failed + ", and is not retried during the drain: " + r.LastFailure
+	case r.Node != "" && r.Failures > 0:
+		return failed + ", and node " + r.Node + " is retrying it: " + r.LastFailure
+	case r.Node != "":
+		return "node " + r.Node + " is resetting it"
+	case r.IsAutomatic && r.Failures > 0:
+		return failed + ", and is retried: " + r.LastFailure
+	}
+	return "it waits for its reset"
+}
+
+// addResets completes the closures that wait for a reset.
+func (c *Coordinator) addResets(ctx context.Context, closures []Closure) error {
+	hasFailed := func(l lease.Lease) bool { return l.ResetFailure() != "" }
+	now := c.cfg.Engine.StoreNow()
+	for i := range closures {
+		closure := &closures[i]
+		if closure.Cause != CauseReset {
+			continue
+		}
+		s := closure.Record.Scope
+		f := ResetFacts{Now: now, Record: closure.Record, OnUncleanEnd: lease.CleanAfter, HasHook: HasResetHook(c.core, s), Unsettled: closure.Unsettled}
+		if closure.Present.ID != "" {
+			f.Held = []lease.Lease{closure.Present}
+		}
+		if slices.ContainsFunc(f.Unsettled, hasFailed) { // only then does a drain matter
+			var err error
+			if f.Reservations, err = c.cfg.Store.Promises(ctx, store.PromiseFilter{On: s.String(), AsOf: now}); err != nil {
+				return fmt.Errorf("read the drains of %s: %w", s, err)
+			}
+		}
+		closure.Reset = f.DeriveReset()
+		if closure.Reset.IsAutomatic {
+			closure.Cause = CauseResetting
+		}
+	}
+	return nil
+}
