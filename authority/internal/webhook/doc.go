@@ -9,6 +9,8 @@
 // # Guarantees
 //
 //   - Each event is sent in order, also if its scope has reopened since (TestEachEventIsSentInOrder).
+//   - A block that a reset hook takes is sent only if no hook ends it in time, and its end only if it was sent
+//     (TestBlocked_IsSilentWhileAHookTakesTheScope, TestBlocked_IsSentWhenTheResetIsOverdue).
 //   - One replica sends at a time, and another one continues when its claim has expired
 //     (TestOneReplicaSendsAndAnotherTakesOver).
 //   - A failed message is retried with backoff under the same id, for a day

@@ -47,7 +47,7 @@ func reopenActions() []string {
 // only if hasBlockedScope confirms it.
 func classifyLine(line lease.Audit) string {
 	switch line.Action {
-	case "scope-blocked", string(lease.HistoryWasCut), string(domain.TakenOver):
+	case "scope-blocked", ActionResetOverdue, string(lease.HistoryWasCut), string(domain.TakenOver):
 		return eventBlocked
 	case restriction.ActionQuarantined:
 		return eventQuarantined
@@ -89,12 +89,22 @@ func (s *Sender) readEvent(ctx context.Context, to Endpoint, line store.AuditLin
 	if ev.scope, err = scope.Parse(line.Scope); err != nil { // such a line must not stop all later ones
 		return nil, nil
 	}
-	if ev.isLeaseEnd() {
-		if blocked, err := s.hasBlockedScope(ctx, ev); err != nil || !blocked {
-			return nil, err
-		}
+	if isSent, err := s.concernsOperator(ctx, ev); err != nil || !isSent {
+		return nil, err
 	}
 	return ev, nil
+}
+
+// concernsOperator is false for the end of a lease that leaves nothing to an operator, and for the end of a silent block.
+func (s *Sender) concernsOperator(ctx context.Context, ev *event) (bool, error) {
+	switch {
+	case ev.isLeaseEnd():
+		return s.hasBlockedScope(ctx, ev)
+	case ev.kind == eventReopened:
+		isSilent, err := s.isClosedSilently(ctx, ev.scope, new(ev.line.Key()))
+		return !isSilent, err
+	}
+	return true, nil
 }
 
 func (ev *event) isLeaseEnd() bool {
@@ -110,12 +120,16 @@ func (s *Sender) readLease(ctx context.Context, ev *event) (lease.Lease, error) 
 	return found[0], nil
 }
 
-// hasBlockedScope reports whether a line is the end of a lease that has blocked its scope. Then the next
-// line about that lease says so. The event is still sent for the line of the end, as a replica of 0.3
+// hasBlockedScope reports whether a line is the end of a lease that has blocked its scope, and no reset hook
+// takes it. The next line about that lease tells of the block.
+//
+// The event is still sent for the line of the end, as a replica of 0.3
 // sends it: all replicas share one cursor, which can stop between the two lines.
 func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	end := ev.line
-	blocks := store.AuditFilter{Actions: []string{lease.ActionBlockedByLease}, Since: end.At, Until: end.At.Add(time.Microsecond)}
+	blocks := store.AuditFilter{
+		Actions: []string{lease.ActionBlockedByLease, lease.ActionResetDue, lease.ActionResetFailed}, Since: end.At, Until: end.At.Add(time.Microsecond),
+	}
 	later, err := s.readLaterLines(ctx, end, blocks)
 	if err != nil {
 		return false, err
@@ -125,11 +139,19 @@ func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	}
 	at := slices.IndexFunc(later, isBlock)
 	if at < 0 {
+		if slices.ContainsFunc(later, func(line store.AuditLine) bool { return isSilentBlock(line) && line.Lease == end.Lease }) {
+			return false, nil
+		}
 		return s.hasBlockedScopeWithoutLine(ctx, ev)
 	}
 	// Other lines about the lease, such as the start of its drain, come earlier.
 	before, err := s.core.Store.FindAudit(ctx, store.AuditFilter{On: &end.Scope}, new(later[at].Key()), 1)
-	return len(before) == 1 && before[0].Action == end.Action && before[0].At.Equal(end.At), err
+	isItsEnd := len(before) == 1 && before[0].Action == end.Action && before[0].At.Equal(end.At)
+	if err != nil || !isItsEnd {
+		return false, err
+	}
+	isLeft, err := s.leaveToHook(ctx, ev)
+	return !isLeft, err
 }
 
 // readLaterLines returns lines of the same scope that include those after first which f selects. A

@@ -2,6 +2,7 @@ package webhook
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -29,16 +30,11 @@ type watchedLease struct {
 	recorded bool
 }
 
-// recordOverdueLeases writes one audit line for each overdue lease that an endpoint wants to hear
-// of. Calls must not overlap.
+// recordOverdueLeases writes one audit line for each overdue lease or reset that an endpoint wants to
+// hear of. Calls must not overlap.
 func (s *Sender) recordOverdueLeases(ctx context.Context, endpoints []Endpoint) error {
-	var patterns []string
-	for _, e := range endpoints {
-		if e.wantsEvent(eventOverdue) {
-			patterns = append(patterns, e.patterns...)
-		}
-	}
-	if len(patterns) == 0 {
+	ofLeases, ofResets := listPatterns(endpoints, eventOverdue), listPatterns(endpoints, eventBlocked)
+	if len(ofLeases)+len(ofResets) == 0 {
 		return nil
 	}
 	return s.withStore(ctx, func(ctx context.Context) error {
@@ -50,11 +46,24 @@ func (s *Sender) recordOverdueLeases(ctx context.Context, endpoints []Endpoint) 
 		if swapped, err := s.swapCursor(ctx, c); err != nil || !swapped {
 			return err
 		}
-		return s.scanLeases(ctx, patterns, c.Now)
+		return errors.Join(s.scanLeases(ctx, ofLeases, c.Now), s.scanResets(ctx, ofResets, c.Now))
 	})
 }
 
+// listPatterns returns the patterns of the endpoints that want an event.
+func listPatterns(endpoints []Endpoint, event string) (patterns []string) {
+	for _, e := range endpoints {
+		if e.wantsEvent(event) {
+			patterns = append(patterns, e.patterns...)
+		}
+	}
+	return patterns
+}
+
 func (s *Sender) scanLeases(ctx context.Context, patterns []string, now time.Time) error {
+	if len(patterns) == 0 {
+		return nil
+	}
 	held, err := s.core.Store.Leases(ctx, store.LeaseFilter{Scopes: store.Selection{}.And(patterns...), State: lease.Live, Limit: maxScannedLeases})
 	if err != nil {
 		return fmt.Errorf("list leases: %w", err)

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 const (
@@ -49,14 +50,15 @@ type Config struct {
 
 // Sender sends the messages of all webhooks of one replica. It is safe for concurrent use.
 type Sender struct {
-	cfg       Config
-	core      coordinator.Config
-	cursors   store.Webhooks // nil: the store has none
-	client    *http.Client
-	attempts  *prometheus.CounterVec
-	storeSlot chan struct{}            // of capacity 1: taken while the store is in use
-	replaced  chan struct{}            // of capacity 1: Run has not seen the endpoints yet
-	watched   map[string]*watchedLease // by lease id; only the scan for overdue leases uses it
+	cfg         Config
+	core        coordinator.Config
+	cursors     store.Webhooks // nil: the store has none
+	client      *http.Client
+	attempts    *prometheus.CounterVec
+	storeSlot   chan struct{}               // of capacity 1: taken while the store is in use
+	replaced    chan struct{}               // of capacity 1: Run has not seen the endpoints yet
+	watched     map[string]*watchedLease    // by lease id; only the scan for overdue leases uses it
+	stuckResets map[scope.Scope]*stuckReset // of the last scan
 
 	mu        sync.Mutex
 	endpoints []Endpoint

@@ -1,0 +1,152 @@
+package webhook
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// A block that a reset hook takes is silent: neither it nor its end is sent. The hooks of a scope change, and
+// replicas know different ones, so the audit log records which blocks were silent.
+const (
+	// ActionResetAwaited says that the block by a lease was left to the reset hook, and not sent.
+	ActionResetAwaited = "reset-awaited"
+	// ActionResetOverdue says that no hook has ended a silent block. It is the event blocked.
+	ActionResetOverdue = "reset-overdue"
+)
+
+// resetAlarmDelay is how long a silent block must need an operator before it is sent. After an outage or a
+// drain a reset is overdue at once, and the nodes need a moment to begin it.
+const resetAlarmDelay = 2 * time.Minute
+
+// maxClosureLines is how far back the beginning of a closure is looked for. All retries of a reset write fewer.
+const maxClosureLines = 250
+
+// isSilentBlock reports whether a line closes a scope only for its reset hook.
+func isSilentBlock(line store.AuditLine) bool {
+	return line.Action == lease.ActionResetDue || line.Action == lease.ActionResetFailed
+}
+
+// leaveToHook reports whether a reset hook takes the scope that the end of a lease has blocked, and records that.
+func (s *Sender) leaveToHook(ctx context.Context, ev *event) (bool, error) {
+	end := ev.line
+	if isLeft, err := s.wasLeftToHook(ctx, end); err != nil || isLeft {
+		return isLeft, err
+	}
+	if !operator.HasResetHook(s.cfg.Core, ev.scope) {
+		return false, nil
+	}
+	l, err := s.readLease(ctx, ev)
+	if err != nil || l.Survivors() != "" { // no reset opens the scope while they run
+		return false, err
+	}
+	return true, s.core.Store.Record(ctx, lease.Audit{
+		Actor: lease.Authority, Action: ActionResetAwaited, Scope: end.Scope, Lease: end.Lease, Node: end.Node, Epoch: end.Epoch,
+		Reason: "a node has a reset hook for it, so no webhook is sent",
+	})
+}
+
+// wasLeftToHook reports whether leaveToHook has recorded the lease of a line.
+func (s *Sender) wasLeftToHook(ctx context.Context, of store.AuditLine) (bool, error) {
+	later, err := s.readLaterLines(ctx, of, store.AuditFilter{Actions: []string{ActionResetAwaited}, Since: of.At})
+	return slices.ContainsFunc(later, func(line store.AuditLine) bool {
+		return line.Action == ActionResetAwaited && line.Lease == of.Lease
+	}), err
+}
+
+// isClosedSilently reports whether no event has told of the closure of a scope that lasts until before, or
+// until now if that is nil. A closure without a line of its own counts as told.
+func (s *Sender) isClosedSilently(ctx context.Context, sc scope.Scope, before *store.AuditKey) (bool, error) {
+	lines, err := s.core.Store.FindAudit(ctx, store.AuditFilter{On: new(sc.String())}, before, maxClosureLines)
+	if err != nil {
+		return false, err
+	}
+	isSilent := false
+	for _, line := range lines {
+		ev := event{kind: classifyLine(line.Audit), line: line}
+		switch {
+		case ev.kind == eventReopened:
+			return isSilent, nil
+		case ev.kind == eventQuarantined, ev.kind == eventBlocked && !ev.isLeaseEnd():
+			return false, nil
+		case line.Action == lease.ActionBlockedByLease:
+			return s.wasLeftToHook(ctx, line)
+		case line.Action == lease.ActionResetDue:
+			return true, nil
+		case line.Action == lease.ActionResetFailed: // an earlier line may have closed the scope
+			isSilent = true
+		}
+	}
+	return isSilent, nil
+}
+
+// scanResets writes one line for each silent block that has come to need an operator.
+func (s *Sender) scanResets(ctx context.Context, patterns []string, now time.Time) error {
+	if len(patterns) == 0 {
+		return nil
+	}
+	stuck, err := s.listStuckResets(ctx, patterns)
+	if err != nil {
+		return fmt.Errorf("list scopes that wait for a reset: %w", err)
+	}
+	former := s.stuckResets
+	s.stuckResets = map[scope.Scope]*stuckReset{}
+	for _, c := range stuck {
+		r := former[c.Record.Scope]
+		if r == nil || !r.closedAt.Equal(c.Since) {
+			r = &stuckReset{closedAt: c.Since, foundAt: now}
+		}
+		s.stuckResets[c.Record.Scope] = r
+	}
+	for _, c := range stuck {
+		r := s.stuckResets[c.Record.Scope]
+		if r.isReported || now.Sub(r.foundAt) < resetAlarmDelay {
+			continue
+		}
+		if r.isReported, err = s.recordOverdueReset(ctx, c, now); err != nil {
+			return fmt.Errorf("record overdue reset: %w", err)
+		}
+	}
+	return nil
+}
+
+// stuckReset is what a replica remembers of a blocked scope between its scans.
+type stuckReset struct {
+	closedAt, foundAt time.Time
+	isReported        bool
+}
+
+// listStuckResets leaves out what a data loss has closed, which is never silent, and what an operator has claimed.
+func (s *Sender) listStuckResets(ctx context.Context, patterns []string) ([]operator.Closure, error) {
+	closed, err := s.core.Store.ClosedAfter(ctx, store.Selection{}.And(patterns...), scope.ID{}, maxScannedLeases)
+	if err != nil {
+		return nil, err
+	}
+	closed = slices.DeleteFunc(closed, func(r lease.Record) bool {
+		return r.State != lease.Blocked || r.Forgotten || s.core.Policies.Find(r.Scope).Policy.OnUncleanEnd != lease.CleanAfter
+	})
+	closures, err := operator.New(s.cfg.Core).Closures(ctx, closed)
+	return slices.DeleteFunc(closures, func(c operator.Closure) bool {
+		return c.Cause != operator.CauseReset || c.Present.Purpose == lease.Reconcile
+	}), err
+}
+
+// recordOverdueReset writes the line if the block is still silent. isReported is false if it has to be
+// checked again, because a webhook that is behind may yet leave the block to a hook.
+func (s *Sender) recordOverdueReset(ctx context.Context, c operator.Closure, now time.Time) (isReported bool, err error) {
+	isSilent, err := s.isClosedSilently(ctx, c.Record.Scope, nil)
+	if err != nil || !isSilent {
+		return err == nil && !c.Reset.IsOverdue, err
+	}
+	err = s.core.Store.Record(ctx, lease.Audit{
+		Actor: lease.Authority, Action: ActionResetOverdue, Scope: c.Record.Scope.String(), Epoch: c.Record.Epoch,
+		Reason: fmt.Sprintf("no reset hook has opened it for %s: %s", now.Sub(c.Since).Round(time.Second), c.Record.Reason),
+	})
+	return err == nil, err
+}

@@ -1,0 +1,90 @@
+package webhook
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// setResetHook says whether node-a polls for scopes to reset.
+func (f *fixture) setResetHook(hasHook bool) {
+	f.Core.RegisterInterest(connections.Node{Name: "node-a", Tenants: []string{"acme"}}, lease.Clean, func(scope.Scope) bool { return hasHook })
+}
+
+func (f *fixture) resetBoard(failure string) {
+	request := f.node.Acquisition(board, "hook", 0)
+	request.Purpose = lease.Clean
+	l := f.node.Claim(*f.node.Acquire(request, lease.Acquired).Lease)
+	_, _, err := f.Nodes.Cleaned(f.t.Context(), f.node.Caller, f.node.Ref(l), nodes.Ending{Why: lease.Released}, failure)
+	require.NoError(f.t, err)
+}
+
+func (f *fixture) scanResetsAfter(d time.Duration) {
+	f.advanceClock(d)
+	require.NoError(f.t, f.sender.recordOverdueLeases(f.t.Context(), []Endpoint{f.endpoint}))
+}
+
+func TestBlocked_IsSilentWhileAHookTakesTheScope(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		f.setResetHook(true)
+		f.blockScope(board)
+		f.resetBoard("")
+		f.blockScope(board)
+		f.scanResetsAfter(0)
+		f.scanResetsAfter(resetAlarmDelay)
+		require.Empty(t, deliverAll[message](f))
+
+		f.resetBoard("no power")
+		require.Equal(t, []string{"quarantined " + board}, listEvents(deliverAll[message](f)))
+	})
+}
+
+func TestReopened_FollowsABlockThatWasSentBeforeTheHookCame(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		f.blockScope(board)
+		require.Equal(t, []string{"blocked " + board}, listEvents(deliverAll[message](f)))
+		f.scanResetsAfter(0)
+		f.scanResetsAfter(resetAlarmDelay)
+		f.setResetHook(true)
+		f.resetBoard("")
+		require.Equal(t, []string{"reopened " + board}, listEvents(deliverAll[message](f)))
+	})
+}
+
+func TestBlocked_IsSentWhenTheResetIsOverdue(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		f.setResetHook(true)
+		f.blockScope(board)
+		require.Empty(t, deliverAll[message](f))
+		f.setResetHook(false)
+		f.scanResetsAfter(0)
+		require.Empty(t, deliverAll[message](f))
+
+		f.scanResetsAfter(resetAlarmDelay)
+		f.sender.stuckResets = nil // as after a restart
+		f.scanResetsAfter(resetAlarmDelay)
+		f.scanResetsAfter(resetAlarmDelay)
+		f.resetBoard("")
+		got := deliverAll[message](f)
+		require.Equal(t, []string{"blocked " + board, "reopened " + board}, listEvents(got))
+		require.Equal(t, ActionResetOverdue, got[0].Action)
+	})
+}
+
+func TestReopened_IsNotSentAfterADueOrRetriedReset(t *testing.T) {
+	runOnBothStores(t, func(t *testing.T, f *fixture) {
+		for _, action := range []string{
+			lease.ActionResetDue, "scope-cleaned", lease.ActionResetFailed, lease.ActionResetFailed, "scope-cleaned",
+			lease.ActionResetFailed, "scope-quarantined", "scope-reopened", lease.ActionResetDue, "scope-cleaned",
+		} {
+			f.writeLines(lease.Audit{At: time.Now(), Actor: "node node-a", Action: action, Scope: board})
+		}
+		require.Equal(t, []string{"quarantined " + board, "reopened " + board}, listEvents(deliverAll[message](f)))
+	})
+}
