@@ -14,7 +14,7 @@ import (
 // maxBlockedScopeSeries bounds the series, because a data loss can block every scope.
 const maxBlockedScopeSeries = 100
 
-// blockedScopeGauge has one series for each scope that is blocked or quarantined.
+// blockedScopeGauge has one series for each scope that is blocked or quarantined, unless a reset hook takes it.
 type blockedScopeGauge struct {
 	vec    *prometheus.GaugeVec
 	series map[[2]string]bool // the labels that were set last
@@ -33,7 +33,7 @@ func (g *blockedScopeGauge) updateFromFacts(f *facts) {
 	}
 	var closed []lease.Record
 	for _, r := range f.Scopes {
-		if r.State != lease.Open && f.rules.Elsewhere(r.Scope) == nil {
+		if r.State != lease.Open && f.rules.Elsewhere(r.Scope) == nil && !f.isLeftToHook(r) {
 			closed = append(closed, r)
 		}
 	}

@@ -135,7 +135,7 @@ func isBeingReset(f *facts, r lease.Record, since time.Time) bool {
 	if r.State != lease.Blocked || f.policy(r.Scope).OnUncleanEnd != lease.CleanAfter {
 		return false
 	}
-	return len(f.held[r.Scope]) > 0 || !f.isSweepOverdue(since)
+	return f.isLeftToHook(r) || len(f.held[r.Scope]) > 0 || !f.isSweepOverdue(since)
 }
 
 // unsweptLeaseReason says why the sweeper should have ended a lease. It is empty if it should not.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/audit"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -26,12 +27,13 @@ func (e plainError) Error() string { return string(e) }
 
 // facts are all that the checks know. Each error belongs to the fields above it.
 type facts struct {
-	limits   Limits
-	failover FailoverSettings
-	policy   func(scope.Scope) lease.Policy
-	rules    lease.Facts   // at the time of the survey, without an expiry pause
-	grace    time.Duration // after which the sweeper ends a lease that nobody waits for
-	slack    time.Duration // after which the sweeper has certainly done what is due
+	limits       Limits
+	failover     FailoverSettings
+	policy       func(scope.Scope) lease.Policy
+	hasResetHook func(scope.Scope) bool
+	rules        lease.Facts   // at the time of the survey, without an expiry pause
+	grace        time.Duration // after which the sweeper ends a lease that nobody waits for
+	slack        time.Duration // after which the sweeper has certainly done what is due
 
 	history      engine.History
 	restrictions engine.RestrictionStatus
@@ -84,6 +86,18 @@ func (f *facts) isSweepOverdue(at time.Time) bool {
 	return f.Now.Sub(at) > f.slack && f.Now.Sub(f.pause.to) > f.slack
 }
 
+// isLeftToHook reports whether a closed scope needs no operator, because its reset hook takes it.
+func (f *facts) isLeftToHook(r lease.Record) bool {
+	if len(f.unsettled[r.Scope]) == 0 {
+		return false
+	}
+	reset := operator.ResetFacts{
+		Now: f.Now, Record: r, OnUncleanEnd: f.policy(r.Scope).OnUncleanEnd, HasHook: f.hasResetHook(r.Scope),
+		Held: f.held[r.Scope], Unsettled: f.unsettled[r.Scope], Reservations: f.Promises,
+	}.DeriveReset()
+	return reset != nil && reset.IsAutomatic
+}
+
 // peer is a live replica, with what it has said about itself.
 type peer struct {
 	id              string
@@ -125,11 +139,12 @@ type hold struct {
 // records are a survey with its indexes.
 type records struct {
 	store.Survey
-	scopes   map[scope.Scope]*lease.Record
-	sessions map[string]lease.Session
-	nodes    map[string]store.Node // by store.NodeKey
-	held     map[scope.Scope][]lease.Lease
-	queues   map[scope.Scope][]*waitqueue.Waiter // in the order in which they are served
+	scopes    map[scope.Scope]*lease.Record
+	sessions  map[string]lease.Session
+	nodes     map[string]store.Node // by store.NodeKey
+	held      map[scope.Scope][]lease.Lease
+	unsettled map[scope.Scope][]lease.Lease
+	queues    map[scope.Scope][]*waitqueue.Waiter // in the order in which they are served
 }
 
 func indexSurvey(s store.Survey) records {
@@ -152,6 +167,10 @@ func indexSurvey(s store.Survey) records {
 		} else {
 			r.held[of] = append(r.held[of], s.Leases[i])
 		}
+	}
+	r.unsettled = map[scope.Scope][]lease.Lease{}
+	for _, l := range s.Unsettled {
+		r.unsettled[l.Scope] = append(r.unsettled[l.Scope], l)
 	}
 	for i, w := range s.Waiters {
 		for _, a := range w.Asks {

@@ -12,6 +12,7 @@ import (
 	"github.com/oklog/ulid/v2"
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
@@ -27,6 +28,7 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 		limits: d.cfg.Limits, failover: d.cfg.Failover, grace: d.core.SweepGrace, slack: 3 * d.cfg.Timing.Live(), history: d.core.Engine.History(),
 		restrictions: d.core.Engine.Restrictions(),
 		policy:       func(s scope.Scope) lease.Policy { return d.core.Policies.Find(s).Policy },
+		hasResetHook: func(s scope.Scope) bool { return operator.HasResetHook(d.cfg.Core, s) },
 	}
 	this := d.localPeer()
 	others := d.readReplicas(ctx, f, &this)
