@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -109,6 +110,11 @@ func allAuditTopics() []auditTopic {
 		{"blocked", [][2]string{
 			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
 			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},
+		}},
+		{"resets", [][2]string{
+			{lease.ActionResetDue, "closed, until its reset,"}, {lease.ActionResetFailed, "failed to reset, and will retry,"},
+			{webhook.ActionResetAwaited, "left to its reset hook"}, {webhook.ActionResetOverdue, "reported the overdue reset of"},
+			{"scope-cleaned", "reset"},
 		}},
 		{"data loss", [][2]string{
 			{restriction.ActionRestored, "restored a restriction of"}, {restriction.ActionLifted, "lifted again a restriction of"},

@@ -81,6 +81,7 @@ func (d *Dashboard) buildRouter() http.Handler {
 		"force-release":  {d.showForceReleaseForm, d.submitForceRelease},
 		"open-unchecked": {d.showOpenUncheckedForm, d.submitOpenUnchecked},
 		"freeze":         {d.showFreezeForm, d.submitFreeze},
+		"drain":          {d.showDrainForm, d.submitDrain},
 		"reserve":        {d.showReserveForm, d.submitReservation},
 		"lift":           {d.showReleaseReservationForm, d.submitReleaseReservation},
 		"key":            {d.showResolveKeyForm, d.submitResolveKey},

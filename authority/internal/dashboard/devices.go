@@ -28,6 +28,9 @@ func (d *Dashboard) showDevicesPage(r *request) (view, error) {
 		for _, l := range d.Leases {
 			texts = append(texts, l.Holder.String(), l.Node)
 		}
+		for _, place := range d.ByLabel.First {
+			texts = append(texts, place.Waiter.Holder.String())
+		}
 		return q.matchesAny(texts...)
 	}))
 	return view{Template: "devices", Nav: "devices", Shape: "devices", Data: data}, nil
@@ -38,3 +41,14 @@ func (r *request) HasDevices() bool { return r.d.Operator.HasDevices(r.Person) }
 
 // IsDeviceQueue reports whether requests for any device wait here.
 func (s *scopeData) IsDeviceQueue() bool { return device.IsQueue(s.Scope) }
+
+// WaitingByLabel returns how many requests wait for the labels of the scope.
+func (s *scopeData) WaitingByLabel() int {
+	if s.Device == nil {
+		return 0
+	}
+	return s.Device.ByLabel.Count
+}
+
+// Waiting returns how many requests wait for the scope, by its name or by its labels.
+func (s *scopeData) Waiting() int { return s.Record.Queued + s.WaitingByLabel() }

@@ -11,6 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/typed"
@@ -27,6 +29,8 @@ type findData struct {
 	Waiters []*waitqueue.Waiter
 	Nodes   []*overview.Node
 	Similar *overview.Scope
+	// Labels has those of the devices among Scopes whose name or labels have the text.
+	Labels map[string]device.Labels
 
 	ScopeCount, JobCount, NodeCount int
 }
@@ -89,11 +93,35 @@ func (d *Dashboard) findMatches(r *request, text string) (*findData, error) {
 			data.Scopes = append(data.Scopes, withStoredState(s, rec))
 		}
 	}
-	data.ScopeCount, data.JobCount, data.NodeCount = max(stored.Total, len(data.Scopes)), len(data.Holders)+len(data.Waiters), len(data.Nodes)
+	added := d.addMatchingDevices(r, data)
+	for i, s := range firstN(data.Scopes, foundRows) {
+		data.Scopes[i] = b.WithReservation(s)
+	}
+	data.ScopeCount, data.JobCount, data.NodeCount = max(stored.Total+added, len(data.Scopes)), len(data.Holders)+len(data.Waiters), len(data.Nodes)
 	if data.isEmpty() {
 		data.Similar = findSimilarScope(b, q)
 	}
 	return data, nil
+}
+
+// addMatchingDevices adds the devices with the text in their name or labels. It returns how many match by a label only.
+func (d *Dashboard) addMatchingDevices(r *request, data *findData) (byLabel int) {
+	q, listed := search(strings.ToLower(data.Text)), map[scope.Scope]bool{}
+	for _, s := range data.Scopes {
+		listed[s.Scope] = true
+	}
+	data.Labels = map[string]device.Labels{}
+	matches := func(dev *inventory.Device) bool { return q.matchesAny(dev.Scope.String(), string(dev.Labels)) }
+	for _, dev := range d.Operator.FindDevices(r.Person, matches) {
+		data.Labels[dev.Scope.String()] = dev.Labels
+		if !listed[dev.Scope] {
+			data.Scopes = append(data.Scopes, r.Board.Scope(dev.Scope))
+		}
+		if !q.matchesAny(dev.Scope.String()) {
+			byLabel++
+		}
+	}
+	return byLabel
 }
 
 func (f *findData) isEmpty() bool { return f.ScopeCount+f.JobCount+f.NodeCount == 0 }
@@ -112,7 +140,16 @@ func (f *findData) exactMatchURL() template.URL {
 	is := func(names ...string) bool {
 		return slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, f.Text) })
 	}
-	for _, s := range filterRows(f.Scopes, func(s *overview.Scope) bool { return is(s.Name, s.Scope.Name()) }) {
+	isScope := func(s *overview.Scope) bool {
+		names := []string{s.Name, s.Scope.Name()}
+		for label, value := range f.Labels[s.Name].All() {
+			if label == "serial" {
+				names = append(names, value)
+			}
+		}
+		return is(names...)
+	}
+	for _, s := range filterRows(f.Scopes, isScope) {
 		pages = append(pages, scopePageURL(s.Name))
 	}
 	for _, h := range filterRows(f.Holders, func(h *overview.Held) bool { return is(h.Lease.Holder.ID, h.Lease.Holder.String()) }) {

@@ -39,6 +39,7 @@ type scopeData struct {
 	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
 	Calls   operator.Calls           // of the only holder, or of the last one if its command was killed
 	Window  picture.Window
+	Device  *operator.Device // on the page of a scope that is in the inventory
 
 	Reopening operator.Forecast // of a closed scope that the user may reopen
 
@@ -113,6 +114,9 @@ func (d *Dashboard) showPresentScope(r *request) (view, error) {
 	if err != nil {
 		return view{}, err
 	}
+	if s.Device, err = d.Operator.Device(r.Context(), r.Person, s.Scope); err != nil {
+		return view{}, err
+	}
 	if s.Closure != nil {
 		return d.showClosedScope(r, s)
 	}
@@ -133,7 +137,11 @@ func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error
 		s.Reopening, err = d.Operator.ForecastReopen(r.Context(), r.Person, []operator.Closure{*c})
 	}
 	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID)
-	return view{Template: "scope-closed", Nav: "blocked", Shape: shape, Data: s}, err
+	nav := "blocked"
+	if c.Cause == operator.CauseResetting {
+		nav = "leases"
+	}
+	return view{Template: "scope-closed", Nav: nav, Shape: shape, Data: s}, err
 }
 
 // LastCalls returns the latest calls of Calls that got a response.

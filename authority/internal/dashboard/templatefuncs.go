@@ -73,7 +73,7 @@ func stateCSSClass(state any) string {
 		return "st shut"
 	case "draining", "cleaning", "resetting", "claimed", "recovered", "handing-over", "letting-go", "arriving":
 		return "st half"
-	case "waiting", "free", "kept", "reserved", "running", "stopped", "elsewhere", "other-site":
+	case "waiting", "free", "kept", "queue", "reserved", "running", "stopped", "elsewhere", "other-site":
 		return "st ring"
 	}
 	return "st"

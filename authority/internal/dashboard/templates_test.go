@@ -21,7 +21,7 @@ func TestEveryBranchOfEveryTemplateFitsItsData(t *testing.T) {
 	t.Parallel()
 	data := map[string]any{
 		"audit": typeChecked[*auditData]{}, "authority": frame{}, "blocked": typeChecked[blockedData]{}, "calls": typeChecked[callsData]{}, "error": frame{},
-		"devices": typeChecked[devicesData]{}, "scope-at": typeChecked[scopeAtData]{},
+		"devices": typeChecked[devicesData]{}, "drain": typeChecked[drainData]{}, "scope-at": typeChecked[scopeAtData]{},
 		"find": typeChecked[*findData]{}, "force-release": typeChecked[releaseData]{}, "force-release-late": typeChecked[releaseData]{},
 		"freeze": typeChecked[*freezeData]{}, "home": typeChecked[homeData]{}, "job": typeChecked[jobData]{}, "job-ended": typeChecked[jobData]{},
 		"key": typeChecked[keyData]{}, "leases": typeChecked[*leasesData]{}, "legend": frame{}, "lift": typeChecked[liftData]{},

@@ -40,3 +40,37 @@ func TestThePageOfDevicesShowsLabelsStateHolderAndHost(t *testing.T) {
 	v.sees(scopePage("acme/device:@any"), "is the queue for any device")
 	require.Contains(t, s.mustRun("waiters"), "acme/device:@any model=pixel8")
 }
+
+func TestThePageOfADevice_ShowsLabelsAndWaitersAndDrains(t *testing.T) {
+	t.Parallel()
+	const rack = "acme/device:rack-1"
+	s := start(t, cluster.Serving{More: inventory()})
+	node := s.node("node-a", "", steady())
+	v := s.as("oncall-1")
+	listDevice := func() string {
+		out, err := s.command(nil, "devices", "--scope", rack).CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return string(out)
+	}
+	require.Contains(t, v.open("/find?q=p8-001").Text(), "is free.", "the serial leads to a device that was never used")
+	require.Contains(t, v.open("/find?q=pixel8").Text(), "is in 2 scopes")
+
+	s.hold(node, "run:first", rack)
+	waiter := s.command(node, "run", "--any", "serial=P8-001", "--wait", "1h", "--patient", "--holder", "run:nightly", "--", "true")
+	require.NoError(t, waiter.Start())
+	t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
+	v.sees(scopePage(rack), "1 job waits for a device with its labels")
+	page := v.open(scopePage(rack))
+	require.Contains(t, page.Text(), "model=pixel8 serial=P8-001")
+	require.Regexp(t, `run nightly waits .* wants serial=P8-001`, page.Text())
+	require.Contains(t, v.open(scopePage("acme/device:@any")).Text(), "wants serial=P8-001")
+	require.NotContains(t, v.open(scopePage("acme/device:rack-2")).Text(), "nightly")
+	require.Contains(t, v.open("/devices").Text(), "first run nightly")
+	require.Contains(t, listDevice(), "waiting: 1, run:nightly for serial=P8-001")
+	require.Contains(t, s.mustRun("explain", rack), "queue (1):")
+
+	page = v.press(v.click(page, "Drain"), "Drain rack-1", "reason", "new cable")
+	require.Contains(t, listDevice(), "drained")
+	v.press(v.click(page, "Undrain"), "Lift the drain", "reason", "has a new cable")
+	require.NotContains(t, listDevice(), "drained")
+}

@@ -32,6 +32,7 @@ func previewCases() []previewCase {
 		{"reopen after a node died", reopenAfterNodeDied, []string{"/blocked"}},
 		{"freeze and lift", freezeAndLift, []string{"/freeze", "/lift"}},
 		{"reserve and cancel, lift a drain", reserveAndCancel, []string{"/reserve", "/lift"}},
+		{"drain", drainDevice, []string{"/drain"}},
 		{"priority", changePriority, []string{"/priority"}},
 		{"revoke", revokeNode, []string{"/revoke"}},
 		{"keys", resolveKeys, []string{"/key"}},
@@ -229,6 +230,16 @@ func reserveAndCancel(c *scene) {
 	c.run(node, drained, "patient-8")
 	form = c.v.click(c.v.sees("/reservations", "no cable"), "Lift")
 	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"patient-8"}}, func() { c.decide(form, "Lift the drain", "reason", "new cable") })
+}
+
+func drainDevice(c *scene) {
+	const board = "acme/device:board-9"
+	node := c.start(cluster.Serving{})
+	c.run(node, board, "web-6", "web-7", "patient-8")
+	form := c.v.click(c.v.open(scopePage(board)), "Drain")
+	c.requireOutcome(onlyPreview(c.t, form), outcome{leasesContinue: {"web-6"}, jobsParked: {"web-7", "patient-8"}}, func() {
+		c.decide(form, "Drain board-9", "reason", "new cable")
+	})
 }
 
 // The job passes a set that keeps a free scope, and so starts at once.

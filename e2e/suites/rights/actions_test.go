@@ -79,7 +79,7 @@ func reservations() []action {
 		{name: "freeze", page: "POST /freeze?on={scope}-frozen-*&shown={scope}-frozen-*&from={from}&until={until}&reason=test", call: create,
 			request: `{"command_id":"{new}","kind":"freeze","on":"{scope}-frozen-*","why":"test",` + later + `}`,
 			command: "concurrency freeze {scope}-frozen-* --from {from} --until {until} --reason test"},
-		{name: "drain", call: create, refusal: "conflict",
+		{name: "drain", page: "POST /drain?s={scope}-drained&cause=other&reason=test", call: create, refusal: "conflict",
 			request: `{"command_id":"{new}","kind":"drain","on":"{scope}-drained","cause":"other","why":"test"}`, command: "concurrency drain {scope}-drained --cause other --note test"},
 		{name: "renew a reservation", call: service + "RenewReservation", refusal: "later",
 			request: `{"command_id":"{new}","reservation":"{reservation}","expires_at":"{until}"}`, command: "concurrency reservations renew {reservation} --until {until}"},

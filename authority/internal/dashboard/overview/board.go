@@ -28,8 +28,8 @@ type Board struct {
 	Leases       []*Held
 	Waiters      []*waitqueue.Waiter // in the order in which they are served
 	Queues       []*Scope            // that are waited for
-	Closed       []*Scope            // with a Closure
-	Blocked      int                 // all closed scopes: at most MaxClosures are in Closed
+	Closed       []*Scope            // with a Closure, unless a reset hook takes them
+	Blocked      int                 // all such scopes: at most MaxClosures are in Closed
 	Nodes        []*Node
 	Reservations []reservation.Reservation // alive, by their start
 	Calls        []lease.Evidence          // whose outcome nobody knows
@@ -38,6 +38,7 @@ type Board struct {
 	// Version changes when anything but the time does.
 	Version uint64
 
+	resetting []*Scope // closed, and not in Closed
 	scopes    map[scope.Scope]*Scope
 	bySession map[string]*Node
 	byName    map[string][]*Node
@@ -166,7 +167,9 @@ func (b *Board) addWaiters(all []waitqueue.Waiter, reads func(scope.Scope) bool)
 			if len(s.Queue) == 0 || w.EnqueuedAt.Before(s.Oldest) {
 				s.Oldest = w.EnqueuedAt
 			}
-			if s.State == Free {
+			if s.IsDeviceQueue() {
+				s.State = DeviceQueue
+			} else if s.State == Free {
 				s.State = Kept
 			}
 			s.Queue, seen = append(s.Queue, w), true
@@ -182,12 +185,17 @@ func (b *Board) addClosedScopes(r *records, reads func(scope.Scope) bool) {
 		if !reads(rec.Scope) {
 			continue
 		}
-		b.Blocked++
 		if i >= len(r.closures) {
+			b.Blocked++
 			continue
 		}
 		s := b.getOrAddScope(rec.Scope)
 		s.Closure, s.State = &r.closures[i], ClosedState(r.closures[i])
+		if s.Closure.Cause == operator.CauseResetting {
+			b.resetting = append(b.resetting, s)
+			continue
+		}
+		b.Blocked++
 		b.Closed = append(b.Closed, s)
 	}
 }
@@ -199,6 +207,8 @@ func ClosedState(c operator.Closure) State {
 		return Quarantined
 	case c.Present.Purpose == lease.Clean:
 		return Cleaning
+	case c.Cause == operator.CauseResetting:
+		return Resetting
 	}
 	return Blocked
 }
@@ -223,6 +233,18 @@ func (b *Board) addReservations(all []reservation.Reservation, p access.Person) 
 			}
 		}
 	}
+}
+
+// WithReservation returns s, or a copy with the active reservation of a scope that seems free. The Board
+// itself has that only for the scopes that are waited for.
+func (b *Board) WithReservation(s *Scope) *Scope {
+	at := slices.IndexFunc(b.Reservations, func(r reservation.Reservation) bool { return r.State == reservation.Active && r.Matches(s.Name) })
+	if s.State != Free || at < 0 {
+		return s
+	}
+	closed := *s
+	closed.Shut, closed.State = &b.Reservations[at], ReservationState(b.Reservations[at])
+	return &closed
 }
 
 func (s *Scope) applyReservation(r *reservation.Reservation) {
@@ -300,7 +322,7 @@ func (b *Board) computeVersion() uint64 {
 	for _, w := range b.Waiters {
 		sum.Write(append([]byte(w.ID+w.Parked), byte(w.Priority)))
 	}
-	for _, s := range b.Closed {
+	for _, s := range slices.Concat(b.Closed, b.resetting) {
 		c := s.Closure
 		fmt.Fprint(sum, s.Name, c.Record.Epoch, c.Cause, len(c.Calls), len(c.Silent), c.TurnedAway)
 	}

@@ -19,7 +19,9 @@ const (
 	Reserved    State = "reserved"
 	Draining    State = "draining"
 	Cleaning    State = "cleaning"
-	Claimed     State = "claimed" // to be reconciled
+	Resetting   State = "resetting" // waits for its reset hook, which needs no operator
+	DeviceQueue State = "queue"     // of the requests for any device
+	Claimed     State = "claimed"   // to be reconciled
 	Owned       State = "owned"
 	Kept        State = "kept" // free, and the first waiter needs other scopes too
 	Free        State = "free"
@@ -49,7 +51,7 @@ func (s State) urgencyRank() int {
 		return 5
 	case Frozen, Drained:
 		return 6
-	case Draining, Cleaning, Claimed:
+	case Draining, Cleaning, Resetting, Claimed:
 		return 7
 	default:
 		return 8
