@@ -110,6 +110,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 		Holder: wire.ToSummary(x.Holder), Advice: x.Advice, Policy: toPolicy(x.Policy, x.PolicyFrom),
 	}
 	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
+	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
 	if d := x.Device; d != nil {
 		out.Queued += int32(d.ByLabel.Count)
 		out.Queue = append(out.Queue, s.toWaitingList(d.ByLabel.First)...)

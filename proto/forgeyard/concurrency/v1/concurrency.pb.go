@@ -975,6 +975,7 @@ type ExplainScopeResponse struct {
 	// How long a holder usually keeps the scope: the median of the last 20 leases that were
 	// released. It is absent until there are three.
 	UsualDuration *durationpb.Duration `protobuf:"bytes,41,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`
+	Resetting     bool                 `protobuf:"varint,42,opt,name=resetting,proto3" json:"resetting,omitempty"` // The scope is closed only until its reset hook has succeeded, and needs no operator.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1119,6 +1120,13 @@ func (x *ExplainScopeResponse) GetUsualDuration() *durationpb.Duration {
 		return x.UsualDuration
 	}
 	return nil
+}
+
+func (x *ExplainScopeResponse) GetResetting() bool {
+	if x != nil {
+		return x.Resetting
+	}
+	return false
 }
 
 // PendingForceRelease is a force release that one person has requested. Another person completes it
@@ -4533,7 +4541,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\x8e\x06\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xac\x06\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4551,7 +4559,8 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05queue\x18\r \x03(\v2!.forgeyard.concurrency.v1.WaitingR\x05queue\x12I\n" +
 	"\freservations\x18\x1e \x03(\v2%.forgeyard.concurrency.v1.ReservationR\freservations\x12c\n" +
 	"\x16pending_force_releases\x18( \x03(\v2-.forgeyard.concurrency.v1.PendingForceReleaseR\x14pendingForceReleases\x12@\n" +
-	"\x0eusual_duration\x18) \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\"\x84\x02\n" +
+	"\x0eusual_duration\x18) \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x12\x1c\n" +
+	"\tresetting\x18* \x01(\bR\tresetting\"\x84\x02\n" +
 	"\x13PendingForceRelease\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12/\n" +
 	"\x13accept_unreconciled\x18\x02 \x01(\bR\x12acceptUnreconciled\x12\x14\n" +

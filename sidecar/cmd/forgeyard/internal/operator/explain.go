@@ -44,12 +44,19 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 		}}
 }
 
-func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
-	if s, err := scope.Parse(r.GetScope()); err == nil && device.IsQueue(s) {
-		g.Line("%s is the queue for any device", s)
-	} else {
-		g.Line("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+func formatScopeState(r *pb.ExplainScopeResponse) string {
+	s, err := scope.Parse(r.GetScope())
+	switch {
+	case err == nil && device.IsQueue(s):
+		return r.GetScope() + " is the queue for any device"
+	case r.GetResetting() && r.GetHolder() == nil:
+		return fmt.Sprintf("%s waits for its reset (epoch %d)", r.GetScope(), r.GetEpoch())
 	}
+	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+}
+
+func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
+	g.Line("%s", formatScopeState(r))
 	if r.GetReason() != "" {
 		g.Line("  because: %s", r.GetReason())
 	}
