@@ -12,8 +12,10 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
@@ -42,8 +44,19 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 		}}
 }
 
+func formatScopeState(r *pb.ExplainScopeResponse) string {
+	s, err := scope.Parse(r.GetScope())
+	switch {
+	case err == nil && device.IsQueue(s):
+		return r.GetScope() + " is the queue for any device"
+	case r.GetResetting() && r.GetHolder() == nil:
+		return fmt.Sprintf("%s waits for its reset (epoch %d)", r.GetScope(), r.GetEpoch())
+	}
+	return fmt.Sprintf("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+}
+
 func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
-	g.Line("%s is %s (epoch %d)", r.GetScope(), r.GetState(), r.GetEpoch())
+	g.Line("%s", formatScopeState(r))
 	if r.GetReason() != "" {
 		g.Line("  because: %s", r.GetReason())
 	}
