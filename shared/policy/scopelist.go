@@ -39,7 +39,7 @@ func (c Config) CheckListed(text string, mayShow func(entry string) bool) error 
 // formatScopeHint names the entry that was probably meant, or else some valid ones.
 func formatScopeHint(given string, entries []string) string {
 	const add = "an operator can add it"
-	if similar := findSimilarEntry(given, entries); similar != "" {
+	if similar := FindSimilarEntry(given, entries); similar != "" {
 		return "did you mean " + similar + "? If not, " + add
 	}
 	if len(entries) == 0 {
@@ -52,9 +52,9 @@ func formatScopeHint(given string, entries []string) string {
 	return "the list has " + names + ". If the name is right, " + add
 }
 
-// findSimilarEntry returns the entry that differs least from given, if about a quarter of the name or less
+// FindSimilarEntry returns the entry that differs least from given, if about a quarter of the name or less
 // is wrong. A pattern is compared up to its first *.
-func findSimilarEntry(given string, entries []string) (best string) {
+func FindSimilarEntry(given string, entries []string) (best string) {
 	_, name, _ := strings.Cut(given, ":")
 	least := 2 + len(name)/4
 	for _, entry := range entries {
