@@ -209,7 +209,8 @@ type Record struct {
 	// Lowering is the last one of Ordinal.
 	Lowering Lowering `json:"lowering,omitzero"`
 	// Listing is what the inventory said about a device at its grant. For the queue of devices it names
-	// the inventory in force. The rules of leases only preserve it.
+	// the inventory in force. It also remembers a name that no inventory has listed.
+	// The rules of leases only preserve it.
 	Listing string `json:"listing,omitempty"`
 	// Queued is how many wait for the scope, parked ones too.
 	Queued int `json:"queued,omitempty"`

@@ -10,6 +10,8 @@
 //     (TestARequestThatNoDeviceFitsNamesWhatExists).
 //   - A device that is in use under a former name is found by any label that only it had
 //     (TestWhichDevicesWaitForAFormerUse in package inmemory).
+//   - A name that was ever listed, reset or granted without an inventory keeps its reset hook
+//     (TestUnlisted_KeepsTheHookOfWhatMayBeADevice in package inmemory).
 //
 // Not guaranteed: that a FreeList is true. It has only what the transactions of one replica have seen.
 package inventory

@@ -70,7 +70,7 @@ func (inv *Inventory) ListingOf(s scope.Scope) string {
 
 // IsOutdated reports whether s has a listing, and the inventory has dropped s or given it other labels.
 func (inv *Inventory) IsOutdated(s scope.Scope, listing string) bool {
-	if listing == "" || listing == inv.ListingOf(s) {
+	if listing == "" || IsUnlisted(listing) || listing == inv.ListingOf(s) {
 		return false
 	}
 	d := inv.Find(s)

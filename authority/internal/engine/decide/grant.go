@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
@@ -250,6 +251,10 @@ func (s *txState) settleScope(f lease.Facts, sc scope.Scope, session string) lea
 		s.applyChange(Action{Scope: sc}, ch, c.Apply(ch))
 		c = s.buildCase(a)
 	}
+	if inventory.IsUnlisted(c.Scope.Listing) {
+		s.closeIfResetWasSkipped(f, sc)
+		c = s.buildCase(a)
+	}
 	return c
 }
 
@@ -290,6 +295,7 @@ func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session,
 	}
 	a.Receipt = s.decider.sealReceipt(*a.Lease)
 	s.addListing(f, &ch, a.Lease)
+	s.addUnlistedMarks(f, &ch, a.Lease)
 	addParallelMark(s.policyOf(sc), &ch, a.Lease)
 	return s.validateChange(sc, c, ch, a)
 }

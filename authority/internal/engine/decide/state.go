@@ -64,7 +64,7 @@ func (s *txState) policyOf(sc scope.Scope) lease.Policy {
 		p = s.decider.Policies(sc)
 		s.policies[sc] = p
 	}
-	return p
+	return s.removeSkippedReset(sc, p)
 }
 
 func (s *txState) scopeID(sc scope.Scope) scope.ID {
@@ -192,6 +192,10 @@ func (s *txState) addOpenSessions(node string, to map[string]lease.Session) {
 
 // applyChange applies a validated change. after is the case with that change.
 func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
+	var before lease.Record
+	if a.Scope.Kind() == scope.Device {
+		before = s.scopeRecord(a.Scope)
+	}
 	if ch.Scope != nil || len(ch.Leases) > 0 {
 		s.markQueueChanged(s.scopeID(a.Scope))
 	}
@@ -219,6 +223,7 @@ func (s *txState) applyChange(a Action, ch lease.Change, after lease.Case) {
 		s.sessions.put(v.ID, v)
 	}
 	s.audit = append(s.audit, ch.Audit...)
+	s.updateUnlisted(a, before, ch)
 	s.dropEndedListing(a.Scope)
 }
 

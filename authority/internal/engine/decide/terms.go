@@ -121,15 +121,17 @@ func (s *txState) hasOutdatedListing(sc scope.Scope) bool {
 
 // listingInUseOf returns the listing that the next lease of a device inherits, or "".
 func (s *txState) listingInUseOf(sc scope.Scope) string {
-	if slices.Contains(s.devices.passedOn, sc) {
-		return s.scopeRecord(sc).Listing
+	stored := s.scopeRecord(sc)
+	if slices.Contains(s.devices.passedOn, sc) && !inventory.IsUnlisted(stored.Listing) {
+		return stored.Listing
 	}
-	return listingInUse(s.scopeRecord(sc), s.leasesOf(s.scopeID(sc)))
+	return listingInUse(stored, s.leasesOf(s.scopeID(sc)))
 }
 
 // listingInUse ignores the listing of a free device, which a replica of release 0.3 leaves behind.
 func listingInUse(rec lease.Record, held []lease.Lease) string {
-	if rec.State == lease.Open && len(held) == 0 {
+	isFree := rec.State == lease.Open && len(held) == 0
+	if isFree || inventory.IsUnlisted(rec.Listing) {
 		return ""
 	}
 	return rec.Listing
@@ -165,7 +167,8 @@ func (s *txState) dropEndedListing(sc scope.Scope) {
 	if sc.Kind() != scope.Device || device.IsQueue(sc) {
 		return
 	}
-	if rec := s.scopeRecord(sc); rec.Listing != "" && s.listingInUseOf(sc) == "" {
+	rec := s.scopeRecord(sc)
+	if rec.Listing != "" && !inventory.IsUnlisted(rec.Listing) && s.listingInUseOf(sc) == "" {
 		rec.Listing = ""
 		s.scopes.put(s.scopeID(sc), rec)
 	}

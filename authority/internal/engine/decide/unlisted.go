@@ -1,0 +1,87 @@
+package decide
+
+import (
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// This file handles device names that were missing from the inventory at their first grant. Such a name is
+// probably misspelt. Its jobs run with a warning, and no hook runs for it. In any doubt the hook runs.
+
+// addUnlistedMarks remembers an unlisted name at its grant, and puts the warning on the lease.
+func (s *txState) addUnlistedMarks(f lease.Facts, ch *lease.Change, granted *lease.Lease) {
+	sc, inv := granted.Scope, s.currentInventory()
+	if !inv.Omits(sc, s.policyOf(sc)) {
+		return
+	}
+	before := s.scopeRecord(sc)
+	u, isUnlisted := inventory.ReadUnlisted(before)
+	if before.Epoch == 0 {
+		u, isUnlisted = inventory.Unlisted{SkipsReset: true, Nearest: inv.FindNearest(sc)}, true
+	}
+	if !isUnlisted {
+		return
+	}
+	knowsAllGrants := f.DataLoss == nil && f.Domains == nil
+	u.Epoch, u.SkipsReset = ch.Scope.Epoch, u.SkipsReset && knowsAllGrants
+	ch.Scope.Listing = u.Encode()
+	warning := s.decider.Devices.FormatWarning(inv, sc, u, granted.Node)
+	for i, l := range ch.Leases {
+		if l.ID == granted.ID {
+			ch.Leases[i] = l.MarkUnlisted(warning, u.SkipsReset)
+		}
+	}
+	*granted = granted.MarkUnlisted(warning, u.SkipsReset)
+}
+
+// removeSkippedReset returns the policy of a scope that no hook resets. After an unclean end it must not wait for one.
+func (s *txState) removeSkippedReset(sc scope.Scope, p lease.Policy) lease.Policy {
+	if p.OnUncleanEnd != lease.CleanAfter || !s.currentInventory().SkipsReset(s.scopeRecord(sc), p) {
+		return p
+	}
+	p.ResetHook, p.OnUncleanEnd = lease.NoResetHook, lease.ReconcileAfter
+	return p
+}
+
+// updateUnlisted keeps what a record remembers in step with a change that was just applied to before.
+func (s *txState) updateUnlisted(a Action, before lease.Record, ch lease.Change) {
+	u, isUnlisted := inventory.ReadUnlisted(before)
+	if !isUnlisted {
+		return
+	}
+	rec := s.scopeRecord(a.Scope)
+	if rec.Listing != before.Listing { // a grant has decided
+		return
+	}
+	isGrantedHere := slices.ContainsFunc(ch.Leases, func(l lease.Lease) bool { return l.Epoch == rec.Epoch })
+	if isGrantedHere && a.Verb != VerbReclaim { // a keep, or the lease of an operator
+		u.Epoch = rec.Epoch
+	}
+	if a.Verb == VerbCleaned || rec.Forgotten { // an older sidecar ignores the mark, and runs its hook
+		u.SkipsReset = false
+	}
+	rec.Listing = u.Encode()
+	if rec.State != lease.Open && s.currentInventory().Find(a.Scope) != nil {
+		rec.Listing = ""
+	}
+	if rec.Listing != before.Listing {
+		s.scopes.put(s.scopeID(a.Scope), rec)
+	}
+}
+
+// closeIfResetWasSkipped makes a free name that has become a device wait for the reset that it has missed.
+func (s *txState) closeIfResetWasSkipped(f lease.Facts, sc scope.Scope) {
+	rec := s.scopeRecord(sc)
+	if u, _ := inventory.ReadUnlisted(rec); !u.SkipsReset {
+		return
+	}
+	isFree := rec.State == lease.Open && len(s.leasesOf(s.scopeID(sc))) == 0
+	if !isFree || s.policyOf(sc).ResetHook == lease.NoResetHook {
+		return
+	}
+	rec.Listing = ""
+	s.applyChange(Action{Scope: sc}, f.CloseUntilFirstReset(rec), lease.Case{})
+}

@@ -1,0 +1,84 @@
+package inventory
+
+import (
+	"encoding/json"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// Unlisted remembers a device name that was missing from the inventory of its tenant at its first grant.
+// The record of the scope has it in place of a Listing, also while the scope is free. An older replica reads
+// it as a listing without labels, and removes it.
+type Unlisted struct {
+	// Epoch is that of the record. Any other one shows a grant by an older replica, by another site, or in
+	// lost history. The name may have been a real device then.
+	Epoch epoch.Epoch `json:"epoch"`
+	// SkipsReset says that the name has certainly never been reset or listed.
+	SkipsReset bool `json:"skips_reset,omitempty"`
+	// Nearest is the device that was probably meant. It is stored so that only the first grant searches.
+	Nearest scope.Scope `json:"nearest,omitzero"`
+}
+
+type storedUnlisted struct {
+	Unlisted Unlisted `json:"unlisted"`
+}
+
+// IsUnlisted reports whether lease.Record.Listing has an Unlisted, and so no Listing.
+func IsUnlisted(text string) bool { return strings.HasPrefix(text, `{"unlisted":`) }
+
+// ReadUnlisted returns false if the record has none, or an outdated one.
+func ReadUnlisted(r lease.Record) (Unlisted, bool) {
+	var stored storedUnlisted
+	if !IsUnlisted(r.Listing) || json.Unmarshal([]byte(r.Listing), &stored) != nil || stored.Unlisted.Epoch != r.Epoch {
+		return Unlisted{}, false
+	}
+	return stored.Unlisted, true
+}
+
+// Encode returns the text for lease.Record.Listing.
+func (u Unlisted) Encode() string {
+	text, _ := json.Marshal(storedUnlisted{u}) // numbers and texts always encode
+	return string(text)
+}
+
+// Omits reports whether s names a single device, and its tenant has an inventory without it.
+func (inv *Inventory) Omits(s scope.Scope, p lease.Policy) bool {
+	if inv == nil || s.Kind() != scope.Device || p.Requirement != lease.Exclusive {
+		return false
+	}
+	queue, hasInventory := inv.queues[s.Tenant()]
+	return hasInventory && s != queue && inv.Find(s) == nil
+}
+
+// SkipsReset reports whether no reset hook runs for a scope, whatever hooks the nodes have.
+func (inv *Inventory) SkipsReset(r lease.Record, p lease.Policy) bool {
+	u, _ := ReadUnlisted(r)
+	return u.SkipsReset && !r.Forgotten && inv.Omits(r.Scope, p)
+}
+
+// FindNearest returns the device whose name is most like that of s, or the zero scope if none is similar.
+func (inv *Inventory) FindNearest(s scope.Scope) scope.Scope {
+	var names []string
+	for _, d := range inv.Pool(inv.queues[s.Tenant()]) {
+		names = append(names, d.Scope.String())
+	}
+	nearest, _ := scope.Parse(policy.FindSimilarEntry(s.String(), names)) // fails only for the empty text
+	return nearest
+}
+
+// FormatWarning returns the warning for a job of the node that holds s. It suggests only a device that the
+// grants of the node cover.
+func (r Rules) FormatWarning(inv *Inventory, s scope.Scope, u Unlisted, node string) string {
+	text := s.String() + " is not in the inventory, so it has no labels"
+	if u.SkipsReset {
+		text += " and is not reset"
+	}
+	if inv.Find(u.Nearest) != nil && r.MayAcquire(node, u.Nearest) == nil {
+		return text + "; did you mean " + u.Nearest.String() + "? If not, an operator can add it to `devices`"
+	}
+	return text + "; see `forgeyard devices` for the names"
+}
