@@ -57,5 +57,6 @@ func (c *Coordinator) ToClean(ctx context.Context, caller Caller, patterns []str
 	blocked, err := c.listAndWatchBlocked(ctx, caller, lease.Clean, within, func(s scope.Scope) bool {
 		return c.cfg.Policies.Find(s).Policy.OnUncleanEnd == lease.CleanAfter && hooks.Admit(s)
 	})
+	blocked = slices.DeleteFunc(blocked, c.skipsReset)
 	return slices.DeleteFunc(blocked, func(r lease.Record) bool { return c.core.Inventory().WasOfOtherNodes(r, caller.Node) }), err
 }
