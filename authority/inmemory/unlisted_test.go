@@ -1,0 +1,155 @@
+package inmemory_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+)
+
+var (
+	rack1      = phone("rack-1", "serial=1")
+	rack2      = phone("rack-2", "serial=2")
+	cleanEnd   = inmemory.Ending{Why: lease.Released}
+	anyDevices = []string{"acme/device:*"}
+)
+
+// newLabWithHook returns a lab whose node has declared a reset hook for all devices.
+func newLabWithHook(t *testing.T, cfg inmemory.Config) lab {
+	w := newWorld(t)
+	s := session{t: t, at: w.start(cfg), caller: inmemory.Caller{Node: "lab", Tenants: []string{"acme"}}}
+	a, _, err := s.at.Nodes.Register(t.Context(), s.caller, inmemory.Registration{
+		CommandID: s.at.NewID(), Nonce: "nonce", BootID: "boot", TTL: ttl, ResetHooks: []store.ResetHook{{Match: anyDevices[0]}},
+	})
+	require.NoError(t, err)
+	s.id = a.Session.ID
+	return lab{world: w, session: s, t: t}
+}
+
+func newLabWithRack1(t *testing.T) lab {
+	return newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}})
+}
+
+func (s session) listToClean() (names []string) {
+	records, err := s.at.Nodes.ToClean(s.t.Context(), s.caller, anyDevices)
+	require.NoError(s.t, err)
+	for _, r := range records {
+		names = append(names, r.Scope.Name())
+	}
+	return names
+}
+
+func TestUnlisted_EachUseHasAWarningAndNoReset(t *testing.T) {
+	t.Parallel()
+	l := newLabWithRack1(t)
+	for range 3 {
+		held := l.holdDevice("rack1", toWork)
+		require.Contains(t, held.Warning(), "did you mean acme/device:rack-1?")
+		require.True(t, held.SkipsReset())
+		require.Equal(t, held.Warning(), l.set().Leases[0].Warning())
+		require.Equal(t, lease.Busy, l.askFor("rack1", toWork).Code)
+		l.endLease(held, cleanEnd)
+		require.Empty(t, l.listToClean())
+	}
+	require.Contains(t, l.holdDevice("oscilloscope", toWork).Warning(), "see `forgeyard devices`")
+	l.reload(rack1, rack2)
+	require.Empty(t, l.holdDevice("rack-2", toWork).Warning(), "a new entry does not wait for an unlisted name")
+}
+
+func TestUnlisted_NoHookFollowsAnUncleanEnd(t *testing.T) {
+	t.Parallel()
+	l := newLabWithRack1(t)
+	held := l.holdDevice("rack1", toWork)
+	l.endLease(held, vanish)
+	held = l.holdDevice("rack1", toWork)
+	require.True(t, held.SkipsReset())
+	l.endLease(held, inmemory.Ending{Why: lease.Released, Quiescence: lease.Quiescence{Unknown: 1}})
+	require.Equal(t, lease.ScopeBlocked, l.askFor("rack1", toWork).Reason)
+	require.Empty(t, l.listToClean())
+	require.Equal(t, lease.ScopeBlocked, l.askFor("rack1", toClean).Reason)
+}
+
+func TestUnlisted_IsResetOnceItIsListed(t *testing.T) {
+	t.Parallel()
+	for name, isHeld := range map[string]bool{"while free": false, "while held": true} {
+		t.Run(name, func(t *testing.T) {
+			l := newLabWithRack1(t)
+			held := l.holdDevice("rack-2", toWork)
+			if isHeld {
+				l.reload(rack1, rack2)
+			}
+			l.endLease(held, cleanEnd)
+			l.reload(rack1, rack2)
+			require.NotEqual(t, lease.Acquired, l.askForAny("serial=2").Code)
+			require.Equal(t, []string{"rack-2"}, l.listToClean())
+			reset := l.holdDevice("rack-2", toClean)
+			require.Equal(t, "2", reset.Labels.Value("serial"))
+			require.False(t, reset.SkipsReset())
+			l.reportReset(reset, "")
+			require.Empty(t, l.holdDevice("rack-2", toWork).Warning())
+		})
+	}
+}
+
+func TestUnlisted_KeepsTheHookOfWhatMayBeADevice(t *testing.T) {
+	t.Parallel()
+	for name, first := range map[string][]inmemory.Device{
+		"granted without an inventory": nil, "removed from the inventory": {rack1, rack2}, "reset by an older sidecar": {rack1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			l := newLabWithHook(t, inmemory.Config{Devices: first})
+			l.reportReset(l.holdDevice("rack-2", toWork), "")
+			l.reload(rack1)
+			held := l.holdDevice("rack-2", toWork)
+			require.False(t, held.SkipsReset())
+			l.endLease(held, cleanEnd)
+			require.Equal(t, []string{"rack-2"}, l.listToClean())
+		})
+	}
+}
+
+func TestUnlisted_APoolHasNoWarning(t *testing.T) {
+	t.Parallel()
+	rule := policy.Rule{Match: "acme/device:accounts", Requirement: lease.Capacity, Capacity: 2}
+	l := newLabWithHook(t, inmemory.Config{Devices: []inmemory.Device{rack1}, Policy: policy.Config{Rules: []policy.Rule{rule}}})
+	held := l.holdDevice("accounts", toWork)
+	require.Empty(t, held.Warning())
+	require.False(t, held.SkipsReset())
+}
+
+func TestUnlisted_KeepsItsHookAfterADataLoss(t *testing.T) {
+	t.Parallel()
+	east := newCompany(t, "east").sites["east"]
+	east.cfg.Devices = []inmemory.Device{rack1}
+	east.ReloadDevices(t.Context(), east.cfg.Devices)
+	first := east.node("first")
+	held := first.holdDevice("rack1", toWork)
+	require.True(t, held.SkipsReset())
+	first.endLease(held, cleanEnd)
+
+	n := east.restoreBesideADeadNode()
+	east.report(first)
+	east.excuse("dead")
+	require.Contains(t, n.listToClean(), "rack1")
+	require.False(t, n.holdDevice("rack1", toClean).SkipsReset())
+	unseen := n.holdDevice("rack-9", toWork)
+	require.NotEmpty(t, unseen.Warning())
+	require.False(t, unseen.SkipsReset(), "the lost history may know it")
+}
+
+func TestUnlisted_KeepsItsHookWhereAnotherSiteMayKnowIt(t *testing.T) {
+	t.Parallel()
+	c := newCompany(t, "east", "west")
+	east := c.sites["east"]
+	east.ReloadDevices(t.Context(), []inmemory.Device{rack1})
+	n := east.node("lab")
+	c.pass(time.Second)
+	held := n.holdDevice("rack1", toWork)
+	require.NotEmpty(t, held.Warning())
+	require.False(t, held.SkipsReset())
+}
