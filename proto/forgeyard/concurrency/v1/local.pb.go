@@ -566,8 +566,9 @@ type HoldEvent struct {
 	// In Status: the writes, gated reads, raw connections and declared effects that the sidecar has admitted
 	// under the lease. Absent if that is unknown, because the sidecar was restarted or is older.
 	FencedRequests *int64 `protobuf:"varint,54,opt,name=fenced_requests,json=fencedRequests,proto3,oneof" json:"fenced_requests,omitempty"`
-	Job            string `protobuf:"bytes,55,opt,name=job,proto3" json:"job,omitempty"`     // in Status, for the caller's own holds: the id of the job that has asked for it
-	Site           string `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"` // with the reason other-site: the one whose sidecar to ask
+	Job            string `protobuf:"bytes,55,opt,name=job,proto3" json:"job,omitempty"`         // in Status, for the caller's own holds: the id of the job that has asked for it
+	Warning        string `protobuf:"bytes,56,opt,name=warning,proto3" json:"warning,omitempty"` // for the user, once it is granted: the name may be a misspelt device
+	Site           string `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`     // with the reason other-site: the one whose sidecar to ask
 	// For a hold that has asked for the grace, or has pausable work:
 	Grace          *durationpb.Duration `protobuf:"bytes,1001,opt,name=grace,proto3" json:"grace,omitempty"`                                          // it may stay suspended this long after the hard deadline; absent: not at all
 	UncertainSince int64                `protobuf:"varint,1002,opt,name=uncertain_since,json=uncertainSince,proto3" json:"uncertain_since,omitempty"` // opaque; names the present period of uncertainty
@@ -915,6 +916,13 @@ func (x *HoldEvent) GetFencedRequests() int64 {
 func (x *HoldEvent) GetJob() string {
 	if x != nil {
 		return x.Job
+	}
+	return ""
+}
+
+func (x *HoldEvent) GetWarning() string {
+	if x != nil {
+		return x.Warning
 	}
 	return ""
 }
@@ -2880,7 +2888,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\x95\x11\n" +
+	"\x11_expected_version\"\xaf\x11\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2928,7 +2936,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x04link\x184 \x01(\tR\x04link\x12G\n" +
 	"\x06labels\x185 \x03(\v2/.forgeyard.concurrency.v1.HoldEvent.LabelsEntryR\x06labels\x12,\n" +
 	"\x0ffenced_requests\x186 \x01(\x03H\x00R\x0efencedRequests\x88\x01\x01\x12\x10\n" +
-	"\x03job\x187 \x01(\tR\x03job\x12\x13\n" +
+	"\x03job\x187 \x01(\tR\x03job\x12\x18\n" +
+	"\awarning\x188 \x01(\tR\awarning\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x120\n" +
 	"\x05grace\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\x05grace\x12(\n" +
 	"\x0funcertain_since\x18\xea\a \x01(\x03R\x0euncertainSince\x12\x15\n" +
