@@ -28,6 +28,10 @@ func (p Part) Labels() device.Labels {
 	return labels
 }
 
+// Warning returns a text to show to the user, or "". A device name that its tenant's inventory has never
+// listed has one, because it may be misspelt.
+func (p Part) Warning() string { return p.lastEvent().GetWarning() }
+
 // TakeOffline drains the device: nobody else gets it until an operator lifts the drain. The hold goes on.
 // A retry does no harm. Errors: *RefusedError, ErrUnreachable.
 func (p Part) TakeOffline(ctx context.Context, reason string) error {

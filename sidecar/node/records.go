@@ -117,6 +117,7 @@ func (h *hold) toRecord() HoldRecord {
 	c := HoldRecord{
 		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: r.Purpose, Lease: t.Lease, Epoch: t.Epoch, Confirm: t.Confirm, Settling: t.Settling,
 		UID: r.UID, Binding: r.Binding, CommandID: r.CommandID, Asked: r.storedDigest, Fence: string(t.Grant.Fence), Slots: string(t.Grant.Slots), Labels: t.Grant.Labels,
+		Warning: t.Grant.Warning, SkipsReset: t.Grant.SkipsReset,
 		Shares: h.shared, Lineage: r.Lineage, Family: r.Lineage, Trace: t.Trace, KeepFor: r.KeepFor,
 		Caller: r.process(), Ordinal: r.Ordinal, Link: r.Origin.Link, Options: h.options, SharerSucceeded: h.sharerSucceeded,
 		Job: r.Job, Grace: r.Grace, WaitingRelease: h.waitingRelease, Callers: strings.Join(r.callerChain, " "),

@@ -16,6 +16,9 @@ func ResetHookHolder() lease.Holder {
 // isNeeded reports whether a hold ends with the hook: its holder has worked under it, and released it to
 // no heir. After any other end the scope is acquired to clean it (DESIGN 3, ScopePolicy 3).
 func (n *resetHooks) isNeeded(h *hold) bool {
+	if h.term.Grant.SkipsReset {
+		return false
+	}
 	worked := h.term.Deadline != 0 || h.isRenewed()
 	return worked && h.endReason == lease.Released && h.ending.HandOnTo == "" && h.term.Purpose != lease.Reconcile &&
 		n.cfg.Resets != nil && n.cfg.Resets(h.term.Scope)

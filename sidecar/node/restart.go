@@ -141,7 +141,10 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	}
 	h := n.holds.addHold(r, Ask{Scope: c.Scope}, ownership.Term{
 		Key: key, Scope: c.Scope, Holder: c.Holder, UID: c.UID, Purpose: c.Purpose, Lease: c.Lease, Epoch: c.Epoch, Confirm: c.Confirm, Settling: c.Settling, Trace: c.Trace,
-		Grant: ownership.Grant{Fence: cmp.Or(ownership.Fence(c.Fence), ownership.FenceToken), Slots: ownership.Slots(c.Slots), Labels: c.Labels},
+		Grant: ownership.Grant{
+			Fence: cmp.Or(ownership.Fence(c.Fence), ownership.FenceToken), Slots: ownership.Slots(c.Slots), Labels: c.Labels,
+			Warning: c.Warning, SkipsReset: c.SkipsReset,
+		},
 		State: ownership.Uncertain, Reason: ownership.Restarted, Detail: restarted,
 	})
 	h.setStage(restored)

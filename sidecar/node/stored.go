@@ -110,6 +110,9 @@ type HoldRecord struct {
 	Keeps     bool          `json:"keeps,omitempty"`      // the same
 	KeepFor   time.Duration `json:"keep_for,omitempty"`   // of its request
 
+	Warning    string `json:"warning,omitempty"`     // of its lease
+	SkipsReset bool   `json:"skips_reset,omitempty"` // of its lease
+
 	Set     string `json:"set,omitempty"`     // the same for all holds of one request
 	Place   int    `json:"place,omitempty"`   // its index in that request; the first stands for all
 	Shares  bool   `json:"shares,omitempty"`  // its lease was another hold's before

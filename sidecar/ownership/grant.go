@@ -26,21 +26,31 @@ type Grant struct {
 	Fence  Fence
 	Slots  Slots
 	Labels device.Labels // of a device in the inventory
+
+	Warning    string // for the user: the name may be a misspelt device
+	SkipsReset bool   // no reset hook runs at the release
 }
 
 // GrantOf returns the Grant of a lease.
 func GrantOf(l lease.Lease) Grant {
+	g := Grant{Labels: l.Labels, Warning: l.Warning(), SkipsReset: l.SkipsReset()}
 	switch {
 	case l.Exclusive:
-		return Grant{Fence: FenceToken, Labels: l.Labels}
+		g.Fence = FenceToken
 	case l.Units() == 0:
-		return Grant{Fence: FenceNone, Labels: l.Labels}
+		g.Fence = FenceNone
+	default:
+		g.Fence, g.Slots = FenceSlot, formatSlots(l.Slots)
 	}
+	return g
+}
+
+func formatSlots(slots []int) Slots {
 	var all []string
-	for _, slot := range l.Slots {
+	for _, slot := range slots {
 		all = append(all, strconv.Itoa(slot))
 	}
-	return Grant{Fence: FenceSlot, Slots: Slots(strings.Join(all, ",")), Labels: l.Labels}
+	return Slots(strings.Join(all, ","))
 }
 
 // Slots are the numbers of the slots that a lease has in a scope with a

@@ -410,6 +410,8 @@ class Hold:
                 return
             self._event = event
             if self._is_usable(event):
+                if not self._granted and event.get("warning"):
+                    logging.getLogger("forgeyard").warning("%s", event["warning"])
                 self._granted, self.epoch, self.lease = True, int(event["epoch"]), event["lease"]
                 self.base_urls, self.addresses = event.get("base_urls", {}), event.get("addresses", {})
                 self.scope, self.slots, self.labels = event["scope"], event.get("slots", []), event.get("labels", {})

@@ -48,7 +48,7 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	if t.State == ownership.Owned || t.State == ownership.Uncertain || t.State == ownership.Releasing {
 		e.UncertainIn, e.KillIn, e.DeadlineIn = remainingDuration(t.UncertainAt, now), remainingDuration(t.KillAt, now), remainingDuration(t.Deadline, now)
 		e.KillAtBoottime, e.DeadlineAtBoottime = int64(t.KillAt), int64(t.Deadline)
-		e.Fence = string(t.Grant.Fence)
+		e.Fence, e.Warning = string(t.Grant.Fence), t.Grant.Warning
 		for _, slot := range t.Grant.Slots.List() {
 			e.Slots = append(e.Slots, int32(slot))
 		}

@@ -189,7 +189,7 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	return w.Verdict()
 }
 
-// collectGrantedScopes records the lease and the epoch of each scope.
+// collectGrantedScopes records the lease and the epoch of each scope, and prints its warning.
 func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 	var parts []client.Part
 	r.recordChosenDevices(h)
@@ -197,6 +197,9 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 		part, err := h.Of(s)
 		if err != nil {
 			return nil, fmt.Errorf("the sidecar of this machine granted only %s: its version supports one scope at a time", h.Scope())
+		}
+		if warning := part.Warning(); warning != "" {
+			r.app.Say("warning: %s", warning)
 		}
 		parts = append(parts, part)
 		r.secrets.Mask(part.Key())
