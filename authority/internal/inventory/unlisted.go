@@ -60,6 +60,14 @@ func (inv *Inventory) SkipsReset(r lease.Record, p lease.Policy) bool {
 	return u.SkipsReset && !r.Forgotten && inv.Omits(r.Scope, p)
 }
 
+// AdjustPolicy returns the policy in force for r. A scope that no hook resets must not wait for one.
+func (inv *Inventory) AdjustPolicy(r lease.Record, p lease.Policy) lease.Policy {
+	if p.OnUncleanEnd == lease.CleanAfter && inv.SkipsReset(r, p) {
+		p.ResetHook, p.OnUncleanEnd = lease.NoResetHook, lease.ReconcileAfter
+	}
+	return p
+}
+
 // FindNearest returns the device whose name is most like that of s, or the zero scope if none is similar.
 func (inv *Inventory) FindNearest(s scope.Scope) scope.Scope {
 	var names []string

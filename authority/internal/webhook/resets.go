@@ -43,7 +43,7 @@ func (s *Sender) leaveToHook(ctx context.Context, ev *event) (bool, error) {
 		return false, nil
 	}
 	l, err := s.readLease(ctx, ev)
-	if err != nil || l.Survivors() != "" { // no reset opens the scope while they run
+	if err != nil || l.SkipsReset() || l.Survivors() != "" { // no reset opens the scope while they run
 		return false, err
 	}
 	return true, s.core.Store.Record(ctx, lease.Audit{

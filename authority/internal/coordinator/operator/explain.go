@@ -94,7 +94,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	}
 	x := Explanation{Scope: view.Record.Scope, Epoch: view.Record.Epoch, Ordinal: view.Record.Ordinal, Reason: view.Record.Reason, State: StateFree, Queued: view.Record.Queued}
 	found := c.cfg.Policies.Find(x.Scope)
-	x.Policy, x.PolicyFrom = found.Policy, found.Source
+	x.Policy, x.PolicyFrom = c.core.Inventory().AdjustPolicy(view.Record, found.Policy), found.Source
 	x.Now, x.TimePause = c.cfg.Engine.StoreNow(), c.cfg.Engine.History().Pause
 	x.Cleaners, x.LostData = c.core.Cleaners(x.Scope), view.Record.Forgotten
 	x.Manual = x.LostData && c.cfg.Engine.DataLoss().IsManual()

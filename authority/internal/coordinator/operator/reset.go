@@ -89,7 +89,8 @@ func (f ResetFacts) isDrained() bool {
 func (f ResetFacts) isBeyondHook() bool {
 	isClaimed := slices.ContainsFunc(f.Held, func(l lease.Lease) bool { return l.Purpose == lease.Reconcile })
 	hasSurvivors := slices.ContainsFunc(f.Unsettled, func(l lease.Lease) bool { return l.Survivors() != "" })
-	return f.Record.Forgotten || isClaimed || hasSurvivors
+	isUnlisted := slices.ContainsFunc(f.Unsettled, lease.Lease.SkipsReset)
+	return f.Record.Forgotten || isClaimed || hasSurvivors || isUnlisted
 }
 
 // String says what happens to the scope, as a sentence without its full stop.

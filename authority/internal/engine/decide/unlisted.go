@@ -39,11 +39,10 @@ func (s *txState) addUnlistedMarks(f lease.Facts, ch *lease.Change, granted *lea
 
 // removeSkippedReset returns the policy of a scope that no hook resets. After an unclean end it must not wait for one.
 func (s *txState) removeSkippedReset(sc scope.Scope, p lease.Policy) lease.Policy {
-	if p.OnUncleanEnd != lease.CleanAfter || !s.currentInventory().SkipsReset(s.scopeRecord(sc), p) {
+	if p.OnUncleanEnd != lease.CleanAfter { // that saves reading the record
 		return p
 	}
-	p.ResetHook, p.OnUncleanEnd = lease.NoResetHook, lease.ReconcileAfter
-	return p
+	return s.currentInventory().AdjustPolicy(s.scopeRecord(sc), p)
 }
 
 // updateUnlisted keeps what a record remembers in step with a change that was just applied to before.
