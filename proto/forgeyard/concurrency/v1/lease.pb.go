@@ -1550,7 +1550,7 @@ func (x *ClosedState) GetClosure() *Closure {
 // Closure is what a person needs to decide about a scope that is not open.
 type Closure struct {
 	state           protoimpl.MessageState `protogen:"open.v1"`
-	Cause           string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"` // history-cut, silent-node, unknown-outcome, awaits-reset, quarantined or other.
+	Cause           string                 `protobuf:"bytes,1,opt,name=cause,proto3" json:"cause,omitempty"` // history-cut, silent-node, unknown-outcome, awaits-reset, resetting, quarantined or other.
 	Since           *timestamppb.Timestamp `protobuf:"bytes,2,opt,name=since,proto3" json:"since,omitempty"`
 	Last            *Lease                 `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`                                              // The last lease before the scope closed. Absent if none is stored.
 	Present         *Lease                 `protobuf:"bytes,4,opt,name=present,proto3" json:"present,omitempty"`                                        // The lease of a reconciler or a reset, or one that still drains.
