@@ -74,3 +74,28 @@ func (a *author) checkHealth(node string) {
 		}
 	}
 }
+
+// completeInventory lists every device of a story that has an inventory. A name outside it counts as
+// misspelt, and is not reset.
+func (a *author) completeInventory() {
+	hasModel := func(line story.Line) bool {
+		s, ok := line.Do.(story.Scope)
+		return ok && s.Model != ""
+	}
+	if !slices.ContainsFunc(a.lines, hasModel) {
+		return
+	}
+	for _, name := range []string{"device:board", "device:unseen"} {
+		i := slices.IndexFunc(a.lines, func(line story.Line) bool {
+			s, ok := line.Do.(story.Scope)
+			return ok && s.Name == name
+		})
+		if i < 0 {
+			a.add(0, story.Scope{Name: name, Model: "other"})
+			continue
+		}
+		s := a.lines[i].Do.(story.Scope)
+		s.Model = "other"
+		a.lines[i].Do = s
+	}
+}

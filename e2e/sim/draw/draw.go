@@ -75,6 +75,7 @@ func (a *author) drawAuthorityFeatures() {
 	a.drawFeature("slow failovers", 35, a.slowFailover)
 	a.drawFeature("older replicas", 15, a.useOlderReplicas)
 	a.drawFeature("reset hooks", 50, a.varyHooks)
+	a.completeInventory()
 }
 
 // drawFeature calls draw in so many of a hundred stories. Each feature has dice of its own, so that a
