@@ -20,7 +20,7 @@ type DeclaredHooks struct {
 type ResetHooks interface {
 	// SaveResetHooks replaces the hooks of a node. It skips a node that was never seen.
 	SaveResetHooks(ctx context.Context, d DeclaredHooks) error
-	// ListResetHooks returns the hooks of the admitted nodes that have any, in any order. The node of one job
+	// ListResetHooks returns the hooks of the nodes that are not removed, in any order. The node of one job
 	// is listed only while it has an open session. It runs with each sweep, so it must not read other nodes.
 	ListResetHooks(ctx context.Context) ([]DeclaredHooks, error)
 }

@@ -34,6 +34,6 @@ func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, erro
 	})
 }
 
-func isAdmittedWithHooks(n *nodeRow) bool {
-	return n.State == store.NodeAdmitted && len(n.ResetHooks) > 0
+func hasHooksThatCount(n *nodeRow) bool {
+	return n.State != store.NodeRemoved && len(n.ResetHooks) > 0
 }

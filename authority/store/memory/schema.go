@@ -74,7 +74,7 @@ func newRecords(a authorityRow) *records {
 		nodes:     newTable(func(n *nodeRow) string { return n.key }, strings.Compare, cloneNode),
 		tokens:    newTable(func(t *store.JoinToken) [32]byte { return t.Hash }, compareHashes, cloneToken),
 	}
-	r.nodesWithHooks = newPartialIndex(r.nodes, isAdmittedWithHooks, r.nodes.order)
+	r.nodesWithHooks = newPartialIndex(r.nodes, hasHooksThatCount, r.nodes.order)
 	r.createScopeTable()
 	r.createSessionTable()
 	r.createLeaseTable()

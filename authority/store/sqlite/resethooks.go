@@ -12,7 +12,7 @@ var _ store.ResetHooks = (*Store)(nil)
 
 // declaredHooksQuery sorts the tenants of a session, because only those of a node are stored in order.
 const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM node n INDEXED BY node_with_hooks
-	WHERE n.reset_hooks <> '' AND n.state = 'admitted' AND (NOT n.one_job OR EXISTS
+	WHERE n.reset_hooks <> '' AND n.state <> 'removed' AND (NOT n.one_job OR EXISTS
 	(SELECT 1 FROM session s WHERE s.node = substr(n.name, 1, instr(n.name || '@', '@') - 1) AND s.ended = ''
 	AND n.tenants = (SELECT json_group_array(DISTINCT value ORDER BY value) FROM json_each(s.tenants))))`
 

@@ -62,7 +62,7 @@ func testResetHooksOfRefusedNodes(t *testing.T, b *Bench) {
 		require.NoError(t, b.Store.ChangeNode(t.Context(), store.NodeChange{Name: d.Node, Tenants: d.Tenants, From: from, To: to, By: "op", Reason: "test"}))
 	}
 	change(store.NodeAdmitted, store.NodeRevoked)
-	b.requireListedHooks(t)
+	b.requireListedHooks(t, d) // it may come back, so its devices wait
 	change(store.NodeRevoked, store.NodeAdmitted)
 	b.requireListedHooks(t, d)
 	change(store.NodeAdmitted, store.NodeRemoved)

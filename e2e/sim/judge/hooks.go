@@ -24,29 +24,18 @@ func (j *Judge) NoteHooks(node string, hasHook, isDeclared bool) {
 		h.missingOn, h.declaredAt = map[string]bool{}, map[string]time.Duration{}
 	}
 	h.missingOn[node] = !hasHook
-	isRevoked := j.revocations[node] != nil // it can register in a restored database, until the merge
-	if _, isKnown := h.declaredAt[node]; isDeclared && !isKnown && !isRevoked {
+	if _, isKnown := h.declaredAt[node]; isDeclared && !isKnown {
 		h.declaredAt[node] = j.now()
 	}
 }
 
-// ForgetHook notes that the hook of a node may not count any more. Without any hook no reset is due.
-func (j *Judge) ForgetHook(node string) {
-	delete(j.hooks.declaredAt, node)
-	if j.knowsHook() {
-		return
-	}
+// forgetAllHooks follows a data loss, until the nodes register again. Without a hook no reset is due.
+func (j *Judge) forgetAllHooks() {
+	clear(j.hooks.declaredAt)
 	for _, site := range j.sites() {
 		for _, of := range site.scopes {
 			of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.awaitsHook })
 		}
-	}
-}
-
-// forgetAllHooks follows a data loss, until the nodes register again.
-func (j *Judge) forgetAllHooks() {
-	for node := range j.hooks.declaredAt {
-		j.ForgetHook(node)
 	}
 }
 

@@ -23,7 +23,6 @@ func (p *Person) Revoke(v story.Revoke) {
 	}
 	decided := p.revocations[v.Node]
 	decided.until = sentAt + v.For
-	s.Judge.ForgetHook(v.Node)
 	s.agenda.After(v.For, p.readmit)
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		if _, err := r.People.RevokeNode(ctx, p.who, inmemory.NodeDecision{Node: v.Node, Reason: "suspect"}); err != nil {
