@@ -20,6 +20,10 @@ import (
 // ask for work more often than that.
 const interestTTL = 10 * time.Minute
 
+// cleanerTTL is the time after which a node that has stopped asking no longer counts as having a reset hook.
+// A sidecar with one asks every five seconds.
+const cleanerTTL = time.Minute
+
 // wakeRegistry records which connected nodes handle blocked scopes, and what they were woken for.
 // Each replica has its own: nothing depends on a wake-up.
 type wakeRegistry struct {
@@ -65,7 +69,8 @@ func (c *Core) Cleaners(s scope.Scope) []string {
 	defer w.mu.Unlock()
 	var out []string
 	for e, i := range w.interest {
-		if e.purpose == lease.Clean && c.cfg.Clock.Boot().Before(i.until) && i.wants(s) {
+		hasAskedLately := c.cfg.Clock.Boot().Before(i.until.Add(cleanerTTL - interestTTL))
+		if e.purpose == lease.Clean && hasAskedLately && i.wants(s) {
 			out = append(out, e.node)
 		}
 	}
