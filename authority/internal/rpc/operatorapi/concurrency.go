@@ -112,8 +112,7 @@ func (s *ConcurrencyService) ExplainScope(ctx context.Context, r *pb.ExplainScop
 	out.Queued, out.Queue, out.PendingForceReleases = int32(x.Queued), s.toWaitingList(x.Queue), toPendingForces(x.Forces)
 	out.Resetting = x.Reset != nil && x.Reset.IsAutomatic
 	if d := x.Device; d != nil {
-		out.Queued += int32(d.ByLabel.Count)
-		out.Queue = append(out.Queue, s.toWaitingList(d.ByLabel.First)...)
+		out.QueuedByLabel, out.QueueByLabel = int32(d.ByLabel.Count), s.toWaitingList(d.ByLabel.First)
 	}
 	for _, r := range x.Promises {
 		out.Reservations = append(out.Reservations, wire.ToReservation(&r))

@@ -966,8 +966,8 @@ type ExplainScopeResponse struct {
 	Audit       []*AuditEntry `protobuf:"bytes,9,rep,name=audit,proto3" json:"audit,omitempty"`                                // The last entries of the audit log.
 	Advice      []string      `protobuf:"bytes,10,rep,name=advice,proto3" json:"advice,omitempty"`                             // What the caller can do, as sentences.
 	Policy      *Policy       `protobuf:"bytes,11,opt,name=policy,proto3" json:"policy,omitempty"`
-	Queued      int32         `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"` // The number of waiting requests. For a device, those that wait for its labels count too.
-	Queue       []*Waiting    `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`    // The first of the waiting requests: those that name the scope, then those for its labels.
+	Queued      int32         `protobuf:"varint,12,opt,name=queued,proto3" json:"queued,omitempty"` // The number of waiting requests.
+	Queue       []*Waiting    `protobuf:"bytes,13,rep,name=queue,proto3" json:"queue,omitempty"`    // The first of the waiting requests.
 	// The reservations, drains and freezes of the scope that have not ended.
 	Reservations []*Reservation `protobuf:"bytes,30,rep,name=reservations,proto3" json:"reservations,omitempty"`
 	// The force releases that wait for a second person, the oldest first.
@@ -975,7 +975,9 @@ type ExplainScopeResponse struct {
 	// How long a holder usually keeps the scope: the median of the last 20 leases that were
 	// released. It is absent until there are three.
 	UsualDuration *durationpb.Duration `protobuf:"bytes,41,opt,name=usual_duration,json=usualDuration,proto3" json:"usual_duration,omitempty"`
-	Resetting     bool                 `protobuf:"varint,42,opt,name=resetting,proto3" json:"resetting,omitempty"` // The scope is closed only until its reset hook has succeeded, and needs no operator.
+	Resetting     bool                 `protobuf:"varint,42,opt,name=resetting,proto3" json:"resetting,omitempty"`                                // The scope is closed only until its reset hook has succeeded, and needs no operator.
+	QueuedByLabel int32                `protobuf:"varint,43,opt,name=queued_by_label,json=queuedByLabel,proto3" json:"queued_by_label,omitempty"` // The number of requests for any device that this one could serve.
+	QueueByLabel  []*Waiting           `protobuf:"bytes,44,rep,name=queue_by_label,json=queueByLabel,proto3" json:"queue_by_label,omitempty"`     // The first of them.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1127,6 +1129,20 @@ func (x *ExplainScopeResponse) GetResetting() bool {
 		return x.Resetting
 	}
 	return false
+}
+
+func (x *ExplainScopeResponse) GetQueuedByLabel() int32 {
+	if x != nil {
+		return x.QueuedByLabel
+	}
+	return 0
+}
+
+func (x *ExplainScopeResponse) GetQueueByLabel() []*Waiting {
+	if x != nil {
+		return x.QueueByLabel
+	}
+	return nil
 }
 
 // PendingForceRelease is a force release that one person has requested. Another person completes it
@@ -4541,7 +4557,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x05total\x18\x04 \x01(\x05R\x05total\x12\x1b\n" +
 	"\tcut_nodes\x18\x05 \x03(\tR\bcutNodes\"+\n" +
 	"\x13ExplainScopeRequest\x12\x14\n" +
-	"\x05scope\x18\x01 \x01(\tR\x05scope\"\xac\x06\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\"\x9d\a\n" +
 	"\x14ExplainScopeResponse\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
@@ -4560,7 +4576,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\freservations\x18\x1e \x03(\v2%.forgeyard.concurrency.v1.ReservationR\freservations\x12c\n" +
 	"\x16pending_force_releases\x18( \x03(\v2-.forgeyard.concurrency.v1.PendingForceReleaseR\x14pendingForceReleases\x12@\n" +
 	"\x0eusual_duration\x18) \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x12\x1c\n" +
-	"\tresetting\x18* \x01(\bR\tresetting\"\x84\x02\n" +
+	"\tresetting\x18* \x01(\bR\tresetting\x12&\n" +
+	"\x0fqueued_by_label\x18+ \x01(\x05R\rqueuedByLabel\x12G\n" +
+	"\x0equeue_by_label\x18, \x03(\v2!.forgeyard.concurrency.v1.WaitingR\fqueueByLabel\"\x84\x02\n" +
 	"\x13PendingForceRelease\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x04R\x05epoch\x12/\n" +
 	"\x13accept_unreconciled\x18\x02 \x01(\bR\x12acceptUnreconciled\x12\x14\n" +
@@ -4985,108 +5003,109 @@ var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	71, // 20: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
 	12, // 21: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
 	62, // 22: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
-	65, // 23: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	65, // 24: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	70, // 25: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	62, // 26: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	62, // 27: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	62, // 28: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	62, // 29: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	62, // 30: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	62, // 31: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
-	18, // 32: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	62, // 33: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	61, // 34: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	62, // 35: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	65, // 36: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	72, // 37: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	72, // 38: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	62, // 39: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	28, // 40: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	65, // 41: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	65, // 42: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	62, // 43: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	65, // 44: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	65, // 45: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	19, // 46: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	62, // 47: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	73, // 48: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	74, // 49: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	62, // 50: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	72, // 51: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74, // 52: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	75, // 53: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	72, // 54: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	71, // 55: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 56: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	65, // 57: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 58: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	71, // 59: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 60: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 61: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	71, // 62: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	71, // 63: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	76, // 64: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	76, // 65: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,  // 66: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,  // 67: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,  // 68: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,  // 69: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10, // 70: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	16, // 71: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	13, // 72: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	20, // 73: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	22, // 74: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	41, // 75: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	43, // 76: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	45, // 77: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	47, // 78: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	24, // 79: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	26, // 80: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	29, // 81: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	31, // 82: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	33, // 83: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	37, // 84: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	35, // 85: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	49, // 86: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	51, // 87: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	53, // 88: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	55, // 89: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	57, // 90: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	59, // 91: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	39, // 92: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,  // 93: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,  // 94: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11, // 97: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	17, // 98: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	14, // 99: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	21, // 100: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	23, // 101: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	42, // 102: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	44, // 103: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	46, // 104: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	48, // 105: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	25, // 106: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	27, // 107: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	30, // 108: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	32, // 109: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	34, // 110: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	38, // 111: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	36, // 112: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	50, // 113: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	52, // 114: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	54, // 115: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	56, // 116: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	58, // 117: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	60, // 118: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	40, // 119: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	93, // [93:120] is the sub-list for method output_type
-	66, // [66:93] is the sub-list for method input_type
-	66, // [66:66] is the sub-list for extension type_name
-	66, // [66:66] is the sub-list for extension extendee
-	0,  // [0:66] is the sub-list for field type_name
+	70, // 23: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
+	65, // 24: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	65, // 25: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	70, // 26: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	62, // 27: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	62, // 28: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	62, // 29: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	62, // 30: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	62, // 31: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	62, // 32: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	18, // 33: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
+	62, // 34: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	61, // 35: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	62, // 36: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	65, // 37: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	72, // 38: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	72, // 39: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	62, // 40: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	28, // 41: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	65, // 42: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	65, // 43: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	62, // 44: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	65, // 45: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	65, // 46: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	19, // 47: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	62, // 48: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	73, // 49: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	74, // 50: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	62, // 51: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	72, // 52: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	74, // 53: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	75, // 54: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	72, // 55: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	71, // 56: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	65, // 57: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	65, // 58: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 59: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	71, // 60: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	65, // 61: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 62: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	71, // 63: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	71, // 64: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	76, // 65: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	76, // 66: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,  // 67: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,  // 68: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,  // 69: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,  // 70: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10, // 71: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	16, // 72: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	13, // 73: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	20, // 74: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	22, // 75: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	41, // 76: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	43, // 77: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	45, // 78: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	47, // 79: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	24, // 80: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	26, // 81: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	29, // 82: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	31, // 83: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	33, // 84: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	37, // 85: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	35, // 86: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	49, // 87: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	51, // 88: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	53, // 89: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	55, // 90: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	57, // 91: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	59, // 92: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	39, // 93: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,  // 94: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,  // 97: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11, // 98: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	17, // 99: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	14, // 100: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	21, // 101: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	23, // 102: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	42, // 103: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	44, // 104: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	46, // 105: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	48, // 106: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	25, // 107: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	27, // 108: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	30, // 109: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	32, // 110: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	34, // 111: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	38, // 112: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	36, // 113: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	50, // 114: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	52, // 115: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	54, // 116: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	56, // 117: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	58, // 118: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	60, // 119: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	40, // 120: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	94, // [94:121] is the sub-list for method output_type
+	67, // [67:94] is the sub-list for method input_type
+	67, // [67:67] is the sub-list for extension type_name
+	67, // [67:67] is the sub-list for extension extendee
+	0,  // [0:67] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/oklog/ulid/v2"
@@ -82,8 +83,8 @@ func writeScopeExplanation(g *show.Grid, r *pb.ExplainScopeResponse) {
 }
 
 func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
-	if queue := r.GetQueue(); len(queue) > 0 {
-		g.Line("\nqueue (%d):", r.GetQueued())
+	if queue := slices.Concat(r.GetQueue(), r.GetQueueByLabel()); len(queue) > 0 {
+		g.Line("\nqueue (%d):", r.GetQueued()+r.GetQueuedByLabel())
 		writeWaiterRows(g, queue, false)
 		writeOriginLines(g, queue)
 	}
