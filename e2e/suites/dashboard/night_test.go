@@ -84,7 +84,9 @@ func TestChromiumDrivesEveryPage(t *testing.T) {
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	n := &night{stack: start(t, cluster.Serving{PostgresURL: db.URL("postgres"), More: inventory()})}
+	lab := inventory()
+	lab["devices"] = append(lab["devices"].([]any), map[string]any{"scope": phone, "labels": map[string]any{"model": "pixel8"}})
+	n := &night{stack: start(t, cluster.Serving{PostgresURL: db.URL("postgres"), More: lab})}
 	n.as("oncall-1")
 	b := newBrowser(t, program, n.stack)
 	b.do("begin", true)
