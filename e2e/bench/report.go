@@ -16,7 +16,7 @@ func rate(r result) float64 { return r.rate }
 func p50(r result) float64  { return r.p50 }
 func p99(r result) float64  { return r.p99 }
 
-func slowest(r result) float64 { return r.slowest }
+func slowestDuration(r result) float64 { return r.slowest }
 
 func median(rounds []result, f figure) float64 {
 	var values []float64
@@ -125,7 +125,7 @@ func printTurns(w io.Writer, rows []row, got results) {
 				costs = append(costs, role.name+" "+plain(func(r result) float64 { return r.costs[i].micros }))
 			}
 			lines = append(lines, []string{
-				r.turnName(c.name), plain(rate), compared(rate), plain(p50), plain(p99), plain(slowest),
+				r.turnName(c.name), plain(rate), compared(rate), plain(p50), plain(p99), plain(slowestDuration),
 				plain(result.total), compared(result.total), strings.Join(costs, ", "),
 			})
 		}

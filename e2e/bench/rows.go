@@ -62,7 +62,7 @@ func allRows() []row {
 		distantRow(acquireRow(most(1.6))),
 		{kind: devices, callers: 1, peer: "usual", contenders: []contender{
 			{name: "usual", prepare: unrelatedAcquires},
-			{name: "waiter", prepare: unrelatedAcquiresWithWaiter, goals: []goal{ratioGoal("slowest acquire", slowest, "usual", most(8))}},
+			{name: "waiter", prepare: unrelatedAcquiresWithWaiter, goals: []goal{ratioGoal("slowest acquire", slowestDuration, "usual", most(8))}},
 		}},
 		{kind: recall, callers: 1, peer: "free", contenders: []contender{
 			{name: "free", prepare: measureRecalls(freeScopes)},

@@ -38,7 +38,11 @@ func (p Policy) isResetDueAfter(c Case, l Lease, why EndReason, how endDetails) 
 
 // closeUntilReset blocks an open scope after the end of l.
 func (f Facts) closeUntilReset(rec Record, l Lease) Change {
-	rec.State, rec.Reason = Blocked, "it waits for its reset after "+l.Holder.String()
+	return f.blockUntilReset(rec, l, "it waits for its reset after "+l.Holder.String())
+}
+
+func (f Facts) blockUntilReset(rec Record, l Lease, reason string) Change {
+	rec.State, rec.Reason = Blocked, reason
 	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, ActionResetDue, l, rec.Reason)}}
 }
 
@@ -72,9 +76,9 @@ func (l Lease) LeavesUnitsWithoutReset(next Lease) bool {
 	return skipsReset && slices.ContainsFunc(l.Slots, isLeft)
 }
 
-// CloseUntilFirstReset blocks an open scope whose last use has left no lease that waits for a reset. An ended
+// CloseForMissedReset blocks an open scope whose last use has left no lease that waits for a reset. An ended
 // lease with the given id stands in for that use, so the scope opens like any other that waits for its reset.
-func (f Facts) CloseUntilFirstReset(p Policy, rec Record, id, why string) (Change, error) {
+func (f Facts) CloseForMissedReset(p Policy, rec Record, id, why string) (Change, error) {
 	rec, err := f.withNextEpoch(p, rec)
 	if err != nil {
 		return Change{}, err
@@ -85,9 +89,9 @@ func (f Facts) CloseUntilFirstReset(p Policy, rec Record, id, why string) (Chang
 	}
 	l.setEnd(Released, Authority, why)
 	l.setMark(markResetDue, "")
-	rec.State, rec.Reason = Blocked, "it waits for its reset, because "+why
-	line := f.newAuditLine(Authority, ActionResetDue, l, rec.Reason)
-	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{line}}, nil
+	ch := f.blockUntilReset(rec, l, "it waits for its reset, because "+why)
+	ch.Leases = []Lease{l}
+	return ch, nil
 }
 
 // WaitsOnlyForReset reports whether a reset is all that the unsettled leases of a scope need.

@@ -61,15 +61,15 @@ func listPruneRules(keep store.Retention) []pruneRule {
 	return rules
 }
 
-// statement deletes the oldest rows. It skips a locked row: another replica deletes it, or a transaction
-// may store something to keep, such as the outcome of a key or the visit of a node.
-func (r pruneRule) statement() string {
+// buildDelete returns the statement that deletes the oldest rows. It skips a locked row: another replica
+// deletes it, or a transaction may store something to keep, such as the outcome of a key or the visit of a node.
+func (r pruneRule) buildDelete() string {
 	return `DELETE FROM ` + r.table + ` WHERE ctid = ANY(ARRAY(SELECT r.ctid FROM ` + r.table + ` r
 		WHERE r.` + r.column + ` < ` + cutoff + ` AND ` + r.condition + `
 		ORDER BY r.` + r.column + ` LIMIT $1 FOR UPDATE OF r SKIP LOCKED))`
 }
 
-func (r pruneRule) arguments(now time.Time, limit int) []any {
+func (r pruneRule) listArguments(now time.Time, limit int) []any {
 	var latest *time.Time
 	if !now.IsZero() {
 		latest = &now
@@ -81,7 +81,7 @@ func (r pruneRule) arguments(now time.Time, limit int) []any {
 func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	for _, rule := range listPruneRules(keep) {
 		deleteRows := func(ctx context.Context, limit int) (int, error) {
-			tag, err := s.pool.Exec(ctx, rule.statement(), rule.arguments(keep.Now, limit)...)
+			tag, err := s.pool.Exec(ctx, rule.buildDelete(), rule.listArguments(keep.Now, limit)...)
 			return int(tag.RowsAffected()), translateError(err)
 		}
 		steps = append(steps, store.PruneStep{Table: rule.table, Delete: deleteRows})

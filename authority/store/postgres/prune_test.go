@@ -36,8 +36,8 @@ func TestPrune_ReadsNoYoungRows(t *testing.T) {
 	require.NoError(t, err)
 	for _, rule := range listPruneRules(keepForAnHour()) {
 		var plans []struct{ Plan step }
-		query := `EXPLAIN (ANALYZE, FORMAT JSON) ` + rule.statement()
-		require.NoError(t, conn.QueryRow(t.Context(), query, rule.arguments(time.Time{}, 512)...).Scan(&plans), query)
+		query := `EXPLAIN (ANALYZE, FORMAT JSON) ` + rule.buildDelete()
+		require.NoError(t, conn.QueryRow(t.Context(), query, rule.listArguments(time.Time{}, 512)...).Scan(&plans), query)
 		require.Less(t, plans[0].Plan.read(), 500.0, query)
 	}
 }
@@ -54,7 +54,7 @@ func TestPrune_TwoReplicasDeleteDifferentRows(t *testing.T) {
 	require.NoError(t, err)
 	for _, rule := range listPruneRules(keepForAnHour())[:10] { // the other rules are for nodes too
 		for _, conn := range []*pgx.Conn{first, second} {
-			tag, err := conn.Exec(t.Context(), rule.statement(), rule.arguments(time.Time{}, 20)...)
+			tag, err := conn.Exec(t.Context(), rule.buildDelete(), rule.listArguments(time.Time{}, 20)...)
 			require.NoError(t, err, rule.table)
 			require.EqualValues(t, 20, tag.RowsAffected(), rule.table)
 		}

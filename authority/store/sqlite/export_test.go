@@ -28,7 +28,7 @@ func Queries() []string {
 // PruneStatements are those of all steps of Prune.
 func PruneStatements() (out []string) {
 	for _, rule := range listPruneRules(store.Retention{Machines: time.Hour}, time.Time{}) {
-		out = append(out, rule.statement())
+		out = append(out, rule.buildDelete())
 	}
 	return out
 }

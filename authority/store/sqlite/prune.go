@@ -62,8 +62,8 @@ func listPruneRules(keep store.Retention, now time.Time) []pruneRule {
 	return append(rules, pruneRule{"node", "name", "seen_at", keep.Machines, isGoneMachine, []any{toMicros(now), decidedBefore}})
 }
 
-// statement deletes the oldest rows, at most ?1.
-func (r pruneRule) statement() string {
+// buildDelete returns the statement that deletes the oldest rows, at most ?1.
+func (r pruneRule) buildDelete() string {
 	return `DELETE FROM ` + r.table + ` WHERE (` + r.key + `) IN (SELECT ` + r.key + ` FROM ` + r.table + ` r
 		WHERE r.` + r.column + ` < ?2 AND ` + r.condition + ` ORDER BY r.` + r.column + ` LIMIT ?1)`
 }
@@ -77,7 +77,7 @@ func (s *Store) PruneSteps(keep store.Retention) (steps []store.PruneStep) {
 	for _, rule := range listPruneRules(keep, now) {
 		deleteRows := func(ctx context.Context, limit int) (int, error) {
 			args := append([]any{limit, toMicros(now.Add(-rule.keep))}, rule.moreArgs...)
-			return s.execWrite(ctx, rule.statement(), args...)
+			return s.execWrite(ctx, rule.buildDelete(), args...)
 		}
 		steps = append(steps, store.PruneStep{Table: rule.table, Delete: deleteRows})
 	}

@@ -19,7 +19,7 @@ type inventory struct {
 	replacedAt time.Duration
 }
 
-func (inv inventory) omits(s scope.Scope) bool {
+func (inv inventory) omitsDevice(s scope.Scope) bool {
 	return len(inv.devices) > 0 && !slices.Contains(inv.devices, s)
 }
 
@@ -46,7 +46,7 @@ func (j *Judge) NoteWholeHistory() { j.hasLostHistory = false }
 func (j *Judge) mayBeOmitted(s scope.Scope) bool {
 	return slices.ContainsFunc(j.inventories, func(inv inventory) bool {
 		mayBeInUse := !inv.isReplaced || inv.replacedAt >= j.CallBegan
-		return mayBeInUse && inv.omits(s)
+		return mayBeInUse && inv.omitsDevice(s)
 	})
 }
 

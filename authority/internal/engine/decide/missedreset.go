@@ -33,7 +33,8 @@ func (s *txState) closeIfResetWasMissed(f lease.Facts, c lease.Case) bool {
 // has left some of the used units to other jobs. Call it after the grant of that successor.
 func (s *txState) closeIfUnitsAreLeft(f lease.Facts, applied validatedChange) {
 	for _, former := range applied.change.Leases {
-		if former.State != lease.Ended {
+		isPassedOn := former.EndReason == lease.HandedOff || former.EndReason == lease.Continued
+		if !isPassedOn {
 			continue
 		}
 		c := s.buildCase(Action{Scope: applied.scope})
@@ -53,7 +54,7 @@ func (s *txState) closeUntilReset(f lease.Facts, c lease.Case, why string) bool 
 	if c.Scope.State != lease.Open || p.ResetHook == lease.NoResetHook {
 		return false
 	}
-	ch, err := f.CloseUntilFirstReset(p, c.Scope, deriveLeaseID(f, c.Scope), why)
+	ch, err := f.CloseForMissedReset(p, c.Scope, deriveLeaseID(f, c.Scope), why)
 	if err != nil { // no epoch is left, so no grant follows either
 		return false
 	}
