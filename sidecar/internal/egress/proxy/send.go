@@ -245,7 +245,10 @@ func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
 func (s *mutation) forwardResponse(w http.ResponseWriter, r *http.Request) error {
 	defer s.resp.Body.Close()
 	s.p.rewriteLinks(s.resp, r, s.call)
-	s.content.upload.prepareResponse()
+	isEarly := s.content.upload.prepareResponse()
+	if isEarly {
+		addLengthToRejection(s.resp)
+	}
 	h := w.Header()
 	h.Set(HeaderEffect, cmp.Or(s.life.First, &s.life.Effect).ID)
 	if why := s.life.Permit.Check(); why != nil {

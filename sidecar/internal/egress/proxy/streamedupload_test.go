@@ -251,6 +251,33 @@ func TestUpload_GetsAnEarlyResponse(t *testing.T) {
 	}
 }
 
+func TestUpload_GetsAnEarlyRejectionWithoutALength(t *testing.T) {
+	t.Parallel()
+	const size = 64 << 20 // more than the kernel buffers
+	for name, rest := range map[string]string{
+		"chunked":         "Transfer-Encoding: chunked\r\n\r\n2\r\nno\r\n0\r\n\r\n",
+		"ends at a close": "Connection: close\r\n\r\nno",
+	} {
+		for _, sentBeforeReading := range []int{0, size} {
+			up := startTCPProvider(t, func(_ int64, c *net.TCPConn) {
+				http.ReadRequest(bufio.NewReader(c))
+				fmt.Fprint(c, "HTTP/1.1 403 No\r\n"+rest)
+				c.CloseWrite()
+				<-t.Context().Done()
+			})
+			b := setup(t, up.addr, withAtomicRoute())
+			c := b.sendUploadHead(size, "")
+			_, err := c.Write(make([]byte, sentBeforeReading))
+			require.NoError(t, err, name)
+			resp := c.readResponse()
+			require.Equal(t, http.StatusForbidden, resp.StatusCode, name)
+			text, err := io.ReadAll(resp.Body)
+			require.NoError(t, err, name)
+			require.Equal(t, "no", string(text), name)
+		}
+	}
+}
+
 func TestUpload_Gets100ContinueOnlyFromAnOpenGate(t *testing.T) {
 	t.Parallel()
 	const expect = "Expect: 100-continue\r\n"

@@ -1,12 +1,15 @@
 package proxy
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
 	"hash"
 	"io"
 	"net/http"
+	"strconv"
 	"sync"
 	"time"
 
@@ -16,6 +19,9 @@ import (
 
 // lingerTimeout is how long a caller may pause the rest of an upload that has its response already.
 const lingerTimeout = 10 * time.Second
+
+// maxEarlyRejection is the largest body of an early rejection that gets a length, in bytes.
+const maxEarlyRejection = 64 << 10
 
 var (
 	errUploadStopped = errors.New("the upload was stopped")
@@ -82,6 +88,25 @@ func (p *Proxy) discardRestOfUpload(w http.ResponseWriter, r *http.Request) {
 	for err == nil {
 		_ = caller.SetReadDeadline(p.cfg.Clock.Now().Add(lingerTimeout)) // a closed connection needs none
 		_, err = io.CopyN(io.Discard, r.Body, maxMemoryBody)
+	}
+}
+
+// addLengthToRejection reads a short rejection that has no length, so that discardRestOfUpload can follow it.
+// It leaves a success alone, because its body may show the progress of the upload.
+func addLengthToRejection(resp *http.Response) {
+	if resp.ContentLength >= 0 || resp.StatusCode < http.StatusMultipleChoices {
+		return
+	}
+	body := resp.Body
+	text, err := io.ReadAll(io.LimitReader(body, maxEarlyRejection+1))
+	isWhole := err == nil && len(text) <= maxEarlyRejection
+	var rest io.Reader = body
+	if isWhole || err != nil {
+		rest = errorReader{cmp.Or(err, io.EOF)}
+	}
+	resp.Body = &readCloser{Reader: io.MultiReader(bytes.NewReader(text), rest), Closer: body}
+	if isWhole && len(resp.Trailer) == 0 {
+		resp.Header.Set("Content-Length", strconv.Itoa(len(text)))
 	}
 }
 
@@ -202,16 +227,17 @@ func (u *upload) digest() (sum [sha256.Size]byte, isWhole bool) {
 }
 
 // prepareResponse closes the caller's connection after a response that comes before the end of the upload. Else
-// net/http would wait for the rest of the upload before it responds.
-func (u *upload) prepareResponse() {
+// net/http would wait for the rest of the upload before it responds. It reports whether it closes the connection.
+func (u *upload) prepareResponse() (willClose bool) {
 	if u == nil || u.request.ProtoMajor != 1 {
-		return
+		return false
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.left > 0 {
 		u.caller.Header().Set("Connection", "close")
 	}
+	return u.left > 0
 }
 
 // prepareRefusal is prepareResponse for an attempt that has ended. The refusal does not wait for more of the body.
