@@ -56,6 +56,7 @@ func (c Config) Explain(request string) (string, error) {
 		}
 		e.writeOutcomeRules(slices.Concat(op.Outcomes, provider.Outcomes))
 		e.writeReportFormat()
+		e.writeUpload(provider)
 	}
 	if op.Upgrade {
 		e.writeLine("upgrade", "may become a tunnel, which is one effect and lasts as long as the hold")
@@ -208,6 +209,36 @@ func (e *explanation) writeReportFormat() {
 	}
 	if len(r.NotBegun) > 0 {
 		e.writeLine("", "not-begun: %s", strings.Join(r.NotBegun, ", "))
+	}
+}
+
+// writeUpload says whether a large body is streamed. It follows canStreamUpload of the proxy.
+func (e *explanation) writeUpload(provider proxy.Provider) {
+	if reason := e.findSpoolReason(provider); reason != "" {
+		e.writeLine("upload", "not streamed: %s", reason)
+		return
+	}
+	e.writeLine("upload", "streamed above 1 MiB, if the request has a Content-Length and no idempotency key")
+	if e.op.Probe.NeedsRequestBody() {
+		e.writeLine("", "it must also be signed, because the probe of any other request needs the body")
+	}
+}
+
+// findSpoolReason returns why no body of the route is streamed, or "" if one can be.
+func (e *explanation) findSpoolReason(provider proxy.Provider) string {
+	switch {
+	case !e.op.Atomic && !e.op.Harmless:
+		return "the route is neither atomic nor harmless"
+	case e.op.QuotesURL:
+		return "the route has quotes_url"
+	case e.op.Precondition.NeedsRequestBody():
+		return "the precondition needs the body"
+	case e.op.Outcomes.NeedRequestBody() || provider.Outcomes.NeedRequestBody():
+		return "an outcome rule needs the body"
+	case e.op.Probe.NeedsRequestBody() && len(provider.Signed) == 0:
+		return "the probe needs the body"
+	default:
+		return ""
 	}
 }
 

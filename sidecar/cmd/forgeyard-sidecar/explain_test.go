@@ -28,8 +28,13 @@ providers:
 
 func explain(t *testing.T, request string) (string, error) {
 	t.Helper()
+	return explainWithConfig(t, explained, request)
+}
+
+func explainWithConfig(t *testing.T, config, request string) (string, error) {
+	t.Helper()
 	path := filepath.Join(t.TempDir(), "sidecar.yaml")
-	require.NoError(t, os.WriteFile(path, []byte(explained), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(config), 0o600))
 	var out bytes.Buffer
 	err := runCLI(t.Context(), []string{"check-config", "-c", path, "--explain", request}, nil, &out)
 	return out.String(), err
@@ -76,5 +81,53 @@ func TestExplainSaysWhatIsWrongWithAQuestion(t *testing.T) {
 	} {
 		_, err := explain(t, request)
 		require.ErrorContains(t, err, want)
+	}
+}
+
+const uploadRoutes = `
+providers:
+  - name: files
+    url: https://files.internal
+    routes:
+      - {name: plain, path: /plain, kind: mutation}
+      - {name: atomic, path: /atomic, kind: mutation, atomic: true}
+      - {name: harmless, path: /harmless, kind: mutation, retry_safety: idempotent, harmless: true}
+      - {name: quoting, path: /quoting, kind: mutation, atomic: true, quotes_url: true}
+      - name: versioned
+        path: /versioned
+        kind: mutation
+        retry_safety: idempotent
+        atomic: true
+        precondition: {one_of: ['json:/version']}
+      - name: judged
+        path: /judged
+        kind: mutation
+        atomic: true
+        outcomes: [{status: 409, at: 'header:ETag', is: '{body:sha256}', says: done, why: it is stored already}]
+      - name: probed
+        path: /probed
+        kind: mutation
+        retry_safety: idempotent
+        atomic: true
+        probe:
+          path: /probed
+          answers: [{status: 200, at: 'body:sha256', is: '{body:sha256}', says: applied}]
+          window: 1m
+`
+
+func TestExplain_SaysWhetherAnUploadIsStreamed(t *testing.T) {
+	t.Parallel()
+	for path, want := range map[string]string{
+		"/atomic":    "streamed above 1 MiB",
+		"/harmless":  "streamed above 1 MiB",
+		"/plain":     "not streamed: the route is neither atomic nor harmless",
+		"/quoting":   "not streamed: the route has quotes_url",
+		"/versioned": "not streamed: the precondition needs the body",
+		"/judged":    "not streamed: an outcome rule needs the body",
+		"/probed":    "not streamed: the probe needs the body",
+	} {
+		got, err := explainWithConfig(t, uploadRoutes, "PUT files "+path)
+		require.NoError(t, err)
+		require.Contains(t, got, "\nupload        "+want, path)
 	}
 }
