@@ -61,6 +61,9 @@ type Effect struct {
 	StartedAt time.Time   `json:"started_at"`         // wall clock, for users
 	SettledAt time.Time   `json:"settled_at"`
 	Repeats   int         `json:"repeats,omitempty"` // attempts after the first, which nobody saw the outcome of
+	// Incomplete marks an open upload of which a part leaves nothing. Its last byte is sent only after the mark
+	// was removed on disk, so it has failed if the sidecar ends first.
+	Incomplete bool `json:"incomplete,omitempty"`
 }
 
 // CommandProvider is the provider of the effect that stands for the killed command of a job.

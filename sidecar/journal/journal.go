@@ -125,6 +125,19 @@ func (j *Journal) Begin(ctx context.Context, e effect.Effect) error {
 	}
 }
 
+// MarkComplete makes it durable that an Incomplete effect may be sent whole. It blocks like Begin. After an error
+// the last byte must not be sent.
+func (j *Journal) MarkComplete(ctx context.Context, id string) error {
+	j.mu.Lock()
+	e, isKnown := j.index.get(id)
+	if isKnown && e.Open() {
+		e.Incomplete = false
+		_ = j.enqueueLocked(&write{effect: e}) // Flush returns the same error
+	}
+	j.mu.Unlock()
+	return j.Flush(ctx) // also after an early outcome, which a power loss could take back
+}
+
 // Settle records the outcome of an attempt that was begun, and returns the resulting state and
 // reason of the effect. It never waits for the disk: the outcome is written with the next commit,
 // or by AppendOutcomes.
@@ -140,6 +153,7 @@ func (j *Journal) Settle(id string, state effect.State, reason string, status in
 	}
 	e.State, e.Reason = e.Outcome(state, reason)
 	e.Status, e.SettledAt = status, j.cfg.Clock.Now()
+	e.Incomplete = false
 	_ = j.enqueueLocked(&write{effect: e}) // after a failed commit the effect is Unknown at the next start
 	return e.State, e.Reason
 }

@@ -35,7 +35,7 @@ func (j *Journal) openOrReplaceStore() (k recoveredState, err error) {
 }
 
 // recoverFromRestart takes over what the previous process has left, and puts its log into the store. What was
-// Started becomes Unknown. On a full disk all this stays in memory and in the log.
+// Started is ended. On a full disk all this stays in memory and in the log.
 func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 	j.id, j.before = k.id, k.before
 	if k.log.damage != nil {
@@ -49,7 +49,11 @@ func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 	}
 	var writes []*write
 	for _, e := range j.index.listOpenEffects() {
-		e.State, e.Reason, e.SettledAt = effect.Unknown, "restarted", j.cfg.Clock.Now()
+		e = j.endInterruptedEffect(e)
+		if isSettled(e.State) { // the authority may know it as open, and the mark of that report may be lost
+			j.index.reported[e.ID] = struct{}{}
+			writes = append(writes, &write{effect: effect.Effect{ID: e.ID}, mark: markReported})
+		}
 		j.index.put(e).writes++
 		writes = append(writes, &write{effect: e})
 	}
@@ -61,6 +65,18 @@ func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 		return nil
 	}
 	return err
+}
+
+// endInterruptedEffect returns an effect that the previous process has left open. Its outcome is unknown, unless
+// its last byte was never sent. A damaged log may have lost the record that allowed that byte.
+func (j *Journal) endInterruptedEffect(e effect.Effect) effect.Effect {
+	e.State, e.Reason = effect.Unknown, "restarted"
+	if e.Incomplete && j.damage.Cause == nil {
+		e.State, e.Reason = e.Outcome(effect.Failed, "abandoned before the end of its body: restarted")
+	}
+	e.Incomplete = false
+	e.SettledAt = j.cfg.Clock.Now()
+	return e
 }
 
 // rebuildIndex rebuilds the in-memory state of the previous process, from the store and then from the log.

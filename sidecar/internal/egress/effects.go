@@ -2,6 +2,7 @@ package egress
 
 import (
 	"cmp"
+	"context"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -90,6 +91,13 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 	}
 	x.Metrics.Running.Inc()
 	return &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}, nil, nil
+}
+
+// MarkComplete must succeed before the last byte of an Incomplete effect is sent. It waits for the disk.
+func (l *RunningEffect) MarkComplete() error {
+	ctx, cancel := context.WithTimeout(context.Background(), beginTimeout)
+	defer cancel()
+	return l.effects.Journal.MarkComplete(ctx, l.Effect.ID)
 }
 
 // End records the outcome, and then frees the key: the next attempt with the key must find it. A

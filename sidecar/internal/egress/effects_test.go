@@ -27,6 +27,8 @@ type record struct {
 
 func (r *record) Begin(context.Context, effect.Effect) error { return r.failing }
 
+func (r *record) MarkComplete(context.Context, string) error { return r.failing }
+
 func (r *record) Settle(_ string, state effect.State, reason string, _ int) (effect.State, string) {
 	r.settle()
 	return state, reason

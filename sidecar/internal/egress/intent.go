@@ -20,6 +20,7 @@ const beginTimeout = 10 * time.Second
 // Journal is where intents become durable.
 type Journal interface {
 	Begin(ctx context.Context, e effect.Effect) error
+	MarkComplete(ctx context.Context, id string) error
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	Refuse(e effect.Effect, code string)
 	// Summarize may replace an unknown effect that no decision needs, and reports whether it did.

@@ -188,7 +188,7 @@ func (b *body) sendReader() io.ReadCloser {
 // wholeDigest returns false if an upload has ended before its last byte.
 func (b *body) wholeDigest() (sum [sha256.Size]byte, isWhole bool) {
 	if b.upload != nil {
-		return b.upload.digest()
+		return b.upload.wholeDigest()
 	}
 	return b.digest, true
 }

@@ -38,7 +38,7 @@ func newBoundConn(c net.Conn, binding connBinding) boundConn {
 
 // Close implements net.Conn.
 func (c boundConn) Close() error {
-	defer c.pinged.close()
+	defer c.pinged.markCallerGone()
 	return c.Conn.Close()
 }
 

@@ -77,6 +77,7 @@ func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permi
 func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate.Permit, s *mutation) *gate.Refusal {
 	e := s.call.newEffect(r)
 	e.Digest = s.content.digest
+	e.Incomplete = s.content.upload != nil
 	e.Stream = isUpgradeRequest(r) && e.Key == "" && !s.call.op.Harmless
 	repeat := p.retryPolicy(r, s.call, &e, permit)
 	if repeat.Library || repeat.Replays {

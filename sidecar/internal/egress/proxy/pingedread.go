@@ -36,8 +36,8 @@ func (t *pingedTransport) getOrCreate(u *upstream, limits SilenceLimits) *http.T
 	return t.transport
 }
 
-// close ends the idle connections, which no other caller can use.
-func (t *pingedTransport) close() {
+// markCallerGone ends the idle connections, which no other caller can use.
+func (t *pingedTransport) markCallerGone() {
 	t.mu.Lock()
 	t.isClosed = true
 	t.mu.Unlock()
@@ -69,7 +69,7 @@ func (c call) needsPings(r *http.Request) bool {
 func (p *Proxy) forwardPingedRead(w http.ResponseWriter, r *http.Request, c call, req *http.Request) {
 	pinged := r.Context().Value(pingedTransportKey{}).(*pingedTransport)
 	transport := pinged.getOrCreate(c.upstream, p.cfg.Silence)
-	defer c.upstream.used.add(transport)
+	defer c.upstream.used.addTransport(transport)
 	defer pinged.closeIdleIfUnusable()
 	if err := setResendableBody(req, r); err != nil {
 		p.writeRefusal(w, r, badRequest("read the body: "+err.Error()))

@@ -88,7 +88,7 @@ func (p *Proxy) forwardGRPCRead(w http.ResponseWriter, r *http.Request, c call, 
 		req.Body, req.ContentLength = r.Body, r.ContentLength
 	}
 	transport := c.upstream.grpcReadTransport()
-	defer c.upstream.used.add(transport)
+	defer c.upstream.used.addTransport(transport)
 	resp, err := transport.RoundTrip(req) // no timeout: a watch may send its headers with its first event
 	if err != nil {
 		p.writeReadFailure(w, r, c, err)

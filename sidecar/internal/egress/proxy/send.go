@@ -52,7 +52,7 @@ type mutation struct {
 func (s *mutation) sendAndRespond(w http.ResponseWriter, r *http.Request) {
 	s.stream = isGRPC(r) || isUpgradeRequest(r)
 	s.ctx = s.newTimeoutContext()
-	s.content.upload.stopWith(s.ctx)
+	s.content.upload.bindAttempt(s.ctx, s.life)
 	req := s.buildRequest(r)
 	s.outgoing = req
 	defer s.probeIfUnknown(req)
@@ -122,7 +122,7 @@ func (s *mutation) recordOutcome() {
 		status = 0 // a retry with the same key must not get this status
 	}
 	if state == effect.Unknown {
-		s.isIncomplete = s.content.upload.abandon()
+		s.isIncomplete = s.content.upload.withholdLastByte()
 	}
 	if s.isIncomplete {
 		state = effect.Failed
@@ -197,7 +197,7 @@ func (s *mutation) guardConn(conn *fencedConn) {
 	deadlines := egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Watchdog: s.p.cfg.Watchdog}
 	s.guard = deadlines.Guard(s.life.Permit, func() {
 		conn.reset()
-		s.content.upload.stop()
+		s.content.upload.stopTransfer()
 	})
 }
 
@@ -232,6 +232,9 @@ func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
 		written, s.refused = l.conn.abortAndCountWrites()
 		if written == 0 {
 			return effect.Attempt{Sent: effect.NotSent, Cause: describeAttemptError(s.ctx, err)}
+		}
+		if s.refused != nil { // net/http hides it in its own error, and its text says that nothing was sent
+			err = s.refused
 		}
 		return effect.Attempt{Sent: effect.Partly, Cause: describeAttemptError(s.ctx, err)}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -166,7 +167,34 @@ func TestUpload_SendsNothingAfterALoss(t *testing.T) {
 		b.publishHold(markLost)
 		go u.sendHalf()
 		requireAbandonedUpload(t, b, up)
+		require.NotContains(t, b.journal.List(journal.Filter{})[0].Reason, "nothing was sent")
 	})
+}
+
+func TestUpload_IsIncompleteInTheJournalUntilItsLastByte(t *testing.T) {
+	t.Parallel()
+	begun, whole := make(chan struct{}, 1), make(chan struct{})
+	up := &uploadProvider{begun: begun}
+	up.upstream = startTCPProvider(t, func(_ int64, c *net.TCPConn) {
+		r, err := http.ReadRequest(bufio.NewReader(c))
+		if err != nil {
+			return
+		}
+		begun <- struct{}{}
+		io.Copy(io.Discard, r.Body)
+		close(whole)
+		<-t.Context().Done()
+	})
+	b := setup(t, up.addr, withAtomicRoute())
+	u := beginUpload(t, &http.Transport{}, b.proxyURL("/plan"), up)
+	require.True(t, b.journal.List(journal.Filter{})[0].Incomplete)
+
+	u.sendHalf()
+	u.body.Close()
+	<-whole
+	e := b.journal.List(journal.Filter{})[0]
+	require.True(t, e.Open())
+	require.False(t, e.Incomplete)
 }
 
 func TestUpload_IsCutWhileItsClientIsSilent(t *testing.T) {

@@ -24,8 +24,9 @@ const lingerTimeout = 10 * time.Second
 const maxEarlyRejection = 64 << 10
 
 var (
-	errUploadStopped = errors.New("the upload was stopped")
-	errCallerLeft    = errors.New("the client did not send its whole body")
+	errUploadStopped  = errors.New("the upload was stopped")
+	errEndNotRecorded = errors.New("the sidecar cannot write to its disk")
+	errCallerLeft     = errors.New("the client did not send its whole body")
 )
 
 // canStreamUpload reports whether a body may be sent while it arrives: a part of it leaves nothing, and nothing
@@ -123,6 +124,7 @@ func (c call) newUploadBody(w http.ResponseWriter, r *http.Request) *body {
 type upload struct {
 	caller  http.ResponseWriter
 	request *http.Request
+	effect  *egress.RunningEffect // set before the first read
 
 	reading sync.Mutex // held during a read
 
@@ -144,7 +146,19 @@ func (u *upload) Read(b []byte) (int, error) {
 		return 0, err
 	}
 	n, err := u.request.Body.Read(b)
+	if u.isLastPart(n) {
+		diskErr := u.effect.MarkComplete()
+		if diskErr != nil {
+			return 0, errEndNotRecorded
+		}
+	}
 	return u.passOn(b[:n], err)
+}
+
+func (u *upload) isLastPart(size int) bool {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return int64(size) == u.left
 }
 
 func (u *upload) beginRead() error {
@@ -177,9 +191,9 @@ func (u *upload) passOn(data []byte, readErr error) (int, error) {
 	return len(data), nil
 }
 
-// stop ends a running read, and fails later ones. It does not block. Only its first call touches the request, so
+// stopTransfer ends a running read, and fails later ones. It does not block. Only its first call touches the request, so
 // it may be called after the handler has ended.
-func (u *upload) stop() {
+func (u *upload) stopTransfer() {
 	if u == nil {
 		return
 	}
@@ -194,21 +208,23 @@ func (u *upload) stop() {
 
 // stopAndWait returns when the caller's body is the handler's again.
 func (u *upload) stopAndWait() {
-	u.stop()
+	u.stopTransfer()
 	u.reading.Lock()
 	defer u.reading.Unlock()
 }
 
-// stopWith has the upload stopped when ctx ends.
-func (u *upload) stopWith(ctx context.Context) {
-	if u != nil {
-		context.AfterFunc(ctx, u.stop)
+// bindAttempt names the effect of the upload, and has the upload stopped when ctx ends.
+func (u *upload) bindAttempt(ctx context.Context, e *egress.RunningEffect) {
+	if u == nil {
+		return
 	}
+	u.effect = e
+	context.AfterFunc(ctx, u.stopTransfer)
 }
 
-// abandon makes sure that an incomplete upload stays so, and reports whether it is incomplete. It leaves the
+// withholdLastByte makes sure that an incomplete upload stays so, and reports whether it is incomplete. It leaves the
 // connection open, because a response may be arriving.
-func (u *upload) abandon() (isIncomplete bool) {
+func (u *upload) withholdLastByte() (isIncomplete bool) {
 	if u == nil {
 		return false
 	}
@@ -218,8 +234,8 @@ func (u *upload) abandon() (isIncomplete bool) {
 	return u.left > 0
 }
 
-// digest returns that of the whole request, or false if the upload is incomplete.
-func (u *upload) digest() (sum [sha256.Size]byte, isWhole bool) {
+// wholeDigest returns that of the whole request, or false if the upload is incomplete.
+func (u *upload) wholeDigest() (sum [sha256.Size]byte, isWhole bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	u.hash.Sum(sum[:0])
@@ -247,7 +263,7 @@ func (u *upload) prepareRefusal() {
 	}
 	u.stopAndWait()
 	u.prepareResponse()
-	isIncomplete := u.abandon()
+	isIncomplete := u.withholdLastByte()
 	if isIncomplete {
 		stopReading(u.caller)
 	}

@@ -127,7 +127,7 @@ type transportSet struct {
 	transports map[*http.Transport]bool
 }
 
-func (s *transportSet) add(t *http.Transport) {
+func (s *transportSet) addTransport(t *http.Transport) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.transports == nil {
