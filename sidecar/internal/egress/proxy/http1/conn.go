@@ -44,17 +44,20 @@ type Conn struct {
 	conn   net.Conn
 	socket Socket
 	source limitedReader
+	sink   countingWriter
 	in     *bufio.Reader
 	head   Head
 
-	uploaded chan error  // the result of a write that runs beside the read; nil if there is none
-	unwatch  func() bool // takes the connection from the context of the call
-	reusable bool        // the last call has ended cleanly
+	uploaded   chan error  // the result of a write that runs beside the read; nil if there is none
+	unwatch    func() bool // takes the connection from the context of the call
+	isAccepted bool        // the response of the call is a success
+	reusable   bool        // the last call has ended cleanly
 }
 
 // NewConn returns a Conn that reads and writes conn. socket is the connection below it, or conn itself.
 func (cl *Client) NewConn(conn net.Conn, socket Socket) *Conn {
 	c := &Conn{client: cl, conn: conn, socket: socket, source: limitedReader{from: conn}}
+	c.sink.to = conn
 	c.in = bufio.NewReader(&c.source)
 	return c
 }
@@ -75,6 +78,7 @@ func (c *Conn) RoundTrip(req *http.Request, written func()) (*http.Response, err
 		return nil, preferContextError(ctx, err)
 	}
 	c.source.left = math.MaxInt64
+	c.isAccepted = resp.StatusCode/100 == 2
 	keep := !resp.Close && resp.StatusCode != http.StatusSwitchingProtocols
 	switch {
 	case isUpgradeResponse(resp):
@@ -139,8 +143,8 @@ func isUpgradeResponse(resp *http.Response) bool {
 // finishCall closes the connection, unless keep is set and the whole request was written.
 func (c *Conn) finishCall(keep bool) {
 	isSent := c.uploaded == nil
-	if !isSent && keep {
-		isSent = c.waitForUpload()
+	if !isSent {
+		isSent = c.waitForUpload(keep)
 	}
 	isAlive := c.unwatch() // false: the context of the call has ended
 	if !isAlive || !isSent {

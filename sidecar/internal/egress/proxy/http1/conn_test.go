@@ -17,20 +17,27 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 )
 
-// newConnPair returns both ends of a connection.
-func newConnPair(t *testing.T, secure bool) (*http1.Conn, net.Conn) {
+func newSocketPair(t *testing.T) (socket, server net.Conn) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()
-	socket, err := net.Dial("tcp", l.Addr().String())
+	socket, err = net.Dial("tcp", l.Addr().String())
 	require.NoError(t, err)
-	server, err := l.Accept()
+	server, err = l.Accept()
 	require.NoError(t, err)
 	t.Cleanup(func() { socket.Close(); server.Close() })
+	return socket, server
+}
+
+// newConnPair returns both ends of a connection.
+func newConnPair(t *testing.T, secure bool) (*http1.Conn, net.Conn) {
+	t.Helper()
+	socket, server := newSocketPair(t)
 	client := &http1.Client{Clock: clock.System()}
 	if !secure {
 		return client.NewConn(socket, socket.(http1.Socket)), server
@@ -103,15 +110,56 @@ func TestOnlyASilentConnectionIsIdle(t *testing.T) {
 	}
 }
 
-func TestAnEarlyAnswerEndsTheUpload(t *testing.T) {
+func TestEarlyResponse_EndsAnUploadThatTheServerDoesNotRead(t *testing.T) {
 	t.Parallel()
 	const size = 32 << 20
-	c, server := newConnPair(t, false)
-	respondAfterHead(server, formatOKResponse("enough"))
-	require.Equal(t, "enough", sendRequest(t, c, make([]byte, size)))
-	require.False(t, c.Reusable())
-	n, _ := io.Copy(io.Discard, server)
-	require.Less(t, n, int64(size/2))
+	for _, status := range []string{"200 OK", "413 Content Too Large"} {
+		t.Run(status, func(t *testing.T) {
+			t.Parallel()
+			c, server := newConnPair(t, false)
+			respondAfterHead(server, "HTTP/1.1 "+status+"\r\nContent-Length: 6\r\n\r\nenough")
+			require.Equal(t, "enough", sendRequest(t, c, make([]byte, size)))
+			require.False(t, c.Reusable())
+			n, _ := io.Copy(io.Discard, server)
+			require.Less(t, n, int64(size/2))
+		})
+	}
+}
+
+// The timeout for a stalled upload passes between the two parts that the server reads.
+func TestEarlySuccess_LetsTheUploadContinueWhileItMoves(t *testing.T) {
+	t.Parallel()
+	const part = 32 << 20
+	socket, server := newSocketPair(t)
+	timers := &timerSignals{Manual: clocktest.New(time.Now()), started: make(chan time.Duration, 8)}
+	c := (&http1.Client{Clock: timers}).NewConn(socket, socket.(http1.Socket))
+	received := make(chan int64, 1)
+	go func() {
+		defer close(received)
+		r, err := http.ReadRequest(bufio.NewReader(server))
+		if err != nil {
+			return
+		}
+		io.WriteString(server, formatOKResponse("begun"))
+		timeout := <-timers.started
+		first, _ := io.CopyN(io.Discard, r.Body, part)
+		timers.Advance(timeout)
+		rest, _ := io.Copy(io.Discard, r.Body)
+		received <- first + rest
+	}()
+	require.Equal(t, "begun", sendRequest(t, c, make([]byte, 2*part)))
+	require.EqualValues(t, 2*part, <-received)
+}
+
+// timerSignals is a clock that reports each new timer.
+type timerSignals struct {
+	*clocktest.Manual
+	started chan time.Duration
+}
+
+func (c *timerSignals) NewTimer(d time.Duration) clock.Timer {
+	defer func() { c.started <- d }()
+	return c.Manual.NewTimer(d)
 }
 
 func TestTheContextEndsTheCall(t *testing.T) {

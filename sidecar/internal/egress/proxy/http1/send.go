@@ -2,8 +2,11 @@ package http1
 
 import (
 	"bufio"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
@@ -13,8 +16,13 @@ import (
 // A socket has 16 KiB for this by default (tcp(7), tcp_wmem).
 const maxInlineRequest = 8 << 10
 
-// uploadGrace is how long an upload may go on after the end of its response, as in net/http.
+// uploadGrace is how long an upload may go on after the end of a rejection, as in net/http.
 const uploadGrace = 50 * time.Millisecond
+
+// uploadStallLimit ends an upload that makes no progress after the end of a success.
+const uploadStallLimit = 5 * time.Second
+
+var errStillUploading = errors.New("the upload has not ended")
 
 // startRequest writes a small request. It writes a large one on another goroutine, because the
 // server may respond before it has read everything.
@@ -60,7 +68,7 @@ func (c *Conn) writeRequest(req *http.Request, written func()) error {
 	if !ok {
 		out = bufio.NewWriterSize(nil, 32<<10)
 	}
-	out.Reset(c.conn)
+	out.Reset(&c.sink)
 	err := req.Write(out)
 	if err == nil {
 		err = out.Flush()
@@ -73,14 +81,43 @@ func (c *Conn) writeRequest(req *http.Request, written func()) error {
 	return err
 }
 
-// waitForUpload waits for a moment, and reports whether the request was written whole.
-func (c *Conn) waitForUpload() bool {
-	late := c.client.Clock.NewTimer(uploadGrace)
+// waitForUpload follows the end of a response, and reports whether the request was written whole. A server may
+// report success and then read on, so such an upload continues for as long as it makes progress.
+func (c *Conn) waitForUpload(keep bool) bool {
+	if !c.isAccepted {
+		return keep && c.awaitUploadEnd(uploadGrace) == nil
+	}
+	for {
+		before := c.sink.written.Load()
+		err := c.awaitUploadEnd(uploadStallLimit)
+		hasMoved := c.sink.written.Load() > before
+		if !errors.Is(err, errStillUploading) || !hasMoved {
+			return err == nil
+		}
+	}
+}
+
+// awaitUploadEnd returns the result of the upload, or errStillUploading after the timeout.
+func (c *Conn) awaitUploadEnd(timeout time.Duration) error {
+	late := c.client.Clock.NewTimer(timeout)
 	defer late.Stop()
 	select {
 	case err := <-c.uploaded:
-		return err == nil
+		return err
 	case <-late.C():
-		return false
+		return errStillUploading
 	}
+}
+
+// countingWriter is the connection as requests are written to it.
+type countingWriter struct {
+	to      io.Writer
+	written atomic.Int64
+}
+
+// Write implements io.Writer.
+func (w *countingWriter) Write(b []byte) (int, error) {
+	n, err := w.to.Write(b)
+	w.written.Add(int64(n))
+	return n, err
 }
