@@ -156,6 +156,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot sweep, so it ends no expired lease by itself."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
+      - alert: ForgeyardPruningBehind
+        expr: sum without (result) (increase(forgeyard_sweeps_total{result=~"prune-behind|prune-failed"}[5m])) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not delete old records fast enough, so the store grows."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/store.md#the-store-fails-or-is-slow
       - alert: ForgeyardOverloaded
         expr: rate(forgeyard_engine_overloaded_total[5m]) > 0
         for: 10m

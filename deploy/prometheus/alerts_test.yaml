@@ -240,6 +240,16 @@ tests:
         eval_time: 15m
         exp_samples: [{labels: '{alertname="ForgeyardSweepsFail"}', value: 1}]
 
+  - name: ForgeyardPruningBehind
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x70}
+      - {series: 'forgeyard_sweeps_total{job="forgeyard-authority",instance="authority-1",result="prune-behind"}', values: 0+10x70}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples: [{labels: '{alertname="ForgeyardPruningBehind"}', value: 1}]
+
   - name: ForgeyardOverloaded
     interval: 1m
     input_series:

@@ -51,8 +51,9 @@ func New(cfg Config) *Sweeper {
 	s := &Sweeper{cfg: cfg, pruned: cfg.Clock.Boot(), rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sweeps_total", Help: "Rounds of the sweeper, by result.",
 	}, []string{"result"})}
-	s.rounds.WithLabelValues("sweep") // alerts need both series from the start
-	s.rounds.WithLabelValues("sweep-failed")
+	for _, result := range []string{"sweep", "sweep-failed", "prune-behind", "prune-failed"} {
+		s.rounds.WithLabelValues(result) // alerts need these series from the start
+	}
 	return s
 }
 

@@ -65,7 +65,7 @@ func TestSweeperGoesOnAfterAnError(t *testing.T) {
 	<-done
 	families, err := reg.Gather()
 	require.NoError(t, err)
-	require.Len(t, families[0].GetMetric(), 3, "sweep, sweep-failed and prune")
+	require.Len(t, families[0].GetMetric(), 5, "sweep, sweep-failed, prune, prune-behind and prune-failed")
 }
 
 func TestALongSweepIsFollowedByTheNextOneSoon(t *testing.T) {
