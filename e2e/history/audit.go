@@ -10,7 +10,7 @@ import (
 // Audit lists every violation that two operations prove between them. The grants are sorted by
 // the time at which they returned, the writes by the time at which they arrived.
 func Audit(grants []Grant, writes []Write, reopenings []Reopening) []Violation {
-	later := successors(grants)
+	later := indexSuccessors(grants)
 	return slices.Concat(auditEpochs(grants), auditTokens(writes), auditSilence(later, writes), auditUnclean(later, writes, reopenings))
 }
 
@@ -25,11 +25,18 @@ func auditEpochs(grants []Grant) []Violation {
 			seen[g.Scope] = map[uint64]Grant{}
 		}
 		if other, twice := seen[g.Scope][g.Epoch]; twice {
-			out = append(out, Violation{"I2", g.Scope, fmt.Sprintf("epoch %d was given to %s and to %s", g.Epoch, other.Lease, g.Lease), g.Epoch, g.Epoch})
+			out = append(out, Violation{
+				"I2", g.Scope, fmt.Sprintf("epoch %d was given to %s and to %s", g.Epoch, other.Lease, g.Lease),
+				g.Epoch, g.Epoch,
+			})
 		}
 		seen[g.Scope][g.Epoch] = g
 		if before := newest[g.Scope]; g.Called > before.Returned && g.Epoch < before.Epoch {
-			out = append(out, Violation{"I2", g.Scope, fmt.Sprintf("epoch %d at %s came after %d at %s", g.Epoch, g.Called, before.Epoch, before.Returned), g.Epoch, before.Epoch})
+			out = append(out, Violation{
+				"I2", g.Scope,
+				fmt.Sprintf("epoch %d at %s came after %d at %s", g.Epoch, g.Called, before.Epoch, before.Returned),
+				g.Epoch, before.Epoch,
+			})
 		}
 		if g.Epoch > newest[g.Scope].Epoch {
 			newest[g.Scope] = g
@@ -48,7 +55,11 @@ func auditTokens(writes []Write) []Violation {
 			continue
 		}
 		if w.Accepted && w.Token < highest[w.Scope] {
-			out = append(out, Violation{"I3", w.Scope, fmt.Sprintf("token %d at %s was accepted after %d", w.Token, w.Arrived, highest[w.Scope]), w.Token, highest[w.Scope]})
+			out = append(out, Violation{
+				"I3", w.Scope,
+				fmt.Sprintf("token %d at %s was accepted after %d", w.Token, w.Arrived, highest[w.Scope]),
+				w.Token, highest[w.Scope],
+			})
 		}
 		if w.Accepted {
 			highest[w.Scope] = max(highest[w.Scope], w.Token)
@@ -62,7 +73,7 @@ func auditTokens(writes []Write) []Violation {
 func auditSilence(later byEpoch, writes []Write) []Violation {
 	var out []Violation
 	for _, w := range writes {
-		if g := later.of(w).earliest; g.Epoch != 0 && w.LastByte > g.Returned {
+		if g := later.findSuccessor(w).earliest; g.Epoch != 0 && w.LastByte > g.Returned {
 			out = append(out, Violation{"I5", w.Scope, fmt.Sprintf(
 				"a byte with token %d (lease %s) came at %s, %s after epoch %d was granted to %s",
 				w.Token, w.Lease, w.LastByte, (w.LastByte - g.Returned).Round(time.Millisecond), g.Epoch, g.Node), w.Token, g.Epoch})
@@ -77,7 +88,7 @@ func auditUnclean(later byEpoch, writes []Write, reopenings []Reopening) []Viola
 	var out []Violation
 	seen := map[string]uint64{} // one violation for each lease
 	for _, w := range writes {
-		g := later.of(w).next
+		g := later.findSuccessor(w).next
 		if !w.Cut || !g.Reconciles || seen[w.Lease] == w.Token {
 			continue
 		}
@@ -97,7 +108,7 @@ type successor struct{ next, earliest Grant }
 // byEpoch has the grants of each scope in the order of their epochs.
 type byEpoch map[string][]successor
 
-func successors(grants []Grant) byEpoch {
+func indexSuccessors(grants []Grant) byEpoch {
 	out := byEpoch{}
 	for _, g := range grants {
 		out[g.Scope] = append(out[g.Scope], successor{g, g})
@@ -113,8 +124,8 @@ func successors(grants []Grant) byEpoch {
 	return out
 }
 
-// of returns the first grant with a higher epoch than w, or zero.
-func (b byEpoch) of(w Write) successor {
+// findSuccessor returns the first grant with a higher epoch than w, or zero.
+func (b byEpoch) findSuccessor(w Write) successor {
 	list := b[w.Scope]
 	at, _ := slices.BinarySearchFunc(list, w.Token+1, func(s successor, e uint64) int { return cmp.Compare(s.next.Epoch, e) })
 	if at == len(list) {

@@ -35,7 +35,7 @@ var fencing = porcupine.Model{
 			s.issued = op.epoch
 			return ok, s
 		case wrote:
-			return step(s, op)
+			return applyWrite(s, op)
 		}
 		return false, s
 	},
@@ -52,7 +52,7 @@ var fencing = porcupine.Model{
 	DescribeState: func(state any) string { return fmt.Sprintf("%+v", state) },
 }
 
-func step(s scopeState, op wrote) (bool, any) {
+func applyWrite(s scopeState, op wrote) (bool, any) {
 	switch {
 	case !op.guarded: // whoever writes is the newest holder
 		return op.token == s.issued, s
@@ -86,9 +86,13 @@ func Linearizable(grants []Grant, writes []Write, limit time.Duration) (violatio
 		add(w.Scope, porcupine.Operation{Input: wrote{w.Token, w.Guarded, w.Accepted}, Call: int64(w.Arrived), Return: end})
 	}
 	for scope, list := range ops {
-		switch porcupine.CheckOperationsTimeout(fencing, unseen(list), limit) {
+		switch porcupine.CheckOperationsTimeout(fencing, addUnseenGrants(list), limit) {
 		case porcupine.Illegal:
-			violations = append(violations, Violation{Rule: "linearizability", Scope: scope, Detail: fmt.Sprintf("no order of its %d operations explains what was seen", len(list))})
+			violations = append(violations, Violation{
+				Rule:   "linearizability",
+				Scope:  scope,
+				Detail: fmt.Sprintf("no order of its %d operations explains what was seen", len(list)),
+			})
 		case porcupine.Unknown:
 			undecided = append(undecided, scope)
 		case porcupine.Ok:
@@ -97,9 +101,9 @@ func Linearizable(grants []Grant, writes []Write, limit time.Duration) (violatio
 	return violations, undecided
 }
 
-// unseen adds, for each token that was written with but whose grant no client
+// addUnseenGrants adds, for each token that was written with but whose grant no client
 // saw (its process was killed before the answer), a grant of unknown time.
-func unseen(list []porcupine.Operation) []porcupine.Operation {
+func addUnseenGrants(list []porcupine.Operation) []porcupine.Operation {
 	known, first := map[uint64]bool{}, map[uint64]int64{}
 	for _, op := range list {
 		switch in := op.Input.(type) {

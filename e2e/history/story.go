@@ -18,12 +18,14 @@ type event struct {
 func (h *History) Story(v Violation) string {
 	const most = 12
 	about := func(scope string, epoch uint64) bool {
-		return scope == v.Scope && (v.Newer == 0 || min(v.Older, v.Newer) <= epoch && epoch <= max(v.Older, v.Newer))
+		isBetween := min(v.Older, v.Newer) <= epoch && epoch <= max(v.Older, v.Newer)
+		return scope == v.Scope && (v.Newer == 0 || isBetween)
 	}
 	var events []event
 	for _, g := range h.Grants() {
 		if about(g.Scope, g.Epoch) {
-			events = append(events, event{g.Returned, fmt.Sprintf("%s is granted epoch %d (lease %s), asked for at %s", g.Node, g.Epoch, g.Lease, clock(g.Called))})
+			text := fmt.Sprintf("%s is granted epoch %d (lease %s), asked for at %s", g.Node, g.Epoch, g.Lease, formatTime(g.Called))
+			events = append(events, event{g.Returned, text})
 		}
 	}
 	for _, r := range h.Reopenings() {
@@ -40,7 +42,7 @@ func (h *History) Story(v Violation) string {
 		events = events[len(events)-most:]
 	}
 	for _, e := range events {
-		fmt.Fprintf(&out, "  %s  %s\n", clock(e.at), e.text)
+		fmt.Fprintf(&out, "  %s  %s\n", formatTime(e.at), e.text)
 	}
 	return out.String()
 }
@@ -64,10 +66,11 @@ func lastWrites(writes []Write, about func(string, uint64) bool) []event {
 			case w.Accepted:
 				fate = "accepted"
 			}
-			out = append(out, event{w.LastByte, fmt.Sprintf("last byte of a write with token %d, begun at %s, %s", w.Token, clock(w.Arrived), fate)})
+			text := fmt.Sprintf("last byte of a write with token %d, begun at %s, %s", w.Token, formatTime(w.Arrived), fate)
+			out = append(out, event{w.LastByte, text})
 		}
 	}
 	return out
 }
 
-func clock(at time.Duration) string { return fmt.Sprintf("%8.3fs", at.Seconds()) }
+func formatTime(at time.Duration) string { return fmt.Sprintf("%8.3fs", at.Seconds()) }
