@@ -28,7 +28,7 @@ func backUp(g region) *backup {
 	return &backup{of: g, copy: region{copied.UnsafePointer(), g.layout, g.count}}
 }
 
-func (b *backup) current() bool { return bytes.Equal(b.of.bytes(), b.copy.bytes()) }
+func (b *backup) isCurrent() bool { return bytes.Equal(b.of.bytes(), b.copy.bytes()) }
 
 // entries is the former contents of a map.
 type entries struct {
@@ -70,7 +70,7 @@ type image struct {
 func imageOf(r *reader, earlier image) image {
 	im := image{backups: make([]*backup, len(r.regions)), maps: slices.Clone(r.maps)}
 	for _, b := range earlier.backups {
-		if i := slices.Index(r.regions, b.of); i >= 0 && b.current() {
+		if i := slices.Index(r.regions, b.of); i >= 0 && b.isCurrent() {
 			im.backups[i] = b
 		}
 	}
@@ -85,7 +85,7 @@ func imageOf(r *reader, earlier image) image {
 // restore writes the image back to where it was taken from.
 func (im image) restore() {
 	for _, b := range im.backups {
-		if !b.current() {
+		if !b.isCurrent() {
 			reflect.Copy(b.of.slice(), b.copy.slice())
 		}
 	}

@@ -25,36 +25,36 @@ type link struct {
 
 type layouts map[reflect.Type]*layout
 
-func (all layouts) of(t reflect.Type) *layout {
+func (all layouts) layoutOf(t reflect.Type) *layout {
 	if all[t] == nil {
 		all[t] = &layout{typ: t, number: len(all) + 1, size: t.Size()}
-		all.add(all[t], t, 0)
+		all.addPart(all[t], t, 0)
 	}
 	return all[t]
 }
 
-// add extends l by a part of type t.
-func (all layouts) add(l *layout, t reflect.Type, offset uintptr) {
+// addPart extends l by a part of type t.
+func (all layouts) addPart(l *layout, t reflect.Type, offset uintptr) {
 	switch t.Kind() {
 	case reflect.Func, reflect.Chan, reflect.UnsafePointer:
 	case reflect.Struct:
 		for f := range t.Fields() {
-			all.add(l, f.Type, offset+f.Offset)
+			all.addPart(l, f.Type, offset+f.Offset)
 		}
 	case reflect.Array:
 		for i := range uintptr(t.Len()) {
-			all.add(l, t.Elem(), offset+i*t.Elem().Size())
+			all.addPart(l, t.Elem(), offset+i*t.Elem().Size())
 		}
 	case reflect.String, reflect.Interface:
-		if !decidesNothing(t) {
+		if !isIgnoredType(t) {
 			l.links = append(l.links, link{offset: offset, typ: t})
 		}
 	case reflect.Pointer, reflect.Slice:
-		if !decidesNothing(t.Elem()) {
-			l.links = append(l.links, link{offset: offset, typ: t, elem: all.of(t.Elem())})
+		if !isIgnoredType(t.Elem()) {
+			l.links = append(l.links, link{offset: offset, typ: t, elem: all.layoutOf(t.Elem())})
 		}
 	case reflect.Map:
-		l.links = append(l.links, link{offset: offset, typ: t, key: all.of(t.Key()), elem: all.of(t.Elem())})
+		l.links = append(l.links, link{offset: offset, typ: t, key: all.layoutOf(t.Key()), elem: all.layoutOf(t.Elem())})
 	default:
 		l.addPlain(span{offset, offset + t.Size()})
 	}
@@ -68,8 +68,8 @@ func (l *layout) addPlain(s span) {
 	l.plain = append(l.plain, s)
 }
 
-// decidesNothing reports whether t is a logger, a metric or a time zone.
-func decidesNothing(t reflect.Type) bool {
+// isIgnoredType reports whether t is a logger, a metric or a time zone.
+func isIgnoredType(t reflect.Type) bool {
 	path := t.PkgPath()
 	return strings.HasPrefix(path, "go.uber.org/zap") || strings.HasPrefix(path, "github.com/prometheus/") || t.String() == "time.Location"
 }

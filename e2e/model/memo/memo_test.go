@@ -39,7 +39,7 @@ func (t *tally) Apply(word string) int {
 
 func (t *tally) View() string { return fmt.Sprint(len(t.counts), t.sorted) }
 
-func after(s *memo.State[string, int, string], words ...string) *memo.State[string, int, string] {
+func applyWords(s *memo.State[string, int, string], words ...string) *memo.State[string, int, string] {
 	for _, w := range words {
 		s, _ = s.Apply(w)
 	}
@@ -48,8 +48,8 @@ func after(s *memo.State[string, int, string], words ...string) *memo.State[stri
 
 func TestAStateContinuesAfterOthersHaveRun(t *testing.T) {
 	t.Parallel()
-	s := after(memo.Start(newTally()), "b")
-	require.Equal(t, "3 [a b b c]", after(s, "a", "b", "c").View)
+	s := applyWords(memo.Start(newTally()), "b")
+	require.Equal(t, "3 [a b b c]", applyWords(s, "a", "b", "c").View)
 	next, count := s.Apply("b")
 	require.Equal(t, 2, count)
 	require.Equal(t, "1 [b b]", next.View)
@@ -58,7 +58,7 @@ func TestAStateContinuesAfterOthersHaveRun(t *testing.T) {
 func TestEqualContentsAreOneState(t *testing.T) {
 	t.Parallel()
 	s := memo.Start(newTally())
-	require.Same(t, after(s, "a", "b", "c"), after(s, "c", "b", "a"))
+	require.Same(t, applyWords(s, "a", "b", "c"), applyWords(s, "c", "b", "a"))
 	require.Equal(t, 6, s.Known())
 }
 

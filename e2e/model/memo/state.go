@@ -32,7 +32,7 @@ type graph[In comparable, Out, View any] struct {
 // Start returns the present state of p. From now on, only its states may use p.
 func Start[In comparable, Out, View any](p Program[In, Out, View]) *State[In, Out, View] {
 	g := &graph[In, Out, View]{program: p, reader: newReader(), states: map[uint64]*State[In, Out, View]{}}
-	return g.present(image{})
+	return g.currentState(image{})
 }
 
 // Apply returns the state that follows an input, and the output. Only the first call runs the program.
@@ -44,7 +44,7 @@ func (s *State[In, Out, View]) Apply(in In) (*State[In, Out, View], Out) {
 	}
 	s.image.restore()
 	out := s.graph.program.Apply(in)
-	to := s.graph.present(s.image)
+	to := s.graph.currentState(s.image)
 	s.edges = append(s.edges, edge[In, Out, View]{in, out, to})
 	return to, out
 }
@@ -52,7 +52,7 @@ func (s *State[In, Out, View]) Apply(in In) (*State[In, Out, View], Out) {
 // Known counts the states that the program has reached so far.
 func (s *State[In, Out, View]) Known() int { return len(s.graph.states) }
 
-func (g *graph[In, Out, View]) present(earlier image) *State[In, Out, View] {
+func (g *graph[In, Out, View]) currentState(earlier image) *State[In, Out, View] {
 	key := g.reader.fingerprint(g.program)
 	if g.states[key] == nil {
 		g.states[key] = &State[In, Out, View]{graph: g, image: imageOf(g.reader, earlier), View: g.program.View()}
