@@ -22,12 +22,12 @@ import (
 // authority is one real replica with its database.
 type authority struct {
 	server
-	clocks  clocks
-	db      *inmemory.Database
-	reader  *memory.Store
-	dump    *memory.Snapshot
-	outside memory.Outside
-	intern  func(answer) *answer
+	clocks        clocks
+	db            *inmemory.Database
+	reader        *memory.Store
+	dump          *memory.Snapshot
+	restoreMarker memory.Outside
+	intern        func(response) *response
 
 	issued   epoch.Epoch // the highest ever
 	granted  epoch.Epoch // the last that a lease had
@@ -38,14 +38,14 @@ type authority struct {
 
 // decision is what a move has caused at the authority.
 type decision struct {
-	answer  *answer
-	pushed  packet      // a grant to a waiter; zero: none
-	granted epoch.Epoch // zero: nothing
-	broken  error
+	response *response
+	pushed   packet      // a grant to a waiter; zero: none
+	granted  epoch.Epoch // zero: nothing
+	broken   error
 }
 
-// records is what the judge sees of the authority.
-type records struct {
+// authorityView is what the judge sees of the authority.
+type authorityView struct {
 	held     []epoch.Epoch // of the leases that have not ended, and of their uses
 	issued   epoch.Epoch   // of the last grant, also if a restore has lost it
 	accepted epoch.Epoch
@@ -54,17 +54,17 @@ type records struct {
 
 // newAuthority returns one whose first expiry pause is over.
 func newAuthority(cfg *Config) *authority {
-	a := &authority{server: server{cfg: cfg}, intern: memo.Interner[answer]()}
-	pushes := memo.Interner[question]()
+	a := &authority{server: server{cfg: cfg}, intern: memo.Interner[response]()}
+	pushes := memo.Interner[request]()
 	a.push = func(to connection, news node.News) {
 		if len(news.Grants) > 0 {
-			a.decision.pushed = packet{pushes(question{connection: to, kind: Pushed}), a.intern(answer{event: news})}
+			a.decision.pushed = packet{pushes(request{connection: to, kind: Pushed}), a.intern(response{event: news})}
 		}
 	}
 	a.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: a.clocks.Now, Committed: a.checkEpochs})
 	a.reader = a.db.Open(memory.Options{})
 	a.start(cfg.MaxTTL)
-	a.pass(cfg.MaxTTL + cfg.Rule.LockDelay)
+	a.advanceTime(cfg.MaxTTL + cfg.Rule.LockDelay)
 	return a
 }
 
@@ -72,13 +72,13 @@ func newAuthority(cfg *Config) *authority {
 func (a *authority) Apply(m Move) decision {
 	switch m.Verb {
 	case Pass:
-		a.pass(m.By)
+		a.advanceTime(m.By)
 	case Deliver:
-		got, err := a.serve(m.packet.question)
-		a.decision.answer = a.intern(got)
-		a.fail(err)
+		got, err := a.serveRequest(m.packet.request)
+		a.decision.response = a.intern(got)
+		a.recordError(err)
 	case Force, Accept:
-		a.force(m.Verb == Accept)
+		a.forceRelease(m.Verb == Accept)
 	case StepStore:
 		a.clocks.offset += m.By
 	case Raise: // the former replica is dropped: Kill would close a channel that other states still use
@@ -87,14 +87,14 @@ func (a *authority) Apply(m Move) decision {
 	case Dump:
 		a.dump = new(a.db.Snapshot())
 	case Restore:
-		a.restore(memory.Dump)
+		a.restoreDump(memory.Dump)
 	case FailOver:
-		a.restore(memory.Failover)
+		a.restoreDump(memory.Failover)
 	case FailOverAlone:
 		a.failOverAlone()
 	case RestoreUnmarked:
-		a.restore(memory.FileCopy)
-		a.outside = memory.Outside{}
+		a.restoreDump(memory.FileCopy)
+		a.restoreMarker = memory.Outside{}
 		a.clocks.uptime += time.Microsecond
 		a.start(a.cfg.MaxTTL)
 	}
@@ -104,9 +104,9 @@ func (a *authority) Apply(m Move) decision {
 }
 
 // View implements memo.Program.
-func (a *authority) View() records {
-	r := records{issued: a.granted, accepted: a.accepted, restored: a.restored}
-	for _, l := range a.leases(store.LeaseFilter{}) {
+func (a *authority) View() authorityView {
+	r := authorityView{issued: a.granted, accepted: a.accepted, restored: a.restored}
+	for _, l := range a.listLeases(store.LeaseFilter{}) {
 		for e := l.FirstEpoch(); e <= l.Epoch; e++ {
 			r.held = append(r.held, e)
 		}
@@ -115,17 +115,19 @@ func (a *authority) View() records {
 }
 
 func (a *authority) start(maxTTL time.Duration) {
-	rule, timing := a.cfg.enforced(), inmemory.DefaultTiming()
-	timing.MaxTTL, timing.LockDelay, timing.SweepGrace = maxTTL, rule.LockDelay, maxTTL
+	rule, timing := a.cfg.enforcedRule(), inmemory.DefaultTiming()
+	timing.MaxTTL = maxTTL
+	timing.LockDelay = rule.LockDelay
+	timing.SweepGrace = maxTTL
 	timing.Interval = 24 * time.Hour // it sweeps once for each Pass, which must not look like an outage
 	timing.Sweep = time.Nanosecond   // the former replica counts as dead at once, so a start raises the generation
 	a.replica = must(inmemory.New(inmemory.Config{
-		Database: a.db, Clock: &a.clocks, Timing: timing, Outside: &a.outside,
+		Database: a.db, Clock: &a.clocks, Timing: timing, Outside: &a.restoreMarker,
 		Policy: policy.Config{Rules: []policy.Rule{rule}}, Committed: a.checkDefects,
 		Recovers: a.cfg.Recovers, Scheduler: instantScheduler{},
 	}))
 	a.conns = map[connection]*nodetest.Conn{}
-	a.fail(a.replica.Start(context.Background()))
+	a.recordError(a.replica.Start(context.Background()))
 }
 
 // instantScheduler suspends no call. The only replica has nobody to wait for.
@@ -134,19 +136,19 @@ type instantScheduler struct{}
 func (instantScheduler) Sleep(time.Duration) {}
 func (instantScheduler) Wait(func() bool)    {}
 
-func (a *authority) pass(d time.Duration) {
+func (a *authority) advanceTime(d time.Duration) {
 	a.clocks.uptime += d
 	a.replica.Sweep(context.Background())
 }
 
-// force force-releases the present lease. With accept it also opens a scope that has none.
-func (a *authority) force(accept bool) {
+// forceRelease force-releases the present lease. With accept it also opens a scope that has none.
+func (a *authority) forceRelease(accept bool) {
 	if !accept && len(a.View().held) == 0 {
 		return
 	}
 	ctx := context.Background()
 	r := inmemory.ForceRelease{CommandID: a.replica.NewID(), Scope: scopeName, Reason: "stuck", AcceptUnreconciled: accept}
-	for _, l := range a.leases(store.LeaseFilter{Ended: true}) {
+	for _, l := range a.listLeases(store.LeaseFilter{Ended: true}) {
 		r.Epoch = max(r.Epoch, l.Epoch)
 	}
 	for _, closed := range must(a.reader.Closed(ctx, 1)) {
@@ -158,7 +160,7 @@ func (a *authority) force(accept bool) {
 	}
 }
 
-func (a *authority) restore(how memory.Method) {
+func (a *authority) restoreDump(how memory.Method) {
 	if a.dump == nil {
 		return
 	}
@@ -175,18 +177,18 @@ func (a *authority) failOverAlone() {
 	a.db.Restore(*a.dump, memory.FileCopy)
 	dead := a.db.Open(memory.Options{})
 	must(dead.Enlist(ctx, store.Incarnation{ID: "dead", Live: time.Hour, Joins: true}))
-	a.fail(dead.ChangeRoster(ctx, func(store.Roster) []store.ReplicaRow {
+	a.recordError(dead.ChangeRoster(ctx, func(store.Roster) []store.ReplicaRow {
 		return []store.ReplicaRow{{ID: "dead", Membership: store.Member}}
 	}))
 	a.dump = new(a.db.Snapshot())
-	a.restore(memory.Failover)
+	a.restoreDump(memory.Failover)
 }
 
-func (a *authority) leases(f store.LeaseFilter) []lease.Lease {
+func (a *authority) listLeases(f store.LeaseFilter) []lease.Lease {
 	return must(a.reader.Leases(context.Background(), f))
 }
 
-func (a *authority) fail(err error) { a.decision.broken = errors.Join(a.decision.broken, err) }
+func (a *authority) recordError(err error) { a.decision.broken = errors.Join(a.decision.broken, err) }
 
 func (a *authority) checkEpochs(c memory.Commit) {
 	if hasAuditLine(c, "failover-recovered") {
@@ -202,9 +204,11 @@ func (a *authority) checkEpochs(c memory.Commit) {
 			continue
 		}
 		if l.FirstEpoch() <= a.issued {
-			a.fail(fmt.Errorf("epoch %d is issued after %d (I2)", l.Epoch, a.issued))
+			a.recordError(fmt.Errorf("epoch %d is issued after %d (I2)", l.Epoch, a.issued))
 		}
-		a.decision.granted, a.granted, a.issued = l.Epoch, l.FirstEpoch(), max(a.issued, l.Epoch)
+		a.decision.granted = l.Epoch
+		a.granted = l.FirstEpoch()
+		a.issued = max(a.issued, l.Epoch)
 	}
 	for _, s := range c.Scopes {
 		a.issued = max(a.issued, s.Epoch)
@@ -218,6 +222,6 @@ func hasAuditLine(c memory.Commit, action string) bool {
 // checkDefects reports each change that lease.Validate has refused.
 func (a *authority) checkDefects(o inmemory.Outcome) {
 	for i := range o.Results {
-		a.fail(o.Results[i].Defect)
+		a.recordError(o.Results[i].Defect)
 	}
 }

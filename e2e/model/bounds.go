@@ -11,7 +11,7 @@ import (
 type Bounds struct {
 	Questions int      // that reach the authority
 	Kinds     [][]Kind // of those, for each node
-	Repeats   int      // questions or answers that arrive once more
+	Repeats   int      // requests or responses that arrive once more
 	Limits    []Limit  // at most maxLimits
 }
 
@@ -39,27 +39,29 @@ func (b Bounds) String() string {
 	return text
 }
 
-// spent is what a path has used of its bounds.
-type spent struct {
-	questions, repeats uint8
-	limits             [maxLimits]uint8
+// usedBounds is what a path has used of its bounds.
+type usedBounds struct {
+	requests, repeats uint8
+	limits            [maxLimits]uint8
 }
 
-// choices yields each move that the bounds allow, with what is spent after it.
-func (b *Bounds) choices(pending []Move, before spent, yield func(Move, spent)) {
+// forEachAllowedMove yields each move that the bounds allow, with what is spent after it.
+func (b *Bounds) forEachAllowedMove(pending []Move, before usedBounds, yield func(Move, usedBounds)) {
 	for _, m := range pending {
 		after := before
-		if m.Verb == Deliver && m.packet.answer == nil {
-			after.questions++
+		if m.Verb == Deliver && m.packet.response == nil {
+			after.requests++
 		}
 		yield(m, after)
-		if after.repeats++; m.Verb == Deliver && int(after.repeats) <= b.Repeats {
+		after.repeats++
+		if m.Verb == Deliver && int(after.repeats) <= b.Repeats {
 			yield(m.As(Repeat), after)
 		}
 	}
 	for i, l := range b.Limits {
 		after := before
-		if after.limits[i]++; int(after.limits[i]) <= l.Times {
+		after.limits[i]++
+		if int(after.limits[i]) <= l.Times {
 			for _, m := range l.Moves {
 				yield(m, after)
 			}
@@ -67,9 +69,9 @@ func (b *Bounds) choices(pending []Move, before spent, yield func(Move, spent)) 
 	}
 }
 
-// prune loses the questions that can no longer arrive.
-func (b *Bounds) prune(net []packet, s spent) []packet {
+// dropUndeliverable loses the requests that can no longer arrive.
+func (b *Bounds) dropUndeliverable(net []packet, s usedBounds) []packet {
 	return slices.DeleteFunc(net, func(p packet) bool {
-		return p.answer == nil && (int(s.questions) >= b.Questions || !slices.Contains(b.Kinds[p.question.node], p.question.kind))
+		return p.response == nil && (int(s.requests) >= b.Questions || !slices.Contains(b.Kinds[p.request.node], p.request.kind))
 	})
 }

@@ -33,7 +33,7 @@ type hold struct {
 
 func (h *hold) mayEnd() bool { return h.running && h.draining }
 
-func (c *calls) find(key ownership.Key) *hold {
+func (c *calls) findOrAddHold(key ownership.Key) *hold {
 	if i := slices.IndexFunc(c.holds, func(h *hold) bool { return h.Term.Key == key }); i >= 0 {
 		return c.holds[i]
 	}
@@ -42,29 +42,30 @@ func (c *calls) find(key ownership.Key) *hold {
 	return h
 }
 
-func (c *calls) do(w *node.Work) {
+func (c *calls) applyWork(w *node.Work) {
 	for _, e := range w.Publish {
-		c.find(e.Term.Key).Entry = e
+		c.findOrAddHold(e.Term.Key).Entry = e
 	}
 	if w.Trust != nil {
 		c.trust = *w.Trust
 	}
 	for _, key := range slices.Concat(w.Cut, w.Suspend) {
-		c.find(key).running = false
+		c.findOrAddHold(key).running = false
 	}
 	for _, key := range w.Drain {
-		c.find(key).draining = true
+		c.findOrAddHold(key).draining = true
 	}
 	c.holds = slices.DeleteFunc(c.holds, func(h *hold) bool { return slices.Contains(w.Forget, h.Term.Key) })
 	for _, h := range c.holds {
-		c.review(h)
+		c.drainOrStartCall(h)
 		c.reviewCommand(h)
 	}
 }
 
 // reviewCommand names the command of a hold, and reports its pause or its end. It runs while the gate admits calls.
 func (c *calls) reviewCommand(h *hold) {
-	switch t := h.Under(&c.trust); {
+	t := h.Under(&c.trust)
+	switch {
 	case !c.pauses:
 	case t.State == ownership.Owned && !h.command:
 		h.command = true
@@ -78,42 +79,42 @@ func (c *calls) reviewCommand(h *hold) {
 	}
 }
 
-// review reports that a hold has no call, or starts one.
-func (c *calls) review(h *hold) {
+// drainOrStartCall reports that a hold has no call, or starts one.
+func (c *calls) drainOrStartCall(h *hold) {
 	switch {
 	case h.running:
 	case h.draining:
 		h.draining = false
 		c.post(node.Drained{Hold: h.Term.Key})
-	case c.permit(h).Check() == nil:
+	case c.newPermit(h).Check() == nil:
 		h.running = true
-		c.journal.begin(node.RefOf(h.Term))
+		c.journal.beginCall(node.RefOf(h.Term))
 	}
 }
 
-// end gives the call of a released hold its outcome.
-func (c *calls) end() {
+// endCall gives the call of a released hold its outcome.
+func (c *calls) endCall() {
 	if i := slices.IndexFunc(c.holds, (*hold).mayEnd); i >= 0 {
 		h := c.holds[i]
 		h.running = false
-		c.journal.settle(node.RefOf(h.Term))
-		c.review(h)
+		c.journal.settleCall(node.RefOf(h.Term))
+		c.drainOrStartCall(h)
 	}
 }
 
-// uses lists the leases under which the gate admits a call now, or lets one continue.
-func (c *calls) uses() (all []epoch.Epoch) {
+// listUsableEpochs lists the leases under which the gate admits a call now, or lets one continue.
+func (c *calls) listUsableEpochs() (all []epoch.Epoch) {
 	for _, h := range c.holds {
-		if p := c.permit(h); p.Check() == nil || h.running && p.CheckRunning() == nil {
+		if p := c.newPermit(h); p.Check() == nil || h.running && p.CheckRunning() == nil {
 			all = append(all, h.Term.Epoch)
 		}
 	}
 	return all
 }
 
-// permit returns an earlier permit of a real gate that has h now. The gate is made anew, because
+// newPermit returns an earlier permit of a real gate that has h now. The gate is made anew, because
 // package memo cannot read its atomic pointers.
-func (c *calls) permit(h *hold) gate.Permit {
+func (c *calls) newPermit(h *hold) gate.Permit {
 	g, key := gate.New(c.clocks), h.Term.Key
 	g.Publish(node.Entry{Term: ownership.Term{Key: key, State: ownership.Owned, UncertainAt: math.MaxInt64, Deadline: math.MaxInt64}})
 	p, _ := g.Admit(key)

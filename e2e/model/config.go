@@ -42,17 +42,17 @@ type Node struct {
 // Off names guards that the world defeats by lying to the product. A search must then fail.
 type Off struct {
 	Sets      bool // a set shows a draining lease as live (FC-90)
-	Applied   bool // the answer to a heartbeat hides that the set is newer (FC-91)
-	Deltas    bool // an answer that changed nothing says that it made its version (FC-90)
-	SentAt    bool // a question seems sent when its answer arrives (FC-22)
+	Applied   bool // the response to a heartbeat hides that the set is newer (FC-91)
+	Deltas    bool // a response that changed nothing says that it made its version (FC-90)
+	SentAt    bool // a request seems sent when its response arrives (FC-22)
 	LockFile  bool // all machines have the same lock file (FC-99)
 	LockDelay bool // the authority names its lock delay, and does not wait for it
 	Unclean   bool // the authority has a policy that frees a reconciling scope (I6)
 	History   bool // every set has the same history token
 }
 
-// falsify changes an answer on its way.
-func (o Off) falsify(k Kind, a *answer) {
+// falsifyResponse changes a response on its way.
+func (o Off) falsifyResponse(k Kind, a *response) {
 	if o.Applied && k == Beat {
 		a.reply.Answer.Version = lease.SetVersion{}
 	}
@@ -69,8 +69,8 @@ func (o Off) falsify(k Kind, a *answer) {
 	}
 }
 
-// enforced returns the rule that the authority gets.
-func (c *Config) enforced() policy.Rule {
+// enforcedRule returns the rule that the authority gets.
+func (c *Config) enforcedRule() policy.Rule {
 	r := c.Rule
 	r.Match, r.Why = scopeName, "the scope of the search"
 	if c.Off.Unclean {

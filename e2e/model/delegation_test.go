@@ -10,27 +10,27 @@ import (
 )
 
 func TestI1_ExhaustiveSearchWithADelegation(t *testing.T) {
-	each(t, delegationScenarios, withDelegation, holds)
-	each(t, guarded(delegationScenarios), withDelegation, breaks)
+	runScenarios(t, delegationScenarios, withDelegation, requireSafe)
+	runScenarios(t, filterGuarded(delegationScenarios), withDelegation, requireViolation)
 }
 
 // Their numbers of states are multiplied, because holds divides those of live grants.
 var delegationScenarios = []scenario{
 	{
-		name: "recall against the next use", states: 8 * 109_000, from: runUse, shape: queueing,
-		bounds: within(5, kinds{{Fetch, Convert, Release}, {Acquire}}, ticks(1), doubt, UpTo(2, Leave.On(0)), once(Ask.On(0))),
+		name: "recall against the next use", states: 8 * 109_000, from: runUse, configure: withQueue,
+		bounds: boundsOf(5, kinds{{Fetch, Convert, Release}, {Acquire}}, ticks(1), doubt, UpTo(2, Leave.On(0)), once(Ask.On(0))),
 	},
 	{
 		name: "force release and expiry", states: 8 * 79_000, from: runUse, off: Off{Applied: true},
-		bounds: within(3, kinds{{Beat, Convert}, {Beat, Acquire}}, ticks(4), force),
+		bounds: boundsOf(3, kinds{{Beat, Convert}, {Beat, Acquire}}, ticks(4), force),
 	},
 	{
-		name: "restart", states: 8 * 150_000, from: slow(runUse), shape: queueing,
-		bounds: within(5, kinds{{Register, Fetch, Convert, Release}, {Acquire}}, leave, once(Ask.On(0)), once(Restart.On(0), Stop.On(0))),
+		name: "restart", states: 8 * 150_000, from: withSlowDisk(runUse), configure: withQueue,
+		bounds: boundsOf(5, kinds{{Register, Fetch, Convert, Release}, {Acquire}}, leave, once(Ask.On(0)), once(Restart.On(0), Stop.On(0))),
 	},
 	{
 		name: "delayed grant of the delegation", states: 8 * 106_000, from: requestDelegation,
-		bounds: within(4, kinds{{Release, Fetch, Beat}, {Acquire}}, ticks(1), force, doubt, once(Ask.On(0))),
+		bounds: boundsOf(4, kinds{{Release, Fetch, Beat}, {Acquire}}, ticks(1), force, doubt, once(Ask.On(0))),
 	},
 }
 
@@ -42,12 +42,12 @@ func withDelegation() Config {
 
 // requestDelegation: the second release of node 0 and the acquire of node 1 are on their way.
 func requestDelegation(s *script) *script {
-	return idle(s).own(0).do(Leave.On(0)).settle(0).own(0).do(Leave.On(0), EndCall.On(0), Ask.On(1))
+	return startIdle(s).acquireScope(0).applyMoves(Leave.On(0)).deliverPending(0).acquireScope(0).applyMoves(Leave.On(0), EndCall.On(0), Ask.On(1))
 }
 
 // runUse: node 0 has granted the scope by itself, and the acquire of node 1 is on its way.
 func runUse(s *script) *script {
-	requestDelegation(s).settle(0).do(Ask.On(0))
+	requestDelegation(s).deliverPending(0).applyMoves(Ask.On(0))
 	require.Equal(s.t, []int{0}, s.Users())
 	return s
 }

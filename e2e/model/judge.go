@@ -18,8 +18,8 @@ func (w World) Users() (nodes []int) {
 	return nodes
 }
 
-// judge checks the properties after a move.
-func (w *World) judge(d decision) error {
+// checkProperties checks the properties after a move.
+func (w *World) checkProperties(d decision) error {
 	if d.broken != nil {
 		return d.broken
 	}
@@ -56,7 +56,8 @@ func (w *World) checkGates() error {
 			if e < stored.issued {
 				return fmt.Errorf("node %d uses epoch %d after the grant of epoch %d (I5)", i, e, stored.issued)
 			}
-			if open++; !stored.restored && !slices.Contains(stored.held, e) {
+			open++
+			if !stored.restored && !slices.Contains(stored.held, e) {
 				return fmt.Errorf("node %d uses epoch %d, which has ended (I5)", i, e)
 			}
 		}

@@ -19,7 +19,7 @@ type machine struct {
 	Node
 	index  int
 	off    Off
-	intern func(question) *question
+	intern func(request) *request
 
 	clocks   clocks
 	cache    sim.Cache
@@ -28,12 +28,12 @@ type machine struct {
 	process  *process
 
 	boots, starts, connections int
-	asked, left                byte        // callers, which release in the order in which they asked
-	sent                       []*question // in the present move
+	asked, left                byte       // callers, which release in the order in which they asked
+	sent                       []*request // in the present move
 }
 
-// surface is what the judge and the search see of a machine.
-type surface struct {
+// machineView is what the judge and the search see of a machine.
+type machineView struct {
 	uses       []epoch.Epoch // the leases under which its gate lets effects pass
 	unknown    []epoch.Epoch // those with a call that has no outcome
 	connection int           // answers on earlier ones reach nobody
@@ -42,11 +42,11 @@ type surface struct {
 }
 
 func newMachine(cfg *Config, i int) *machine {
-	return &machine{Node: cfg.Nodes[i], index: i, off: cfg.Off, intern: memo.Interner[question]()}
+	return &machine{Node: cfg.Nodes[i], index: i, off: cfg.Off, intern: memo.Interner[request]()}
 }
 
 // Apply implements memo.Program. It returns what the node has sent.
-func (m *machine) Apply(move Move) []*question {
+func (m *machine) Apply(move Move) []*request {
 	switch move.Verb {
 	case Pass:
 		m.clocks.uptime += time.Duration(float64(move.By) * (1 + m.Drift))
@@ -57,16 +57,17 @@ func (m *machine) Apply(move Move) []*question {
 	case Reboot:
 		m.boots++
 		m.clocks.reboot()
-		m.start()
+		m.restartProcess()
 	case Copy:
 		m.cache = move.cache.Clone()
-		m.start()
+		m.restartProcess()
 	case Restart:
-		m.start()
+		m.restartProcess()
 	}
 	if m.process != nil {
-		if m.process.apply(move); m.process.exited() {
-			m.start()
+		m.process.applyMove(move)
+		if m.process.hasExited() {
+			m.restartProcess()
 		}
 	}
 	sent := m.sent
@@ -75,10 +76,10 @@ func (m *machine) Apply(move Move) []*question {
 }
 
 // View implements memo.Program.
-func (m *machine) View() surface {
-	s := surface{unknown: m.journal.epochs(), connection: m.connections, cache: new(m.cache.Clone())}
+func (m *machine) View() machineView {
+	s := machineView{unknown: m.journal.listEpochs(), connection: m.connections, cache: new(m.cache.Clone())}
 	if p := m.process; p != nil {
-		s.uses = p.calls.uses()
+		s.uses = p.calls.listUsableEpochs()
 		if len(p.writes) > 0 {
 			s.pending = append(s.pending, Write.On(m.index))
 		}
@@ -89,8 +90,8 @@ func (m *machine) View() surface {
 	return s
 }
 
-// start replaces the process. The calls of the former one end, and its open writes are lost.
-func (m *machine) start() {
+// restartProcess replaces the process. The calls of the former one end, and its open writes are lost.
+func (m *machine) restartProcess() {
 	m.starts++
 	m.connections++
 	cfg := node.Config{
@@ -106,10 +107,10 @@ func (m *machine) start() {
 
 func (m *machine) nextCaller() node.Start {
 	m.asked++
-	return node.Start{Keys: []ownership.Key{m.key(m.asked)}, Request: node.Request{
+	return node.Start{Keys: []ownership.Key{m.holdKey(m.asked)}, Request: node.Request{
 		Ask: node.Ask{Scope: must(scope.Parse(scopeName))}, Wait: m.Wait,
 		Holder: lease.Holder{Kind: lease.HolderRun, ID: fmt.Sprintf("job-%d-%d", m.index, m.asked)},
 	}}
 }
 
-func (m *machine) key(caller byte) ownership.Key { return ownership.Key{byte(m.index), caller} }
+func (m *machine) holdKey(caller byte) ownership.Key { return ownership.Key{byte(m.index), caller} }

@@ -6,13 +6,13 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Kind is a kind of question.
+// Kind is a kind of request.
 type Kind string
 
 // The kinds.
 const (
 	Register Kind = "registration"
-	Pushed   Kind = "waiting" // no question: the authority pushes its answer
+	Pushed   Kind = "waiting" // no request: the authority pushes its response
 	Beat     Kind = "heartbeat"
 	Fetch    Kind = "fetch"
 	Look     Kind = "look"
@@ -29,7 +29,8 @@ const (
 )
 
 func kindOf(m node.Message) Kind {
-	switch c := m.Command; {
+	c := m.Command
+	switch {
 	case m.Beat != nil:
 		return Beat
 	case m.Fetch != nil:
@@ -61,37 +62,37 @@ func kindOf(m node.Message) Kind {
 // connection names one attempt of a machine to register, and what is sent after it.
 type connection struct{ node, number int }
 
-// question is what a node sends.
-type question struct {
+// request is what a node sends.
+type request struct {
 	connection
 	kind         Kind
 	message      node.Message
 	registration node.Registration
-	wire         *question // without the number and the instants, which the authority does not see
+	wire         *request // without the number and the instants, which the authority does not see
 }
 
-// answer is what the authority sends back.
-type answer struct {
+// response is what the authority sends back.
+type response struct {
 	reply  node.Reply // without To
 	event  node.Event // answers a registration instead
 	closed bool       // the connection has ended instead
 }
 
-// packet is a question on its way, or its answer. Equal contents have equal pointers.
+// packet is a request on its way, or its response. Equal contents have equal pointers.
 type packet struct {
-	question *question
-	answer   *answer
+	request  *request
+	response *response
 }
 
 // String names the packet in a trace.
 func (p packet) String() string {
-	q := p.question
+	q := p.request
 	text := fmt.Sprintf("%s %d.%d of node %d", q.kind, q.number, q.message.Number, q.node)
 	switch {
-	case p.answer == nil:
+	case p.response == nil:
 		return text
-	case p.answer.reply.Answer.Code != "":
-		return fmt.Sprintf("the answer %q to %s", p.answer.reply.Answer.Code, text)
+	case p.response.reply.Answer.Code != "":
+		return fmt.Sprintf("the answer %q to %s", p.response.reply.Answer.Code, text)
 	}
 	return "the answer to " + text
 }

@@ -92,8 +92,9 @@ func (v Verb) Move() Move { return Move{Verb: v} }
 
 // String is a line of a trace.
 func (m Move) String() string {
-	switch text := verbTexts[m.Verb]; {
-	case m.packet.question != nil:
+	text := verbTexts[m.Verb]
+	switch {
+	case m.packet.request != nil:
 		return fmt.Sprintf("%s %s", m.packet, text)
 	case m.Verb >= Ask:
 		return fmt.Sprintf("node %d %s", m.Node, text)
@@ -104,12 +105,12 @@ func (m Move) String() string {
 	}
 }
 
-// Kind returns the kind of the question that m carries or answers. It is empty for other moves.
+// Kind returns the kind of the request that m carries or answers. It is empty for other moves.
 func (m Move) Kind() Kind {
-	if m.packet.question == nil {
+	if m.packet.request == nil {
 		return ""
 	}
-	return m.packet.question.kind
+	return m.packet.request.kind
 }
 
 // As returns a delivery as Repeat or Lose.

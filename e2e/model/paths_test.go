@@ -12,14 +12,14 @@ import (
 // waitAndAcquire lets time pass in which only node 1 reaches the authority. Then node 1 asks.
 func (s *script) waitAndAcquire(ticks int) *script {
 	for range ticks {
-		s.do(Pass.By(tick)).settle(1)
+		s.applyMoves(Pass.By(tick)).deliverPending(1)
 	}
-	return s.do(Ask.On(1)).settle(1)
+	return s.applyMoves(Ask.On(1)).deliverPending(1)
 }
 
 // A dump from before a grant is restored. The holder lives, and the authority has never heard of it.
 func TestFC98_LostGrantIsNotGivenAgainWhileItsHolderMayAct(t *testing.T) {
-	s := dumped(play(t, small())).do(Restore.Move())
+	s := startDumped(newScript(t, smallConfig())).applyMoves(Restore.Move())
 	require.Equal(t, []int{0}, s.waitAndAcquire(1).Users())
 	require.Equal(t, []int{1}, s.waitAndAcquire(3).Users())
 }
@@ -27,15 +27,17 @@ func TestFC98_LostGrantIsNotGivenAgainWhileItsHolderMayAct(t *testing.T) {
 // max_ttl is lowered while a session lives on with its longer ttl. After a restored dump, its
 // lease is waited for all the same.
 func TestFC98_ALoweredMaxTTLDoesNotShortenThePauseAfterACut(t *testing.T) {
-	cfg := small()
-	cfg.MaxTTL, cfg.Nodes[0].Budget.TTL, cfg.Nodes[0].Budget.Margin = 20*time.Second, 20*time.Second, 4*time.Second
-	s := dumped(play(t, cfg)).do(Raise.By(small().MaxTTL), Restore.Move())
+	cfg := smallConfig()
+	cfg.MaxTTL = 20 * time.Second
+	cfg.Nodes[0].Budget.TTL = 20 * time.Second
+	cfg.Nodes[0].Budget.Margin = 4 * time.Second
+	s := startDumped(newScript(t, cfg)).applyMoves(Raise.By(smallConfig().MaxTTL), Restore.Move())
 	require.Equal(t, []int{0}, s.waitAndAcquire(6).Users())
 	require.Equal(t, []int{1}, s.waitAndAcquire(6).Users())
 }
 
 func TestALostGrantIsReclaimed(t *testing.T) {
-	cfg := small()
-	recovering(&cfg)
-	require.Equal(t, []int{0}, reclaiming(play(t, cfg)).settle(0).settle(1).Users())
+	cfg := smallConfig()
+	withRecovery(&cfg)
+	require.Equal(t, []int{0}, startReclaiming(newScript(t, cfg)).deliverPending(0).deliverPending(1).Users())
 }

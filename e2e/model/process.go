@@ -16,60 +16,61 @@ type process struct {
 
 func startProcess(m *machine, cfg node.Config) *process {
 	p := &process{machine: m}
-	p.calls = calls{clocks: &m.clocks, journal: &m.journal, post: p.post, pauses: m.Grace > 0}
-	p.uplink = uplink{machine: m, post: p.post}
+	p.calls = calls{clocks: &m.clocks, journal: &m.journal, post: p.postEvent, pauses: m.Grace > 0}
+	p.uplink = uplink{machine: m, post: p.postEvent}
 	var first node.Work
 	p.core, first = node.New(cfg, m.cache.Clone().Stored, m.clocks.readTime())
-	p.do(&first)
-	p.run()
+	p.applyWork(&first)
+	p.runCore()
 	return p
 }
 
-func (p *process) apply(move Move) {
-	switch m := p.machine; move.Verb {
+func (p *process) applyMove(move Move) {
+	m := p.machine
+	switch move.Verb {
 	case Pass, StepWall:
 		p.tick()
 	case Deliver:
-		p.uplink.receive(move.packet)
+		p.uplink.receiveResponse(move.packet)
 	case Ask:
-		p.post(m.nextCaller())
+		p.postEvent(m.nextCaller())
 	case Leave:
 		if m.left < m.asked {
 			m.left++
-			p.post(node.Release{Hold: m.key(m.left)})
+			p.postEvent(node.Release{Hold: m.holdKey(m.left)})
 		}
 	case EndCall:
-		p.calls.end()
+		p.calls.endCall()
 	case Doubt:
-		p.post(node.Denied{})
+		p.postEvent(node.Denied{})
 	case Stop:
-		p.post(node.Close{})
+		p.postEvent(node.Close{})
 	case Freeze:
 		p.frozen = true
 	case Write:
 		p.finishWrite()
 	}
-	p.run()
+	p.runCore()
 }
 
 func (p *process) tick() {
 	if !p.frozen {
 		p.uplink.endPause()
-		p.post(node.Tick{})
+		p.postEvent(node.Tick{})
 	}
 }
 
-func (p *process) post(e node.Event) { p.events = append(p.events, e) }
+func (p *process) postEvent(e node.Event) { p.events = append(p.events, e) }
 
-func (p *process) exited() bool { return p.stopped && len(p.writes) == 0 }
+func (p *process) hasExited() bool { return p.stopped && len(p.writes) == 0 }
 
-// run steps the core until it waits for the world.
-func (p *process) run() {
+// runCore steps the core until it waits for the world.
+func (p *process) runCore() {
 	for len(p.events) > 0 && !p.stopped {
 		e := p.events[0]
 		p.events, p.frozen = p.events[1:], false
 		_, p.stopped = e.(node.Stop)
-		p.do(new(p.core.Step(p.machine.clocks.readTime(), e)))
+		p.applyWork(new(p.core.Step(p.machine.clocks.readTime(), e)))
 	}
 	p.events = nil
 	if r, ready := p.core.Registration(); ready {
@@ -77,10 +78,10 @@ func (p *process) run() {
 	}
 }
 
-func (p *process) do(w *node.Work) {
-	p.calls.do(w)
+func (p *process) applyWork(w *node.Work) {
+	p.calls.applyWork(w)
 	for _, c := range w.Count {
-		p.post(p.machine.journal.count(c))
+		p.postEvent(p.machine.journal.countUnknown(c))
 	}
 	if len(w.Write.Changes) > 0 {
 		p.writes = append(p.writes, w.Write)
@@ -88,9 +89,9 @@ func (p *process) do(w *node.Work) {
 	if !p.machine.slowDisk {
 		p.finishWrite()
 	}
-	p.uplink.do(w)
+	p.uplink.applyWork(w)
 	if w.Closed != nil {
-		p.post(node.Stop{})
+		p.postEvent(node.Stop{})
 	}
 }
 
@@ -101,6 +102,6 @@ func (p *process) finishWrite() {
 	for _, c := range p.writes[0].Changes {
 		p.machine.cache.Apply(c)
 	}
-	p.post(node.Written{Number: p.writes[0].Number})
+	p.postEvent(node.Written{Number: p.writes[0].Number})
 	p.writes = p.writes[1:]
 }

@@ -30,11 +30,11 @@ func (r Result) Story() string {
 // Search visits everything that can happen to w within b, breadth first, until a property breaks.
 func Search(w World, b Bounds) Result {
 	s := search{bounds: b, seed: maphash.MakeSeed(), seen: map[uint64]struct{}{}}
-	w.net = b.prune(slices.Clone(w.net), spent{})
+	w.net = b.dropUndeliverable(slices.Clone(w.net), usedBounds{})
 	level := []state{{World: w}}
 	for s.isNew(&level[0]); len(level) > 0 && s.Broken == nil; s.Depth++ {
 		for i := 0; i < len(level) && s.Broken == nil; i++ {
-			s.expand(&level[i])
+			s.expandState(&level[i])
 		}
 		level, s.next = s.next, level[:0]
 	}
@@ -48,7 +48,7 @@ func Search(w World, b Bounds) Result {
 // state is a world, and how the search has reached it.
 type state struct {
 	World
-	spent spent
+	spent usedBounds
 	path  *path
 }
 
@@ -57,11 +57,11 @@ type path struct {
 	last   Move
 }
 
-func (p *path) moves() []Move {
+func (p *path) listMoves() []Move {
 	if p == nil {
 		return nil
 	}
-	return append(p.before.moves(), p.last)
+	return append(p.before.listMoves(), p.last)
 }
 
 type search struct {
@@ -76,27 +76,28 @@ type search struct {
 	net     []packet
 }
 
-func (s *search) expand(from *state) {
+func (s *search) expandState(from *state) {
 	s.pending = from.appendPending(s.pending[:0])
-	s.bounds.choices(s.pending, from.spent, func(m Move, after spent) { s.try(from, m, after) })
+	s.bounds.forEachAllowedMove(s.pending, from.spent, func(m Move, after usedBounds) { s.tryMove(from, m, after) })
 }
 
-func (s *search) try(from *state, m Move, after spent) {
+func (s *search) tryMove(from *state, m Move, after usedBounds) {
 	to := state{World: from.World, spent: after}
 	to.net = append(s.net[:0], from.net...)
-	d := to.do(m)
-	if err := to.judge(d); err != nil {
-		s.Broken, s.Trace = err, append(from.path.moves(), m)
+	d := to.applyMove(m)
+	if err := to.checkProperties(d); err != nil {
+		s.Broken, s.Trace = err, append(from.path.listMoves(), m)
 		return
 	}
-	if to.parts == from.parts && slices.Equal(to.net, from.net) { // the move has only used up its bound
+	if to.components == from.components && slices.Equal(to.net, from.net) { // the move has only used up its bound
 		return
 	}
 	if d.granted != 0 {
 		s.Grants++
 	}
-	to.net = s.bounds.prune(to.net, after)
-	if s.net = to.net; s.isNew(&to) {
+	to.net = s.bounds.dropUndeliverable(to.net, after)
+	s.net = to.net
+	if s.isNew(&to) {
 		to.net, to.path = slices.Clone(to.net), &path{from.path, m}
 		s.next = append(s.next, to)
 	}
@@ -104,7 +105,7 @@ func (s *search) try(from *state, m Move, after spent) {
 
 // isNew notes a state. The order of its packets does not count.
 func (s *search) isNew(st *state) bool {
-	key := maphash.Comparable(s.seed, st.parts) + maphash.Comparable(s.seed, st.spent)
+	key := maphash.Comparable(s.seed, st.components) + maphash.Comparable(s.seed, st.spent)
 	for _, p := range st.net {
 		key += maphash.Comparable(s.seed, p)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
 )
 
-// server hands the questions of nodes to a replica.
+// server hands the requests of nodes to a replica.
 type server struct {
 	cfg     *Config
 	replica *inmemory.Replica
@@ -18,61 +18,66 @@ type server struct {
 	push    func(connection, node.News)
 }
 
-// serve answers a question. The error is a commit that a constraint of the store has refused.
-func (s *server) serve(q *question) (answer, error) {
+// serveRequest returns the response to a request. The error is a commit that a constraint of the store has refused.
+func (s *server) serveRequest(q *request) (response, error) {
 	ctx, conn := context.Background(), s.conns[q.connection]
 	if q.kind == Register {
 		return s.register(ctx, q)
 	}
 	if conn == nil {
-		return answer{closed: true}, nil
+		return response{closed: true}, nil
 	}
-	a := answer{reply: reply(ctx, conn, s.understood(q))}
+	a := response{reply: callReplica(ctx, conn, s.asFirstReleaseRequest(q))}
 	if _, final := errors.AsType[*node.MalformedError](a.reply.Err); a.reply.Err != nil && !final {
-		return answer{closed: true}, conflict(q, a.reply.Err)
+		return response{closed: true}, keepConflict(q, a.reply.Err)
 	}
-	s.cfg.Off.falsify(q.kind, &a)
+	s.cfg.Off.falsifyResponse(q.kind, &a)
 	return a, nil
 }
 
-// understood drops the field that an authority of the first release ignores.
-func (s *server) understood(q *question) *question {
+// asFirstReleaseRequest drops the field that an authority of the first release ignores.
+func (s *server) asFirstReleaseRequest(q *request) *request {
 	if c := q.message.Command; s.cfg.Live || c == nil || c.Acquire == nil {
 		return q
 	}
-	older, command, acquire := *q, *q.message.Command, *q.message.Command.Acquire
-	older.message.Command, command.Acquire, acquire.Live = &command, &acquire, false
+	older := *q
+	command := *q.message.Command
+	acquire := *q.message.Command.Acquire
+	older.message.Command = &command
+	command.Acquire = &acquire
+	acquire.Live = false
 	return &older
 }
 
-func (s *server) register(ctx context.Context, q *question) (answer, error) {
+func (s *server) register(ctx context.Context, q *request) (response, error) {
 	peer := nodetest.Peer{Node: s.cfg.Nodes[q.node].Name, Tenants: []string{tenant}}
 	if s.cfg.Live {
 		peer.News = func(news node.News) { s.push(q.connection, news) }
 	}
 	conn, registered, err := nodetest.Connect(ctx, s.replica, peer, q.registration)
 	if refused, ok := errors.AsType[*nodetest.RefusedError](err); ok {
-		return answer{event: node.NotRegistered{Answer: refused.Answer}}, nil
+		return response{event: node.NotRegistered{Answer: refused.Answer}}, nil
 	}
 	if err != nil {
-		return answer{event: node.ConnectFailed{Why: err.Error()}}, conflict(q, err)
+		return response{event: node.ConnectFailed{Why: err.Error()}}, keepConflict(q, err)
 	}
 	s.conns[q.connection] = conn
 	registered.LockDelay = s.cfg.Rule.LockDelay // also with Off.LockDelay
-	return answer{event: registered}, nil
+	return response{event: registered}, nil
 }
 
-// conflict returns err if it is one. No two transactions overlap here, so only wrong rules cause it.
+// keepConflict returns err if it is one. No two transactions overlap here, so only wrong rules cause it.
 // A fetch writes nothing: its conflict says that it has met a restore.
-func conflict(q *question, err error) error {
+func keepConflict(q *request, err error) error {
 	if q.kind != Fetch && errors.Is(err, store.ErrConflict) {
 		return err
 	}
 	return nil
 }
 
-func reply(ctx context.Context, c *nodetest.Conn, q *question) (r node.Reply) {
-	switch m := q.message; q.kind {
+func callReplica(ctx context.Context, c *nodetest.Conn, q *request) (r node.Reply) {
+	m := q.message
+	switch q.kind {
 	case Beat:
 		got, err := c.Heartbeat(ctx, node.Beat{Beat: *m.Beat})
 		r.Answer, r.Err = got.Answer, err

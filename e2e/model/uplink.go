@@ -27,7 +27,7 @@ const (
 func (u *uplink) dial(r node.Registration) {
 	if m := u.machine; u.phase == offline {
 		u.phase, r.Receipts = registering, slices.Clone(m.cache.Receipts)
-		u.transmit(question{kind: Register, registration: r, message: node.Message{SentAt: m.clocks.Boot()}})
+		u.sendRequest(request{kind: Register, registration: r, message: node.Message{SentAt: m.clocks.Boot()}})
 	}
 }
 
@@ -45,7 +45,7 @@ func (u *uplink) endPause() {
 	}
 }
 
-func (u *uplink) do(w *node.Work) {
+func (u *uplink) applyWork(w *node.Work) {
 	if w.SessionEnded {
 		u.unanswered = nil
 	}
@@ -56,9 +56,9 @@ func (u *uplink) do(w *node.Work) {
 		u.hangUp(pausing)
 	case w.Joined != nil:
 		u.phase = joined
-		u.send(u.unanswered)
+		u.sendMessages(u.unanswered)
 	}
-	u.send(w.Send)
+	u.sendMessages(w.Send)
 	for _, m := range w.Send {
 		if m.Command != nil {
 			u.unanswered = append(u.unanswered, m)
@@ -66,31 +66,34 @@ func (u *uplink) do(w *node.Work) {
 	}
 }
 
-func (u *uplink) send(messages []node.Message) {
+func (u *uplink) sendMessages(messages []node.Message) {
 	if u.phase != joined {
 		return
 	}
 	for _, m := range messages {
-		u.transmit(question{kind: kindOf(m), message: m})
+		u.sendRequest(request{kind: kindOf(m), message: m})
 	}
 }
 
-func (u *uplink) transmit(q question) {
+func (u *uplink) sendRequest(q request) {
 	m := u.machine
 	q.connection = connection{m.index, m.connections}
 	wire := q
-	wire.message.Number, wire.message.SentAt, wire.message.Until = 0, 0, 0
+	wire.message.Number = 0
+	wire.message.SentAt = 0
+	wire.message.Until = 0
 	q.wire = m.intern(wire)
 	m.sent = append(m.sent, m.intern(q))
 }
 
-// receive passes late and repeated answers on too, which the real uplink would drop.
-func (u *uplink) receive(p packet) {
-	to := p.question.message
+// receiveResponse passes late and repeated answers on too, which the real uplink would drop.
+func (u *uplink) receiveResponse(p packet) {
+	to := p.request.message
 	if u.machine.off.SentAt {
 		to.SentAt = u.machine.clocks.Boot()
 	}
-	switch a := p.answer; {
+	a := p.response
+	switch {
 	case a.closed:
 		u.hangUp(offline)
 	case a.event == nil:
@@ -98,14 +101,14 @@ func (u *uplink) receive(p packet) {
 		r.To = to
 		u.unanswered = slices.DeleteFunc(u.unanswered, func(m node.Message) bool { return m.Number == to.Number })
 		u.post(r)
-	case p.question.kind == Pushed:
+	case p.request.kind == Pushed:
 		u.post(a.event)
 	case u.phase == registering:
-		u.registered(a.event, to)
+		u.onRegistered(a.event, to)
 	}
 }
 
-func (u *uplink) registered(e node.Event, to node.Message) {
+func (u *uplink) onRegistered(e node.Event, to node.Message) {
 	if r, ok := e.(node.Registered); ok {
 		u.phase, r.SentAt = joining, to.SentAt
 		u.post(r)

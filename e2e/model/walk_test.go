@@ -16,7 +16,7 @@ import (
 func anyConfig(t *rapid.T) Config {
 	oneOf := func(name string, all ...time.Duration) time.Duration { return rapid.SampledFrom(all).Draw(t, name) }
 	ttl, margin := oneOf("ttl", 2*time.Second, 15*time.Second, time.Minute), oneOf("margin", lease.MarginFloor, time.Second)
-	cfg := small()
+	cfg := smallConfig()
 	cfg.Nodes, cfg.MaxTTL = nil, oneOf("max ttl", ttl, time.Minute)
 	cfg.Rule.LockDelay = max(lease.MarginFloor+ttl/5-margin, 400*time.Millisecond)
 	cfg.Rule.ClaimTimeout, cfg.Rule.MaxHold = ttl/2, oneOf("max hold", 0, ttl, 3*ttl)
@@ -27,10 +27,10 @@ func anyConfig(t *rapid.T) Config {
 		})
 	}
 	if rapid.Bool().Draw(t, "reconciling") {
-		reconciling(&cfg)
+		withReconcile(&cfg)
 	}
 	if rapid.Bool().Draw(t, "twins") {
-		twins(&cfg)
+		withSameNodeName(&cfg)
 	}
 	return cfg
 }
@@ -43,23 +43,25 @@ type walker struct {
 
 func (k walker) actions() map[string]func(*rapid.T) {
 	return map[string]func(*rapid.T){
-		"time": k.pass, "message": k.carry, "quick": k.quick, "node": k.onNode, "authority": k.atAuthority,
+		"time": k.advanceTime, "message": k.moveOnePacket, "quick": k.acquireAtOnce, "node": k.moveNode, "authority": k.moveAuthority,
 	}
 }
 
-func between(t *rapid.T, least, most time.Duration) time.Duration {
+func drawDuration(t *rapid.T, least, most time.Duration) time.Duration {
 	return time.Duration(rapid.Int64Range(least.Milliseconds(), most.Milliseconds()).Draw(t, "ms")) * time.Millisecond
 }
 
-func (k walker) node(t *rapid.T) int { return rapid.IntRange(0, len(k.cfg.Nodes)-1).Draw(t, "node") }
-
-func (k walker) pass(t *rapid.T) {
-	most := k.cfg.Nodes[0].Budget.TTL * 3 / 2
-	d := between(t, 0, most) // mostly short
-	k.do(Pass.By(rapid.SampledFrom([]time.Duration{d, most/2 + d/2}).Draw(t, "passes")))
+func (k walker) drawNode(t *rapid.T) int {
+	return rapid.IntRange(0, len(k.cfg.Nodes)-1).Draw(t, "node")
 }
 
-func (k walker) carry(t *rapid.T) {
+func (k walker) advanceTime(t *rapid.T) {
+	most := k.cfg.Nodes[0].Budget.TTL * 3 / 2
+	d := drawDuration(t, 0, most) // mostly short
+	k.applyMoves(Pass.By(rapid.SampledFrom([]time.Duration{d, most/2 + d/2}).Draw(t, "passes")))
+}
+
+func (k walker) moveOnePacket(t *rapid.T) {
 	if len(k.Pending()) == 0 {
 		return
 	}
@@ -67,48 +69,48 @@ func (k walker) carry(t *rapid.T) {
 	if m.Verb == Deliver {
 		m = m.As(rapid.SampledFrom([]Verb{Deliver, Repeat, Lose}).Draw(t, "fate"))
 	}
-	k.do(m)
+	k.applyMoves(m)
 }
 
-// quick asks and delivers at once. A walk that only delivers at random seldom owns anything.
-func (k walker) quick(t *rapid.T) {
-	i := k.node(t)
-	k.settle(i).do(Ask.On(i)).settle(i)
+// acquireAtOnce asks and delivers at once. A walk that only delivers at random seldom owns anything.
+func (k walker) acquireAtOnce(t *rapid.T) {
+	i := k.drawNode(t)
+	k.deliverPending(i).applyMoves(Ask.On(i)).deliverPending(i)
 }
 
-func (k walker) onNode(t *rapid.T) {
-	i, verbs := k.node(t), []Verb{Ask, Leave, Doubt, Restart, Reboot, Stop, Freeze, StepWall, SlowDisk}
+func (k walker) moveNode(t *rapid.T) {
+	i, verbs := k.drawNode(t), []Verb{Ask, Leave, Doubt, Restart, Reboot, Stop, Freeze, StepWall, SlowDisk}
 	if i != 0 && k.cfg.Nodes[i].Name == k.cfg.Nodes[0].Name {
 		verbs = append(verbs, Copy)
 	}
-	k.do(rapid.SampledFrom(verbs).Draw(t, "verb").On(i))
+	k.applyMoves(rapid.SampledFrom(verbs).Draw(t, "verb").On(i))
 }
 
-func (k walker) atAuthority(t *rapid.T) {
+func (k walker) moveAuthority(t *rapid.T) {
 	m := rapid.SampledFrom([]Verb{Force, StepStore, Accept, Dump, Restore, Raise}).Draw(t, "verb").Move()
 	if m.Verb == StepStore {
 		most := rapid.SampledFrom([]time.Duration{k.cfg.Rule.LockDelay / 4, k.cfg.MaxTTL, 2 * time.Hour}).Draw(t, "most")
-		m.By = between(t, -most, most)
+		m.By = drawDuration(t, -most, most)
 	}
-	k.do(m)
+	k.applyMoves(m)
 }
 
-// endsWell checks that the scope can be acquired again when all processes have ended, their time has
+// checkAcquirableAgain checks that the scope can be acquired again when all processes have ended, their time has
 // passed, and a person has accepted what they left.
-func (k walker) endsWell() {
+func (k walker) checkAcquirableAgain() {
 	for _, m := range k.trace {
 		if m.Verb == StepStore { // the authority refuses commands of nodes that are minutes ahead of it
-			k.do(StepStore.By(-m.By))
+			k.applyMoves(StepStore.By(-m.By))
 		}
 	}
 	for range 3 { // the first rounds may meet an expiry pause
-		k.do(Reboot.On(0), Reboot.On(1), Reboot.On(2))
+		k.applyMoves(Reboot.On(0), Reboot.On(1), Reboot.On(2))
 		for _, m := range k.Pending() {
 			if m.Verb == Deliver {
-				k.do(m.As(Lose))
+				k.applyMoves(m.As(Lose))
 			}
 		}
-		k.do(Pass.By(5*time.Minute), Accept.Move(), Accept.Move()).start(0).do(Ask.On(0)).settle(0)
+		k.applyMoves(Pass.By(5*time.Minute), Accept.Move(), Accept.Move()).startNode(0).applyMoves(Ask.On(0)).deliverPending(0)
 		if len(k.Users()) > 0 {
 			return
 		}
@@ -118,16 +120,16 @@ func (k walker) endsWell() {
 
 func TestI1_I2_I6_RandomWalksOverEveryTransition(t *testing.T) {
 	used, rounds := 0, 1 // of a hundred walks each
-	if long() {
+	if isLongRun() {
 		rounds = 20
 	}
 	walk := func(t *rapid.T) {
 		cfg := anyConfig(t)
-		k := walker{idle(play(t, cfg)).start(2), cfg}
+		k := walker{startIdle(newScript(t, cfg)).startNode(2), cfg}
 		actions := k.actions()
 		actions[""] = func(*rapid.T) { used += len(k.Users()) }
 		t.Repeat(actions)
-		k.endsWell()
+		k.checkAcquirableAgain()
 	}
 	for range rounds {
 		rapid.Check(t, walk)
@@ -137,14 +139,14 @@ func TestI1_I2_I6_RandomWalksOverEveryTransition(t *testing.T) {
 
 // State that package memo does not see would leak from one path into the next.
 func TestOtherPathsLeaveNothingBehind(t *testing.T) {
-	shared := dumped(play(t, small())).World
+	shared := startDumped(newScript(t, smallConfig())).World
 	faults := []Move{Pass.By(tick), Force.Move(), Restore.Move(), Raise.Move(), StepStore.By(time.Hour), Leave.On(0), Ask.On(1), Restart.On(0)}
 	rapid.Check(t, func(t *rapid.T) {
-		used, fresh := &script{World: shared, t: t}, dumped(play(t, small()))
+		used, fresh := &script{World: shared, t: t}, startDumped(newScript(t, smallConfig()))
 		for range 20 {
 			i := rapid.IntRange(0, len(used.Pending())+len(faults)-1).Draw(t, "move")
-			used.do(append(used.Pending(), faults...)[i])
-			fresh.do(append(fresh.Pending(), faults...)[i])
+			used.applyMoves(append(used.Pending(), faults...)[i])
+			fresh.applyMoves(append(fresh.Pending(), faults...)[i])
 			require.Equal(t, fmt.Sprint(fresh.Pending(), fresh.Users()), fmt.Sprint(used.Pending(), used.Users()))
 		}
 	})

@@ -10,13 +10,13 @@ import (
 // another one. All worlds that come from one call of New must be used by one goroutine.
 type World struct {
 	cfg *Config
-	parts
+	components
 	net []packet
 }
 
-type parts struct {
-	authority *memo.State[Move, decision, records]
-	machines  [maxNodes]*memo.State[Move, []*question, surface]
+type components struct {
+	authority *memo.State[Move, decision, authorityView]
+	machines  [maxNodes]*memo.State[Move, []*request, machineView]
 }
 
 // New returns a world in which no sidecar runs yet. It panics if the authority refuses cfg.
@@ -32,8 +32,8 @@ func New(cfg Config) World {
 // Do makes a move. The error is a broken property.
 func (w World) Do(m Move) (World, error) {
 	w.net = slices.Clone(w.net)
-	d := w.do(m)
-	return w, w.judge(d)
+	d := w.applyMove(m)
+	return w, w.checkProperties(d)
 }
 
 // Pending lists what has begun and may happen next: deliveries, the oldest first, writes and ends of calls.
@@ -41,7 +41,7 @@ func (w World) Pending() []Move { return w.appendPending(nil) }
 
 func (w *World) appendPending(moves []Move) []Move {
 	for _, p := range w.net {
-		moves = append(moves, Move{Verb: Deliver, Node: p.question.node, packet: p})
+		moves = append(moves, Move{Verb: Deliver, Node: p.request.node, packet: p})
 	}
 	for i := range w.cfg.Nodes {
 		moves = append(moves, w.machines[i].View.pending...)
@@ -49,16 +49,16 @@ func (w *World) appendPending(moves []Move) []Move {
 	return moves
 }
 
-// do makes a move in place.
-func (w *World) do(m Move) (d decision) {
+// applyMove makes a move in place.
+func (w *World) applyMove(m Move) (d decision) {
 	switch {
 	case m.Verb == Pass:
 		for i := range w.cfg.Nodes {
 			w.onMachine(i, m)
 		}
 		w.authority, d = w.authority.Apply(m)
-	case m.packet.question != nil:
-		d = w.carry(m.Verb, m.packet)
+	case m.packet.request != nil:
+		d = w.deliverPacket(m.Verb, m.packet)
 	case m.Verb == Copy:
 		m.cache = w.machines[0].View.cache
 		fallthrough
@@ -67,7 +67,7 @@ func (w *World) do(m Move) (d decision) {
 	default:
 		w.authority, d = w.authority.Apply(m)
 	}
-	if d.pushed.answer != nil {
+	if d.pushed.response != nil {
 		w.net = append(w.net, d.pushed)
 	}
 	w.net = slices.DeleteFunc(w.net, w.reachesNobody)
@@ -75,29 +75,29 @@ func (w *World) do(m Move) (d decision) {
 }
 
 func (w *World) onMachine(i int, m Move) {
-	var sent []*question
+	var sent []*request
 	w.machines[i], sent = w.machines[i].Apply(m)
 	for _, q := range sent {
-		w.net = append(w.net, packet{question: q})
+		w.net = append(w.net, packet{request: q})
 	}
 }
 
-func (w *World) carry(v Verb, p packet) (d decision) {
+func (w *World) deliverPacket(v Verb, p packet) (d decision) {
 	if i := slices.Index(w.net, p); v != Repeat {
 		w.net = slices.Delete(w.net, i, i+1)
 	}
 	switch {
 	case v == Lose:
-	case p.answer != nil:
-		w.onMachine(p.question.node, Move{Verb: Deliver, packet: p})
+	case p.response != nil:
+		w.onMachine(p.request.node, Move{Verb: Deliver, packet: p})
 	default:
-		w.authority, d = w.authority.Apply(Move{Verb: Deliver, packet: packet{question: p.question.wire}})
-		w.net = append(w.net, packet{p.question, d.answer})
+		w.authority, d = w.authority.Apply(Move{Verb: Deliver, packet: packet{request: p.request.wire}})
+		w.net = append(w.net, packet{p.request, d.response})
 	}
 	return d
 }
 
-// reachesNobody reports whether p is an answer on a connection that has ended. Its questions still arrive.
+// reachesNobody reports whether p is a response on a connection that has ended. Its requests still arrive.
 func (w *World) reachesNobody(p packet) bool {
-	return p.answer != nil && p.question.number != w.machines[p.question.node].View.connection
+	return p.response != nil && p.request.number != w.machines[p.request.node].View.connection
 }
