@@ -6,9 +6,9 @@ import (
 	"slices"
 )
 
-// judge lets every site grant and renew all that it may, and says which promise that breaks. No
+// checkWorld lets every site grant and renew all that it may, and says which promise that breaks. No
 // holder could do more harm than one that takes each chance.
-func (m *model) judge(w *world) string {
+func (m *model) checkWorld(w *world) string {
 	if w.fault != 0 {
 		return faultTexts[w.fault]
 	}
@@ -19,8 +19,8 @@ func (m *model) judge(w *world) string {
 				if s.stored.state == 0 {
 					return names[i] + " has forgotten that it is a site, and grants everything"
 				}
-				serving += bit(m.view(w, i).scopes[d].serves && !m.view(w, i).hasUnheard, 0)
-				if broken := m.grant(w, i, d); broken != "" {
+				serving += bitIf(m.viewAt(w, i).scopes[d].serves && !m.viewAt(w, i).hasUnheard, 0)
+				if broken := m.grantAndCheck(w, i, d); broken != "" {
 					return broken
 				}
 			}
@@ -37,42 +37,49 @@ func (m *model) judge(w *world) string {
 	return ""
 }
 
-func (m *model) grant(w *world, i, d uint8) string {
-	s, at := &w.sites[i], m.view(w, i)
+func (m *model) grantAndCheck(w *world, i, d uint8) string {
+	s, at := &w.sites[i], m.viewAt(w, i)
 	h, sc := &s.holders[d], at.scopes[d]
-	if (h.lease == 0 && sc.grants && s.pausing == 0) || (h.lease > 0 && !h.evicted && at.renews) {
+	mayGrant := h.lease == 0 && sc.grants && s.pausing == 0
+	mayRenew := h.lease > 0 && !h.evicted && at.renews
+	if mayGrant || mayRenew {
 		h.lease, h.gate = m.ttl(i), m.ttl(i)
 	}
-	if !sc.finishes || s.pausing > 0 || (m.ClocksStill && !m.Order) {
+	ignoresOrder := m.ClocksStill && !m.Order
+	if !sc.finishes || s.pausing > 0 || ignoresOrder {
 		return ""
 	}
 	own, top := mark{sc.generation, uint16(i)}, &w.top[d]
-	switch word := w.word[d]; {
+	word := w.lastTakeover[d]
+	switch {
 	case m.Begin == Joining && i > 0 && own.generation <= joinersGeneration:
 		return fmt.Sprintf("an epoch falls: %s grants %s with generation %d, as before it joined", names[i], scopes[d], own.generation)
 	case word.generation != 0 && word.site != own.site && own.generation >= word.generation:
-		return fmt.Sprintf("the old site wins: %s grants %s with generation %d after a take-over with %d", names[i], scopes[d], own.generation, word.generation)
+		return fmt.Sprintf("the old site wins: %s grants %s with generation %d after a take-over with %d",
+			names[i], scopes[d], own.generation, word.generation)
 	case own.generation > top.generation:
 		*top = own
 	case own != *top && !m.hasTwoOwners():
-		return fmt.Sprintf("an epoch falls: %s grants %s with generation %d after %d", names[i], scopes[d], own.generation, top.generation)
+		return fmt.Sprintf("an epoch falls: %s grants %s with generation %d after %d",
+			names[i], scopes[d], own.generation, top.generation)
 	}
 	return ""
 }
 
-// rest lets the sites that are up talk and work until nothing changes.
-func (m *model) rest(w *world) string {
+// runUntilStable lets the sites that are up talk and work until nothing changes.
+func (m *model) runUntilStable(w *world) string {
 	const rounds = 30
 	for range rounds {
 		before := *w
-		for _, v := range m.chores {
-			if m.make(w, v) {
-				if broken := m.judge(w); broken != "" {
+		for _, v := range m.backgroundMoves {
+			if m.applyMove(w, v) {
+				if broken := m.checkWorld(w); broken != "" {
 					return broken
 				}
 			}
 		}
-		if m.tidy(w); *w == before {
+		m.normalizeWorld(w)
+		if *w == before {
 			return ""
 		}
 	}
@@ -82,30 +89,34 @@ func (m *model) rest(w *world) string {
 // choresOf selects the moves that need no person and no fault. They change nothing when they are not possible.
 func choresOf(all []move) []move {
 	chores := slices.DeleteFunc(slices.Clone(all), func(v move) bool {
-		return v.flag || !slices.Contains([]kind{timePasses, talks, stopsWaiting, givesBack, givesUp, evicts, empties, continues}, v.kind)
+		return v.flag || !slices.Contains([]kind{
+			timePasses, exchangesMessages, stopsWaiting, releases, givesUp, evicts, empties, continues,
+		}, v.kind)
 	})
 	slices.SortStableFunc(chores, func(a, b move) int { return cmp.Compare(a.kind, b.kind) })
 	return chores
 }
 
-// future judges the two ways on from a world: all faults end, or only one site is left.
-func (m *model) future(w world) string {
+// checkFutures judges the two ways on from a world: all faults end, or only one site is left.
+func (m *model) checkFutures(w world) string {
 	w.net, w.left = [maxMessages]packedMessage{}, Budget{}
 	for i := range w.sites {
-		w.sites[i].kept, w.sites[i].backup = false, 0
+		w.sites[i].hasBackup, w.sites[i].backup = false, 0
 	}
-	m.tidy(&w)
+	m.normalizeWorld(&w)
 	if !m.futures.add(&w) {
 		return ""
 	}
 	if !slices.ContainsFunc(w.sites[:], func(s site) bool { return s.gone }) {
-		if broken := m.heal(w); broken != "" {
+		if broken := m.checkRecovery(w); broken != "" {
 			return "all faults end, and " + broken
 		}
 	}
 	for i := range uint8(m.Sites) {
-		if s := &w.sites[i]; s.joined && !s.gone && !m.FalseWord && !s.putBack {
-			if broken := m.alone(w, i); broken != "" {
+		s := &w.sites[i]
+		canSurvive := s.joined && !s.gone && !s.putBack
+		if canSurvive && !m.FalseWord {
+			if broken := m.checkSoleSurvivor(w, i); broken != "" {
 				return "only " + names[i] + " is left, and " + broken
 			}
 		}
@@ -113,26 +124,26 @@ func (m *model) future(w world) string {
 	return ""
 }
 
-// heal wants one owner for each scope, who can hand it over to the next site and get it back.
-func (m *model) heal(w world) string {
+// checkRecovery wants one owner for each scope, who can hand it over to the next site and get it back.
+func (m *model) checkRecovery(w world) string {
 	for i := range uint8(m.Sites) {
 		if !w.sites[i].up {
-			m.start(&w, i)
+			m.startSite(&w, i)
 		}
 	}
-	if broken := cmp.Or(m.judge(&w), m.rest(&w), m.agreed(&w)); broken != "" || !m.healed.add(&w) {
+	if broken := cmp.Or(m.checkWorld(&w), m.runUntilStable(&w), m.checkAgreement(&w)); broken != "" || !m.healed.add(&w) {
 		return m.withRows(&w, broken)
 	}
-	w.word = [maxDomains]mark{}
+	w.lastTakeover = [maxDomains]mark{}
 	for d := range uint8(m.Domains) {
-		from := m.view(&w, 0).scopes[d].owner
+		from := m.viewAt(&w, 0).scopes[d].owner
 		to := (from + 1) % uint8(m.Sites)
 		for range 2 {
-			m.apply(&w, call{rule: ruleBegin, site: from, other: to, domain: d})
-			if broken := cmp.Or(m.rest(&w), m.agreed(&w)); broken != "" {
+			m.applyRule(&w, call{rule: ruleBegin, site: from, other: to, domain: d})
+			if broken := cmp.Or(m.runUntilStable(&w), m.checkAgreement(&w)); broken != "" {
 				return fmt.Sprintf("%s hands %s over to %s, and %s", names[from], patterns[d], names[to], m.withRows(&w, broken))
 			}
-			if !m.view(&w, to).scopes[d].grants {
+			if !m.viewAt(&w, to).scopes[d].grants {
 				return fmt.Sprintf("%s cannot hand %s over to %s%s", names[from], patterns[d], names[to], m.rowsOf(&w))
 			}
 			from, to = to, from
@@ -141,22 +152,25 @@ func (m *model) heal(w world) string {
 	return ""
 }
 
-// agreed judges sites that have come to rest.
-func (m *model) agreed(w *world) string {
+// checkAgreement judges sites that have come to rest.
+func (m *model) checkAgreement(w *world) string {
 	for d := range m.Domains {
-		owner := m.view(w, 0).scopes[d].owner
-		sc := m.view(w, owner).scopes[d]
+		owner := m.viewAt(w, 0).scopes[d].owner
+		sc := m.viewAt(w, owner).scopes[d]
 		if !sc.grants {
 			return fmt.Sprintf("%s, which east takes for its owner, does not grant %s", names[owner], scopes[d])
 		}
 		if (!m.ClocksStill || m.Order) && w.top[d] != (mark{sc.generation, uint16(owner)}) {
-			return fmt.Sprintf("an epoch falls: %s grants %s with generation %d after %d", names[owner], scopes[d], sc.generation, w.top[d].generation)
+			return fmt.Sprintf("an epoch falls: %s grants %s with generation %d after %d",
+				names[owner], scopes[d], sc.generation, w.top[d].generation)
 		}
 		if m.Begin == Joining && w.sites[1].joined && sc.generation <= joinersGeneration {
-			return fmt.Sprintf("an epoch falls: %s grants %s with generation %d, as west did before it joined", names[owner], scopes[d], sc.generation)
+			return fmt.Sprintf("an epoch falls: %s grants %s with generation %d, as west did before it joined",
+				names[owner], scopes[d], sc.generation)
 		}
 		for i := range uint8(m.Sites) {
-			switch at := m.view(w, i); {
+			at := m.viewAt(w, i)
+			switch {
 			case at.scopes[d].owner != owner:
 				return fmt.Sprintf("%s takes %s for the owner of %s, not %s", names[i], names[at.scopes[d].owner], scopes[d], names[owner])
 			case at.hasRequests || !at.renews:
@@ -167,16 +181,16 @@ func (m *model) agreed(w *world) string {
 	return ""
 }
 
-// alone wants a person to get a site every scope of which it is the owner or the standby.
-func (m *model) alone(w world, i uint8) string {
-	for _, o := range m.others(i) {
+// checkSoleSurvivor wants a person to get a site every scope of which it is the owner or the standby.
+func (m *model) checkSoleSurvivor(w world, i uint8) string {
+	for _, o := range m.otherSites(i) {
 		w.sites[o].up = false
 	}
 	if !w.sites[i].up {
-		m.start(&w, i)
+		m.startSite(&w, i)
 	}
-	before := *m.view(&w, i)
-	for _, o := range m.others(i) {
+	before := *m.viewAt(&w, i)
+	for _, o := range m.otherSites(i) {
 		for _, destroyed := range []bool{false, true} {
 			if next := w; m.takeOver(&next, move{takesOver, i, o, 0, destroyed}) {
 				w = next
@@ -184,12 +198,14 @@ func (m *model) alone(w world, i uint8) string {
 			}
 		}
 	}
-	if broken := cmp.Or(m.judge(&w), m.rest(&w)); broken != "" {
+	if broken := cmp.Or(m.checkWorld(&w), m.runUntilStable(&w)); broken != "" {
 		return broken
 	}
-	at := m.view(&w, i)
+	at := m.viewAt(&w, i)
 	for d, sc := range at.scopes[:m.Domains] {
-		if handsOver := m.row(w.sites[i].stored, sc.domain).Handover.To != "" || before.scopes[d].serves; !at.renews || (before.scopes[d].involved && !sc.grants && !handsOver) {
+		handsOver := m.row(w.sites[i].stored, sc.domain).Handover.To != "" || before.scopes[d].serves
+		failsToGrant := before.scopes[d].involved && !sc.grants && !handsOver
+		if !at.renews || failsToGrant {
 			return "it cannot grant " + scopes[d]
 		}
 	}

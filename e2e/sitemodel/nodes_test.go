@@ -37,44 +37,44 @@ func (n *node) ref(r *replica) inmemory.Ref {
 	return inmemory.Ref{Request: n.request(r), Scope: n.lease.Scope.String(), Lease: n.lease.ID, Epoch: n.lease.Epoch}
 }
 
-func refused(a lease.Answer, err error, want lease.Code) error {
+func checkCode(a lease.Answer, err error, want lease.Code) error {
 	if err == nil && a.Code != want {
 		return fmt.Errorf("%s: %s", cmp.Or(string(a.Reason), string(a.Code)), a.Detail)
 	}
 	return err
 }
 
-// grant lets a new node register, ask for a scope and claim it.
-func (c *company) grant(r *replica, name, scope string) (string, error) {
+// grantToNewNode lets a new node register, ask for a scope and claim it.
+func (c *cluster) grantToNewNode(r *replica, name, scope string) (string, error) {
 	n := &node{name: name, site: r.site}
 	a, _, err := r.Nodes.Register(c.ctx, n.caller(), inmemory.Registration{CommandID: r.NewID(), Nonce: nonce, BootID: "boot", TTL: r.maxTTL})
 	if err != nil || a.Session == nil {
-		return "", refused(a, err, "")
+		return "", checkCode(a, err, "")
 	}
 	n.session = a.Session.ID
 	a, _, err = r.Nodes.Acquire(c.ctx, n.caller(), inmemory.Acquisition{
 		Request: n.request(r), ID: r.NewID(), Holder: lease.Holder{Kind: lease.HolderRun, ID: name}, Asks: []inmemory.Ask{{Scope: scope, Lease: r.NewID()}},
 	})
-	if err := refused(a, err, lease.Acquired); err != nil {
+	if err := checkCode(a, err, lease.Acquired); err != nil {
 		return "", err
 	}
 	n.lease = a.Lease
 	a, _, err = r.Nodes.Claim(c.ctx, n.caller(), n.ref(r))
-	if err := refused(a, err, lease.Claimed); err != nil {
+	if err := checkCode(a, err, lease.Claimed); err != nil {
 		return "", err
 	}
 	n.until, c.nodes = c.elapsed+a.Remaining, append(c.nodes, n)
-	c.judge.granted(c, n)
-	return fmt.Sprintf("%s holds it with epoch %s", name, c.show(n.lease.Epoch)), nil
+	c.judge.checkGrant(c, n)
+	return fmt.Sprintf("%s holds it with epoch %s", name, c.formatEpoch(n.lease.Epoch)), nil
 }
 
-// show writes an epoch as its generation and its counter.
-func (c *company) show(e epoch.Epoch) string {
+// formatEpoch writes an epoch as its generation and its counter.
+func (c *cluster) formatEpoch(e epoch.Epoch) string {
 	return fmt.Sprintf("%d.%d", e.Generation()-c.base, e.Counter())
 }
 
-func (c *company) beat(n *node) {
-	r := n.site.serving()
+func (c *cluster) sendHeartbeat(n *node) {
+	r := n.site.findServingReplica()
 	if r == nil || n.cutOff || n.until <= c.elapsed {
 		return
 	}
@@ -92,9 +92,9 @@ func (c *company) beat(n *node) {
 	}
 }
 
-func (c *company) giveBack(n *node) error {
+func (c *cluster) releaseLease(n *node) error {
 	n.until, n.done = 0, true
-	r := n.site.serving()
+	r := n.site.findServingReplica()
 	_, _, err := r.Nodes.Release(c.ctx, n.caller(), n.ref(r), inmemory.Ending{Why: lease.Released})
 	return err
 }
@@ -103,39 +103,39 @@ func (c *company) giveBack(n *node) error {
 type judge struct {
 	broken string // the first one
 
-	falseWord bool // then two sites may grant, and guards must refuse the old one
-	taker     *site
-	taken     epoch.Generation
-	opened    bool // an operator has opened the domain
+	falseTakeover bool // then two sites may grant, and guards must refuse the old one
+	taker         *site
+	taken         epoch.Generation
+	opened        bool // an operator has opened the domain
 }
 
-func (j *judge) breaks(format string, args ...any) {
+func (j *judge) recordViolation(format string, args ...any) {
 	j.broken = cmp.Or(j.broken, fmt.Sprintf(format, args...))
 }
 
 // checkGates wants at most one open gate. A transcript uses one scope.
-func (j *judge) checkGates(c *company) {
+func (j *judge) checkGates(c *cluster) {
 	acting := slices.DeleteFunc(slices.Clone(c.nodes), func(n *node) bool { return n.until <= c.elapsed })
-	if len(acting) > 1 && !j.falseWord {
-		j.breaks("two owners: %s at %s and %s at %s", acting[0].name, acting[0].site.name, acting[1].name, acting[1].site.name)
+	if len(acting) > 1 && !j.falseTakeover {
+		j.recordViolation("two owners: %s at %s and %s at %s", acting[0].name, acting[0].site.name, acting[1].name, acting[1].site.name)
 	}
 }
 
-func (j *judge) granted(c *company, n *node) {
+func (j *judge) checkGrant(c *cluster, n *node) {
 	j.checkGates(c)
 	e := n.lease.Epoch
-	if j.falseWord && j.taker != nil && n.site != j.taker {
+	if j.falseTakeover && j.taker != nil && n.site != j.taker {
 		if e.Generation() >= j.taken {
-			j.breaks("the old site wins: epoch %s after a take-over with generation %d", c.show(e), j.taken-c.base)
+			j.recordViolation("the old site wins: epoch %s after a take-over with generation %d", c.formatEpoch(e), j.taken-c.base)
 		}
 		return
 	}
 	for _, before := range c.nodes[:len(c.nodes)-1] {
 		if e <= before.lease.Epoch {
-			j.breaks("an epoch does not rise: %s after %s", c.show(e), c.show(before.lease.Epoch))
+			j.recordViolation("an epoch does not rise: %s after %s", c.formatEpoch(e), c.formatEpoch(before.lease.Epoch))
 		}
 		if n.lease.Scope.String() == closingScope && !before.done && !j.opened {
-			j.breaks("nobody has looked at what %s left in %s", before.name, closingScope)
+			j.recordViolation("nobody has looked at what %s left in %s", before.name, closingScope)
 		}
 	}
 }

@@ -40,23 +40,23 @@ type process struct {
 	late  *domain.Mark // a renewal that the replica has given up, and that may still arrive
 }
 
-// yard is a site with two replicas.
-type yard struct {
+// replicaPair is a site with two replicas.
+type replicaPair struct {
 	replicas [2]process
 	now      boottime.Instant
 	quiet    uint8
 	down     bool // and no start was counted since
 }
 
-// yardMove changes the replica p, and reports whether that is possible.
-type yardMove struct {
+// pairMove changes the replica p, and reports whether that is possible.
+type pairMove struct {
 	what string
-	make func(y *yard, p, other *process) bool
+	make func(y *replicaPair, p, other *process) bool
 }
 
-func yardMoves(late bool) []yardMove {
-	at := func(s stage, change func(y *yard, p, other *process)) func(*yard, *process, *process) bool {
-		return func(y *yard, p, other *process) bool {
+func pairMoves(late bool) []pairMove {
+	at := func(s stage, change func(y *replicaPair, p, other *process)) func(*replicaPair, *process, *process) bool {
+		return func(y *replicaPair, p, other *process) bool {
 			if p.stage != s {
 				return false
 			}
@@ -64,53 +64,67 @@ func yardMoves(late bool) []yardMove {
 			return true
 		}
 	}
-	return []yardMove{
-		{"sends a renewal", at(idle, func(y *yard, p, _ *process) { p.stage, p.asked, p.wrote = sent, y.now, p.presence.Mark(y.now) })},
-		{"has it written", at(sent, func(y *yard, p, other *process) {
-			y.write(p, p.wrote)
+	return []pairMove{
+		{"sends a renewal", at(idle, func(y *replicaPair, p, _ *process) {
+			p.stage = sent
+			p.asked = y.now
+			p.wrote = p.presence.Mark(y.now)
+		})},
+		{"has it written", at(sent, func(y *replicaPair, p, other *process) {
+			y.writeRow(p, p.wrote)
 			p.stage, p.saw = written, domain.Other{ID: strconv.Itoa(other.id), Mark: other.row}
 		})},
-		{"gives it up", at(sent, func(_ *yard, p, _ *process) {
+		{"gives it up", at(sent, func(_ *replicaPair, p, _ *process) {
 			if mark := p.wrote; late {
 				p.stage, p.late = idle, &mark
 			}
 		})},
-		{"has a renewal written that it gave up", func(y *yard, p, _ *process) bool {
+		{"has a renewal written that it gave up", func(y *replicaPair, p, _ *process) bool {
 			if p.late == nil {
 				return false
 			}
-			y.write(p, *p.late)
+			y.writeRow(p, *p.late)
 			p.late = nil
 			return true
 		}},
-		{"gets the answer", at(written, (*yard).answer)},
-		{"has a start counted", at(comingBack, func(y *yard, p, _ *process) { p.stage, y.quiet, y.down = cameBack, 0, false })},
-		{"hears that it is counted", at(cameBack, func(_ *yard, p, _ *process) { p.stage, p.presence = idle, p.presence.CameBack(p.asked) })},
-		{"has its call fail", func(_ *yard, p, _ *process) bool { p.stage = idle; return true }},
-		{"restarts", func(_ *yard, p, _ *process) bool { *p = process{id: p.id + 2}; return true }},
+		{"gets the answer", at(written, (*replicaPair).finishRenewal)},
+		{"has a start counted", at(comingBack, func(y *replicaPair, p, _ *process) {
+			p.stage = cameBack
+			y.quiet = 0
+			y.down = false
+		})},
+		{
+			"hears that it is counted",
+			at(cameBack, func(_ *replicaPair, p, _ *process) { p.stage, p.presence = idle, p.presence.CameBack(p.asked) }),
+		},
+		{"has its call fail", func(_ *replicaPair, p, _ *process) bool { p.stage = idle; return true }},
+		{"restarts", func(_ *replicaPair, p, _ *process) bool { *p = process{id: p.id + 2}; return true }},
 	}
 }
 
-// write is store.Attend.
-func (y *yard) write(p *process, m domain.Mark) {
+// writeRow is store.Attend.
+func (y *replicaPair) writeRow(p *process, m domain.Mark) {
 	p.row, y.quiet = domain.Mark{In: m.In, Renewals: max(m.Renewals, p.row.Renewals)}, 0
 }
 
-func (y *yard) answer(p, _ *process) {
+func (y *replicaPair) finishRenewal(p, _ *process) {
 	next, comeBack := p.presence.Renewed(p.wrote, p.asked, y.now, []domain.Other{p.saw})
-	if p.presence, p.stage, p.asked = next, idle, y.now; comeBack {
+	p.presence = next
+	p.stage = idle
+	p.asked = y.now
+	if comeBack {
 		p.stage = comingBack
 	}
 }
 
-// shape is a yard without its absolute times and counts. Yards of one shape behave alike.
+// shape is a replicaPair without its absolute times and counts. Pairs of one shape behave alike.
 type shape struct {
 	replicas [2][14]int8
 	quiet    uint8
 	down     bool
 }
 
-func (y *yard) shape() shape {
+func (y *replicaPair) shape() shape {
 	a, b := y.shapeOf(&y.replicas[0], &y.replicas[1]), y.shapeOf(&y.replicas[1], &y.replicas[0])
 	if slices.Compare(a[:], b[:]) > 0 {
 		a, b = b, a
@@ -119,13 +133,15 @@ func (y *yard) shape() shape {
 }
 
 // shapeOf reads the fields of domain.Presence, which has no reason to show them to anybody else.
-func (y *yard) shapeOf(p, other *process) (s [14]int8) {
+func (y *replicaPair) shapeOf(p, other *process) (s [14]int8) {
 	age := func(at int64) int8 { return int8(min(y.now.Sub(boottime.Instant(at)), domain.InFor) / halfIn) }
 	mark := func(m domain.Mark) int8 {
-		return 3 + int8(cmp.Compare(m.Renewals, p.row.Renewals)) + 3*int8(bit(m.In, 0))
+		return 3 + int8(cmp.Compare(m.Renewals, p.row.Renewals)) + 3*int8(bitIf(m.In, 0))
 	}
 	fields, id := reflect.ValueOf(&p.presence).Elem(), strconv.Itoa(other.id)
-	s[0], s[1], s[2] = int8(p.stage), mark(p.row), mark(domain.Mark{Renewals: fields.FieldByName("renewals").Uint()})
+	s[0] = int8(p.stage)
+	s[1] = mark(p.row)
+	s[2] = mark(domain.Mark{Renewals: fields.FieldByName("renewals").Uint()})
 	if p.presence.In(y.now) {
 		s[3] = 1 + age(fields.FieldByName("since").Int())
 	}
@@ -143,12 +159,12 @@ func (y *yard) shapeOf(p, other *process) (s [14]int8) {
 	}
 	reading := p.stage == written && !p.wrote.In
 	if reading {
-		s[8], s[9] = int8(bit(p.saw.In, 0)|bit(p.saw.ID == id, 1)), int8(bit(p.saw.ID == id && other.row.Renewals > p.saw.Renewals, 0))
+		s[8], s[9] = int8(bitIf(p.saw.In, 0)|bitIf(p.saw.ID == id, 1)), int8(bitIf(p.saw.ID == id && other.row.Renewals > p.saw.Renewals, 0))
 	}
 	for i, id := range []string{id, p.saw.ID} {
 		if seen := fields.FieldByName("seen").MapIndex(reflect.ValueOf(id)); seen.IsValid() && (i == 0 || reading) {
 			ahead := []uint64{other.row.Renewals, p.saw.Renewals}[i] > seen.FieldByName("renewals").Uint()
-			s[10+2*i], s[11+2*i] = 1+int8(seen.FieldByName("increases").Int()), int8(bit(ahead, 0))
+			s[10+2*i], s[11+2*i] = 1+int8(seen.FieldByName("increases").Int()), int8(bitIf(ahead, 0))
 		}
 	}
 	return s
@@ -158,9 +174,9 @@ func (y *yard) shapeOf(p, other *process) (s [14]int8) {
 // domain.Presence. None may be in after the site was down, until a start is counted (S4).
 // With late, a renewal may also be written after its replica has given it up.
 func SearchReplicas(late bool) Result {
-	moves := yardMoves(late)
-	first := yard{now: boottime.Instant(time.Hour), replicas: [2]process{{id: 0}, {id: 1}}}
-	yards := map[shape]yard{first.shape(): first}
+	moves := pairMoves(late)
+	first := replicaPair{now: boottime.Instant(time.Hour), replicas: [2]process{{id: 0}, {id: 1}}}
+	yards := map[shape]replicaPair{first.shape(): first}
 	step := func(s *shape, i int) (bool, string) {
 		y := yards[*s]
 		if i == 2*len(moves) {

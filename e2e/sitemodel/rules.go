@@ -72,7 +72,7 @@ type rules struct {
 	results map[call]result
 }
 
-func (r *rules) run(c call) result {
+func (r *rules) runRule(c call) result {
 	const maxCached = 1 << 19
 	out, ok := r.results[c]
 	if ok {
@@ -82,20 +82,21 @@ func (r *rules) run(c call) result {
 		clear(r.results)
 	}
 	s := r.unpackState(c.stored)
-	ch, m, err := r.decide(c, s, &out)
-	if out.refused = err != nil; err == nil {
+	ch, m, err := r.callRule(c, s, &out)
+	out.refused = err != nil
+	if err == nil {
 		ch.State = r.keepHistory(c, s, ch.State, &m, &out)
 		out.stored, out.msg = r.packState(ch.State), r.packMessage(m)
 		for _, row := range ch.State.Rows {
-			out.renewed |= bit(row.Nonce != nonceText(open), domainOf(row.Pattern))
-			out.paused |= bit(row.Pause.ID != "", domainOf(row.Pattern))
+			out.renewed |= bitIf(row.Nonce != nonceText(open), domainOf(row.Pattern))
+			out.paused |= bitIf(row.Pause.ID != "", domainOf(row.Pattern))
 		}
 	}
 	r.results[c] = out
 	return out
 }
 
-func bit(set bool, n uint8) uint8 {
+func bitIf(set bool, n uint8) uint8 {
 	if set {
 		return 1 << n
 	}
@@ -117,9 +118,10 @@ func (r *rules) facts(c call) domain.Facts {
 	}
 }
 
-func (r *rules) decide(c call, s domain.State, out *result) (ch domain.Change, m domain.Message, err error) {
+func (r *rules) callRule(c call, s domain.State, out *result) (ch domain.Change, m domain.Message, err error) {
 	f, p := r.facts(c), patterns[c.domain]
-	if ch.State = s; r.Begin == Joining && !s.InUse() && c.site > 0 {
+	ch.State = s
+	if r.Begin == Joining && !s.InUse() && c.site > 0 {
 		f.Generation = joinersGeneration
 	}
 	switch c.rule {
@@ -132,7 +134,7 @@ func (r *rules) decide(c call, s domain.State, out *result) (ch domain.Change, m
 	case ruleComeBack:
 		ch, err = s.ComeBack(f, s)
 	case ruleRestore:
-		ch, err = r.restore(c, s, f)
+		ch, err = r.restoreBackup(c, s, f)
 	case ruleStopWaiting:
 		ch = s.StopWaiting(f)
 	case ruleGiveUp:
@@ -148,13 +150,13 @@ func (r *rules) decide(c call, s domain.State, out *result) (ch domain.Change, m
 	case ruleGreeting:
 		m = domain.Greeting(f, r.meeting(c))
 	default:
-		ch, err = r.command(c, s, f, out)
+		ch, err = r.callOperatorRule(c, s, f, out)
 	}
 	return ch, m, err
 }
 
-// command runs the rules that users call.
-func (r *rules) command(c call, s domain.State, f domain.Facts, out *result) (domain.Change, error) {
+// callOperatorRule runs the rules that users call.
+func (r *rules) callOperatorRule(c call, s domain.State, f domain.Facts, out *result) (domain.Change, error) {
 	w := domain.Wanted{Pattern: patterns[c.domain], Site: names[c.other]}
 	switch c.rule {
 	case ruleName:
@@ -178,7 +180,7 @@ func (r *rules) command(c call, s domain.State, f domain.Facts, out *result) (do
 	}
 	for _, row := range rows {
 		for _, name := range append(row.Missed(s.Site), row.Partner(s.Site)) {
-			out.missed |= bit(name != "", siteOf(name))
+			out.missed |= bitIf(name != "", siteOf(name))
 		}
 	}
 	return s.TakeOver(f, domain.TakeOver{Rows: rows, Destroyed: c.flag})
@@ -193,8 +195,8 @@ func (r *rules) meeting(c call) domain.Meeting {
 	return domain.Meeting{Own: names[c.site], Card: card}
 }
 
-// restore lets the backup come back. newest is the state that the restore has lost.
-func (r *rules) restore(c call, newest domain.State, f domain.Facts) (domain.Change, error) {
+// restoreBackup lets the backup come back. newest is the state that the restore has lost.
+func (r *rules) restoreBackup(c call, newest domain.State, f domain.Facts) (domain.Change, error) {
 	backup := r.unpackState(stored{state: c.backup})
 	if r.Memory < Unnoticed {
 		f.CutAt = f.Now

@@ -14,17 +14,19 @@ type Result struct {
 	Story  []string // the fewest moves that break it
 }
 
-// seen is a set of 64-bit fingerprints. Among ten million states, the chance that one is taken for
+// seenSet is a set of 64-bit fingerprints. Among ten million states, the chance that one is taken for
 // another is one in 300,000.
-type seen[T comparable] struct {
+type seenSet[T comparable] struct {
 	seed maphash.Seed
 	all  map[uint64]struct{}
 }
 
-func newSeen[T comparable]() seen[T] { return seen[T]{maphash.MakeSeed(), map[uint64]struct{}{}} }
+func newSeenSet[T comparable]() seenSet[T] {
+	return seenSet[T]{maphash.MakeSeed(), map[uint64]struct{}{}}
+}
 
 // add reports whether v is new.
-func (s seen[T]) add(v *T) bool {
+func (s seenSet[T]) add(v *T) bool {
 	n := len(s.all)
 	s.all[maphash.Comparable(s.seed, *v)] = struct{}{}
 	return len(s.all) > n
@@ -42,7 +44,9 @@ type space[T comparable] struct {
 // explore visits every state, the nearest ones first. With a broken promise it returns the moves to it.
 func (s space[T]) explore(first T) (states int, broken string, moves []int) {
 	type origin struct{ from, move uint32 }
-	known, origins, number := newSeen[T](), []origin{{}}, uint32(0)
+	known := newSeenSet[T]()
+	origins := []origin{{}}
+	number := uint32(0)
 	known.add(&first)
 	var next T
 	for level := []T{first}; len(level) > 0; {
@@ -51,7 +55,10 @@ func (s space[T]) explore(first T) (states int, broken string, moves []int) {
 			for move := range s.moves {
 				next = state
 				possible, broken := s.step(&next, move)
-				if !possible || (broken == "" && (next == state || !known.add(&next))) {
+				if !possible {
+					continue
+				}
+				if broken == "" && (next == state || !known.add(&next)) {
 					continue
 				}
 				if broken == "" {
@@ -75,21 +82,26 @@ func (s space[T]) explore(first T) (states int, broken string, moves []int) {
 
 // Search tries every order of the moves that c allows.
 func Search(c Config) Result {
-	m := &model{rules: rules{newTables(c.Begin == Joining || (c.Budget.TakeOvers > 0 && c.Budget.Handovers > 0)), c, map[call]result{}}, futures: newSeen[world](), healed: newSeen[world]()}
-	all := m.moves()
-	m.chores = choresOf(all)
+	fetches := c.Begin == Joining || (c.Budget.TakeOvers > 0 && c.Budget.Handovers > 0)
+	m := &model{
+		rules:   rules{newTables(fetches), c, map[call]result{}},
+		futures: newSeenSet[world](),
+		healed:  newSeenSet[world](),
+	}
+	all := m.listMoves()
+	m.backgroundMoves = choresOf(all)
 	step := func(w *world, i int) (bool, string) {
-		if !m.make(w, all[i]) {
+		if !m.applyMove(w, all[i]) {
 			return false, ""
 		}
-		m.tidy(w)
-		return true, m.judge(w)
+		m.normalizeWorld(w)
+		return true, m.checkWorld(w)
 	}
-	w := m.first()
-	states, broken, moves := space[world]{len(all), step, m.future}.explore(w)
+	w := m.initialWorld()
+	states, broken, moves := space[world]{len(all), step, m.checkFutures}.explore(w)
 	out := Result{States: states, Broken: broken}
 	for _, i := range moves {
-		what := m.describe(&w, all[i])
+		what := m.describeMove(&w, all[i])
 		step(&w, i)
 		out.Story = append(out.Story, fmt.Sprintf("%-50s %s", what, m.rowsOf(&w)))
 	}

@@ -24,7 +24,7 @@ type run struct {
 	short, long budget
 }
 
-func runs() []run {
+func listRuns() []run {
 	two, three := config{Sites: 2, Domains: 1}, config{Sites: 3, Domains: 1}
 	still := config{Sites: 2, Domains: 1, ClocksStill: true}
 	nested := config{Sites: 2, Domains: 2}
@@ -82,9 +82,9 @@ func runs() []run {
 	}
 }
 
-func long() bool { return os.Getenv("LONG") != "" }
+func isLongRun() bool { return os.Getenv("LONG") != "" }
 
-func safe(t *testing.T, name string, got sitemodel.Result) {
+func requireSafe(t *testing.T, name string, got sitemodel.Result) {
 	t.Logf("%s: %d states", name, got.States)
 	if got.Broken != "" {
 		t.Fatalf("\n%s\n=> %s", strings.Join(got.Story, "\n"), got.Broken)
@@ -93,16 +93,17 @@ func safe(t *testing.T, name string, got sitemodel.Result) {
 }
 
 func TestSitesKeepTheirPromisesInEveryOrder(t *testing.T) {
-	for _, r := range runs() {
-		if r.config.Budget = r.short; long() {
+	for _, r := range listRuns() {
+		r.config.Budget = r.short
+		if isLongRun() {
 			r.config.Budget, r.config.SlowHolders = r.long, true
 		}
-		t.Run(r.name, func(t *testing.T) { safe(t, r.name, sitemodel.Search(r.config)) })
+		t.Run(r.name, func(t *testing.T) { requireSafe(t, r.name, sitemodel.Search(r.config)) })
 	}
 }
 
 func TestS4_NoReplicaIsInAfterItsSiteWasDown(t *testing.T) {
-	safe(t, "two replicas of one site", sitemodel.SearchReplicas(long()))
+	requireSafe(t, "two replicas of one site", sitemodel.SearchReplicas(isLongRun()))
 }
 
 // TestTheSearchFindsEachLimit has what no rule can prevent.
@@ -123,7 +124,7 @@ func TestTheSearchFindsEachLimit(t *testing.T) {
 			config{Sites: 3, Domains: 1, Memory: sitemodel.Lost, Budget: budget{Stops: 1, Restores: 1, Destroyed: 1, Handovers: 1}}},
 	} {
 		t.Run(limit.name, func(t *testing.T) {
-			if limit.config.Sites == 3 && !long() {
+			if limit.config.Sites == 3 && !isLongRun() {
 				t.Skip("needs LONG=1")
 			}
 			got := sitemodel.Search(limit.config)

@@ -18,10 +18,10 @@ const (
 	startsPerRestore = atDataLoss
 )
 
-func (c Config) putsBack() bool      { return c.Memory == Snapshot || c.Memory == SnapshotCutOff }
-func (c Config) hasHistories() bool  { return c.Histories || c.putsBack() }
-func (c Config) hasTwoOwners() bool  { return c.FalseWord || c.Memory == SnapshotCutOff }
-func (w *world) startNumbers() uint8 { return startsPerRestore * w.left.Restores }
+func (c Config) restoresSnapshot() bool { return c.Memory == Snapshot || c.Memory == SnapshotCutOff }
+func (c Config) hasHistories() bool     { return c.Histories || c.restoresSnapshot() }
+func (c Config) hasTwoOwners() bool     { return c.FalseWord || c.Memory == SnapshotCutOff }
+func (w *world) startNumbers() uint8    { return startsPerRestore * w.left.Restores }
 
 // historyTable numbers histories. Number 0 is the empty one.
 type historyTable struct {
@@ -29,12 +29,12 @@ type historyTable struct {
 	values []domain.History
 }
 
-func (t *historyTable) number(h domain.History) uint32 {
+func (t *historyTable) intern(h domain.History) uint32 {
 	if len(h) == 0 {
 		return 0
 	}
 	text, _ := json.Marshal(h) // it has only strings and numbers
-	n := t.texts.number(string(text))
+	n := t.texts.intern(string(text))
 	if int(n) == len(t.values) {
 		t.values = append(t.values, h)
 	}
@@ -65,16 +65,23 @@ func (r *rules) keepHistory(c call, before, after domain.State, m *domain.Messag
 	if c.rule == ruleRestore {
 		start = atRestore
 	}
-	if out.dataLoss = after.Missing != 0; out.dataLoss {
+	out.dataLoss = after.Missing != 0
+	if out.dataLoss {
 		f := r.facts(c)
-		f.CutAt, f.Pausing, after.History, after.Serial = f.Now, true, before.History, before.Serial
+		f.CutAt = f.Now
+		f.Pausing = true
+		after.History = before.History
+		after.Serial = before.Serial
 		ch, _ := after.ComeBack(f, after) // it raises no generation
-		after, *m, start = ch.State, domain.Message{}, atDataLoss
+		after = ch.State
+		*m = domain.Message{}
+		start = atDataLoss
 	}
 	if c.rule == ruleRestore {
 		before = r.unpackState(stored{state: c.backup})
 	}
-	if after = r.trimHistory(before.History, after, c, start); m.Answers {
+	after = r.trimHistory(before.History, after, c, start)
+	if m.Answers {
 		m.History = after.History
 	}
 	return after
@@ -82,13 +89,13 @@ func (r *rules) keepHistory(c call, before, after domain.State, m *domain.Messag
 
 // isAsBackedUp reports whether a site has a backup, and has made no change since.
 func (m *model) isAsBackedUp(s *site) bool {
-	return m.hasHistories() && s.kept && m.states.values[s.backup].history == m.states.values[s.stored.state].history
+	return m.hasHistories() && s.hasBackup && m.states.values[s.backup].history == m.states.values[s.stored.state].history
 }
 
 // hasWitness reports whether another site has heard of a change that the backup of s lacks.
 func (m *model) hasWitness(w *world, s uint8) bool {
 	now := peer{name: names[s], heard: m.states.values[w.sites[s].stored.state].history}
-	return !m.isAsBackedUp(&w.sites[s]) && slices.ContainsFunc(m.others(s), func(o uint8) bool {
+	return !m.isAsBackedUp(&w.sites[s]) && slices.ContainsFunc(m.otherSites(s), func(o uint8) bool {
 		peers := m.states.values[w.sites[o].stored.state].peers
 		return slices.ContainsFunc(peers[:], func(p peer) bool { return p.name == now.name && p.heard == now.heard })
 	})
@@ -97,8 +104,8 @@ func (m *model) hasWitness(w *world, s uint8) bool {
 // isGenerationHeard reports whether another site knows the highest generation that s has used for a
 // scope, and shows s the snapshot.
 func (m *model) isGenerationHeard(w *world, s uint8, d int) bool {
-	return m.Memory == Snapshot && slices.ContainsFunc(m.others(s), func(o uint8) bool {
-		return m.view(w, o).scopes[d].generation >= w.top[d].generation
+	return m.Memory == Snapshot && slices.ContainsFunc(m.otherSites(s), func(o uint8) bool {
+		return m.viewAt(w, o).scopes[d].generation >= w.top[d].generation
 	})
 }
 
@@ -108,6 +115,7 @@ func (m *model) mustHearFirst(s *site) bool { return s.putBack && m.Memory == Sn
 // followSnapshot applies a data loss that a rule has noticed, and judges what a message has done.
 func (m *model) followSnapshot(w *world, c call, out result) {
 	s := &w.sites[c.site]
+	readsMessage := c.rule == ruleAnswer || c.rule == ruleLearn
 	switch {
 	case out.dataLoss && !s.putBack:
 		w.fault = falseDataLoss
@@ -116,9 +124,9 @@ func (m *model) followSnapshot(w *world, c call, out result) {
 		w.forgetHolders(c.site)
 	case s.putBack:
 		w.contested = w.contested || c.rule == ruleTakeOver || c.rule == ruleContinue
-	case m.putsBack() && !w.contested && (c.rule == ruleAnswer || c.rule == ruleLearn):
+	case m.restoresSnapshot() && !w.contested && readsMessage:
 		for d, was := range m.views[c.stored.state].scopes[:m.Domains] {
-			if was.serves && m.view(w, c.site).scopes[d].owner != c.site {
+			if was.serves && m.viewAt(w, c.site).scopes[d].owner != c.site {
 				w.fault = ownerYields
 			}
 		}

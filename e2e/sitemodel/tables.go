@@ -56,7 +56,7 @@ func newTable[T comparable]() *table[T] {
 	return &table[T]{map[T]uint32{zero: 0}, []T{zero}}
 }
 
-func (t *table[T]) number(v T) uint32 {
+func (t *table[T]) intern(v T) uint32 {
 	n, ok := t.numbers[v]
 	if !ok {
 		n = uint32(len(t.values))
@@ -134,12 +134,17 @@ type tables struct {
 }
 
 func newTables(fetches bool) tables {
-	return tables{newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](), &historyTable{newTable[string](), []domain.History{nil}}, []view{{}}, fetches}
+	return tables{
+		newTable[domain.Row](), newTable[domain.Entry](), newTable[state](), newTable[message](),
+		&historyTable{newTable[string](), []domain.History{nil}}, []view{{}}, fetches,
+	}
 }
 
-func (t *tables) plain(c domain.Claim) domain.Claim {
+func (t *tables) stripClaim(c domain.Claim) domain.Claim {
 	tookOver := t.fetches && c.Last.Action == domain.TakenOver
-	c.Unseen, c.UnseenKeys, c.Last = 0, false, domain.Move{Generation: c.Last.Generation}
+	c.Unseen = 0
+	c.UnseenKeys = false
+	c.Last = domain.Move{Generation: c.Last.Generation}
 	if tookOver {
 		c.Last.Action = domain.TakenOver
 	}
@@ -147,20 +152,26 @@ func (t *tables) plain(c domain.Claim) domain.Claim {
 }
 
 func (t *tables) packState(s domain.State) (out stored) {
-	packed := state{site: s.Site, history: t.histories.number(s.History), unheard: s.Unheard}
+	packed := state{site: s.Site, history: t.histories.intern(s.History), unheard: s.Unheard}
 	for i, p := range s.Peers {
-		packed.peers[i] = peer{p.Name, p.Silence, p.Told, t.histories.number(p.Heard)}
+		packed.peers[i] = peer{p.Name, p.Silence, p.Told, t.histories.intern(p.Heard)}
 	}
 	for _, r := range s.Rows {
 		d := domainOf(r.Pattern)
 		if words := strings.Fields(r.Answered); len(words) > 0 {
 			out.answered[d] = answered{siteOf(words[0]), words[1] == string(domain.LetGo), nonceOf(words[2])}
 		}
-		r.Claim, r.Nonce, r.Answered = t.plain(r.Claim), nonceText(open), ""
-		r.Pause.ID, r.Handover.Move, r.Tied, r.Unfetched = "", domain.Move{}, 0, r.Unfetched && t.fetches
-		packed.rows[d] = t.rows.number(r)
+		r.Claim = t.stripClaim(r.Claim)
+		r.Nonce = nonceText(open)
+		r.Answered = ""
+		r.Pause.ID = ""
+		r.Handover.Move = domain.Move{}
+		r.Tied = 0
+		r.Unfetched = r.Unfetched && t.fetches
+		packed.rows[d] = t.rows.intern(r)
 	}
-	if out.state = t.states.number(packed); int(out.state) == len(t.views) {
+	out.state = t.states.intern(packed)
+	if int(out.state) == len(t.views) {
 		t.views = append(t.views, viewOf(s))
 	}
 	return out
@@ -196,7 +207,11 @@ func (t *tables) unpackState(in stored) domain.State {
 
 func viewOf(s domain.State) view {
 	f := lease.Facts{Domains: s.Index()}
-	v := view{renews: f.Domains.RenewsNot() == "", hasRequests: slices.ContainsFunc(s.PeerNames(), s.Wishes), hasUnheard: s.Unheard != ""}
+	v := view{
+		renews:      f.Domains.RenewsNot() == "",
+		hasRequests: slices.ContainsFunc(s.PeerNames(), s.Wishes),
+		hasUnheard:  s.Unheard != "",
+	}
 	for i, sc := range scopes {
 		r := f.Domains.Of(sc)
 		v.scopes[i] = scopeView{
@@ -216,24 +231,44 @@ func (t *tables) packMessage(m domain.Message) (out packedMessage) {
 	if m.From == "" {
 		return out
 	}
-	packed := message{from: siteOf(m.From), to: siteOf(m.To), answers: m.Answers, now: m.Now, silence: m.Silence, knows: m.Knows, used: m.Used}
-	packed.history, packed.heard = t.histories.number(m.History), t.histories.number(m.Heard)
+	packed := message{
+		from:    siteOf(m.From),
+		to:      siteOf(m.To),
+		answers: m.Answers,
+		now:     m.Now,
+		silence: m.Silence,
+		knows:   m.Knows,
+		used:    m.Used,
+	}
+	packed.history, packed.heard = t.histories.intern(m.History), t.histories.intern(m.Heard)
 	if m.Answers {
 		packed.now = time.Time{} // only a question brings a clock that counts
 	}
 	for _, e := range m.Domains {
 		d := domainOf(e.Pattern)
 		out.nonces[d] = nonceOf(e.Nonce)
-		e.Claim, e.Nonce, e.Waits, e.Unfetched = t.plain(e.Claim), "", "", e.Unfetched && t.fetches
-		packed.entries[d] = t.entries.number(e)
+		e.Claim = t.stripClaim(e.Claim)
+		e.Nonce = ""
+		e.Waits = ""
+		e.Unfetched = e.Unfetched && t.fetches
+		packed.entries[d] = t.entries.intern(e)
 	}
-	out.message = t.messages.number(packed)
+	out.message = t.messages.intern(packed)
 	return out
 }
 
 func (t *tables) unpackMessage(l packedMessage) domain.Message {
 	p := t.messages.values[l.message]
-	m := domain.Message{From: names[p.from], To: names[p.to], Founder: names[0], Answers: p.answers, Now: p.now, Silence: p.silence, Knows: p.knows, Used: p.used}
+	m := domain.Message{
+		From:    names[p.from],
+		To:      names[p.to],
+		Founder: names[0],
+		Answers: p.answers,
+		Now:     p.now,
+		Silence: p.silence,
+		Knows:   p.knows,
+		Used:    p.used,
+	}
 	m.History, m.Heard = t.histories.values[p.history], t.histories.values[p.heard]
 	for d, n := range p.entries {
 		if e := t.entries.values[n]; n != 0 {

@@ -19,14 +19,14 @@ type holder struct {
 }
 
 type site struct {
-	stored       stored
-	backup       uint32
-	holders      [maxDomains]holder
-	waited       [maxDomains]uint8 // of the pause of each domain
-	pausing      uint8             // after a restore
-	up, gone     bool
-	joined, kept bool // kept: there is a backup
-	putBack      bool // to a snapshot, and it has not noticed
+	stored            stored
+	backup            uint32
+	holders           [maxDomains]holder
+	waited            [maxDomains]uint8 // of the pause of each domain
+	pausing           uint8             // after a restore
+	up, gone          bool
+	joined, hasBackup bool // kept: there is a backup
+	putBack           bool // to a snapshot, and it has not noticed
 }
 
 // mark is a generation and the site that knows its epochs.
@@ -46,26 +46,28 @@ type world struct {
 	contested bool // a site that was put back has moved a domain
 
 	// Only the judge knows the highest generation that was used for a scope, and that of its last take-over.
-	top, word [maxDomains]mark
+	top, lastTakeover [maxDomains]mark
 }
 
 // model has the rules for one Config.
 type model struct {
 	rules
-	chores          []move
-	futures, healed seen[world] // worlds from which the way on was judged
+	backgroundMoves []move
+	futures, healed seenSet[world] // worlds from which the way on was judged
 }
 
-func (m *model) view(w *world, s uint8) *view { return &m.views[w.sites[s].stored.state] }
+func (m *model) viewAt(w *world, s uint8) *view { return &m.views[w.sites[s].stored.state] }
 
-// apply runs a rule at a site and stores the result.
-func (m *model) apply(w *world, c call) result {
+// applyRule runs a rule at a site and stores the result.
+func (m *model) applyRule(w *world, c call) result {
 	s := &w.sites[c.site]
-	c.stored, c.clock, c.pausing = s.stored, w.clock, s.pausing > 0
+	c.stored = s.stored
+	c.clock = w.clock
+	c.pausing = s.pausing > 0
 	if m.hasHistories() {
 		c.starts, c.backedUp = w.startNumbers(), m.isAsBackedUp(s)
 	}
-	out := m.run(c)
+	out := m.runRule(c)
 	if out.refused {
 		return out
 	}
@@ -73,7 +75,7 @@ func (m *model) apply(w *world, c call) result {
 	m.followSnapshot(w, c, out)
 	for d := range uint8(m.Domains) {
 		if out.renewed&(1<<d) != 0 {
-			m.outdate(w, c.site, d)
+			m.retireNonce(w, c.site, d)
 		}
 		if out.paused&(1<<d) != 0 || m.row(s.stored, d).Pause.For == 0 {
 			s.waited[d] = 0
@@ -82,8 +84,8 @@ func (m *model) apply(w *world, c call) result {
 	return out
 }
 
-// outdate gives the former nonce of a row a number that nothing else has.
-func (m *model) outdate(w *world, asker, d uint8) {
+// retireNonce gives the former nonce of a row a number that nothing else has.
+func (m *model) retireNonce(w *world, asker, d uint8) {
 	unused := uint8(stale)
 	for _, l := range w.net {
 		unused = max(unused, l.nonces[d]+1)
@@ -91,7 +93,7 @@ func (m *model) outdate(w *world, asker, d uint8) {
 	for _, s := range w.sites {
 		unused = max(unused, s.stored.answered[d].nonce+1)
 	}
-	m.rename(w, asker, d, func(n uint8) uint8 {
+	m.renumberNonces(w, asker, d, func(n uint8) uint8 {
 		if n == open {
 			return unused
 		}
@@ -99,8 +101,8 @@ func (m *model) outdate(w *world, asker, d uint8) {
 	})
 }
 
-// rename changes each copy of a nonce of one row: first those in letters, then those that sites have answered.
-func (m *model) rename(w *world, asker, d uint8, to func(uint8) uint8) {
+// renumberNonces changes each copy of a nonce of one row: first those in letters, then those that sites have answered.
+func (m *model) renumberNonces(w *world, asker, d uint8, to func(uint8) uint8) {
 	for i := range w.net {
 		if l := &w.net[i]; l.nonces[d] != 0 && m.asker(*l) == asker {
 			l.nonces[d] = to(l.nonces[d])
@@ -113,13 +115,14 @@ func (m *model) rename(w *world, asker, d uint8, to func(uint8) uint8) {
 	}
 }
 
-// tidy makes worlds equal that differ only in the order of messages and the numbers of earlier nonces.
-func (m *model) tidy(w *world) {
+// normalizeWorld makes worlds equal that differ only in the order of messages and the numbers of earlier nonces.
+func (m *model) normalizeWorld(w *world) {
 	slices.SortFunc(w.net[:], func(a, b packedMessage) int { return cmp.Compare(b.message, a.message) })
 	for d := range uint8(m.Domains) {
 		var asked [maxMessages][2]uint8 // asker and earlier nonce of each question
 		for i := range w.net {
-			switch l := &w.net[i]; {
+			l := &w.net[i]
+			switch {
 			case l.nonces[d] < stale:
 			case m.messages.values[l.message].answers:
 				l.nonces[d] = stale
@@ -152,43 +155,43 @@ func (w *world) forgetHolders(site uint8) {
 	}
 }
 
-func (w *world) post(l packedMessage) {
+func (w *world) postMessage(l packedMessage) {
 	w.net[slices.Index(w.net[:], packedMessage{})] = l
 }
 
-// first returns the world before the first move, made by the real rules.
-func (m *model) first() world {
+// initialWorld returns the world before the first move, made by the real rules.
+func (m *model) initialWorld() world {
 	w := world{clock: 1, left: m.Budget}
 	for s := range uint8(m.Sites) {
 		w.sites[s].up = true
 	}
 	w.sites[0].joined = true
 	for s := uint8(1); s < uint8(m.Sites); s++ {
-		m.apply(&w, call{rule: ruleAdd, other: s})
+		m.applyRule(&w, call{rule: ruleAdd, other: s})
 		if m.Begin == Joining {
 			return w
 		}
-		m.join(&w, s, m.greet(&w, s))
+		m.joinSite(&w, s, m.sendGreeting(&w, s))
 	}
 	if m.Sites == maxSites {
-		m.apply(&w, call{rule: ruleAdd, site: 1, other: 2})
-		m.apply(&w, call{rule: ruleAdd, site: 2, other: 1})
+		m.applyRule(&w, call{rule: ruleAdd, site: 1, other: 2})
+		m.applyRule(&w, call{rule: ruleAdd, site: 2, other: 1})
 	}
-	m.rest(&w)
+	m.runUntilStable(&w)
 	if m.Begin != Alone {
-		m.apply(&w, call{rule: ruleName, other: 1})
+		m.applyRule(&w, call{rule: ruleName, other: 1})
 	}
 	if m.Begin == Crossed {
-		m.apply(&w, call{rule: ruleBegin, other: 1, domain: 1})
+		m.applyRule(&w, call{rule: ruleBegin, other: 1, domain: 1})
 	}
-	m.rest(&w)
+	m.runUntilStable(&w)
 	return w
 }
 
-func (m *model) greet(w *world, s uint8) packedMessage {
-	return m.apply(w, call{rule: ruleAnswer, msg: m.run(call{rule: ruleGreeting, site: s, clock: w.clock}).msg}).msg
+func (m *model) sendGreeting(w *world, s uint8) packedMessage {
+	return m.applyRule(w, call{rule: ruleAnswer, msg: m.runRule(call{rule: ruleGreeting, site: s, clock: w.clock}).msg}).msg
 }
 
-func (m *model) join(w *world, s uint8, answer packedMessage) {
-	w.sites[s].joined = !m.apply(w, call{rule: ruleJoin, site: s, msg: answer}).refused
+func (m *model) joinSite(w *world, s uint8, answer packedMessage) {
+	w.sites[s].joined = !m.applyRule(w, call{rule: ruleJoin, site: s, msg: answer}).refused
 }

@@ -29,8 +29,8 @@ const (
 	firstReplica = "one"
 )
 
-// company is two real authorities, the link between them, their nodes and the judge.
-type company struct {
+// cluster is two real authorities, the link between them, their nodes and the judge.
+type cluster struct {
 	t        *testing.T
 	ctx      context.Context
 	elapsed  time.Duration
@@ -58,8 +58,8 @@ type backup struct {
 
 // files are what a replica keeps on its own disk.
 type files struct {
-	outside memory.Outside
-	domains inmemory.DomainMemory
+	restoreMarker memory.Outside
+	domains       inmemory.DomainMemory
 }
 
 type replica struct {
@@ -75,25 +75,25 @@ type replica struct {
 	arrive    func()
 }
 
-// newCompany returns east and west, which know each other. East owns everything, without a standby.
-func newCompany(t *testing.T) *company {
-	c := &company{t: t, ctx: t.Context(), messages: map[string]inmemory.Letter{}}
+// newCluster returns east and west, which know each other. East owns everything, without a standby.
+func newCluster(t *testing.T) *cluster {
+	c := &cluster{t: t, ctx: t.Context(), messages: map[string]inmemory.Letter{}}
 	for _, name := range []string{"east", "west"} {
 		s := &site{name: name, clock: clocktest.New(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))}
 		s.db = inmemory.NewDatabase(inmemory.DatabaseConfig{Now: s.clock.Now})
 		c.sites = append(c.sites, s)
-		c.start(s.replica(firstReplica))
+		c.startReplica(s.findOrAddReplica(firstReplica))
 	}
 	east, west := c.sites[0].replicas[0], c.sites[1].replicas[0]
-	c.meet("west", east.Sites.AddSite)
-	c.meet("east", west.Sites.JoinSite)
-	c.pass(2 * time.Second)
+	c.registerSite("west", east.Sites.AddSite)
+	c.registerSite("east", west.Sites.JoinSite)
+	c.advanceTime(2 * time.Second)
 	c.base = east.History().Generation
 	return c
 }
 
-// replica finds one, or adds one that is down.
-func (s *site) replica(name string) *replica {
+// findOrAddReplica finds one, or adds one that is down.
+func (s *site) findOrAddReplica(name string) *replica {
 	for _, r := range s.replicas {
 		if r.name == name {
 			return r
@@ -104,7 +104,7 @@ func (s *site) replica(name string) *replica {
 	return r
 }
 
-func (c *company) site(name string) *site {
+func (c *cluster) findSite(name string) *site {
 	for _, s := range c.sites {
 		if s.name == name {
 			return s
@@ -115,7 +115,7 @@ func (c *company) site(name string) *site {
 
 func admin() inmemory.Person { return inmemory.Admin("admin") }
 
-func (c *company) meet(other string, call func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) {
+func (c *cluster) registerSite(other string, call func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) {
 	in := inmemory.Introduction{Name: other, Address: "https://" + other}
 	met, err := call(c.ctx, admin(), in)
 	require.NoError(c.t, err)
@@ -124,14 +124,14 @@ func (c *company) meet(other string, call func(context.Context, inmemory.Person,
 	require.NoError(c.t, err)
 }
 
-func (c *company) start(r *replica) {
+func (c *cluster) startReplica(r *replica) {
 	timing, rules := inmemory.DefaultTiming(), policy.DefaultConfig()
 	timing.MaxTTL = r.maxTTL
 	rules.Rules = []policy.Rule{{Match: shared, MaxTTL: r.maxTTL}, {Match: freeScope, OnUncleanEnd: lease.FreeAfter}}
 	var err error
 	r.Replica, err = inmemory.New(inmemory.Config{
-		Database: r.site.db, Clock: r.site.clock, Timing: timing, Policy: rules, Hook: r.hook,
-		Site: r.site.name, Link: c, Outside: &r.files.outside, Domains: &r.files.domains,
+		Database: r.site.db, Clock: r.site.clock, Timing: timing, Policy: rules, Hook: r.onDatabaseStep,
+		Site: r.site.name, Link: c, Outside: &r.files.restoreMarker, Domains: &r.files.domains,
 	})
 	require.NoError(c.t, err)
 	require.NoError(c.t, r.Start(c.ctx))
@@ -150,7 +150,7 @@ var (
 	errNoLink = errors.New("no link")
 )
 
-func (r *replica) hook(p memory.Point) error {
+func (r *replica) onDatabaseStep(p memory.Point) error {
 	switch {
 	case p.Step != memory.StepBegin:
 	case r.site.away:
@@ -174,8 +174,8 @@ func (r *replica) sendRenewal(ctx context.Context) {
 	r.hold, r.arrive = nil, finish
 }
 
-// serving returns a replica that takes calls, or nil.
-func (s *site) serving() *replica {
+// findServingReplica returns a replica that takes calls, or nil.
+func (s *site) findServingReplica() *replica {
 	for _, r := range s.replicas {
 		if r.Replica != nil && !r.frozen {
 			return r
@@ -184,31 +184,31 @@ func (s *site) serving() *replica {
 	return nil
 }
 
-func (c *company) reach(address string) (*replica, error) {
-	if r := c.site(strings.TrimPrefix(address, "https://")).serving(); r != nil && !c.cut {
+func (c *cluster) dialSite(address string) (*replica, error) {
+	if r := c.findSite(strings.TrimPrefix(address, "https://")).findServingReplica(); r != nil && !c.cut {
 		return r, nil
 	}
 	return nil, errNoLink
 }
 
-func (c *company) Hello(ctx context.Context, address string) (domain.Card, error) {
-	r, err := c.reach(address)
+func (c *cluster) Hello(ctx context.Context, address string) (domain.Card, error) {
+	r, err := c.dialSite(address)
 	if err != nil {
 		return domain.Card{}, err
 	}
 	return r.Sites.Hello(ctx)
 }
 
-func (c *company) Ask(ctx context.Context, to domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
-	r, err := c.reach(to.Address)
+func (c *cluster) Ask(ctx context.Context, to domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
+	r, err := c.dialSite(to.Address)
 	if err != nil {
 		return inmemory.Letter{}, err
 	}
 	return r.Sites.Answer(ctx, q)
 }
 
-// pass lets time pass, with the periodic work of the replicas and the heartbeats of the nodes.
-func (c *company) pass(d time.Duration) {
+// advanceTime lets time pass, with the periodic work of the replicas and the heartbeats of the nodes.
+func (c *cluster) advanceTime(d time.Duration) {
 	for ; d > 0; d -= domain.AttendEvery {
 		c.elapsed += domain.AttendEvery
 		for _, s := range c.sites {
@@ -217,19 +217,19 @@ func (c *company) pass(d time.Duration) {
 		for _, s := range c.sites {
 			for _, r := range s.replicas {
 				if r.Replica != nil && !r.frozen {
-					r.round(c.ctx)
+					r.runPeriodicWork(c.ctx)
 				}
 			}
 		}
 		for _, n := range c.nodes {
-			c.beat(n)
+			c.sendHeartbeat(n)
 		}
 		c.judge.checkGates(c)
 	}
 }
 
-// round is that of a running authority, which only logs what fails.
-func (r *replica) round(ctx context.Context) {
+// runPeriodicWork is that of a running authority, which only logs what fails.
+func (r *replica) runPeriodicWork(ctx context.Context) {
 	r.Sweep(ctx)
 	_ = r.Sites.Attend(ctx)
 	for _, other := range r.Sites.Peers() {
