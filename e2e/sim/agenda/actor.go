@@ -17,7 +17,7 @@ func (a *Agenda) NewActor() *Actor { return &Actor{agenda: a} }
 func (a *Actor) Spawn() *Actor { return &Actor{agenda: a.agenda, host: a} }
 
 // After plans do. It is put off while the actor is paused, and dropped if the actor dies.
-func (a *Actor) After(d time.Duration, do func()) { a.agenda.plan(d, a, do) }
+func (a *Actor) After(d time.Duration, do func()) { a.agenda.schedule(d, a, do) }
 
 // StandStill stops the actor for at least d.
 func (a *Actor) StandStill(d time.Duration) { a.until = max(a.until, a.agenda.now+d) }

@@ -17,7 +17,7 @@ type item struct {
 	do    func()
 }
 
-func (i item) before(o item) bool { return i.at < o.at || i.at == o.at && i.order < o.order }
+func (i item) isBefore(o item) bool { return i.at < o.at || i.at == o.at && i.order < o.order }
 
 // Now returns the true time since the history began.
 func (a *Agenda) Now() time.Duration { return a.now }
@@ -35,14 +35,14 @@ func (a *Agenda) NewNumber() int {
 }
 
 // After plans do. A negative d counts as zero.
-func (a *Agenda) After(d time.Duration, do func()) { a.plan(d, nil, do) }
+func (a *Agenda) After(d time.Duration, do func()) { a.schedule(d, nil, do) }
 
-func (a *Agenda) plan(d time.Duration, actor *Actor, do func()) {
+func (a *Agenda) schedule(d time.Duration, actor *Actor, do func()) {
 	a.planned++
 	next := item{a.now + max(d, 0), a.planned, actor, do}
 	a.heap = append(a.heap, next)
 	i := len(a.heap) - 1
-	for ; i > 0 && next.before(a.heap[(i-1)/2]); i = (i - 1) / 2 {
+	for ; i > 0 && next.isBefore(a.heap[(i-1)/2]); i = (i - 1) / 2 {
 		a.heap[i] = a.heap[(i-1)/2]
 	}
 	a.heap[i] = next
@@ -53,27 +53,30 @@ func (a *Agenda) Step() bool {
 	if len(a.heap) == 0 {
 		return false
 	}
-	next := a.pop()
+	next := a.popEarliest()
 	a.now = next.at
-	switch still := next.actor.Still(); {
+	still := next.actor.Still()
+	switch {
 	case next.actor.Dead():
 	case still > 0:
-		a.plan(still, next.actor, next.do)
+		a.schedule(still, next.actor, next.do)
 	default:
 		next.do()
 	}
 	return true
 }
 
-// pop is that of container/heap without its allocation.
-func (a *Agenda) pop() item {
+// popEarliest is that of container/heap without its allocation.
+func (a *Agenda) popEarliest() item {
 	n := len(a.heap) - 1
-	first, last, i := a.heap[0], a.heap[n], 0
+	first := a.heap[0]
+	last := a.heap[n]
+	i := 0
 	for child := 1; child < n; i, child = child, 2*child+1 {
-		if child+1 < n && a.heap[child+1].before(a.heap[child]) {
+		if child+1 < n && a.heap[child+1].isBefore(a.heap[child]) {
 			child++
 		}
-		if last.before(a.heap[child]) {
+		if last.isBefore(a.heap[child]) {
 			break
 		}
 		a.heap[i] = a.heap[child]

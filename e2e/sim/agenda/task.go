@@ -22,14 +22,14 @@ type task struct {
 func (a *Agenda) Go(do func()) {
 	ts := &a.tasks
 	if len(ts.idle) == 0 {
-		ts.add()
+		ts.addIdleTask()
 	}
 	t := ts.idle[len(ts.idle)-1]
 	ts.idle, t.do = ts.idle[:len(ts.idle)-1], do
 	t.resume()
 }
 
-func (ts *tasks) add() {
+func (ts *tasks) addIdleTask() {
 	t := &task{}
 	next, stop := iter.Pull(func(yield func(struct{}) bool) {
 		t.yield = yield
