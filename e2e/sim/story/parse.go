@@ -55,7 +55,7 @@ func parseLine(words []string) (Line, error) {
 
 func setOption(verb reflect.Value, word string) (err error) {
 	name, value, _ := strings.Cut(word, "=")
-	field := verb.FieldByNameFunc(func(field string) bool { return spell(field) == name })
+	field := verb.FieldByNameFunc(func(field string) bool { return toKebabCase(field) == name })
 	if !field.IsValid() {
 		return errors.New("does not exist")
 	}

@@ -21,13 +21,13 @@ func Sentence(verb Verb) string {
 	words, v := []string{Name(verb), Subject(verb)}, reflect.ValueOf(verb)
 	for i := 1; i < v.NumField(); i++ {
 		if !v.Field(i).IsZero() {
-			words = append(words, option(spell(v.Type().Field(i).Name), v.Field(i).Interface()))
+			words = append(words, formatOption(toKebabCase(v.Type().Field(i).Name), v.Field(i).Interface()))
 		}
 	}
 	return strings.Join(words, " ")
 }
 
-func option(name string, value any) string {
+func formatOption(name string, value any) string {
 	switch value := value.(type) {
 	case bool:
 		return name
@@ -37,8 +37,8 @@ func option(name string, value any) string {
 	return fmt.Sprintf("%s=%v", name, value)
 }
 
-// spell turns MaxTTL into max-ttl.
-func spell(name string) string {
+// toKebabCase turns MaxTTL into max-ttl.
+func toKebabCase(name string) string {
 	var word strings.Builder
 	for i, r := range name {
 		if i > 0 && unicode.IsUpper(r) && unicode.IsLower(rune(name[i-1])) {

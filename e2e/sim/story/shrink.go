@@ -26,8 +26,8 @@ type shrinker struct {
 	fails func(Story) bool
 }
 
-// try keeps a story that still fails.
-func (k *shrinker) try(s Story) bool {
+// keepIfFailing keeps a story that still fails.
+func (k *shrinker) keepIfFailing(s Story) bool {
 	if !k.fails(s) {
 		return false
 	}
@@ -39,7 +39,7 @@ func (k *shrinker) try(s Story) bool {
 func (k *shrinker) removeLines() {
 	for size := (len(k.best) + 1) / 2; size > 0; size /= 2 {
 		for end := len(k.best); end > 0; end -= size {
-			k.try(slices.Concat(k.best[:max(end-size, 0)], k.best[end:]))
+			k.keepIfFailing(slices.Concat(k.best[:max(end-size, 0)], k.best[end:]))
 		}
 	}
 }
@@ -51,14 +51,15 @@ func (k *shrinker) closeGap(i int) {
 	}
 	before, at := k.best[i-1].At, k.best[i].At
 	for _, to := range []time.Duration{before + time.Second, (before + at) / 2, at} {
-		if to = to.Truncate(time.Second); to <= before || to >= at {
+		to = to.Truncate(time.Second)
+		if to <= before || to >= at {
 			continue
 		}
 		s := slices.Clone(k.best)
 		for j := i; j < len(s); j++ {
 			s[j].At -= at - to
 		}
-		if k.try(s) {
+		if k.keepIfFailing(s) {
 			return
 		}
 	}
@@ -66,17 +67,18 @@ func (k *shrinker) closeGap(i int) {
 
 func (k *shrinker) simplifyOptions(i int) {
 	for f := 1; f < reflect.TypeOf(k.best[i].Do).NumField(); f++ {
-		for _, value := range simpler(reflect.ValueOf(k.best[i].Do).Field(f)) {
+		for _, value := range listSimplerValues(reflect.ValueOf(k.best[i].Do).Field(f)) {
 			s := slices.Clone(k.best)
-			if s[i].Do = with(s[i].Do, f, value); k.try(s) {
+			s[i].Do = withField(s[i].Do, f, value)
+			if k.keepIfFailing(s) {
 				break
 			}
 		}
 	}
 }
 
-// simpler lists what could stand for the value of an option, the simplest first.
-func simpler(v reflect.Value) []reflect.Value {
+// listSimplerValues lists what could stand for the value of an option, the simplest first.
+func listSimplerValues(v reflect.Value) []reflect.Value {
 	if v.IsZero() {
 		return nil
 	}
@@ -96,8 +98,8 @@ func simpler(v reflect.Value) []reflect.Value {
 	return out
 }
 
-// with returns a copy of a verb with another value in one field.
-func with(verb Verb, field int, value reflect.Value) Verb {
+// withField returns a copy of a verb with another value in one field.
+func withField(verb Verb, field int, value reflect.Value) Verb {
 	v := reflect.New(reflect.TypeOf(verb)).Elem()
 	v.Set(reflect.ValueOf(verb))
 	v.Field(field).Set(value)

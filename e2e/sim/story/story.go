@@ -20,7 +20,7 @@ func (s Story) Until(end time.Duration) (out Story) {
 	for _, l := range s {
 		if f, ok := reflect.TypeOf(l.Do).FieldByName("For"); ok {
 			lasts := time.Duration(reflect.ValueOf(l.Do).Field(f.Index[0]).Int())
-			l.Do = with(l.Do, f.Index[0], reflect.ValueOf(min(lasts, end-l.At)))
+			l.Do = withField(l.Do, f.Index[0], reflect.ValueOf(min(lasts, end-l.At)))
 		}
 		if l.At <= end {
 			out = append(out, l)
@@ -34,7 +34,9 @@ type Verb any
 
 // Verbs lists the whole language.
 func Verbs() []Verb {
-	return slices.Concat([]Verb{Authority{}, Scope{}, Node{}, Run{}, Dump{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{}}, actionVerbs(), inventoryVerbs(), Faults(), FailoverFaults(), SiteFaults())
+	return slices.Concat([]Verb{
+		Authority{}, Scope{}, Node{}, Run{}, Dump{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{},
+	}, actionVerbs(), inventoryVerbs(), Faults(), FailoverFaults(), SiteFaults())
 }
 
 // Faults lists the verbs that disturb.
@@ -49,7 +51,7 @@ func Faults() []Verb {
 }
 
 // Name returns a verb as stories spell it.
-func Name(v Verb) string { return spell(reflect.TypeOf(v).Name()) }
+func Name(v Verb) string { return toKebabCase(reflect.TypeOf(v).Name()) }
 
 // Names returns the name of each verb.
 func Names(verbs []Verb) (names []string) {
