@@ -10,7 +10,7 @@ import (
 
 // useDevices adds three devices of two models. It changes most jobs so that they ask for any of them or
 // name one, and turns some decisions of operators to them.
-func (a *author) useDevices() {
+func (a *generator) useDevices() {
 	devices := []story.Scope{{Name: "device:a1", Model: "a"}, {Name: "device:a2", Model: "a"}, {Name: "device:b1", Model: "b"}}
 	for i, line := range a.lines {
 		name := oneOf(a, devices...).Name
@@ -27,25 +27,31 @@ func (a *author) useDevices() {
 	}
 	for _, d := range devices {
 		d.MaxHold = rarely(a, 8, 25*time.Second)
-		a.add(0, d)
+		a.addLine(0, d)
 	}
 }
 
-func (a *author) wantDevices(v story.Run, name string) story.Run {
-	isPlain := v.Key == "" && v.Reservation == "" && v.After == "" && v.KeepFor == 0 && !v.IfKept && v.Ordinal == 0 && !v.Override
+func (a *generator) wantDevices(v story.Run, name string) story.Run {
+	isStandalone := v.Key == "" && v.Reservation == "" && v.After == ""
+	usesKeep := v.KeepFor != 0 || v.IfKept
+	usesOrdinalOrOverride := v.Ordinal != 0 || v.Override
+	isPlain := isStandalone && !usesKeep && !usesOrdinalOrOverride
 	switch {
 	case !isPlain || a.OneIn(4):
 	case a.OneIn(4):
 		v.Scopes, v.Units = append([]string{name}, v.Scopes[1:]...), 0
 	default:
 		v.Any = oneOf(a, []string{"a"}, []string{"a"}, []string{"b"}, []string{"a", "a"}, []string{"b", "a"})
-		v.Scopes, v.Units, v.Supersede, v.Latest = nil, 0, false, false
+		v.Scopes = nil
+		v.Units = 0
+		v.Supersede = false
+		v.Latest = false
 	}
 	return v
 }
 
 // varyHooks takes the reset hook from one node, and lets those of some others heal.
-func (a *author) varyHooks() {
+func (a *generator) varyHooks() {
 	laptop, heals := oneOf(a, a.nodes...).Name, !a.OneIn(3)
 	for i, line := range a.lines {
 		n, ok := line.Do.(story.Node)
@@ -62,28 +68,28 @@ func (a *author) varyHooks() {
 }
 
 // checkHealth lets a node try a health check of each device, once. Half of these fail.
-func (a *author) checkHealth(node string) {
+func (a *generator) checkHealth(node string) {
 	for _, line := range slices.Clone(a.lines) {
 		if s, ok := line.Do.(story.Scope); ok && strings.HasPrefix(s.Name, "device:") {
 			name := "health-" + node + "-" + strings.TrimPrefix(s.Name, "device:")
 			at := a.begin + a.UpTo(a.busy-a.begin)
-			a.add(at, story.Run{Job: name, On: node, Scopes: []string{s.Name}, Resets: true})
+			a.addLine(at, story.Run{Job: name, On: node, Scopes: []string{s.Name}, Resets: true})
 			if a.OneIn(2) {
-				a.add(at, story.BreakHook{Node: node, For: time.Second + a.span()})
+				a.addLine(at, story.BreakHook{Node: node, For: time.Second + a.drawDuration()})
 			}
 		}
 	}
 }
 
 // completeInventory lists every device of a story that has an inventory. varyInventory takes some out again.
-func (a *author) completeInventory() {
+func (a *generator) completeInventory() {
 	if !slices.ContainsFunc(a.lines, hasModel) {
 		return
 	}
 	for _, name := range devicesByName() {
 		i := a.findScopeLine(name)
 		if i < 0 {
-			a.add(0, story.Scope{Name: name, Model: otherModel})
+			a.addLine(0, story.Scope{Name: name, Model: otherModel})
 			continue
 		}
 		s := a.lines[i].Do.(story.Scope)

@@ -20,8 +20,8 @@ const (
 // busy is the time in which jobs start and faults strike.
 const busy = Length - 20*time.Second
 
-// author writes one story.
-type author struct {
+// generator writes one story.
+type generator struct {
 	agenda.Dice
 	seed        uint64
 	kind        string // of story: one site or two
@@ -33,33 +33,33 @@ type author struct {
 	begin, busy time.Duration // jobs start between these
 }
 
-func newAuthor(kind string, seed uint64, begin, busy time.Duration) *author {
-	return &author{Dice: agenda.NewDice(kind, seed), seed: seed, kind: kind, begin: begin, busy: busy}
+func newGenerator(kind string, seed uint64, begin, busy time.Duration) *generator {
+	return &generator{Dice: agenda.NewDice(kind, seed), seed: seed, kind: kind, begin: begin, busy: busy}
 }
 
 // Story returns the story of a seed.
 func Story(seed uint64) story.Story {
-	a := newAuthor("story", seed, 0, busy)
-	a.cast()
-	a.load()
-	a.disturb()
+	a := newGenerator("story", seed, 0, busy)
+	a.drawSetup()
+	a.drawJobs()
+	a.drawFaults()
 	a.drawJobFeatures()
 	a.drawAuthorityFeatures()
 	a.drawFeature("unseen scopes", 15, a.loseScope)
 	a.drawFeature("power cut at a grant", 25, a.cutPowerAtGrant)
-	a.drawFeature("lowered ordinals", 15, func() { a.lowerMistake("") })
+	a.drawFeature("lowered ordinals", 15, func() { a.drawMistypedOrdinal("") })
 	a.drawFeature("unlisted devices", 50, a.varyInventory)
 	a.drawFeature("new device", 25, a.useNewDevice)
-	a.add(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
+	a.addLine(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }
 
 // drawJobFeatures changes the jobs that were drawn, and adds what users do beside them.
-func (a *author) drawJobFeatures() {
-	a.drawFeature("priorities", 100, a.reorder)
-	a.drawFeature("queue rules", 60, a.queueRules)
-	a.drawFeature("pipelines", 100, a.pipelines)
+func (a *generator) drawJobFeatures() {
+	a.drawFeature("priorities", 100, a.drawPriorities)
+	a.drawFeature("queue rules", 60, a.drawQueueRules)
+	a.drawFeature("pipelines", 100, a.drawPipelines)
 	a.drawFeature("actions", 100, a.useActions)
 	a.drawFeature("grace", 70, a.useGrace)
 	a.drawFeature("survivors", 60, a.leaveSurvivors)
@@ -68,8 +68,8 @@ func (a *author) drawJobFeatures() {
 }
 
 // drawAuthorityFeatures draws what the authorities offer, their releases, and their failovers.
-func (a *author) drawAuthorityFeatures() {
-	a.drawFeature("failovers", 100, a.failovers)
+func (a *generator) drawAuthorityFeatures() {
+	a.drawFeature("failovers", 100, a.drawFailovers)
 	a.drawFeature("devices", 33, a.useDevices)
 	a.drawFeature("delegation", 50, a.useDelegation)
 	a.drawFeature("lost grants", 25, a.loseGrants)
@@ -83,21 +83,21 @@ func (a *author) drawAuthorityFeatures() {
 
 // drawFeature calls draw in so many of a hundred stories. Each feature has dice of its own, so that a
 // change to one leaves most choices of the others as they were.
-func (a *author) drawFeature(name string, percent int, draw func()) {
+func (a *generator) drawFeature(name string, percent int, draw func()) {
 	a.Dice = agenda.NewDice(a.kind+" "+name, a.seed)
 	if a.IntN(100) < percent {
 		draw()
 	}
 }
 
-func (a *author) add(at time.Duration, v story.Verb) {
+func (a *generator) addLine(at time.Duration, v story.Verb) {
 	a.lines = append(a.lines, story.Line{At: at, Do: v})
 }
 
-func oneOf[T any](a *author, list ...T) T { return list[a.IntN(len(list))] }
+func oneOf[T any](a *generator, list ...T) T { return list[a.IntN(len(list))] }
 
 // someOf returns n different ones.
-func someOf[T any](a *author, n int, list []T) []T {
+func someOf[T any](a *generator, n int, list []T) []T {
 	out := make([]T, n)
 	for i, at := range a.Perm(len(list))[:n] {
 		out[i] = list[at]
@@ -106,14 +106,14 @@ func someOf[T any](a *author, n int, list []T) []T {
 }
 
 // rarely returns value once in n times, and else zero.
-func rarely[T any](a *author, n int, value T) (out T) {
+func rarely[T any](a *generator, n int, value T) (out T) {
 	if a.OneIn(n) {
 		return value
 	}
 	return out
 }
 
-// span returns a duration that is as likely a moment as it is longer than a session.
-func (a *author) span() time.Duration {
+// drawDuration returns a duration that is as likely a moment as it is longer than a session.
+func (a *generator) drawDuration() time.Duration {
 	return a.UpTo(oneOf(a, time.Second, 8*time.Second, 20*time.Second, 40*time.Second))
 }

@@ -14,50 +14,55 @@ type target struct {
 	authority story.Authority
 }
 
-// disturb draws faults, in bursts around one job.
-func (a *author) disturb() {
+// drawFaults draws faults, in bursts around one job.
+func (a *generator) drawFaults() {
 	kinds := someOf(a, 2+a.IntN(4), slices.DeleteFunc(story.Faults(), func(v story.Verb) bool { return v == story.Prioritize{} }))
 	kinds = append(kinds, oneOf[story.Verb](a, story.Crash{}, story.Partition{}, story.Delay{}, story.ForceRelease{}))
 	for range 4 + a.IntN(10) {
-		t := a.target()
+		t := a.drawTarget()
 		for range 1 + a.IntN(5) {
-			f := a.fault(oneOf(a, kinds...), t)
+			f := a.drawFault(oneOf(a, kinds...), t)
 			if story.Subject(f) == t.job.Job {
 				t.at = max(t.at, t.job.at)
 			}
-			a.add(t.at, f)
+			a.addLine(t.at, f)
 			t.at += a.UpTo(oneOf(a, 50*time.Millisecond, 2*time.Second, 15*time.Second))
 		}
 	}
 }
 
-// reorder draws new priorities soon after jobs have started, when their queues are longest.
-func (a *author) reorder() {
+// drawPriorities draws new priorities soon after jobs have started, when their queues are longest.
+func (a *generator) drawPriorities() {
 	for range a.IntN(8) {
 		j := oneOf(a, a.jobs...)
-		a.add(min(j.at+a.UpTo(3*time.Second), a.busy), story.Prioritize{Scope: oneOf(a, j.Scopes...), Priority: oneOf(a, 0, 0, 1, 63)})
+		a.addLine(min(j.at+a.UpTo(3*time.Second), a.busy), story.Prioritize{
+			Scope:    oneOf(a, j.Scopes...),
+			Priority: oneOf(a, 0, 0, 1, 63),
+		})
 	}
 }
 
-func (a *author) target() target {
+func (a *generator) drawTarget() target {
 	j := oneOf(a, a.jobs...)
-	at := j.at + oneOf(a, -a.UpTo(time.Second), a.UpTo(100*time.Millisecond), a.UpTo(j.takes()), a.UpTo(j.takes()), j.takes())
+	at := j.at + oneOf(a, -a.UpTo(time.Second), a.UpTo(100*time.Millisecond), a.UpTo(j.duration()), a.UpTo(j.duration()), j.duration())
 	n := a.nodes[slices.IndexFunc(a.nodes, func(n story.Node) bool { return n.Name == j.On })]
 	site := slices.IndexFunc(a.authorities, func(s story.Authority) bool { return s.Name == n.Authority })
 	return target{at: min(max(at, 0), a.busy), job: j, authority: a.authorities[site]}
 }
 
-// fault fills in a verb of that kind.
-func (a *author) fault(kind story.Verb, t target) story.Verb {
-	switch node, d := t.job.On, a.span(); kind.(type) {
+// drawFault fills in a verb of that kind.
+func (a *generator) drawFault(kind story.Verb, t target) story.Verb {
+	node := t.job.On
+	d := a.drawDuration()
+	switch kind.(type) {
 	case story.Lose:
 		return story.Lose{Node: node, For: d}
 	case story.Delay:
-		return story.Delay{Node: node, For: d, By: a.span()}
+		return story.Delay{Node: node, For: d, By: a.drawDuration()}
 	case story.Repeat:
-		return story.Repeat{Node: node, For: d, After: a.span()}
+		return story.Repeat{Node: node, For: d, After: a.drawDuration()}
 	case story.Partition:
-		return story.Partition{Node: node, For: d + a.span(), Answers: a.OneIn(3)}
+		return story.Partition{Node: node, For: d + a.drawDuration(), Answers: a.OneIn(3)}
 	case story.Kill:
 		return story.Kill{Job: t.job.Job, Term: a.OneIn(3)}
 	case story.Pause:
@@ -70,8 +75,10 @@ func (a *author) fault(kind story.Verb, t target) story.Verb {
 	return a.machineFault(kind, t)
 }
 
-func (a *author) machineFault(kind story.Verb, t target) story.Verb {
-	switch node, d := t.job.On, a.span(); kind.(type) {
+func (a *generator) machineFault(kind story.Verb, t target) story.Verb {
+	node := t.job.On
+	d := a.drawDuration()
+	switch kind.(type) {
 	case story.Crash:
 		return story.Crash{Node: node, For: d / 2, Writes: rarely(a, 2, 1+a.IntN(8))}
 	case story.Restart:
@@ -91,18 +98,19 @@ func (a *author) machineFault(kind story.Verb, t target) story.Verb {
 	case story.Drift:
 		return story.Drift{Node: node, Percent: oneOf(a, -8, -8, -3, 8)}
 	case story.StepClock:
-		return story.StepClock{Node: node, For: d, By: a.step()}
+		return story.StepClock{Node: node, For: d, By: a.drawClockStep()}
 	case story.Clone:
-		return story.Clone{Node: node, For: d + a.span(), Beside: a.OneIn(2)}
+		return story.Clone{Node: node, For: d + a.drawDuration(), Beside: a.OneIn(2)}
 	case story.BreakHook:
-		return story.BreakHook{Node: node, For: d, Slow: rarely(a, 2, a.span())}
+		return story.BreakHook{Node: node, For: d, Slow: rarely(a, 2, a.drawDuration())}
 	}
 	return a.authorityFault(kind, t)
 }
 
-func (a *author) authorityFault(kind story.Verb, t target) story.Verb {
+func (a *generator) authorityFault(kind story.Verb, t target) story.Verb {
 	name, replica := t.authority.Name, a.IntN(t.authority.Replicas)
-	switch d := a.span(); kind.(type) {
+	d := a.drawDuration()
+	switch kind.(type) {
 	case story.CrashReplica:
 		return story.CrashReplica{Authority: name, Replica: replica, For: d}
 	case story.FreezeReplica:
@@ -112,16 +120,16 @@ func (a *author) authorityFault(kind story.Verb, t target) story.Verb {
 	case story.FailStore:
 		return story.FailStore{Authority: name, For: d}
 	case story.StepStoreClock:
-		return story.StepStoreClock{Authority: name, By: a.step()}
+		return story.StepStoreClock{Authority: name, By: a.drawClockStep()}
 	case story.Restore:
-		a.add(max(t.at-2*d, 0), story.Dump{Authority: name})
+		a.addLine(max(t.at-2*d, 0), story.Dump{Authority: name})
 		return story.Restore{Authority: name, Failover: a.OneIn(3), MaxTTL: rarely(a, 3, 15*time.Second)}
 	}
 	panic("no way to draw " + story.Name(kind))
 }
 
-// step returns by how much a clock is set, forward or back.
-func (a *author) step() time.Duration {
+// drawClockStep returns by how much a clock is set, forward or back.
+func (a *generator) drawClockStep() time.Duration {
 	most := oneOf(a, time.Second, 30*time.Second, 2*time.Hour)
 	return a.UpTo(2*most) - most
 }

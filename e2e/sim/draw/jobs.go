@@ -9,7 +9,7 @@ import (
 )
 
 // useJobsWithSteps draws jobs that have more than one lease or key on their machine.
-func (a *author) useJobsWithSteps() {
+func (a *generator) useJobsWithSteps() {
 	for range 1 + a.IntN(2) {
 		a.acquireSideBySide(oneOf(a, a.jobs...))
 	}
@@ -19,7 +19,7 @@ func (a *author) useJobsWithSteps() {
 }
 
 // acquireSideBySide draws two jobs of one pipeline on one machine. Their steps ask for the scopes of both.
-func (a *author) acquireSideBySide(beside job) {
+func (a *generator) acquireSideBySide(beside job) {
 	pipeline, scopes := fmt.Sprint("q", len(a.lines)), someOf(a, 2, a.scopes)
 	for i, own := range scopes {
 		j := a.extraJob(beside.at+a.UpTo(2*time.Second), own.Name)
@@ -37,24 +37,28 @@ func (a *author) acquireSideBySide(beside job) {
 	}
 }
 
-func (a *author) holdByAcquire(j *job) {
-	j.Acquire, j.Command, j.Keyless = oneOf(a, 5*time.Second, time.Minute, time.Minute), false, a.OneIn(3)
+func (a *generator) holdByAcquire(j *job) {
+	j.Acquire = oneOf(a, 5*time.Second, time.Minute, time.Minute)
+	j.Command = false
+	j.Keyless = a.OneIn(3)
 }
 
 // cutOffNestedJobs draws commands with a lease or a key inside or around them, and an outage of their
 // node that its grace outlasts.
-func (a *author) cutOffNestedJobs(node story.Node) {
+func (a *generator) cutOffNestedJobs(node story.Node) {
 	at, ttl := a.begin+a.UpTo(a.busy-a.begin), cmp.Or(node.TTL, 15*time.Second)
 	cutAt := min(at+time.Second+a.UpTo(3*time.Second), a.busy)
-	a.add(cutAt, story.Partition{Node: node.Name, For: ttl + 10*time.Second + a.UpTo(25*time.Second)})
+	a.addLine(cutAt, story.Partition{Node: node.Name, For: ttl + 10*time.Second + a.UpTo(25*time.Second)})
 
 	publisher := a.addJob(a.longCommand(at, node.Name, ttl))
 	key := publisher.Job + "-key"
-	a.add(at, story.Run{Job: key, On: node.Name, Key: key, Each: ttl, Inside: publisher.Job, Awaited: true})
+	a.addLine(at, story.Run{Job: key, On: node.Name, Key: key, Each: ttl, Inside: publisher.Job, Awaited: true})
 
 	outer := a.longCommand(at, node.Name, ttl)
 	inner := a.longCommand(at, node.Name, ttl)
-	inner.Job, inner.Inside, inner.Awaited = outer.Job+"-step", outer.Job, true
+	inner.Job = outer.Job + "-step"
+	inner.Inside = outer.Job
+	inner.Awaited = true
 	wanted := inner.Scopes[0]
 	switch a.IntN(5) {
 	case 0:
@@ -74,13 +78,17 @@ func (a *author) cutOffNestedJobs(node story.Node) {
 
 // longCommand returns a run that works for about a ttl. Most have a scope of their own, so that no
 // queue delays them beyond the outage.
-func (a *author) longCommand(at time.Duration, node string, ttl time.Duration) job {
+func (a *generator) longCommand(at time.Duration, node string, ttl time.Duration) job {
 	s := oneOf(a, a.scopes...)
 	if !a.OneIn(5) {
 		s = story.Scope{Name: fmt.Sprint("test-account:t", len(a.lines)), Reconcile: a.OneIn(5)}
-		a.add(0, s)
+		a.addLine(0, s)
 	}
 	j := a.extraJob(at, s.Name)
-	j.On, j.Command, j.Calls, j.Each, j.Rest = node, true, 1, 0, ttl
+	j.On = node
+	j.Command = true
+	j.Calls = 1
+	j.Each = 0
+	j.Rest = ttl
 	return j
 }

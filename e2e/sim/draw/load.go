@@ -13,12 +13,12 @@ type job struct {
 	at time.Duration
 }
 
-// takes is how long the job works.
-func (j job) takes() time.Duration { return time.Duration(j.Calls) * (j.Each + j.Rest) }
+// duration is how long the job works.
+func (j job) duration() time.Duration { return time.Duration(j.Calls) * (j.Each + j.Rest) }
 
-// load draws jobs. They come in small groups that want the same scope.
-func (a *author) load() {
-	habits := someOf(a, 5, a.habits())
+// drawJobs draws jobs. They come in small groups that want the same scope.
+func (a *generator) drawJobs() {
+	habits := someOf(a, 5, a.listJobVariations())
 	for len(a.jobs) < Grants {
 		at, wanted := a.UpTo(busy), oneOf(a, a.scopes...).Name
 		for range 1 + a.IntN(3) {
@@ -32,13 +32,13 @@ func (a *author) load() {
 				j.Each, j.Rest = 0, j.Each+j.Rest
 			}
 			a.jobs = append(a.jobs, j)
-			a.add(j.at, j.Run)
+			a.addLine(j.at, j.Run)
 			at += a.UpTo(oneOf(a, 20*time.Millisecond, 4*time.Second))
 		}
 	}
 }
 
-func (a *author) plainJob(at time.Duration, scope string) job {
+func (a *generator) plainJob(at time.Duration, scope string) job {
 	return job{at: at, Run: story.Run{
 		Job: "j" + strconv.Itoa(len(a.jobs)+1), On: oneOf(a, a.nodes...).Name, Scopes: []string{scope},
 		Wait: time.Hour, Patient: !a.OneIn(5), Command: a.OneIn(3),
@@ -46,21 +46,21 @@ func (a *author) plainJob(at time.Duration, scope string) job {
 	}}
 }
 
-// habits are the ways in which a job can differ from a plain one.
-func (a *author) habits() []func(*job) {
+// listJobVariations are the ways in which a job can differ from a plain one.
+func (a *generator) listJobVariations() []func(*job) {
 	return []func(*job){
-		func(j *job) { j.Wait = rarely(a, 2, a.span()) },
+		func(j *job) { j.Wait = rarely(a, 2, a.drawDuration()) },
 		func(j *job) { j.Calls, j.Each = 1, a.UpTo(45*time.Second) },
 		func(j *job) { j.Calls = 6 + a.IntN(8) },
 		func(j *job) { j.Priority = a.IntN(3) },
 		func(j *job) { j.Supersede, j.Stubborn = true, a.OneIn(2) },
 		func(j *job) { j.Early, j.Settles = true, a.OneIn(3) },
 		func(j *job) { j.Bound, j.Command = true, false },
-		a.wantUnits, a.wantTwoScopes, a.runInside, a.inherit, a.reserve,
+		a.wantUnits, a.wantTwoScopes, a.runInside, a.inheritFromPreviousJob, a.addReservation,
 	}
 }
 
-func (a *author) wantUnits(j *job) {
+func (a *generator) wantUnits(j *job) {
 	for _, s := range a.scopes {
 		if s.Name == j.Scopes[0] && s.Capacity > 0 {
 			j.Units = 2
@@ -68,36 +68,42 @@ func (a *author) wantUnits(j *job) {
 	}
 }
 
-func (a *author) wantTwoScopes(j *job) {
+func (a *generator) wantTwoScopes(j *job) {
 	if other := oneOf(a, a.scopes...).Name; other != j.Scopes[0] {
 		j.Scopes = append(j.Scopes, other)
 	}
 }
 
-// follow moves j into the time of the job before it, and returns that job.
-func (a *author) follow(j *job) (story.Run, bool) {
+// overlapPreviousJob moves j into the time of the job before it, and returns that job.
+func (a *generator) overlapPreviousJob(j *job) (story.Run, bool) {
 	if len(a.jobs) == 0 || j.Inside != "" || j.After != "" {
 		return story.Run{}, false
 	}
 	former := a.jobs[len(a.jobs)-1]
-	j.at, j.Scopes = former.at+a.UpTo(former.takes()), former.Scopes[:1:1]
+	j.at, j.Scopes = former.at+a.UpTo(former.duration()), former.Scopes[:1:1]
 	return former.Run, true
 }
 
-func (a *author) runInside(j *job) {
-	if parent, ok := a.follow(j); ok {
+func (a *generator) runInside(j *job) {
+	if parent, ok := a.overlapPreviousJob(j); ok {
 		j.Inside, j.On = parent.Job, parent.On
 	}
 }
 
-func (a *author) inherit(j *job) {
-	if former, ok := a.follow(j); ok {
+func (a *generator) inheritFromPreviousJob(j *job) {
+	if former, ok := a.overlapPreviousJob(j); ok {
 		j.After = former.Job
 	}
 }
 
-func (a *author) reserve(j *job) {
-	ahead := min(a.span(), j.at)
+func (a *generator) addReservation(j *job) {
+	ahead := min(a.drawDuration(), j.at)
 	j.Reservation = "for-" + j.Job
-	a.add(j.at-ahead, story.Reserve{Name: j.Reservation, Scope: j.Scopes[0], Job: j.Job, In: a.UpTo(ahead), For: ahead + 5*time.Second})
+	a.addLine(j.at-ahead, story.Reserve{
+		Name:  j.Reservation,
+		Scope: j.Scopes[0],
+		Job:   j.Job,
+		In:    a.UpTo(ahead),
+		For:   ahead + 5*time.Second,
+	})
 }

@@ -9,68 +9,73 @@ import (
 
 // loseScope draws a scope that is first used after the copy of a restore or a failover. Its node goes down
 // during a call, and a job of another node wants the scope before it is back.
-func (a *author) loseScope() {
-	t := a.target()
+func (a *generator) loseScope() {
+	t := a.drawTarget()
 	at, name := min(max(t.at, 5*time.Second), a.busy-2*time.Minute), oneOf(a, "environment:unseen", "migration:unseen", "device:unseen")
-	a.add(0, story.Scope{Name: name})
+	a.addLine(0, story.Scope{Name: name})
 	if a.OneIn(3) {
 		a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })
-		a.add(at, story.Failover{Authority: t.authority.Name, Lag: 5 * time.Second, Kills: time.Second + a.span()})
+		a.addLine(at, story.Failover{Authority: t.authority.Name, Lag: 5 * time.Second, Kills: time.Second + a.drawDuration()})
 	} else {
-		a.add(at, story.Dump{Authority: t.authority.Name})
-		a.add(at+5*time.Second, story.Restore{Authority: t.authority.Name})
+		a.addLine(at, story.Dump{Authority: t.authority.Name})
+		a.addLine(at+5*time.Second, story.Restore{Authority: t.authority.Name})
 	}
 	first := a.extraJob(at+time.Second, name)
-	first.On, first.Calls, first.Each = t.job.On, 1, 30*time.Second
+	first.On = t.job.On
+	first.Calls = 1
+	first.Each = 30 * time.Second
 	a.addJob(first)
-	a.add(at+3*time.Second+a.UpTo(3*time.Second), story.PowerCut{Node: first.On, For: time.Minute + a.span()})
+	a.addLine(at+3*time.Second+a.UpTo(3*time.Second), story.PowerCut{Node: first.On, For: time.Minute + a.drawDuration()})
 
 	isOther := func(n story.Node) bool { return n.Authority == t.authority.Name && n.Name != first.On }
-	next := a.extraJob(at+6*time.Second+a.span(), name)
+	next := a.extraJob(at+6*time.Second+a.drawDuration(), name)
 	next.On = a.nodes[slices.IndexFunc(a.nodes, isOther)].Name
 	a.addJob(next)
 }
 
-// lowerMistake draws a build with an ordinal that is far too high, its lowering, and a new generation, in
+// drawMistypedOrdinal draws a build with an ordinal that is far too high, its lowering, and a new generation, in
 // which the node repeats that success. With a domain, the lowering is made at the other site.
-func (a *author) lowerMistake(domain string) {
+func (a *generator) drawMistypedOrdinal(domain string) {
 	const name, mistyped = "environment:builds", 1000
-	t := a.target()
+	t := a.drawTarget()
 	at := min(max(t.at, a.begin+5*time.Second), a.busy-2*time.Minute)
-	a.add(0, story.Scope{Name: name})
+	a.addLine(0, story.Scope{Name: name})
 	build := func(at time.Duration, ordinal int) job {
 		j := a.extraJob(at, name)
-		j.On, j.Calls, j.Each, j.Ordinal = t.job.On, 1, time.Second, ordinal
+		j.On = t.job.On
+		j.Calls = 1
+		j.Each = time.Second
+		j.Ordinal = ordinal
 		return j
 	}
 	a.addJob(build(at, mistyped))
 	if domain != "" {
-		a.add(at+8*time.Second, story.Handover{Domain: domain})
-		a.add(at+35*time.Second, story.Handover{Domain: domain})
+		a.addLine(at+8*time.Second, story.Handover{Domain: domain})
+		a.addLine(at+35*time.Second, story.Handover{Domain: domain})
 	}
 	for range 1 + rarely(a, 3, 1) {
-		a.add(at+25*time.Second+a.UpTo(5*time.Second), story.LowerOrdinal{Scope: name})
+		a.addLine(at+25*time.Second+a.UpTo(5*time.Second), story.LowerOrdinal{Scope: name})
 	}
 	for _, s := range a.authorities {
-		a.add(at+time.Minute, story.Failover{Authority: s.Name, For: a.UpTo(time.Second)})
+		a.addLine(at+time.Minute, story.Failover{Authority: s.Name, For: a.UpTo(time.Second)})
 	}
-	a.addJob(build(at+70*time.Second+a.span(), mistyped/2+1))
+	a.addJob(build(at+70*time.Second+a.drawDuration(), mistyped/2+1))
 }
 
 // cutPowerAtGrant draws a machine that loses power while it acquires a free scope, or just after that. Its node
 // has to account for the lease with what has reached its disk.
-func (a *author) cutPowerAtGrant() {
+func (a *generator) cutPowerAtGrant() {
 	const name = "environment:dark"
-	t := a.target()
+	t := a.drawTarget()
 	at := min(max(t.at, 5*time.Second), a.busy-2*time.Minute)
-	a.add(0, story.Scope{Name: name})
+	a.addLine(0, story.Scope{Name: name})
 	first := a.extraJob(at, name)
 	first.On = t.job.On
 	a.addJob(first)
 	if a.OneIn(3) { // the grant is made, and its response is lost
-		a.add(at, story.Partition{Node: first.On, For: time.Second, Answers: true})
+		a.addLine(at, story.Partition{Node: first.On, For: time.Second, Answers: true})
 	}
 	after := a.UpTo(oneOf(a, 10*time.Millisecond, 100*time.Millisecond, time.Second))
-	a.add(at+after, story.PowerCut{Node: first.On, For: a.span()})
+	a.addLine(at+after, story.PowerCut{Node: first.On, For: a.drawDuration()})
 	a.addJob(a.extraJob(at+time.Minute, name))
 }

@@ -7,36 +7,36 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// cast draws scopes, authorities and nodes.
-func (a *author) cast() {
+// drawSetup draws scopes, authorities and nodes.
+func (a *generator) drawSetup() {
 	names := []string{"environment:prod", "migration:db", "device:board", "workflow-group:ci", "test-account:pool"}
 	for _, name := range someOf(a, 2+a.IntN(2), names) {
-		a.scope(name)
+		a.drawScope(name)
 	}
-	a.authority("east", []string{"a", "b", "c"}[:Nodes+rarely(a, 5, 1)])
+	a.drawAuthority("east", []string{"a", "b", "c"}[:Nodes+rarely(a, 5, 1)])
 	if a.OneIn(30) {
-		a.authority("west", []string{"x", "y"})
+		a.drawAuthority("west", []string{"x", "y"})
 	}
 }
 
-func (a *author) scope(name string) {
+func (a *generator) drawScope(name string) {
 	s := story.Scope{
 		Name: name, Capacity: rarely(a, 4, 2+a.IntN(2)), MaxHold: rarely(a, 5, oneOf(a, 10*time.Second, 25*time.Second)),
 		SupersedeTimeout: rarely(a, 2, 6*time.Second), Hard: a.OneIn(3),
 	}
 	s.Cleanup = s.SupersedeTimeout > 0
 	a.scopes = append(a.scopes, s)
-	a.add(0, s)
+	a.addLine(0, s)
 }
 
-func (a *author) authority(name string, nodes []string) {
+func (a *generator) drawAuthority(name string, nodes []string) {
 	site := story.Authority{
 		Name: name, Replicas: 2 + rarely(a, 8, 1), MaxTTL: rarely(a, 3, 30*time.Second),
 		Sweep: 2500*time.Millisecond - rarely(a, 10, 1500*time.Millisecond), // idle sweeps cost much of a history
 		Pace:  oneOf[time.Duration](a, 1, 5, 30) * time.Millisecond, OnCall: rarely(a, 2, 8*time.Second), Hasty: a.OneIn(3),
 	}
 	a.authorities = append(a.authorities, site)
-	a.add(0, site)
+	a.addLine(0, site)
 	fetchCost := rarely(a, 2, 10*time.Millisecond+a.UpTo(50*time.Millisecond))
 	for _, node := range nodes {
 		n := story.Node{
@@ -45,6 +45,6 @@ func (a *author) authority(name string, nodes []string) {
 		}
 		n.Claims = n.Jitter == 10*time.Millisecond
 		a.nodes = append(a.nodes, n)
-		a.add(0, n)
+		a.addLine(0, n)
 	}
 }
