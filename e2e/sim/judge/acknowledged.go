@@ -39,13 +39,13 @@ func (l *losses) durabilityOf(subject string, sentAt time.Duration) durability {
 	return bothSites
 }
 
-// binds reports whether a fact that origin has acknowledged has to hold at the site of j.
-func (j *Judge) binds(origin *Judge, d durability) bool {
+// isBoundBy reports whether a fact that origin has acknowledged has to hold at the site of j.
+func (j *Judge) isBoundBy(origin *Judge, d durability) bool {
 	return d == bothSites || d == ownSite && origin == j
 }
 
-// sites returns the judge, and that of the other site.
-func (j *Judge) sites() []*Judge {
+// listJudges returns the judge, and that of the other site.
+func (j *Judge) listJudges() []*Judge {
 	if j.partner == nil {
 		return []*Judge{j}
 	}
@@ -64,14 +64,15 @@ func (j *Judge) SuspendLost(copiedAt time.Duration) {
 	if j.partner != nil {
 		copiedAt = 0
 	}
-	for _, site := range j.sites() {
+	for _, site := range j.listJudges() {
 		site.restoredAt = j.now()
 		site.hasLostHistory = true
 		for s := range site.scopes {
 			site.weakenFacts(s, copiedAt, nowhere)
 		}
 		for _, g := range site.grants {
-			if g.reportedAt = 0; g.accountedAt >= copiedAt {
+			g.reportedAt = 0
+			if g.accountedAt >= copiedAt {
 				g.accountedAt = 0
 			}
 		}
@@ -98,7 +99,7 @@ func (j *Judge) LoseKeysInTakeover(since time.Duration) {
 
 // weakenFacts limits where the facts of a scope hold that were acknowledged since a time.
 func (j *Judge) weakenFacts(s scope.Scope, since time.Duration, to durability) {
-	of := j.ledger(s)
+	of := j.ledgerOf(s)
 	of.weakenLowerings(since, to)
 	for _, g := range of.all {
 		if !g.ended || g.endedAt >= since {
@@ -115,9 +116,9 @@ func (j *Judge) weakenFacts(s scope.Scope, since time.Duration, to durability) {
 // DropExpired drops the freezes and keys whose time has passed by the clock of either site. Call it
 // before a clock is set back.
 func (j *Judge) DropExpired() {
-	for _, at := range j.sites() {
+	for _, at := range j.listJudges() {
 		now := at.Clock()
-		for _, site := range j.sites() {
+		for _, site := range j.listJudges() {
 			for _, c := range site.closures {
 				c.ended = c.ended || !c.ExpiresAt.IsZero() && !now.Before(c.ExpiresAt)
 			}

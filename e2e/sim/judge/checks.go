@@ -27,12 +27,12 @@ func (j *Judge) checkJobNotFrozen(g *Grant, began time.Duration) {
 // CheckEvidence judges I6 for a check that is about to run under g: its evidence has every effect whose
 // outcome nobody has seen.
 func (g *Grant) CheckEvidence(evidence []lease.Evidence) {
-	if !slices.Contains(g.of.held, g) || g.lease.IsEnding() {
+	if !slices.Contains(g.ledger.held, g) || g.lease.IsEnding() {
 		return
 	}
-	for _, t := range g.of.traces {
+	for _, t := range g.ledger.traces {
 		isShown := slices.ContainsFunc(evidence, func(e lease.Evidence) bool { return e.Effect.ID == t.effect })
-		if !isShown && !t.answered && !t.isExempt(g.of) {
+		if !isShown && !t.answered && !t.isExempt(g.ledger) {
 			g.judge.Break("I6", "a check runs under %s, and its evidence lacks an effect under %s", g, t.under)
 		}
 	}
@@ -40,7 +40,7 @@ func (g *Grant) CheckEvidence(evidence []lease.Evidence) {
 
 // NoteChecked notes that a check under g has passed, and answers for the effects that it was shown.
 func (g *Grant) NoteChecked(shown []lease.Resolution) {
-	for _, of := range g.judge.ledgers(g.lease.Scope) {
+	for _, of := range g.judge.listLedgers(g.lease.Scope) {
 		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool {
 			return slices.ContainsFunc(shown, func(r lease.Resolution) bool { return r.Effect == t.effect })
 		})
@@ -58,7 +58,7 @@ func (j *Judge) AcknowledgeFound(commands []effect.Effect, sentAt time.Duration)
 	for _, e := range commands {
 		if g := j.Grant(e.Lease, e.Epoch); g != nil && g.lease.Ordinal > 0 {
 			j.notes.Count(story.CheckFoundOrdinal)
-			g.of.found = append(g.of.found, foundSuccess{g, sentAt, j.now()})
+			g.ledger.found = append(g.ledger.found, foundSuccess{g, sentAt, j.now()})
 		}
 	}
 }
@@ -70,10 +70,11 @@ func (g *Grant) checkFoundOrdinals(job story.Run) {
 	if job.Ordinal == 0 || job.Rollback {
 		return
 	}
-	for _, s := range g.of.found {
+	for _, s := range g.ledger.found {
 		holds := s.at < g.grantedAt && j.durabilityOf(g.lease.Scope.String(), s.sentAt) != nowhere && !s.under.lowered
 		if holds && uint64(job.Ordinal) < s.under.lease.Ordinal {
-			j.Break(Acknowledged, "%s works with ordinal %d under %s, and a check has found that %s has succeeded", job.Job, job.Ordinal, g, s.under)
+			j.Break(Acknowledged, "%s works with ordinal %d under %s, and a check has found that %s has succeeded",
+				job.Job, job.Ordinal, g, s.under)
 		}
 	}
 }

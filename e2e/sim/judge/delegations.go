@@ -12,12 +12,22 @@ import (
 // was delegated to that node and is above those of earlier uses (I2), and no freeze was acknowledged. It
 // succeeds the use before it.
 func (j *Judge) NoteUse(node string, t *ownership.Term) {
-	of := j.ledger(t.Scope)
+	of := j.ledgerOf(t.Scope)
 	all := slices.Concat(of.all, of.undone)
 	at := slices.IndexFunc(all, func(d *Grant) bool { return d.lease.Node == node && d.lease.Delegates(t.Epoch) })
-	l := lease.Lease{ID: t.Lease, Scope: t.Scope, Epoch: t.Epoch, Holder: t.Holder, Node: node, Slots: []int{0}, Purpose: lease.Work, AcquiredAt: j.Clock()}
-	g := &Grant{lease: l, of: of, judge: j, grantedAt: j.now()}
-	if j.uses[token{l.ID, l.Epoch}] = g; at < 0 {
+	l := lease.Lease{
+		ID:         t.Lease,
+		Scope:      t.Scope,
+		Epoch:      t.Epoch,
+		Holder:     t.Holder,
+		Node:       node,
+		Slots:      []int{0},
+		Purpose:    lease.Work,
+		AcquiredAt: j.Clock(),
+	}
+	g := &Grant{lease: l, ledger: of, judge: j, grantedAt: j.now()}
+	j.uses[grantKey{l.ID, l.Epoch}] = g
+	if at < 0 {
 		j.Break("I2", "%s grants epoch %d of %s, which was not delegated to it", node, l.Epoch, l.Scope.Name())
 		return
 	}
@@ -26,11 +36,13 @@ func (j *Judge) NoteUse(node string, t *ownership.Term) {
 	j.notes.Count(story.DelegationUsed)
 	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
 	if last := d.lastUse; last != nil {
-		if last.successor = g; last.lease.Epoch >= l.Epoch {
+		last.successor = g
+		if last.lease.Epoch >= l.Epoch {
 			j.Break("I2", "%s follows %s", g, last)
 		}
 	}
-	if d.lastUse = g; !d.announced {
+	d.lastUse = g
+	if !d.announced {
 		j.checkNotFrozen(g, j.now())
 	}
 }
@@ -48,10 +60,11 @@ func (j *Judge) noteConversion(g, use *Grant) {
 	if use.successor != nil {
 		j.Break("I2", "%s is converted after %s", use, use.successor)
 	}
-	j.grants[token{g.lease.ID, g.lease.Epoch}], g.of.all = g, append(g.of.all, g)
-	if g.of.succeed(g); !g.ended {
-		j.checkRoom(g)
-		g.of.held = append(g.of.held, g)
+	j.grants[grantKey{g.lease.ID, g.lease.Epoch}], g.ledger.all = g, append(g.ledger.all, g)
+	g.ledger.setLastGrant(g)
+	if !g.ended {
+		j.checkSlotsFree(g)
+		g.ledger.held = append(g.ledger.held, g)
 	}
 }
 

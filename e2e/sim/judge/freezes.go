@@ -31,14 +31,14 @@ type closureFact struct {
 // NewClosure returns a closure with a new name.
 func (j *Judge) NewClosure(liftAt time.Duration) *Closure {
 	c := &Closure{LiftAt: liftAt}
-	c.Why = fmt.Sprintf("closure %d%s", len(j.closures)+1, j.atSite())
+	c.Why = fmt.Sprintf("closure %d%s", len(j.closures)+1, j.siteSuffix())
 	j.closures = append(j.closures, c)
 	return c
 }
 
 // FindClosure returns the closure with this Why, of either site, or nil.
 func (j *Judge) FindClosure(why string) *Closure {
-	for _, site := range j.sites() {
+	for _, site := range j.listJudges() {
 		for _, c := range site.closures {
 			if c.Why == why {
 				return c
@@ -75,7 +75,7 @@ func (j *Judge) AcknowledgeKeptLift(c *Closure, scopes []scope.Scope, by *Custod
 func (j *Judge) addClosureFacts(fact closureFact, scopes []scope.Scope, sentAt time.Duration) {
 	for _, s := range scopes {
 		fact.at, fact.holds = j.now(), j.durabilityOf(s.String(), sentAt)
-		j.ledger(s).closures = append(j.ledger(s).closures, new(fact))
+		j.ledgerOf(s).closures = append(j.ledgerOf(s).closures, new(fact))
 	}
 }
 
@@ -89,12 +89,12 @@ func (j *Judge) checkNotFrozen(g *Grant, began time.Duration) {
 	j.DropExpired()
 	decidedAt := began
 	if d := g.delegation; d != nil { // a late merge takes time to recall it
-		decidedAt = j.grantBegan[token{d.lease.ID, d.lease.Epoch}]
+		decidedAt = j.grantBegan[grantKey{d.lease.ID, d.lease.Epoch}]
 	}
-	for _, origin := range j.sites() {
-		for _, c := range origin.ledger(l.Scope).closures {
+	for _, origin := range j.listJudges() {
+		for _, c := range origin.ledgerOf(l.Scope).closures {
 			isKept := origin == j && c.kept.holdsFor(decidedAt)
-			holds := c.at < began && (j.binds(origin, c.holds) || isKept)
+			holds := c.at < began && (j.isBoundBy(origin, c.holds) || isKept)
 			isPending := c.scheduled && l.AcquiredAt.Before(c.StartsAt)
 			switch {
 			case c.ended || !holds || isPending:
@@ -129,12 +129,12 @@ func isRefusedByClosure(a *lease.Answer) bool {
 // CheckNotLifted judges the refusal of a request by a freeze or drain: that was not lifted before the
 // request was sent.
 func (j *Judge) CheckNotLifted(s scope.Scope, by reservation.Reservation, sentAt time.Duration) {
-	for _, origin := range j.sites() {
-		for _, c := range origin.ledger(s).closures {
+	for _, origin := range j.listJudges() {
+		for _, c := range origin.ledgerOf(s).closures {
 			isKept := j.partner == nil && c.kept.holdsFor(sentAt)
 			holds := c.at < sentAt && c.holds == bothSites || isKept
 			if c.lifted && c.Why == by.Why && holds {
-				j.Break(Acknowledged, "%s%s is closed by the %s %q, which was lifted", s.Name(), j.atSite(), by.Kind, c.Why)
+				j.Break(Acknowledged, "%s%s is closed by the %s %q, which was lifted", s.Name(), j.siteSuffix(), by.Kind, c.Why)
 			}
 		}
 	}

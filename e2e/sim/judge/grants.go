@@ -7,13 +7,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// checkRoom judges I1: the slots of a grant exist, and nobody holds them.
-func (j *Judge) checkRoom(g *Grant) {
+// checkSlotsFree judges I1: the slots of a grant exist, and nobody holds them.
+func (j *Judge) checkSlotsFree(g *Grant) {
 	for _, slot := range g.lease.Slots {
-		if slot >= g.of.policy.Slots() {
+		if slot >= g.ledger.policy.Slots() {
 			j.Break("I1", "%s exceeds the capacity", g)
 		}
-		for _, other := range g.of.held {
+		for _, other := range g.ledger.held {
 			if slices.Contains(other.lease.Slots, slot) {
 				j.Break("I1", "%s is granted while %s has not ended", g, other)
 			}
@@ -23,8 +23,10 @@ func (j *Judge) checkRoom(g *Grant) {
 
 // checkEpoch judges I2: no epoch is issued twice, and those of a slot rise.
 func (j *Judge) checkEpoch(g *Grant) {
-	for _, earlier := range slices.Concat(g.of.all, g.of.undone) {
-		if was, is := earlier.lease.Epoch, g.lease.FirstEpoch(); !earlier.unrecorded && (was == is || was > is && earlier.overlaps(g)) {
+	for _, earlier := range slices.Concat(g.ledger.all, g.ledger.undone) {
+		was, is := earlier.lease.Epoch, g.lease.FirstEpoch()
+		fallsInSlot := was > is && earlier.overlaps(g)
+		if !earlier.unrecorded && (was == is || fallsInSlot) {
 			j.Break("I2", "%s has epoch %d, and %s had %d", g, is, earlier, was)
 		}
 	}
@@ -34,7 +36,7 @@ func (g *Grant) overlaps(other *Grant) bool {
 	return slices.ContainsFunc(g.lease.Slots, func(slot int) bool { return slices.Contains(other.lease.Slots, slot) })
 }
 
-func has(leases []lease.Lease, id string) bool {
+func containsLease(leases []lease.Lease, id string) bool {
 	return slices.ContainsFunc(leases, func(l lease.Lease) bool { return l.ID == id })
 }
 
@@ -70,10 +72,10 @@ func (j *Judge) changeRequests(leases []string, change func(*request)) {
 	}
 }
 
-// checkWhole judges I8: the transaction of a grant grants the rest of its request too.
-func (j *Judge) checkWhole(g *Grant, with []lease.Lease) {
+// checkAllScopesGranted judges I8: the transaction of a grant grants the rest of its request too.
+func (j *Judge) checkAllScopesGranted(g *Grant, with []lease.Lease) {
 	for _, id := range j.requests[g.lease.ID].leases {
-		if !has(with, id) {
+		if !containsLease(with, id) {
 			j.Break("I8", "%s is granted without the other scopes of its request", g)
 		}
 	}

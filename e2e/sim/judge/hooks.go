@@ -32,7 +32,7 @@ func (j *Judge) NoteHooks(node string, hasHook, isDeclared bool) {
 // forgetAllHooks follows a data loss, until the nodes register again. Without a hook no reset is due.
 func (j *Judge) forgetAllHooks() {
 	clear(j.hooks.declaredAt)
-	for _, site := range j.sites() {
+	for _, site := range j.listJudges() {
 		for _, of := range site.scopes {
 			of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.awaitsHook })
 		}
@@ -64,5 +64,5 @@ func (j *Judge) countResets(lines []lease.Audit) {
 func (t trace) isKeptFor(g *Grant, endedWith []lease.Lease) bool {
 	isContinued := func(l lease.Lease) bool { return l.EndReason == lease.Continued }
 	followsKeep := g.lease.IsKeep() || slices.ContainsFunc(endedWith, isContinued)
-	return followsKeep && has(endedWith, t.under.lease.ID) && lease.PartOf(g.lease.Lineage, t.under.lease.Lineage)
+	return followsKeep && containsLease(endedWith, t.under.lease.ID) && lease.PartOf(g.lease.Lineage, t.under.lease.Lineage)
 }

@@ -26,8 +26,8 @@ type Judge struct {
 
 	notes        *agenda.Notes
 	policy       func(scope.Scope) lease.Policy
-	grants       map[token]*Grant
-	uses         map[token]*Grant // that nodes have granted under delegations
+	grants       map[grantKey]*Grant
+	uses         map[grantKey]*Grant // that nodes have granted under delegations
 	scopes       map[scope.Scope]*ledger
 	blocked      []scope.Scope
 	reservations []reservation.Reservation
@@ -44,8 +44,8 @@ type Judge struct {
 	losses
 }
 
-// token names a grant. After a restore, the id of a lease can be granted again.
-type token struct {
+// grantKey names a grant. After a restore, the id of a lease can be granted again.
+type grantKey struct {
 	lease string
 	epoch epoch.Epoch
 }
@@ -53,7 +53,7 @@ type token struct {
 // Grant is a lease that was committed.
 type Grant struct {
 	lease      lease.Lease
-	of         *ledger
+	ledger     *ledger
 	judge      *Judge
 	number     int    // among the grants of its scope
 	successor  *Grant // the next grant of one of its slots
@@ -88,7 +88,7 @@ func (g *Grant) String() string {
 	if d := g.delegation; d != nil {
 		return fmt.Sprintf("use %d under %s", g.lease.Epoch-d.lease.FirstEpoch()+1, d)
 	}
-	return fmt.Sprintf("lease %d of %s%s", g.number, g.lease.Scope.Name(), g.of.at)
+	return fmt.Sprintf("lease %d of %s%s", g.number, g.lease.Scope.Name(), g.ledger.at)
 }
 
 // Scope returns what was granted.
@@ -117,27 +117,33 @@ type ledger struct {
 // New returns a judge that writes to verdict.
 func New(verdict *Verdict, notes *agenda.Notes, policy func(scope.Scope) lease.Policy) *Judge {
 	return &Judge{
-		Verdict: verdict, notes: notes, policy: policy, losses: losses{takenOverAt: map[string]time.Duration{}, restrictions: newRestrictions()},
-		Clock:  func() time.Time { return agenda.Date(notes.Agenda.Now()) },
-		grants: map[token]*Grant{}, uses: map[token]*Grant{}, scopes: map[scope.Scope]*ledger{}, requests: map[string]request{},
+		Verdict:   verdict,
+		notes:     notes,
+		policy:    policy,
+		losses:    losses{takenOverAt: map[string]time.Duration{}, restrictions: newRestrictions()},
+		Clock:     func() time.Time { return agenda.Date(notes.Agenda.Now()) },
+		grants:    map[grantKey]*Grant{},
+		uses:      map[grantKey]*Grant{},
+		scopes:    map[scope.Scope]*ledger{},
+		requests:  map[string]request{},
 		refusedBy: map[string]reservation.Reservation{},
 	}
 }
 
 // Grant finds a lease. It returns nil for one that was never granted.
 func (j *Judge) Grant(id string, e epoch.Epoch) *Grant {
-	return cmp.Or(j.uses[token{id, e}], j.grants[token{id, e}])
+	return cmp.Or(j.uses[grantKey{id, e}], j.grants[grantKey{id, e}])
 }
 
-func (j *Judge) ledger(s scope.Scope) *ledger {
+func (j *Judge) ledgerOf(s scope.Scope) *ledger {
 	if j.scopes[s] == nil {
-		j.scopes[s] = &ledger{policy: j.policy(s), state: lease.Open, last: map[int]*Grant{}, at: j.atSite()}
+		j.scopes[s] = &ledger{policy: j.policy(s), state: lease.Open, last: map[int]*Grant{}, at: j.siteSuffix()}
 	}
 	return j.scopes[s]
 }
 
-// atSite returns the words that name the site in a note.
-func (j *Judge) atSite() string {
+// siteSuffix returns the words that name the site in a note.
+func (j *Judge) siteSuffix() string {
 	if j.Site == "" {
 		return ""
 	}
@@ -152,13 +158,13 @@ func (j *Judge) AnyBlocked(such func(scope.Scope) bool) bool {
 // Committed judges a transaction.
 func (j *Judge) Committed(c memory.Commit) {
 	for i := range c.Leases {
-		j.changed(&c.Leases[i], c.Granted)
+		j.noteLeaseChange(&c.Leases[i], c.Granted)
 	}
 	j.noteAccounts(c.Audit)
 	j.countDelegations(c.Audit)
 	j.countResets(c.Audit)
 	for _, r := range c.Scopes {
-		if of := j.ledger(r.Scope); of.state != r.State {
+		if of := j.ledgerOf(r.Scope); of.state != r.State {
 			of.state, j.blocked = r.State, append(j.blocked, r.Scope)
 			j.notes.Say("%s%s is %s", r.Scope.Name(), of.at, r.State)
 		}
@@ -173,16 +179,16 @@ func (j *Judge) Committed(c memory.Commit) {
 
 func (j *Judge) grantedAll(c *memory.Commit) {
 	for _, l := range c.Granted {
-		if g := j.grants[token{l.ID, l.Epoch}]; g != nil && isReclaimed(c.Audit, l) {
+		if g := j.grants[grantKey{l.ID, l.Epoch}]; g != nil && isReclaimed(c.Audit, l) {
 			j.checkReclaim(g)
 		} else if g == nil || l.State != lease.Ended { // otherwise a node has reported a lease that the database had lost
-			j.granted(l, c)
+			j.noteGrant(l, c)
 		}
 	}
 }
 
-func (j *Judge) changed(l *lease.Lease, granted []lease.Lease) {
-	g := j.grants[token{l.ID, l.Epoch}]
+func (j *Judge) noteLeaseChange(l *lease.Lease, granted []lease.Lease) {
+	g := j.grants[grantKey{l.ID, l.Epoch}]
 	if g == nil {
 		return
 	}
@@ -196,37 +202,45 @@ func (j *Judge) changed(l *lease.Lease, granted []lease.Lease) {
 		g.ended, g.endedAt = true, j.now()
 	}
 	if l.State == lease.Ended {
-		g.of.held = slices.DeleteFunc(g.of.held, func(held *Grant) bool { return held == g })
+		g.ledger.held = slices.DeleteFunc(g.ledger.held, func(held *Grant) bool { return held == g })
 	}
 }
 
-func (j *Judge) granted(l lease.Lease, by *memory.Commit) {
-	of := j.ledger(l.Scope)
-	g := &Grant{lease: l, of: of, judge: j, number: len(of.all) + 1, grantedAt: j.now(), ended: l.State == lease.Ended, endedAt: j.now()}
+func (j *Judge) noteGrant(l lease.Lease, by *memory.Commit) {
+	of := j.ledgerOf(l.Scope)
+	g := &Grant{
+		lease:     l,
+		ledger:    of,
+		judge:     j,
+		number:    len(of.all) + 1,
+		grantedAt: j.now(),
+		ended:     l.State == lease.Ended,
+		endedAt:   j.now(),
+	}
 	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
-	if use := j.uses[token{l.ID, l.Epoch}]; use != nil {
+	if use := j.uses[grantKey{l.ID, l.Epoch}]; use != nil {
 		j.noteConversion(g, use)
 		return
 	}
 	j.classifyName(g)
 	j.checkEpoch(g)
 	j.checkOtherSite(g)
-	j.checkWhole(g, by.Granted)
-	j.grants[token{l.ID, l.Epoch}], of.all = g, append(of.all, g)
+	j.checkAllScopesGranted(g, by.Granted)
+	j.grants[grantKey{l.ID, l.Epoch}], of.all = g, append(of.all, g)
 	j.checkKeepBegins(g)
 	j.checkNobodyBetween(g)
 	if l.State == lease.Ended { // by the same transaction
 		if l.IsKeep() { // a job that waited may continue it
-			of.succeed(g)
+			of.setLastGrant(g)
 		}
 		return
 	}
-	j.checkRoom(g)
+	j.checkSlotsFree(g)
 	j.checkReserved(g, by.Promises)
 	j.checkNotFrozen(g, j.TransactionBegan)
 	j.checkJobNotFrozen(g, j.TransactionBegan)
 	j.checkTraces(g, by.Ended)
-	of.succeed(g)
+	of.setLastGrant(g)
 	of.held = append(of.held, g)
 	if l.Session != "" {
 		j.Grants++

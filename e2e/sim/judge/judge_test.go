@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// bench commits leases of one scope.
-type bench struct {
+// fixture commits leases of one scope.
+type fixture struct {
 	*judge.Judge
 	scope scope.Scope
 }
@@ -25,17 +25,17 @@ func newNotes() *agenda.Notes {
 	return &agenda.Notes{Agenda: &agenda.Agenda{}, Faults: map[string]int{}}
 }
 
-func (b bench) grant(id string, e epoch.Epoch, slot int) *judge.Grant {
+func (b fixture) grantLease(id string, e epoch.Epoch, slot int) *judge.Grant {
 	l := []lease.Lease{{ID: id, Scope: b.scope, Epoch: e, Slots: []int{slot}, Purpose: lease.Work, State: lease.Granted}}
 	b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Granted: l})
 	return b.Grant(id, e)
 }
 
-// replace ends the first lease, and grants a second one.
-func (b bench) replace(e epoch.Epoch) {
+// replaceLease ends the first lease, and grants a second one.
+func (b fixture) replaceLease(e epoch.Epoch) {
 	l := []lease.Lease{{ID: "first", Scope: b.scope, Epoch: 1, Slots: []int{0}, State: lease.Ended}}
 	b.Committed(memory.Commit{Changes: store.Changes{Leases: l}, Ended: l})
-	b.grant("second", e, 0)
+	b.grantLease("second", e, 0)
 }
 
 func TestEveryJudgeCanFail(t *testing.T) {
@@ -43,24 +43,28 @@ func TestEveryJudgeCanFail(t *testing.T) {
 	require.NoError(t, err)
 	for name, c := range map[string]struct {
 		broken string
-		then   func(bench, *judge.Grant)
+		then   func(fixture, *judge.Grant)
 	}{
-		"two holders":        {"I1", func(b bench, _ *judge.Grant) { b.grant("second", 2, 0) }},
-		"a slot too many":    {"I1", func(b bench, _ *judge.Grant) { b.grant("second", 2, 1) }},
-		"an epoch twice":     {"I2", func(b bench, _ *judge.Grant) { b.replace(1) }},
-		"a late call":        {"I5", func(b bench, g *judge.Grant) { b.replace(2); b.Acts(g, "a job", "sends") }},
-		"a lost grant":       {"", func(b bench, _ *judge.Grant) { b.Recovered(0, nil, nil); b.grant("second", 2, 0) }},
-		"a lost epoch twice": {"I2", func(b bench, _ *judge.Grant) { b.Recovered(0, nil, nil); b.grant("second", 1, 0) }},
-		"a call, then lost":  {"I11", func(b bench, g *judge.Grant) { g.Began("call"); b.Recovered(0, nil, nil) }},
-		"lost, then a call":  {"I11", func(b bench, g *judge.Grant) { b.Recovered(0, nil, nil); b.Acts(g, "a job", "sends") }},
-		"an unknown call":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.replace(2) }},
-		"a skipped check":    {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.Checked(device, []string{"call"}); b.replace(2) }},
-		"half of a set":      {"I8", func(b bench, _ *judge.Grant) { b.Asked([]string{"second", "third"}, false); b.replace(2) }},
-		"a device as it was": {"FC-82", func(b bench, g *judge.Grant) { g.Began("call"); g.Answered("call"); b.replace(2) }},
-		"a reset device":     {"", func(b bench, g *judge.Grant) { g.Began("call"); g.Reset(); b.replace(2) }},
+		"two holders":        {"I1", func(b fixture, _ *judge.Grant) { b.grantLease("second", 2, 0) }},
+		"a slot too many":    {"I1", func(b fixture, _ *judge.Grant) { b.grantLease("second", 2, 1) }},
+		"an epoch twice":     {"I2", func(b fixture, _ *judge.Grant) { b.replaceLease(1) }},
+		"a late call":        {"I5", func(b fixture, g *judge.Grant) { b.replaceLease(2); b.Acts(g, "a job", "sends") }},
+		"a lost grant":       {"", func(b fixture, _ *judge.Grant) { b.Recovered(0, nil, nil); b.grantLease("second", 2, 0) }},
+		"a lost epoch twice": {"I2", func(b fixture, _ *judge.Grant) { b.Recovered(0, nil, nil); b.grantLease("second", 1, 0) }},
+		"a call, then lost":  {"I11", func(b fixture, g *judge.Grant) { g.Began("call"); b.Recovered(0, nil, nil) }},
+		"lost, then a call":  {"I11", func(b fixture, g *judge.Grant) { b.Recovered(0, nil, nil); b.Acts(g, "a job", "sends") }},
+		"an unknown call":    {"I6", func(b fixture, g *judge.Grant) { g.Began("call"); b.replaceLease(2) }},
+		"a skipped check": {"I6", func(b fixture, g *judge.Grant) {
+			g.Began("call")
+			b.Checked(device, []string{"call"})
+			b.replaceLease(2)
+		}},
+		"half of a set":      {"I8", func(b fixture, _ *judge.Grant) { b.Asked([]string{"second", "third"}, false); b.replaceLease(2) }},
+		"a device as it was": {"FC-82", func(b fixture, g *judge.Grant) { g.Began("call"); g.Answered("call"); b.replaceLease(2) }},
+		"a reset device":     {"", func(b fixture, g *judge.Grant) { g.Began("call"); g.Reset(); b.replaceLease(2) }},
 	} {
-		b := bench{judge.New(&judge.Verdict{}, newNotes(), func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }), device}
-		c.then(b, b.grant("first", 1, 0))
+		b := fixture{judge.New(&judge.Verdict{}, newNotes(), func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }), device}
+		c.then(b, b.grantLease("first", 1, 0))
 		require.Equal(t, c.broken, b.Promise, name)
 	}
 }
@@ -70,25 +74,25 @@ func TestEveryJudgeOfTwoSitesCanFail(t *testing.T) {
 	require.NoError(t, err)
 	for name, c := range map[string]struct {
 		broken string
-		then   func(west bench, ofEast *judge.Grant)
+		then   func(west fixture, ofEast *judge.Grant)
 	}{
-		"a higher epoch":  {"", func(b bench, _ *judge.Grant) { b.grant("second", 3, 0) }},
-		"the same epoch":  {"I2", func(b bench, _ *judge.Grant) { b.grant("second", 2, 0) }},
-		"a lower epoch":   {"I2", func(b bench, _ *judge.Grant) { b.grant("second", 1, 0) }},
-		"a late call":     {"I5", func(b bench, g *judge.Grant) { b.grant("second", 3, 0); b.Acts(g, "a job", "sends") }},
-		"an unknown call": {"I6", func(b bench, g *judge.Grant) { g.Began("call"); b.grant("second", 3, 0) }},
-		"nobody looked":   {"S10", func(b bench, _ *judge.Grant) { b.TakenOver(prod); b.grant("second", 3, 0) }},
-		"somebody looked": {"", func(b bench, g *judge.Grant) {
+		"a higher epoch":  {"", func(b fixture, _ *judge.Grant) { b.grantLease("second", 3, 0) }},
+		"the same epoch":  {"I2", func(b fixture, _ *judge.Grant) { b.grantLease("second", 2, 0) }},
+		"a lower epoch":   {"I2", func(b fixture, _ *judge.Grant) { b.grantLease("second", 1, 0) }},
+		"a late call":     {"I5", func(b fixture, g *judge.Grant) { b.grantLease("second", 3, 0); b.Acts(g, "a job", "sends") }},
+		"an unknown call": {"I6", func(b fixture, g *judge.Grant) { g.Began("call"); b.grantLease("second", 3, 0) }},
+		"nobody looked":   {"S10", func(b fixture, _ *judge.Grant) { b.TakenOver(prod); b.grantLease("second", 3, 0) }},
+		"somebody looked": {"", func(b fixture, g *judge.Grant) {
 			g.Began("call")
 			b.TakenOver(prod)
 			b.LookedAfterTakeOver(prod)
-			b.grant("second", 3, 0)
+			b.grantLease("second", 3, 0)
 		}},
 	} {
 		verdict, byKind := &judge.Verdict{}, func(s scope.Scope) lease.Policy { return policy.Default(s.Kind()) }
-		east, west := bench{judge.New(verdict, newNotes(), byKind), prod}, bench{judge.New(verdict, newNotes(), byKind), prod}
+		east, west := fixture{judge.New(verdict, newNotes(), byKind), prod}, fixture{judge.New(verdict, newNotes(), byKind), prod}
 		west.Join(east.Judge)
-		c.then(west, east.grant("first", 2, 0))
+		c.then(west, east.grantLease("first", 2, 0))
 		require.Equal(t, c.broken, verdict.Promise, name)
 	}
 }

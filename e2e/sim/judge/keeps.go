@@ -16,7 +16,8 @@ func (j *Judge) checkNobodyBetween(g *Grant) {
 		return
 	}
 	for _, slot := range g.lease.Slots {
-		switch last := g.of.last[slot]; {
+		last := g.ledger.last[slot]
+		switch {
 		case last == nil || !last.lease.IsKeep() || last.lease.Lineage != g.lease.Lineage:
 			j.Break("keep", "%s is granted to a job that demands a keep, and the lease before it was none of its pipeline", g)
 		case last.successor != nil && last.successor != g:
@@ -34,7 +35,8 @@ func (j *Judge) checkKeepBegins(g *Grant) {
 	}
 	j.notes.Count(story.KeepMade)
 	for _, slot := range g.lease.Slots {
-		switch last := g.of.last[slot]; {
+		last := g.ledger.last[slot]
+		switch {
 		case last == nil || last.lease.Lineage != g.lease.Lineage || last.lease.EndReason != lease.Released:
 			j.Break("keep", "%s keeps a scope that no job of its pipeline has just released", g)
 		case last.givenBack && last.result == bothSites:
@@ -46,7 +48,8 @@ func (j *Judge) checkKeepBegins(g *Grant) {
 // checkKeepEnds judges the end of a keep: it does not run out early, and only its pipeline continues it.
 func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 	k := &g.lease
-	switch next := func(l lease.Lease) bool { return l.Scope == k.Scope && !l.IsKeep() && l.Lineage == k.Lineage }; {
+	next := func(l lease.Lease) bool { return l.Scope == k.Scope && !l.IsKeep() && l.Lineage == k.Lineage }
+	switch {
 	case !k.IsKeep() || k.State != lease.Ended:
 	case k.EndReason == lease.Expired, k.EndReason == lease.RanOut && k.EndedAt.Before(k.MaxUntil):
 		j.Break("keep", "%s, a keep, has ended before its time", g)
@@ -57,9 +60,9 @@ func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 	}
 }
 
-// follows reports whether g is a keep, or the job that continues one. A soft reservation waits for both.
-func (g *Grant) follows() bool {
-	last := g.of.last[0]
+// isKeepOrContinuation reports whether g is a keep, or the job that continues one. A soft reservation waits for both.
+func (g *Grant) isKeepOrContinuation() bool {
+	last := g.ledger.last[0]
 	return g.lease.IsKeep() || last != nil && last.lease.EndReason == lease.Continued
 }
 
@@ -69,9 +72,10 @@ func (j *Judge) AcknowledgeGiveBack(s scope.Scope, lineage string, sentAt time.D
 	if j.durabilityOf(s.String(), sentAt) != bothSites {
 		return
 	}
-	for _, g := range j.ledger(s).all {
+	for _, g := range j.ledgerOf(s).all {
 		g.givenBack = g.givenBack || g.grantedAt < sentAt && lease.PartOf(g.lease.Lineage, lineage)
-		if g.givenBack && g.lease.IsKeep() && !g.ended && g.result == bothSites {
+		isLiveKeep := g.lease.IsKeep() && !g.ended
+		if g.givenBack && isLiveKeep && g.result == bothSites {
 			j.Break(Acknowledged, "%s, a keep, has not ended, although it was given back", g)
 		}
 	}

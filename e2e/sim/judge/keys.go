@@ -24,10 +24,11 @@ func (j *Judge) CheckExecution(job string, r idempotency.Record, sentAt time.Dur
 	j.notes.Count(story.KeyExecuted)
 	j.DropExpired()
 	next := execution{r.Name.Key, job, j.now(), r.BegunAt.Add(idempotency.DefaultRetention), j.durabilityOf(allKeys, sentAt)}
-	for _, origin := range j.sites() {
+	for _, origin := range j.listJudges() {
 		for _, e := range origin.executions {
-			if e.key == next.key && j.binds(origin, e.holds) && origin.binds(j, next.holds) {
-				j.Break(Acknowledged, "%s executes the key %s%s, which %s has executed%s", job, e.key, j.atSite(), e.job, origin.atSite())
+			if e.key == next.key && j.isBoundBy(origin, e.holds) && origin.isBoundBy(j, next.holds) {
+				j.Break(Acknowledged, "%s executes the key %s%s, which %s has executed%s",
+					job, e.key, j.siteSuffix(), e.job, origin.siteSuffix())
 			}
 		}
 	}

@@ -33,8 +33,8 @@ func (j *Judge) judgeOrdinal(r lease.Record, c *memory.Commit) {
 // noteLowering notes that a transaction has lowered the ordinal of a scope.
 func (j *Judge) noteLowering(r lease.Record) {
 	l := &lowering{to: r.Ordinal, at: j.now()}
-	own := j.ledger(r.Scope)
-	for _, of := range j.ledgers(r.Scope) {
+	own := j.ledgerOf(r.Scope)
+	for _, of := range j.listLedgers(r.Scope) {
 		for _, g := range of.all {
 			isLater := of != own && g.lease.Epoch > r.Lowering.Epoch // this site has not heard of a takeover
 			if g.ended && !slices.Contains(of.held, g) && !isLater {
@@ -48,7 +48,7 @@ func (j *Judge) noteLowering(r lease.Record) {
 
 // AcknowledgeLowering notes that an operator was told that the ordinal of a scope is lowered.
 func (j *Judge) AcknowledgeLowering(s scope.Scope, to uint64) {
-	for _, l := range slices.Backward(j.ledger(s).lowerings) {
+	for _, l := range slices.Backward(j.ledgerOf(s).lowerings) {
 		if l.to == to {
 			l.acknowledged = true
 			return
@@ -68,10 +68,11 @@ func (of *ledger) weakenLowerings(since time.Duration, to durability) {
 // checkStillLowered judges the record of a scope that this site grants, or in which it records a result: its
 // ordinal must not be one that a lowering has taken back.
 func (j *Judge) checkStillLowered(r lease.Record) {
-	for _, origin := range j.sites() {
-		for _, l := range origin.ledger(r.Scope).lowerings {
-			if l.acknowledged && j.binds(origin, l.holds) && !origin.mayExceedLowering(r, l) {
-				j.Break(Acknowledged, "%s%s has the ordinal %d, which an operator has lowered to %d", r.Scope.Name(), j.atSite(), r.Ordinal, l.to)
+	for _, origin := range j.listJudges() {
+		for _, l := range origin.ledgerOf(r.Scope).lowerings {
+			if l.acknowledged && j.isBoundBy(origin, l.holds) && !origin.mayExceedLowering(r, l) {
+				j.Break(Acknowledged, "%s%s has the ordinal %d, which an operator has lowered to %d",
+					r.Scope.Name(), j.siteSuffix(), r.Ordinal, l.to)
 			}
 		}
 	}
@@ -80,8 +81,8 @@ func (j *Judge) checkStillLowered(r lease.Record) {
 // mayExceedLowering reports whether the ordinal of r has another source than what l has taken back. A site
 // that has missed l keeps its ordinal if a build has run under it.
 func (j *Judge) mayExceedLowering(r lease.Record, l *lowering) bool {
-	own := j.ledger(r.Scope)
-	for _, of := range j.ledgers(r.Scope) {
+	own := j.ledgerOf(r.Scope)
+	for _, of := range j.listLedgers(r.Scope) {
 		hasMissedIt := of != own && l.holds != bothSites
 		isSource := func(g *Grant) bool {
 			ordinal := max(g.lease.Ordinal, g.grantedOrdinal)

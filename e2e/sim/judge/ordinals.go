@@ -18,7 +18,7 @@ type success struct {
 // AcknowledgeSuccess notes that a job has succeeded under g.
 func (g *Grant) AcknowledgeSuccess(ordinal int) {
 	g.judge.notes.Count(story.OrdinalSucceeded)
-	g.of.successes = append(g.of.successes, success{g, ordinal, g.judge.now()})
+	g.ledger.successes = append(g.ledger.successes, success{g, ordinal, g.judge.now()})
 }
 
 // NoteContact notes that the node of g has had the chance to report its result: from since until now
@@ -35,7 +35,9 @@ func (g *Grant) LeaseID() string { return g.lease.ID }
 // noteAccounts notes the leases for which their nodes have accounted in a transaction.
 func (j *Judge) noteAccounts(lines []lease.Audit) {
 	for _, a := range lines {
-		if g := j.Grant(a.Lease, a.Epoch); g != nil && g.accountedAt == 0 && (a.Action == "lease-settled" || a.Action == "lease-accounted") {
+		g := j.Grant(a.Lease, a.Epoch)
+		isAccount := a.Action == "lease-settled" || a.Action == "lease-accounted"
+		if g != nil && g.accountedAt == 0 && isAccount {
 			g.accountedAt = j.now()
 		}
 	}
@@ -46,15 +48,16 @@ func (j *Judge) noteAccounts(lines []lease.Audit) {
 func (g *Grant) CheckOrdinal(job story.Run, askedAt time.Duration) {
 	j := g.judge
 	g.checkFoundOrdinals(job)
-	for _, origin := range j.sites() {
-		for _, s := range origin.ledger(g.lease.Scope).successes {
-			holds := s.precedes(g, askedAt) && j.binds(origin, s.under.result) || s.wasReportedBefore(g)
+	for _, origin := range j.listJudges() {
+		for _, s := range origin.ledgerOf(g.lease.Scope).successes {
+			holds := s.precedes(g, askedAt) && j.isBoundBy(origin, s.under.result) || s.wasReportedBefore(g)
 			switch {
 			case job.Ordinal == 0 || s.ordinal <= job.Ordinal || !holds:
 			case job.Rollback:
 				j.notes.Count(story.RolledBack)
 			default:
-				j.Break(Acknowledged, "%s works with ordinal %d under %s, and %d has succeeded under %s", job.Job, job.Ordinal, g, s.ordinal, s.under)
+				j.Break(Acknowledged, "%s works with ordinal %d under %s, and %d has succeeded under %s",
+					job.Job, job.Ordinal, g, s.ordinal, s.under)
 			}
 		}
 	}
@@ -66,24 +69,28 @@ func (s success) precedes(g *Grant, askedAt time.Duration) bool {
 	if s.under == g {
 		return s.at < askedAt
 	}
-	if at := s.under.accountedAt; s.at < at && at <= g.grantedAt && s.under.lost&Cache == 0 && s.under.overlaps(g) && s.under.number < g.number {
+	isEarlierInSlot := s.under.overlaps(g) && s.under.number < g.number
+	accountedInTime := s.at < s.under.accountedAt && s.under.accountedAt <= g.grantedAt
+	if accountedInTime && s.under.lost&Cache == 0 && isEarlierInSlot {
 		return true
 	}
 	why := s.under.lease.EndReason
-	released := s.under.ended && (why == lease.Released || why == lease.HandedOff || why == lease.CallerGone)
-	return released && (s.under.endedAt < g.grantedAt || s.under.endedAt == g.grantedAt && s.under.overlaps(g) && s.under.number < g.number)
+	isRelease := why == lease.Released || why == lease.HandedOff || why == lease.CallerGone
+	endedFirst := s.under.endedAt < g.grantedAt || s.under.endedAt == g.grantedAt && isEarlierInSlot
+	return s.under.ended && isRelease && endedFirst
 }
 
 // wasReportedBefore reports whether the node could report the success before g was granted, and since
 // the last restore. It then holds, whatever became of the release.
 func (s success) wasReportedBefore(g *Grant) bool {
 	at := s.under.reportedAt
-	return s.at < at && at < g.grantedAt && s.under.lost&Cache == 0 && !s.under.lowered
+	reportedInTime := s.at < at && at < g.grantedAt
+	return reportedInTime && s.under.lost&Cache == 0 && !s.under.lowered
 }
 
 // forgetOrdinals follows an operator who has lowered the ordinal of a scope.
 func (j *Judge) forgetOrdinals(s scope.Scope) {
-	for _, of := range j.ledgers(s) {
+	for _, of := range j.listLedgers(s) {
 		for _, g := range of.all {
 			if g.ended {
 				g.result = nowhere

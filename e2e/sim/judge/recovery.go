@@ -12,14 +12,14 @@ import (
 // It excuses nothing. A commit that is missing counts as never made, so nobody may have acted on it.
 func (j *Judge) Recovered(copiedAt time.Duration, leases []lease.Lease, reservations []reservation.Reservation) {
 	j.reservations = slices.DeleteFunc(reservations, func(r reservation.Reservation) bool { return r.Kind != reservation.Units })
-	stored := make(map[token]lease.Lease, len(leases))
+	stored := make(map[grantKey]lease.Lease, len(leases))
 	for _, l := range leases {
-		stored[token{l.ID, l.Epoch}] = l
+		stored[grantKey{l.ID, l.Epoch}] = l
 	}
 	for _, of := range j.scopes {
 		of.held = nil
 		for _, g := range slices.Backward(slices.Clone(of.all)) {
-			if l, ok := stored[token{g.lease.ID, g.lease.Epoch}]; ok {
+			if l, ok := stored[grantKey{g.lease.ID, g.lease.Epoch}]; ok {
 				g.lease, g.ended = l, l.State == lease.Ended
 				if !g.ended {
 					of.held = append(of.held, g)
@@ -33,8 +33,9 @@ func (j *Judge) Recovered(copiedAt time.Duration, leases []lease.Lease, reservat
 
 // undoGrant takes back a grant that is the last of its slots.
 func (j *Judge) undoGrant(g *Grant) {
-	of := g.of
-	if g.undone = true; g.acted {
+	of := g.ledger
+	g.undone = true
+	if g.acted {
 		j.Break("I11", "a recovery has lost %s, under which something has acted", g)
 	}
 	of.all = slices.DeleteFunc(of.all, func(other *Grant) bool { return other == g })

@@ -34,11 +34,18 @@ func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 	}
 	owner := slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.Lease == l.ID })
 	for _, r := range j.reservations {
+		if !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) {
+			continue
+		}
+		mayGoFirst := owner || g.isKeepOrContinuation()
+		if mayGoFirst && !r.Hard {
+			continue
+		}
+		mayOutlastStart := l.MaxUntil.IsZero() || l.MaxUntil.After(r.StartsAt)
 		switch {
-		case !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) || (owner || g.follows()) && !r.Hard:
 		case r.State == reservation.Active && !r.StartsAt.After(l.AcquiredAt):
 			j.Break("FC-80", "%s is granted while the scope is reserved for %s", g, r.Owner)
-		case r.State == reservation.Pending && r.Hard && (l.MaxUntil.IsZero() || l.MaxUntil.After(r.StartsAt)):
+		case r.State == reservation.Pending && r.Hard && mayOutlastStart:
 			j.Break("FC-80", "%s reaches into the hard reservation of %s", g, r.Owner)
 		}
 	}

@@ -55,7 +55,7 @@ func isReclaimed(lines []lease.Audit, l lease.Lease) bool {
 // say has to hold.
 func (j *Judge) noteReclaims(lines []lease.Audit) {
 	for _, a := range lines {
-		if g := j.grants[token{a.Lease, a.Epoch}]; g != nil && a.Action == "lease-reclaimed" {
+		if g := j.grants[grantKey{a.Lease, a.Epoch}]; g != nil && a.Action == "lease-reclaimed" {
 			g.result = bothSites
 		}
 	}
@@ -68,8 +68,9 @@ func (j *Judge) checkReclaim(g *Grant) {
 		j.Break("I2", "%s is stored again after %s was granted", g, g.successor)
 	}
 	g.lost &^= database
-	if g.ended = g.lease.State == lease.Ended; !g.ended {
-		j.checkRoom(g)
-		g.of.held = append(g.of.held, g)
+	g.ended = g.lease.State == lease.Ended
+	if !g.ended {
+		j.checkSlotsFree(g)
+		g.ledger.held = append(g.ledger.held, g)
 	}
 }

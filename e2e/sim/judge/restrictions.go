@@ -18,20 +18,20 @@ type restrictions struct {
 	ordinals    []keptOrdinal
 	lowered     []scope.Scope // ever; lowerings.go judges their ordinals
 
-	grantBegan map[token]time.Duration // the transaction of each delegation
-	copied     map[*Grant]bool         // of the other site: a takeover has copied its block
-	overlooked []*Grant                // of those, the ones whose domain was opened since
+	grantBegan map[grantKey]time.Duration // the transaction of each delegation
+	copied     map[*Grant]bool            // of the other site: a takeover has copied its block
+	overlooked []*Grant                   // of those, the ones whose domain was opened since
 }
 
 func newRestrictions() restrictions {
-	return restrictions{revocations: map[string]*custody{}, grantBegan: map[token]time.Duration{}, copied: map[*Grant]bool{}}
+	return restrictions{revocations: map[string]*custody{}, grantBegan: map[grantKey]time.Duration{}, copied: map[*Grant]bool{}}
 }
 
 // closing is a quarantine, or a lease that has ended uncleanly.
 type closing struct {
 	*custody
 	scope scope.Scope
-	lease token // zero: a quarantine
+	lease grantKey // zero: a quarantine
 }
 
 type keptOrdinal struct {
@@ -60,11 +60,11 @@ func (j *Judge) JudgeRestrictions(c memory.Commit) (memory.Commit, Receipt) {
 			j.checkNotOutdated(l, c.Audit)
 		}
 		if l.IsDelegation() {
-			j.grantBegan[token{l.ID, l.Epoch}] = j.TransactionBegan
+			j.grantBegan[grantKey{l.ID, l.Epoch}] = j.TransactionBegan
 		}
 	}
 	for _, a := range c.Audit {
-		if g := j.grants[token{a.Lease, a.Epoch}]; g != nil && a.Action == "lease-reclaimed" {
+		if g := j.grants[grantKey{a.Lease, a.Epoch}]; g != nil && a.Action == "lease-reclaimed" {
 			j.checkNotRevoked(&g.lease)
 		}
 	}
@@ -81,14 +81,14 @@ func isMergeLine(a lease.Audit) bool {
 
 func (j *Judge) checkNotRevoked(l *lease.Lease) {
 	if c := j.revocations[l.Node]; c != nil && c.holdsFor(j.TransactionBegan) {
-		j.Break(Acknowledged, "%s%s is granted to node %s, which is revoked", l.Scope.Name(), j.atSite(), l.Node)
+		j.Break(Acknowledged, "%s%s is granted to node %s, which is revoked", l.Scope.Name(), j.siteSuffix(), l.Node)
 	}
 }
 
 // checkNotClosed judges a grant against quarantines and blocks. A reset and a reconciliation may pass a block.
 func (j *Judge) checkNotClosed(l *lease.Lease, lines []lease.Audit) {
 	for _, c := range j.closings {
-		isQuarantine := c.lease == token{}
+		isQuarantine := c.lease == grantKey{}
 		passesBlock := !isQuarantine && l.Purpose != lease.Work
 		isExempt := passesBlock || isReclaimed(lines, *l)
 		if c.scope != l.Scope || isExempt || !c.holdsFor(j.TransactionBegan) {
@@ -98,7 +98,7 @@ func (j *Judge) checkNotClosed(l *lease.Lease, lines []lease.Audit) {
 		if !isQuarantine {
 			why = fmt.Sprint("the unclean end of ", j.grants[c.lease])
 		}
-		j.Break(Acknowledged, "%s%s is granted in spite of %s", l.Scope.Name(), j.atSite(), why)
+		j.Break(Acknowledged, "%s%s is granted in spite of %s", l.Scope.Name(), j.siteSuffix(), why)
 	}
 }
 
@@ -110,7 +110,8 @@ func (j *Judge) checkNotOutdated(l *lease.Lease, lines []lease.Audit) {
 	}
 	for _, o := range j.ordinals {
 		if o.scope == l.Scope && l.Ordinal < o.ordinal && o.holdsFor(j.TransactionBegan) {
-			j.Break(Acknowledged, "%s%s is granted for ordinal %d, and a replica knows that %d has succeeded", l.Scope.Name(), j.atSite(), l.Ordinal, o.ordinal)
+			j.Break(Acknowledged, "%s%s is granted for ordinal %d, and a replica knows that %d has succeeded",
+				l.Scope.Name(), j.siteSuffix(), l.Ordinal, o.ordinal)
 		}
 	}
 }
@@ -123,7 +124,7 @@ func (j *Judge) beginRestrictions(c *memory.Commit) (facts Receipt) {
 	}
 	for _, l := range c.Ended {
 		if l.Unsettled {
-			j.closings = append(j.closings, closing{keep(), l.Scope, token{l.ID, l.Epoch}})
+			j.closings = append(j.closings, closing{keep(), l.Scope, grantKey{l.ID, l.Epoch}})
 		}
 		recordsOrdinal := slices.ContainsFunc(c.Scopes, func(r lease.Record) bool { return r.Scope == l.Scope && r.Ordinal == l.Ordinal })
 		if l.Ordinal != 0 && recordsOrdinal && !slices.Contains(j.lowered, l.Scope) {
@@ -143,7 +144,7 @@ func (j *Judge) endRestrictions(c *memory.Commit) {
 	for i := range c.Leases {
 		l := &c.Leases[i]
 		if l.State == lease.Ended && !l.Unsettled {
-			j.closings = slices.DeleteFunc(j.closings, func(c closing) bool { return c.lease == token{l.ID, l.Epoch} })
+			j.closings = slices.DeleteFunc(j.closings, func(c closing) bool { return c.lease == grantKey{l.ID, l.Epoch} })
 		}
 	}
 	for _, a := range c.Audit {
@@ -153,7 +154,7 @@ func (j *Judge) endRestrictions(c *memory.Commit) {
 			j.closings = slices.DeleteFunc(j.closings, func(c closing) bool { return c.scope.String() == a.Scope && !isByReports })
 		case lease.ActionOrdinalLowered:
 			s, _ := scope.Parse(a.Scope)
-			for _, site := range j.sites() {
+			for _, site := range j.listJudges() {
 				site.lowered = append(site.lowered, s)
 				site.ordinals = slices.DeleteFunc(site.ordinals, func(o keptOrdinal) bool { return o.scope == s })
 			}
@@ -163,7 +164,7 @@ func (j *Judge) endRestrictions(c *memory.Commit) {
 
 // noteCopiedBlocks notes the leases that blocked a scope at the other site when this one made its last copy.
 func (j *Judge) noteCopiedBlocks(s scope.Scope, copiedAt time.Duration) {
-	for _, g := range j.partner.ledger(s).all {
+	for _, g := range j.partner.ledgerOf(s).all {
 		blocksScope := g.ended && g.lease.Unsettled
 		isInCopy := j.restoredAt < g.endedAt && g.endedAt < copiedAt
 		j.copied[g] = blocksScope && isInCopy

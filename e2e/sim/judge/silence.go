@@ -1,7 +1,7 @@
 package judge
 
-// succeed makes g the last grant of its slots.
-func (of *ledger) succeed(g *Grant) {
+// setLastGrant makes g the last grant of its slots.
+func (of *ledger) setLastGrant(g *Grant) {
 	for _, slot := range g.lease.Slots {
 		if former := of.last[slot]; former != nil && former.successor == nil {
 			former.successor = g
@@ -20,7 +20,8 @@ func (g *Grant) isUndone() bool { return g.undone || g.delegation != nil && g.de
 
 // Acts judges I5 and I11: nothing acts under a lease that is invalid.
 func (j *Judge) Acts(g *Grant, who, how string) {
-	if g.acted = true; g.isUndone() {
+	g.acted = true
+	if g.isUndone() {
 		j.Break("I11", "%s %s under %s, which a recovery has lost", who, how, g)
 	}
 	if g.Replaced() {

@@ -11,17 +11,17 @@ import (
 // Join notes that two authorities share their scopes from now on.
 func (j *Judge) Join(other *Judge) { j.partner, other.partner = other, j }
 
-// ledgers returns what is known of a scope at this site, and at the other one.
-func (j *Judge) ledgers(s scope.Scope) []*ledger {
+// listLedgers returns what is known of a scope at this site, and at the other one.
+func (j *Judge) listLedgers(s scope.Scope) []*ledger {
 	if j.partner == nil {
-		return []*ledger{j.ledger(s)}
+		return []*ledger{j.ledgerOf(s)}
 	}
-	return []*ledger{j.ledger(s), j.partner.ledger(s)}
+	return []*ledger{j.ledgerOf(s), j.partner.ledgerOf(s)}
 }
 
 // TakenOver notes that a scope has changed its site without a word of the former one.
 func (j *Judge) TakenOver(s scope.Scope) {
-	for _, of := range j.ledgers(s) {
+	for _, of := range j.listLedgers(s) {
 		of.unseen = of.policy.OnUncleanEnd != lease.FreeAfter
 		for _, g := range of.all {
 			delete(j.copied, g)
@@ -32,7 +32,7 @@ func (j *Judge) TakenOver(s scope.Scope) {
 // Crossed notes two take-overs in a row of which the second is not above the first. The order of the
 // epochs of a scope is not promised from then on.
 func (j *Judge) Crossed(s scope.Scope) {
-	for _, of := range j.ledgers(s) {
+	for _, of := range j.listLedgers(s) {
 		of.crossed = true
 	}
 }
@@ -40,7 +40,7 @@ func (j *Judge) Crossed(s scope.Scope) {
 // Unrecorded notes that nothing records the generations of a scope from this one on. No other holder may
 // overlap with those of this site under them, but their epochs may come again, and nobody knows what they left.
 func (j *Judge) Unrecorded(s scope.Scope, from epoch.Generation) {
-	for _, g := range j.ledger(s).all {
+	for _, g := range j.ledgerOf(s).all {
 		if g.lease.Epoch.Generation() >= from {
 			g.unrecorded, g.excused = true, true
 		}
@@ -49,7 +49,7 @@ func (j *Judge) Unrecorded(s scope.Scope, from epoch.Generation) {
 
 // TakeOverLost notes that nothing records a take-over, so nobody knows that there is something to look at.
 func (j *Judge) TakeOverLost(s scope.Scope) {
-	for _, of := range j.ledgers(s) {
+	for _, of := range j.listLedgers(s) {
 		of.unseen = false
 	}
 }
@@ -58,8 +58,8 @@ func (j *Judge) TakeOverLost(s scope.Scope) {
 // That says nothing about those who hold it here now. The person looks for what was in flight, and does not
 // find an earlier call that had blocked the scope before the last copy.
 func (j *Judge) LookedAfterTakeOver(s scope.Scope) {
-	held := j.ledger(s).held
-	for _, of := range j.ledgers(s) {
+	held := j.ledgerOf(s).held
+	for _, of := range j.listLedgers(s) {
 		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return !slices.Contains(held, t.under) && !j.copied[t.under] })
 		for _, t := range of.traces {
 			if j.copied[t.under] {
@@ -76,10 +76,10 @@ func (j *Judge) checkOtherSite(g *Grant) {
 	if j.partner == nil {
 		return
 	}
-	g.unrecorded = slices.ContainsFunc(g.of.all, func(earlier *Grant) bool { // a receipt has brought it back for this scope alone
+	g.unrecorded = slices.ContainsFunc(g.ledger.all, func(earlier *Grant) bool { // a receipt has brought it back for this scope alone
 		return earlier.unrecorded && earlier.lease.Epoch.Generation() == g.lease.Epoch.Generation()
 	})
-	there := j.partner.ledger(g.lease.Scope)
+	there := j.partner.ledgerOf(g.lease.Scope)
 	for _, earlier := range there.all {
 		if was, is := earlier.lease.Epoch, g.lease.FirstEpoch(); was >= is && !earlier.unrecorded && !there.crossed {
 			j.Break("I2", "%s has epoch %d of generation %d, and %s at the other site had %d of %d",
@@ -94,7 +94,7 @@ func (j *Judge) checkOtherSite(g *Grant) {
 	}
 	j.checkNoKeepAtOtherSite(g, there)
 	j.checkNoReservationAtOtherSite(g)
-	if g.of.unseen {
+	if g.ledger.unseen {
 		j.Break("S10", "%s is granted after a take-over, and nobody has looked at the scope", g)
 	}
 	for _, t := range there.traces {

@@ -16,17 +16,17 @@ type Survivor struct {
 // Outlives notes that a process under g lives on.
 func (g *Grant) Outlives() *Survivor {
 	s := &Survivor{Grant: g}
-	g.of.survivors = append(g.of.survivors, s)
+	g.ledger.survivors = append(g.ledger.survivors, s)
 	return s
 }
 
 // End notes that the process has ended, or that nobody can know of it any more.
 func (s *Survivor) End() {
-	s.Grant.of.survivors = slices.DeleteFunc(s.Grant.of.survivors, func(other *Survivor) bool { return other == s })
+	s.Grant.ledger.survivors = slices.DeleteFunc(s.Grant.ledger.survivors, func(other *Survivor) bool { return other == s })
 }
 
 // HasSurvivors reports whether such a process lives in a scope. An operator can see that on its machine.
-func (j *Judge) HasSurvivors(s scope.Scope) bool { return len(j.ledger(s).survivors) > 0 }
+func (j *Judge) HasSurvivors(s scope.Scope) bool { return len(j.ledgerOf(s).survivors) > 0 }
 
 // NoteContact notes that its node has known of the process during an undisturbed exchange with the
 // authority. That is too late if the authority has opened the scope or granted it again.
@@ -57,5 +57,5 @@ func (s *Survivor) CheckSilenceClaim(node, claim string) {
 
 // IsResetBy reports whether a reset hook under g would work beside the process.
 func (s *Survivor) IsResetBy(g *Grant) bool {
-	return g == s.Grant || g.of == s.Grant.of && g.lease.Purpose == lease.Clean
+	return g == s.Grant || g.ledger == s.Grant.ledger && g.lease.Purpose == lease.Clean
 }

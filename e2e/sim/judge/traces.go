@@ -22,20 +22,21 @@ type trace struct {
 // Began notes that the first byte of an effect has left.
 func (g *Grant) Began(effect string) {
 	g.acted = true
-	if g.of.policy.OnUncleanEnd != lease.FreeAfter {
-		g.of.traces = append(g.of.traces, trace{under: g, effect: effect})
+	if g.ledger.policy.OnUncleanEnd != lease.FreeAfter {
+		g.ledger.traces = append(g.ledger.traces, trace{under: g, effect: effect})
 	}
 }
 
 // Answered notes that its holder has seen the outcome of an effect.
 func (g *Grant) Answered(effect string) {
 	hasHook := g.hasHook()
-	switch i := slices.Index(g.of.traces, trace{under: g, effect: effect}); {
+	i := slices.Index(g.ledger.traces, trace{under: g, effect: effect})
+	switch {
 	case i < 0:
-	case g.of.policy.OnUncleanEnd == lease.CleanAfter && (hasHook || g.judge.knowsHook()):
-		g.of.traces[i].answered, g.of.traces[i].awaitsHook = true, !hasHook
+	case g.ledger.policy.OnUncleanEnd == lease.CleanAfter && (hasHook || g.judge.knowsHook()):
+		g.ledger.traces[i].answered, g.ledger.traces[i].awaitsHook = true, !hasHook
 	default:
-		g.of.traces = slices.Delete(g.of.traces, i, i+1)
+		g.ledger.traces = slices.Delete(g.ledger.traces, i, i+1)
 	}
 }
 
@@ -45,7 +46,7 @@ func (g *Grant) Reset() {
 	g.wasReset = true
 	g.countFirstReset()
 	all := g.lease.Purpose == lease.Clean
-	for _, of := range g.judge.ledgers(g.lease.Scope) {
+	for _, of := range g.judge.listLedgers(g.lease.Scope) {
 		of.traces = slices.DeleteFunc(of.traces, func(t trace) bool { return t.under == g || all || t.hasSkippedReset() })
 		of.unseen = of.unseen && !all
 	}
@@ -56,7 +57,7 @@ func (g *Grant) Reset() {
 func (j *Judge) Checked(s scope.Scope, skipped []string) {
 	isChecked := func(t trace) bool { return t.answered || !slices.Contains(skipped, t.effect) }
 	needsReset := j.policy(s).OnUncleanEnd == lease.CleanAfter && j.knowsHook()
-	for _, of := range j.ledgers(s) {
+	for _, of := range j.listLedgers(s) {
 		for i, t := range of.traces {
 			if isChecked(t) {
 				of.traces[i].answered, of.traces[i].awaitsHook = true, true
@@ -82,18 +83,18 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 	if g.lease.Purpose != lease.Work {
 		return
 	}
-	for i, t := range g.of.traces {
+	for i, t := range g.ledger.traces {
 		switch {
-		case t.isExempt(g.of):
+		case t.isExempt(g.ledger):
 		case t.answered && t.under.lease.EndReason == lease.HandedOff && j.requests[g.lease.ID].heir:
-			g.of.traces[i].under, g.handedOnBy = g, t.under
-			g.of.traces[i].awaitsHook = !g.hasHook()
+			g.ledger.traces[i].under, g.handedOnBy = g, t.under
+			g.ledger.traces[i].awaitsHook = !g.hasHook()
 		case t.awaitsHook && t.isKeptFor(g, endedWith):
-			g.of.traces[i].under = g
+			g.ledger.traces[i].under = g
 		case t.isLeftOnUnlistedName(g):
-			g.of.traces[i].under, g.handedOnBy = g, t.under
+			g.ledger.traces[i].under, g.handedOnBy = g, t.under
 			j.notes.Count(story.ResetSkipped)
-		case has(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
+		case containsLease(endedWith, t.under.lease.ID) && !t.under.overlaps(g): // a neighbour may have ended after the grant
 		case !t.answered:
 			j.Break("I6", "%s is granted, and nobody knows the outcome of an effect under %s", g, t.under)
 		default:
@@ -101,13 +102,13 @@ func (j *Judge) checkTraces(g *Grant, endedWith []lease.Lease) {
 		}
 	}
 	if !j.knowsHook() { // an heir without a hook takes it as it is
-		g.of.traces = slices.DeleteFunc(g.of.traces, func(t trace) bool { return t.awaitsHook })
+		g.ledger.traces = slices.DeleteFunc(g.ledger.traces, func(t trace) bool { return t.awaitsHook })
 	}
 }
 
 // Accepted notes that a person answers for whatever the leases of a scope up to an epoch leave.
 func (j *Judge) Accepted(s scope.Scope, upTo epoch.Epoch) {
-	for _, g := range j.ledger(s).all {
+	for _, g := range j.ledgerOf(s).all {
 		g.excused = g.excused || g.lease.Epoch <= upTo
 	}
 }

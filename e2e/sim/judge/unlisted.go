@@ -53,20 +53,20 @@ func (j *Judge) mayBeOmitted(s scope.Scope) bool {
 // classifyName decides whether a new grant is for an unlisted name: one that is no pool, was missing from an
 // inventory at every grant, and was never reset.
 func (j *Judge) classifyName(g *Grant) {
-	if g.lease.IsKeep() && len(g.of.all) > 0 { // it only prolongs the grant before it
-		kept := g.of.all[len(g.of.all)-1]
+	if g.lease.IsKeep() && len(g.ledger.all) > 0 { // it only prolongs the grant before it
+		kept := g.ledger.all[len(g.ledger.all)-1]
 		g.isUnlisted, g.maySkipReset = kept.isUnlisted, kept.maySkipReset
 		return
 	}
 	s := g.lease.Scope
-	isSingleDevice := s.Kind() == scope.Device && g.of.policy.Requirement == lease.Exclusive
+	isSingleDevice := s.Kind() == scope.Device && g.ledger.policy.Requirement == lease.Exclusive
 	if !isSingleDevice || !j.mayBeOmitted(s) {
 		return
 	}
 	showsDevice := func(earlier *Grant) bool {
 		return earlier.wasReset || !earlier.isUnlisted && earlier.lease.Session != ""
 	}
-	for _, of := range j.ledgers(s) {
+	for _, of := range j.listLedgers(s) {
 		if slices.ContainsFunc(of.all, showsDevice) {
 			return
 		}
@@ -89,7 +89,7 @@ func (t trace) hasSkippedReset() bool { return t.answered && t.under.maySkipRese
 
 // countFirstReset counts a reset under g that makes up for a skipped one.
 func (g *Grant) countFirstReset() {
-	if slices.ContainsFunc(g.of.traces, trace.hasSkippedReset) {
+	if slices.ContainsFunc(g.ledger.traces, trace.hasSkippedReset) {
 		g.judge.notes.Count(story.SkippedResetRan)
 	}
 }

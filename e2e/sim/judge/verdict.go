@@ -17,7 +17,8 @@ func (v Verdict) String() string { return v.Promise + ": " + v.How }
 
 // Like reports whether two histories break a promise in the same way, whatever the names and numbers.
 func (v Verdict) Like(other Verdict) bool {
-	return v.Promise == other.Promise && v.format == other.format && (v.Promise != "panic" || v.How == other.How)
+	isSameKind := v.Promise == other.Promise && v.format == other.format
+	return isSameKind && (v.Promise != "panic" || v.How == other.How)
 }
 
 // Break records a broken guarantee, unless an earlier one is recorded.
