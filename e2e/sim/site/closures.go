@@ -29,8 +29,12 @@ func (p *Person) freezeScopes(v story.FreezeScopes) {
 	p.closeScopes(v, v.At, request, v.In+v.For)
 }
 
-func (p *Person) drain(v story.Drain) {
-	p.closeScopes(v, v.At, inmemory.Promise{Kind: reservation.Drain, On: Scope(v.Scope).String(), Cause: reservation.Maintenance}, v.For)
+func (p *Person) drainScope(v story.Drain) {
+	p.closeScopes(v, v.At, inmemory.Promise{
+		Kind:  reservation.Drain,
+		On:    Scope(v.Scope).String(),
+		Cause: reservation.Maintenance,
+	}, v.For)
 }
 
 // closeScopes makes a freeze or a drain, and lifts it later.
@@ -48,7 +52,8 @@ func (p *Person) closeScopes(verb story.Verb, at string, request inmemory.Promis
 			s.notes.Struck(verb)
 			s.notes.Say("%s acknowledges %q: %s", s.Name, c.Why, a.Detail)
 			s.Judge.AnnounceDelegations(func(d lease.Lease) bool {
-				return strings.Contains(a.Detail, d.Scope.String()+" is delegated to "+d.Node) || strings.Contains(a.Detail, "delegations were not recalled")
+				namesDelegation := strings.Contains(a.Detail, d.Scope.String()+" is delegated to "+d.Node)
+				return namesDelegation || strings.Contains(a.Detail, "delegations were not recalled")
 			})
 			s.Judge.AcknowledgeKeptClosure(c, *a.Reservation, s.promisedScopes(a, before), r.custodian, sentAt)
 		}
@@ -64,7 +69,11 @@ func (s *Site) promisedScopes(a lease.Answer, before domain.State) []scope.Scope
 	}
 	return slices.DeleteFunc(slices.Clone(s.scopes), func(sc scope.Scope) bool {
 		served := func(state domain.State) bool { return state.Covering(domain.Pattern(sc.String())).Serves(s.Name) }
-		return !a.Reservation.Covers(sc) || strings.Contains(a.Detail, "site") && !(served(before) && served(s.stored))
+		if !a.Reservation.Covers(sc) {
+			return true
+		}
+		servedThroughout := served(before) && served(s.stored)
+		return strings.Contains(a.Detail, "site") && !servedThroughout
 	})
 }
 
@@ -77,7 +86,10 @@ func (p *Person) liftClosures() {
 		inForce := func(sc scope.Scope) bool {
 			return made.Covers(sc) && (!s.stored.InUse() || s.Serves(domain.Pattern(sc.String())))
 		}
-		if c == nil || s.agenda.Now() < c.LiftAt || s.stored.InUse() && !slices.ContainsFunc(s.scopes, inForce) {
+		if c == nil || s.agenda.Now() < c.LiftAt {
+			continue
+		}
+		if s.stored.InUse() && !slices.ContainsFunc(s.scopes, inForce) {
 			continue
 		}
 		c.BeginLift()
@@ -96,9 +108,11 @@ func (p *Person) liftClosures() {
 // blocked, frozen, drained or reserved, or its domain was taken over or is not served.
 func (s *Site) IsClosed(sc scope.Scope) bool {
 	ctx := context.Background()
-	if row := s.stored.Covering(domain.Pattern(sc.String())); s.stored.InUse() && (!row.Serves(s.Name) || row.Unseen != 0 || row.Pause.For > 0) {
+	row := s.stored.Covering(domain.Pattern(sc.String()))
+	isDomainClosed := !row.Serves(s.Name) || row.Unseen != 0 || row.Pause.For > 0
+	if s.stored.InUse() && isDomainClosed {
 		return true
 	}
-	return slices.ContainsFunc(s.database.closed(), func(r lease.Record) bool { return r.Scope == sc }) ||
+	return slices.ContainsFunc(s.database.listClosedScopes(), func(r lease.Record) bool { return r.Scope == sc }) ||
 		slices.ContainsFunc(must(s.database.reader.Promises(ctx, store.PromiseFilter{})), func(r reservation.Reservation) bool { return r.Covers(sc) })
 }

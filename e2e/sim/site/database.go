@@ -38,11 +38,13 @@ type database struct {
 }
 
 func (db *database) open(s *Site, pace time.Duration) {
-	db.site, db.pace, db.began = s, pace, map[any]time.Duration{}
+	db.site = s
+	db.pace = pace
+	db.began = map[any]time.Duration{}
 	db.calledAt = map[any]time.Duration{}
 	db.committers = map[any]*Replica{}
 	s.Judge.Clock = db.now
-	db.Database = memory.New(memory.Config{Now: db.now, Committed: db.judgeCommit, SitesSaved: s.saved})
+	db.Database = memory.New(memory.Config{Now: db.now, Committed: db.judgeCommit, SitesSaved: s.onDomainsSaved})
 	db.reader = db.Open(memory.Options{})
 }
 
@@ -60,9 +62,10 @@ func (db *database) judgeCommit(c memory.Commit) {
 
 func (db *database) now() time.Time { return agenda.Date(db.site.agenda.Now() + db.stepped) }
 
-// takes returns how long a step takes. The reads of a sweep take no time unless the database is slow.
-func (db *database) takes(p memory.Point) time.Duration {
-	switch s := db.site; {
+// drawStepDuration returns how long a step takes. The reads of a sweep take no time unless the database is slow.
+func (db *database) drawStepDuration(p memory.Point) time.Duration {
+	s := db.site
+	switch {
 	case s.agenda.Now() < db.slowUntil:
 		s.notes.Struck(story.SlowStore{})
 		return s.dice.UpTo(db.slowBy)
@@ -72,8 +75,8 @@ func (db *database) takes(p memory.Point) time.Duration {
 	return 0
 }
 
-// fails reports whether a step fails.
-func (db *database) fails() bool {
+// shouldFail reports whether a step fails.
+func (db *database) shouldFail() bool {
 	if db.site.agenda.Now() < db.awayUntil {
 		db.site.notes.Struck(story.StoreAway{})
 		return true
@@ -85,12 +88,12 @@ func (db *database) fails() bool {
 	return false
 }
 
-// leases lists those that have not ended, of one scope or of all.
-func (db *database) leases(of scope.Scope) []lease.Lease {
+// listLeases lists those that have not ended, of one scope or of all.
+func (db *database) listLeases(of scope.Scope) []lease.Lease {
 	return must(db.reader.Leases(context.Background(), store.LeaseFilter{Scope: of}))
 }
 
-func (db *database) closed() []lease.Record {
+func (db *database) listClosedScopes() []lease.Record {
 	const all = 100
 	return must(db.reader.Closed(context.Background(), all))
 }

@@ -29,50 +29,54 @@ func (p *Person) decideDomain(verb story.Verb) {
 		var err error
 		switch v := verb.(type) {
 		case story.Handover:
-			if request.Offline = v.Offline; v.To != s.Name {
+			request.Offline = v.Offline
+			if v.To != s.Name {
 				_, err = r.Sites.Handover(ctx, p.who, inmemory.HandoverWish{Wish: request, IgnorePolicies: true, Timeout: v.Timeout}) // max_ttl may differ
 			}
 		case story.CancelHandover:
 			_, err = r.Sites.CancelHandover(ctx, p.who, pattern)
 		case story.NameStandby:
 			request.Offline = v.Offline
-			if _, err = r.Sites.NameStandby(ctx, p.who, request); err == nil {
+			_, err = r.Sites.NameStandby(ctx, p.who, request)
+			if err == nil {
 				s.notes.Struck(v)
 			}
 		case story.LetGo:
 			_, err = r.Sites.DismissStandby(ctx, p.who, pattern, request.Reason)
 		case story.OpenDomain:
-			err = p.open(ctx, r, domain.Pattern(pattern))
+			err = p.openDomain(ctx, r, domain.Pattern(pattern))
 		}
-		p.refused(verb, err)
+		p.logRejection(verb, err)
 	})
 }
 
-func (p *Person) refused(verb story.Verb, err error) {
+func (p *Person) logRejection(verb story.Verb, err error) {
 	if err != nil {
 		p.site.notes.Say("%s refuses %s: %v", p.site.Name, story.Name(verb), err)
 	}
 }
 
-// unseen lists the domains that the site serves, and in which a person can look after a take-over.
-func (s *Site) unseen() (patterns []domain.Pattern) {
+// listUncheckedDomains lists the domains that the site serves, and in which a person can look after a take-over.
+func (s *Site) listUncheckedDomains() (patterns []domain.Pattern) {
 	for _, r := range s.stored.Rows {
-		if r.Serves(s.Name) && (r.Unseen != 0 || r.UnseenKeys) && r.Pause.For == 0 {
+		isUnchecked := r.Unseen != 0 || r.UnseenKeys
+		if r.Serves(s.Name) && isUnchecked && r.Pause.For == 0 {
 			patterns = append(patterns, r.Pattern)
 		}
 	}
 	return patterns
 }
 
-// open checks every scope inside a pattern at the provider, and then says so.
-func (p *Person) open(ctx context.Context, r *Replica, pattern domain.Pattern) error {
+// openDomain checks every scope inside a pattern at the provider, and then says so.
+func (p *Person) openDomain(ctx context.Context, r *Replica, pattern domain.Pattern) error {
 	s, checked := p.site, false
 	for _, row := range s.stored.Rows {
-		if pattern.Contains(row.Pattern) && (!row.Serves(s.Name) && row.Site == s.Name || row.Pause.For > 0) {
+		isOwnButUnserved := !row.Serves(s.Name) && row.Site == s.Name
+		if pattern.Contains(row.Pattern) && (isOwnButUnserved || row.Pause.For > 0) {
 			return nil // it is too early to look
 		}
 	}
-	for _, unseen := range s.unseen() {
+	for _, unseen := range s.listUncheckedDomains() {
 		if pattern.Contains(unseen) {
 			checked = true
 			for _, sc := range s.Scopes(unseen) {
@@ -90,12 +94,12 @@ func (p *Person) open(ctx context.Context, r *Replica, pattern domain.Pattern) e
 	return err
 }
 
-// visitUnseen reconciles some of the scopes that a take-over has closed, one by one.
-func (p *Person) visitUnseen() {
-	for _, pattern := range p.site.unseen() {
+// openUncheckedDomains reconciles some of the scopes that a take-over has closed, one by one.
+func (p *Person) openUncheckedDomains() {
+	for _, pattern := range p.site.listUncheckedDomains() {
 		for _, sc := range p.site.Scopes(pattern) {
 			if p.site.dice.OneIn(2) {
-				p.callReplica(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, sc) })
+				p.callReplica(func(ctx context.Context, r *Replica) { p.reconcileScope(ctx, r, sc) })
 			}
 		}
 	}
@@ -110,13 +114,19 @@ func (p *Person) takeOver(v story.TakeOver, until time.Duration) {
 		}
 	}
 	down := s.agenda.Now() - s.other.reachedAt
-	if down < downFor || !slices.ContainsFunc(s.replicas, (*Replica).Up) || !v.Crossing && s.wouldCross(domain.Pattern(v.Domain)) {
+	isTooEarly := down < downFor || !slices.ContainsFunc(s.replicas, (*Replica).Up)
+	if isTooEarly || !v.Crossing && s.wouldCross(domain.Pattern(v.Domain)) {
 		again()
 		return
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		taken, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{Pattern: v.Domain, DownSince: s.database.now().Add(-down), Reason: "down"})
-		if p.refused(v, err); len(taken.Domains) == 0 {
+		taken, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{
+			Pattern:   v.Domain,
+			DownSince: s.database.now().Add(-down),
+			Reason:    "down",
+		})
+		p.logRejection(v, err)
+		if len(taken.Domains) == 0 {
 			again()
 		}
 		for _, d := range taken.Domains {
@@ -140,9 +150,9 @@ func (s *Site) wouldCross(inside domain.Pattern) bool {
 	return false
 }
 
-// crosses reports whether a take-over, from one generation to another, has not passed an unheard one of
+// crossesTakeover reports whether a take-over, from one generation to another, has not passed an unheard one of
 // the other site.
-func (s *Site) crosses(sc scope.Scope, from, to epoch.Generation) bool {
+func (s *Site) crossesTakeover(sc scope.Scope, from, to epoch.Generation) bool {
 	for _, theirs := range s.other.taken {
 		if from < theirs.Generation && to <= theirs.Generation && slices.Contains(theirs.scopes, sc) {
 			return true

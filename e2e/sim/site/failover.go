@@ -29,7 +29,9 @@ func (s *Site) storedUntil() time.Duration {
 
 func (s *Site) failOver(v story.Failover) {
 	db := &s.database
-	standby, copiedAt, restores := db.Snapshot(), s.storedUntil(), db.restores
+	standby := db.Snapshot()
+	copiedAt := s.storedUntil()
+	restores := db.restores
 	promote := func() {
 		if db.restores != restores { // the standby is of another history
 			return
@@ -43,7 +45,7 @@ func (s *Site) failOver(v story.Failover) {
 			late := s.Replica(len(s.replicas) - 1)
 			late.cutOffUntil = max(late.cutOffUntil, db.awayUntil+v.Late)
 		}
-		s.putBack(standby, memory.Failover, copiedAt)
+		s.restoreSnapshot(standby, memory.Failover, copiedAt)
 		if db.promotion != nil && len(s.replicas) > 1 {
 			db.promotion.isLate = v.Late > s.timing.Live()
 		}
@@ -55,9 +57,9 @@ func (s *Site) failOver(v story.Failover) {
 	}
 }
 
-// putBack replaces the database by a copy. After a failover the judge forgives nothing, unless the
+// restoreSnapshot replaces the database by a copy. After a failover the judge forgives nothing, unless the
 // replicas declare a data loss.
-func (s *Site) putBack(copied memory.Snapshot, how memory.Method, copiedAt time.Duration) {
+func (s *Site) restoreSnapshot(copied memory.Snapshot, how memory.Method, copiedAt time.Duration) {
 	db, ctx := &s.database, context.Background()
 	s.notes.Say("the database of %s is put back: %s", s.Name, how)
 	db.Restore(copied, how)
@@ -72,7 +74,7 @@ func (s *Site) putBack(copied memory.Snapshot, how memory.Method, copiedAt time.
 		s.judgeDataLoss(copiedAt)
 	}
 	s.dropStaleDomainMarkers()
-	s.store(records.State)
+	s.setStoredDomains(records.State)
 	s.loseUnanswered()
 }
 
@@ -89,7 +91,8 @@ func (s *Site) judgePromotion() {
 	if p == nil {
 		return
 	}
-	if db.promotion = nil; !must(db.reader.ReadSites(ctx)).CutAt.Equal(p.lostAt) {
+	db.promotion = nil
+	if !must(db.reader.ReadSites(ctx)).CutAt.Equal(p.lostAt) {
 		s.notes.Count(story.FailoverLostData)
 		s.judgeDataLoss(p.copiedAt)
 		return

@@ -27,12 +27,12 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 			if founder.Person.removeOtherSite(ctx, r) {
 				s.joinRefusals = 0
 			}
-		case !founder.Person.introduce(ctx, r.Sites.AddSite):
+		case !founder.Person.registerOtherSite(ctx, r.Sites.AddSite):
 		case moving != "" && founder.canHandOverBeforeJoin(domain.Pattern(moving)):
 			founder.Person.decideDomain(story.Handover{Domain: moving, Offline: true})
 		default:
 			s.Person.callReplica(func(ctx context.Context, r *Replica) {
-				if !s.Person.introduce(ctx, r.Sites.JoinSite) {
+				if !s.Person.registerOtherSite(ctx, r.Sites.JoinSite) {
 					s.notes.Count(RefusedJoin)
 					moving = string(founder.findDomainToHandOver())
 					if founder.stored.Covering(domain.Pattern(moving)).Restored.Has(s.Name) {
@@ -69,10 +69,15 @@ const mostJoinRefusals = 20
 // join is accepted. The other site has never granted in the founder's domains.
 func (p *Person) removeOtherSite(ctx context.Context, r *Replica) bool {
 	s := p.site
-	_, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{Pattern: "*", DownSince: s.database.now().Add(-downFor), Destroyed: true, Reason: "it has not joined"})
-	p.refused(story.TakeOver{}, err)
+	_, err := r.Sites.TakeOver(ctx, p.who, inmemory.TakeOver{
+		Pattern:   "*",
+		DownSince: s.database.now().Add(-downFor),
+		Destroyed: true,
+		Reason:    "it has not joined",
+	})
+	p.logRejection(story.TakeOver{}, err)
 	err = r.Sites.RemoveSite(ctx, p.who, s.other.Name)
-	p.refused(story.Join{}, err)
+	p.logRejection(story.Join{}, err)
 	return !slices.ContainsFunc(s.stored.Peers, func(known domain.Peer) bool { return known.Name == s.other.Name })
 }
 
@@ -81,13 +86,14 @@ func (s *Site) IsJoining() bool {
 	return s.other != nil && !(s.stored.InUse() && s.other.stored.InUse())
 }
 
-// introduce fetches the code of the other site, and confirms it.
-func (p *Person) introduce(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {
+// registerOtherSite fetches the code of the other site, and confirms it.
+func (p *Person) registerOtherSite(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {
 	in := inmemory.Introduction{Name: p.site.other.Name, Address: p.site.other.Name + ".example"}
 	met, err := meet(ctx, p.who, in)
-	if in.Code = met.Code; err == nil {
+	in.Code = met.Code
+	if err == nil {
 		met, err = meet(ctx, p.who, in)
 	}
-	p.refused(story.Join{}, err)
+	p.logRejection(story.Join{}, err)
 	return met.Stored
 }

@@ -15,7 +15,12 @@ func (p *Person) endKeeps() {
 	for _, k := range must(db.reader.Leases(context.Background(), store.LeaseFilter{Holder: lease.Holder{Kind: lease.HolderPipeline}})) {
 		if k.AcquiredAt.After(db.now()) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
-				_, _, _ = r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{CommandID: r.NewID(), Scope: k.Scope.String(), Epoch: k.Epoch, Reason: "overdue"})
+				_, _, _ = r.People.ForceRelease(ctx, p.who, inmemory.ForceRelease{
+					CommandID: r.NewID(),
+					Scope:     k.Scope.String(),
+					Epoch:     k.Epoch,
+					Reason:    "overdue",
+				})
 			})
 		}
 	}

@@ -13,7 +13,10 @@ import (
 // openKeys lists the idempotency records without an outcome.
 func (s *Site) openKeys() []idempotency.Record {
 	const all = 100
-	return must(s.database.reader.Keys(context.Background(), store.KeyFilter{States: []idempotency.State{idempotency.InProgress, idempotency.Unknown}, Limit: all}))
+	return must(s.database.reader.Keys(context.Background(), store.KeyFilter{
+		States: []idempotency.State{idempotency.InProgress, idempotency.Unknown},
+		Limit:  all,
+	}))
 }
 
 // IsAttemptInProgress reports whether the database lacks the outcome of an attempt that it has.
@@ -25,7 +28,11 @@ func (s *Site) IsAttemptInProgress(id string) bool {
 func (p *Person) resolveKeys() {
 	for _, open := range p.site.openKeys() {
 		p.callReplica(func(ctx context.Context, r *Replica) {
-			found := inmemory.KeyFinding{Attempt: open.Attempt, Outcome: idempotency.Outcome{State: idempotency.Succeeded}, Seen: "it is there"}
+			found := inmemory.KeyFinding{
+				Attempt: open.Attempt,
+				Outcome: idempotency.Outcome{State: idempotency.Succeeded},
+				Seen:    "it is there",
+			}
 			if a, _ := r.People.ResolveKey(ctx, p.who, found); a.Code == idempotency.Resolved {
 				p.site.notes.Count(story.KeyResolved)
 			}

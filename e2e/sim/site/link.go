@@ -17,16 +17,18 @@ const (
 
 var errNoAnswer = errors.New("the other site does not answer")
 
-// mail is what happens to the messages that a site sends.
-type mail struct {
+// linkFaults is what happens to the messages that a site sends.
+type linkFaults struct {
 	cutUntil, loseUntil, delayUntil, repeatUntil time.Duration
 	delayBy, repeatAfter                         time.Duration
 }
 
-// send calls arrive when a message is at the other site, unless it is lost.
-func (s *Site) send(arrive func()) {
+// sendToOtherSite calls arrive when a message is at the other site, unless it is lost.
+func (s *Site) sendToOtherSite(arrive func()) {
 	takes := time.Millisecond + s.dice.UpTo(messageDelay)
-	switch now, m := s.agenda.Now(), &s.mail; {
+	now := s.agenda.Now()
+	m := &s.linkFaults
+	switch {
 	case now < m.cutUntil:
 		s.notes.Struck(story.CutLink{})
 		return
@@ -40,10 +42,10 @@ func (s *Site) send(arrive func()) {
 	s.agenda.After(takes, arrive)
 }
 
-// keepCopy delivers a message once more, whatever becomes of the first one.
-func (s *Site) keepCopy(l inmemory.Letter) {
-	if s.agenda.Now() < s.mail.repeatUntil {
-		s.agenda.After(s.mail.repeatAfter, func() { s.other.readFile(l, messageDelay, story.RepeatLetters{}) })
+// maybeDuplicateMessage delivers a message once more, whatever becomes of the first one.
+func (s *Site) maybeDuplicateMessage(l inmemory.Letter) {
+	if s.agenda.Now() < s.linkFaults.repeatUntil {
+		s.agenda.After(s.linkFaults.repeatAfter, func() { s.other.readFile(l, messageDelay, story.RepeatLetters{}) })
 	}
 }
 
@@ -67,7 +69,7 @@ func (s *Site) noteQuestion(q inmemory.Letter) {
 	}
 }
 
-func (s *Site) carry(v story.Carry) {
+func (s *Site) exchangeFiles(v story.Carry) {
 	s.Person.callReplica(func(ctx context.Context, r *Replica) {
 		if q, err := r.Sites.Question(ctx, s.other.Name, true); err == nil {
 			s.noteQuestion(q)
@@ -81,40 +83,43 @@ type link struct{ *Replica }
 
 // Hello implements inmemory.Link.
 func (l link) Hello(context.Context, string) (domain.Card, error) {
-	return call(l, func(ctx context.Context, r *Replica) (domain.Card, error) { return r.Sites.Hello(ctx) }, func(domain.Card) {})
+	return callOtherSite(l, func(ctx context.Context, r *Replica) (domain.Card, error) { return r.Sites.Hello(ctx) }, func(domain.Card) {})
 }
 
 // Ask implements inmemory.Link.
 func (l link) Ask(_ context.Context, _ domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
 	if !l.actor.Dead() {
 		l.site.noteQuestion(q)
-		l.site.keepCopy(q)
+		l.site.maybeDuplicateMessage(q)
 	}
 	answer := func(ctx context.Context, r *Replica) (inmemory.Letter, error) {
 		a, err := r.Sites.Answer(ctx, q)
 		if err == nil {
-			r.site.keepCopy(a)
+			r.site.maybeDuplicateMessage(a)
 		}
 		return a, err
 	}
-	return call(l, answer, func(a inmemory.Letter) { l.site.readFile(a, 0, story.DelayLetters{}) })
+	return callOtherSite(l, answer, func(a inmemory.Letter) { l.site.readFile(a, 0, story.DelayLetters{}) })
 }
 
-// call runs serve at a replica of the other site, and waits for the result. late gets one that comes after that.
-func call[T any](l link, serve func(context.Context, *Replica) (T, error), late func(T)) (result T, err error) {
+// callOtherSite runs serve at a replica of the other site, and waits for the result. late gets one that comes after that.
+func callOtherSite[T any](l link, serve func(context.Context, *Replica) (T, error), late func(T)) (result T, err error) {
 	there, over := l.site.other, false
-	if err = errNoAnswer; there == nil || l.actor.Dead() {
+	err = errNoAnswer
+	if there == nil || l.actor.Dead() {
 		return result, err
 	}
-	l.site.send(func() {
+	l.site.sendToOtherSite(func() {
 		there.Person.callReplica(func(ctx context.Context, r *Replica) {
 			got, failure := serve(ctx, r)
 			if !r.Up() {
 				return
 			}
-			there.send(func() {
+			there.sendToOtherSite(func() {
 				if !over {
-					result, err, over = got, failure, true
+					result = got
+					err = failure
+					over = true
 				} else if failure == nil {
 					late(got)
 				}

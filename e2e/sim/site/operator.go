@@ -28,7 +28,7 @@ func newOperator(s *Site, as story.Authority) *Person {
 		site: s, who: inmemory.Admin("op2"), every: cmp.Or(as.OnCall, 30*time.Second), hasty: as.Hasty,
 		revocations: map[string]*revocation{}, reservations: map[string]string{}, keepUntil: map[string]time.Duration{},
 	}
-	s.agenda.After(p.every, p.visit)
+	s.agenda.After(p.every, p.doOnCallRound)
 	return p
 }
 
@@ -43,13 +43,13 @@ func (p *Person) callReplica(call func(context.Context, *Replica)) {
 	}
 }
 
-func (p *Person) visit() {
-	p.site.agenda.After(p.every, p.visit)
-	for _, closed := range p.site.database.closed() {
-		p.callReplica(func(ctx context.Context, r *Replica) { p.reconcile(ctx, r, closed.Scope) })
+func (p *Person) doOnCallRound() {
+	p.site.agenda.After(p.every, p.doOnCallRound)
+	for _, closed := range p.site.database.listClosedScopes() {
+		p.callReplica(func(ctx context.Context, r *Replica) { p.reconcileScope(ctx, r, closed.Scope) })
 	}
-	p.visitUnseen()
-	p.readmit()
+	p.openUncheckedDomains()
+	p.readmitNodes()
 	p.liftReservations()
 	p.endClaims()
 	p.endKeeps()
@@ -65,7 +65,7 @@ func (p *Person) Decide(verb story.Verb) {
 	case story.FreezeScopes:
 		p.freezeScopes(v)
 	case story.Drain:
-		p.drain(v)
+		p.drainScope(v)
 	case story.LowerOrdinal:
 		p.lowerOrdinal(v)
 	case story.ForceRelease:
@@ -88,7 +88,12 @@ func (p *Person) Prioritize(v story.Prioritize) {
 		return
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		a, _, _ := r.People.Prioritize(ctx, p.who, inmemory.NewPriority{CommandID: r.NewID(), Request: queue[i].ID, Priority: v.Priority, Reason: "urgent"})
+		a, _, _ := r.People.Prioritize(ctx, p.who, inmemory.NewPriority{
+			CommandID: r.NewID(),
+			Request:   queue[i].ID,
+			Priority:  v.Priority,
+			Reason:    "urgent",
+		})
 		if a.Code == lease.Done {
 			p.site.notes.Struck(v)
 		}
@@ -97,7 +102,7 @@ func (p *Person) Prioritize(v story.Prioritize) {
 
 // ForceRelease ends the oldest lease of a scope.
 func (p *Person) ForceRelease(v story.ForceRelease) {
-	leases := p.site.database.leases(Scope(v.Scope))
+	leases := p.site.database.listLeases(Scope(v.Scope))
 	if len(leases) == 0 {
 		return
 	}

@@ -16,7 +16,13 @@ func (p *Person) lowerOrdinal(v story.LowerOrdinal) {
 		return
 	}
 	p.callReplica(func(ctx context.Context, r *Replica) {
-		a, _, _ := r.People.LowerOrdinal(ctx, p.who, inmemory.LowerOrdinal{CommandID: r.NewID(), Scope: Scope(v.Scope).String(), From: from, To: from / 2, Reason: "a mistake"})
+		a, _, _ := r.People.LowerOrdinal(ctx, p.who, inmemory.LowerOrdinal{
+			CommandID: r.NewID(),
+			Scope:     Scope(v.Scope).String(),
+			From:      from,
+			To:        from / 2,
+			Reason:    "a mistake",
+		})
 		if a.Code == lease.Done {
 			p.site.notes.Struck(v)
 		}

@@ -14,13 +14,18 @@ import (
 
 const claimFor = time.Minute
 
-// reconcile claims a closed scope, checks the provider, and reopens the scope (DESIGN 5.9).
-func (p *Person) reconcile(ctx context.Context, r *Replica, s scope.Scope) {
+// reconcileScope claims a closed scope, checks the provider, and reopens the scope (DESIGN 5.9).
+func (p *Person) reconcileScope(ctx context.Context, r *Replica, s scope.Scope) {
 	if p.waitsForSurvivors(ctx, r, s) {
 		return
 	}
 	// The claim of an earlier visit may still hold, so the evidence says who has the scope.
-	_, _, _ = r.People.Reconcile(ctx, p.who, inmemory.PersonClaim{CommandID: r.NewID(), Scope: s.String(), Reason: "on call", For: claimFor})
+	_, _, _ = r.People.Reconcile(ctx, p.who, inmemory.PersonClaim{
+		CommandID: r.NewID(),
+		Scope:     s.String(),
+		Reason:    "on call",
+		For:       claimFor,
+	})
 	left, err := r.People.Evidence(ctx, p.who, s.String())
 	if err != nil || left.Holder == nil || left.Holder.Holder.Kind != lease.HolderPerson {
 		return
@@ -31,10 +36,10 @@ func (p *Person) reconcile(ctx context.Context, r *Replica, s scope.Scope) {
 			open = append(open, e.Effect.ID)
 		}
 	}
-	if p.hasty && len(open) > 0 && p.reopen(ctx, r, left, nil, open) {
+	if p.hasty && len(open) > 0 && p.reopenScope(ctx, r, left, nil, open) {
 		return
 	}
-	p.reopen(ctx, r, left, open, nil)
+	p.reopenScope(ctx, r, left, open, nil)
 }
 
 // waitsForSurvivors reports whether a node has reported processes in a closed scope. If they have ended,
@@ -62,7 +67,7 @@ func (p *Person) waitsForSurvivors(ctx context.Context, r *Replica, s scope.Scop
 func (p *Person) endClaims() {
 	db := &p.site.database
 	for _, l := range must(db.reader.Leases(context.Background(), store.LeaseFilter{Holder: lease.Holder{Kind: lease.HolderPerson}})) {
-		closed := slices.ContainsFunc(db.closed(), func(r lease.Record) bool { return r.Scope == l.Scope })
+		closed := slices.ContainsFunc(db.listClosedScopes(), func(r lease.Record) bool { return r.Scope == l.Scope })
 		if !closed && l.MaxUntil.After(db.now().Add(claimFor)) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
 				_, _, _ = r.People.Resolve(ctx, p.who, r.NewID(), l.Scope.String(), inmemory.Finding{Reopen: true, Seen: "open already"})
@@ -71,9 +76,9 @@ func (p *Person) endClaims() {
 	}
 }
 
-// reopen reports whether the authority has accepted the finding. The person checks everything at the
+// reopenScope reports whether the authority has accepted the finding. The person checks everything at the
 // provider but the skipped effects.
-func (p *Person) reopen(ctx context.Context, r *Replica, left inmemory.Left, resolved, skipped []string) bool {
+func (p *Person) reopenScope(ctx context.Context, r *Replica, left inmemory.Left, resolved, skipped []string) bool {
 	s := left.Record.Scope
 	found := inmemory.Finding{Reopen: true, Seen: "checked"}
 	if len(left.Silent) > 0 {

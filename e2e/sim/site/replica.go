@@ -17,15 +17,15 @@ import (
 // Replica is one process of the authority.
 type Replica struct {
 	*inmemory.Replica
-	site        *Site
-	actor       *agenda.Actor
-	number      int
-	disk        *disk
-	started     bool
-	renewedAt   time.Duration // of the commit of its last sweep
-	cutOffUntil time.Duration
-	ambush      func()             // a fault that waits for a transaction
-	cancelStop  context.CancelFunc // nil until a clean stop begins
+	site         *Site
+	actor        *agenda.Actor
+	number       int
+	disk         *disk
+	started      bool
+	renewedAt    time.Duration // of the commit of its last sweep
+	cutOffUntil  time.Duration
+	pendingFault func()             // a fault that waits for a transaction
+	cancelStop   context.CancelFunc // nil until a clean stop begins
 	custody
 
 	inventoryVersion int // that it has loaded
@@ -33,15 +33,15 @@ type Replica struct {
 
 // disk has the restore markers of a replica.
 type disk struct {
-	outside      memory.Outside
-	domains      *inmemory.DomainMemory
-	restrictions inmemory.RestrictionMemory
-	custodian    *judge.Custodian
+	restoreMarker memory.Outside
+	domains       *inmemory.DomainMemory
+	restrictions  inmemory.RestrictionMemory
+	custodian     *judge.Custodian
 }
 
 // clone returns a disk on which the judge expects no restriction, because it lacks the later ones.
 func (d *disk) clone() disk {
-	return disk{outside: d.outside, domains: new(*d.domains), restrictions: d.restrictions}
+	return disk{restoreMarker: d.restoreMarker, domains: new(*d.domains), restrictions: d.restrictions}
 }
 
 func (s *Site) startReplica(number int, files *disk) {
@@ -55,9 +55,23 @@ func (s *Site) startReplica(number int, files *disk) {
 		r.custodian = files.ensureCustodian()
 	}
 	r.Replica = must(inmemory.New(inmemory.Config{
-		Database: s.database.Database, Clock: trueClock{agenda: s.agenda}, Timing: s.timing, Policy: s.policy, Quotas: s.quotas, Devices: s.devices, Outside: &files.outside,
-		Hook: scheduler{r}.step, Scheduler: scheduler{r}, Elsewhere: r.passOn, Committed: r.judgeOutcome,
-		Site: s.Judge.Site, Link: link{r}, Domains: files.domains, Restrictions: &files.restrictions, Recovers: number >= s.old, Lossless: s.lossless,
+		Database:     s.database.Database,
+		Clock:        trueClock{agenda: s.agenda},
+		Timing:       s.timing,
+		Policy:       s.policy,
+		Quotas:       s.quotas,
+		Devices:      s.devices,
+		Outside:      &files.restoreMarker,
+		Hook:         scheduler{r}.onDatabaseStep,
+		Scheduler:    scheduler{r},
+		Elsewhere:    r.notifyOtherReplicas,
+		Committed:    r.judgeOutcome,
+		Site:         s.Judge.Site,
+		Link:         link{r},
+		Domains:      files.domains,
+		Restrictions: &files.restrictions,
+		Recovers:     number >= s.old,
+		Lossless:     s.lossless,
 	}))
 	s.replicas[number] = r
 	s.agenda.Go(r.run)
@@ -70,8 +84,9 @@ func (r *Replica) run() {
 		r.crash(time.Second)
 		return
 	}
-	if r.started = true; r.site.Judge.Site != "" {
-		r.attend()
+	r.started = true
+	if r.site.Judge.Site != "" {
+		r.startSiteLoops()
 	}
 	for (scheduler{r}).pause(r.Timing().Sweep) {
 		r.reloadInventory(ctx)
@@ -100,8 +115,8 @@ func (r *Replica) noteCall() {
 	r.site.database.calledAt[r.site.agenda.Running()] = r.site.agenda.Now()
 }
 
-// passOn tells the other replicas that a set has changed.
-func (r *Replica) passOn(m inmemory.Moved) {
+// notifyOtherReplicas tells the other replicas that a set has changed.
+func (r *Replica) notifyOtherReplicas(m inmemory.Moved) {
 	for _, other := range r.site.replicas {
 		if other != r {
 			other.actor.After(time.Millisecond, func() { other.Nudge(m) })
@@ -119,14 +134,14 @@ func (r *Replica) judgeOutcome(o inmemory.Outcome) {
 	}
 }
 
-// strike lets a fault happen in the middle of a transaction, or after a second without one.
-func (r *Replica) strike(fault story.Verb, do func(*Replica)) {
-	r.ambush = sync.OnceFunc(func() {
-		r.ambush = nil
+// injectFault lets a fault happen in the middle of a transaction, or after a second without one.
+func (r *Replica) injectFault(fault story.Verb, do func(*Replica)) {
+	r.pendingFault = sync.OnceFunc(func() {
+		r.pendingFault = nil
 		r.site.notes.Struck(fault)
 		do(r)
 	})
-	r.site.agenda.After(time.Second, r.ambush)
+	r.site.agenda.After(time.Second, r.pendingFault)
 }
 
 func (r *Replica) crash(down time.Duration) {
@@ -141,7 +156,8 @@ func (r *Replica) crash(down time.Duration) {
 // freeze stops the replica. The database ends its transactions after a while.
 func (r *Replica) freeze(d time.Duration) {
 	const idleTimeout = 5 * time.Second
-	if r.actor.StandStill(d); d > idleTimeout {
+	r.actor.StandStill(d)
+	if d > idleTimeout {
 		r.site.agenda.After(idleTimeout, r.Disconnect)
 	}
 }

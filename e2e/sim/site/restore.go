@@ -29,7 +29,7 @@ type dump struct {
 // heardWithin is how long the other site takes to hear of a change while the link is up.
 const heardWithin = 10 * time.Second
 
-func (s *Site) dump() {
+func (s *Site) takeDump() {
 	d := &dump{Snapshot: s.database.Snapshot(), takenAt: s.storedUntil(), at: s.agenda.Now()}
 	d.lacksJoin = s.other != nil && !s.stored.InUse()
 	for _, r := range s.replicas {
@@ -60,27 +60,28 @@ func (s *Site) hasOtherSiteHeard(serial uint64) bool {
 	return peer.Heard.Serial() >= serial
 }
 
-func (s *Site) restore(v story.Restore) {
+func (s *Site) restoreDump(v story.Restore) {
 	db := &s.database
 	if db.dump == nil || v.Machines && !s.restoreMachines() {
 		return
 	}
 	v.Forget = v.Forget && !db.dump.lacksJoin // S9 is not guaranteed if nothing records the join
-	how := s.method(v)
+	how := s.chooseRestoreMethod(v)
 	s.notes.Struck(v)
-	s.putBack(db.dump.Snapshot, how, db.dump.takenAt)
+	s.restoreSnapshot(db.dump.Snapshot, how, db.dump.takenAt)
 	db.dump.at = s.agenda.Now()
 	if v.MaxTTL == 0 && !v.Forget && !v.Unmarked {
 		return
 	}
 	s.timing.MaxTTL = cmp.Or(v.MaxTTL, s.timing.MaxTTL)
 	for _, r := range s.replicas {
-		if r.crash(0); v.Unmarked {
+		r.crash(0)
+		if v.Unmarked {
 			r.disk = &disk{domains: r.disk.domains}
 		}
 	}
 	if v.Forget {
-		s.forget()
+		s.loseDomainMarkers()
 	}
 }
 
@@ -97,8 +98,8 @@ func (s *Site) dropStaleDomainMarkers() {
 	}
 }
 
-// forget loses the restore marker of the domains.
-func (s *Site) forget() {
+// loseDomainMarkers loses the restore marker of the domains.
+func (s *Site) loseDomainMarkers() {
 	s.notes.Count(ForgetfulRestore)
 	for _, r := range s.replicas {
 		r.disk.domains = &inmemory.DomainMemory{} // a call of the dead process may still write the old one
@@ -114,7 +115,7 @@ func (s *Site) forget() {
 func (s *Site) loseRecords() {
 	own := must(s.database.reader.ReadSites(context.Background())).Generation
 	for _, sc := range s.scopes {
-		rows, known := s.records(sc), epoch.Generation(0)
+		rows, known := s.listRowsAtBothSites(sc), epoch.Generation(0)
 		for _, r := range rows {
 			known = max(known, r.Generation)
 		}
@@ -123,7 +124,7 @@ func (s *Site) loseRecords() {
 		}
 		s.Judge.Unrecorded(sc, known+1)
 		for _, t := range s.taken {
-			if s.lost(t, sc) {
+			if s.isTakeoverLost(t, sc) {
 				s.Judge.Unrecorded(sc, t.Generation)
 				s.Judge.TakeOverLost(sc)
 			}
@@ -136,25 +137,25 @@ func (s *Site) loseRecords() {
 func (s *Site) loseUnanswered() {
 	for _, t := range s.taken {
 		for _, sc := range t.scopes {
-			if !t.answered && s.lost(t, sc) {
+			if !t.answered && s.isTakeoverLost(t, sc) {
 				s.Judge.TakeOverLost(sc)
 			}
 		}
 	}
 }
 
-// lost reports whether nothing records that a scope was taken over.
-func (s *Site) lost(t *takeOver, sc scope.Scope) bool {
+// isTakeoverLost reports whether nothing records that a scope was taken over.
+func (s *Site) isTakeoverLost(t *takeOver, sc scope.Scope) bool {
 	has := func(r domain.Row) bool { return r.Last == t.Last || r.Generation > t.Generation }
-	return slices.Contains(t.scopes, sc) && !slices.ContainsFunc(s.records(sc), has)
+	return slices.Contains(t.scopes, sc) && !slices.ContainsFunc(s.listRowsAtBothSites(sc), has)
 }
 
-func (s *Site) records(sc scope.Scope) []domain.Row {
-	return append(s.recorded(sc), s.other.recorded(sc)...)
+func (s *Site) listRowsAtBothSites(sc scope.Scope) []domain.Row {
+	return append(s.listRecordedRows(sc), s.other.listRecordedRows(sc)...)
 }
 
-// recorded returns the domain of a scope as the database has it, and then as each restore marker has it.
-func (s *Site) recorded(sc scope.Scope) []domain.Row {
+// listRecordedRows returns the domain of a scope as the database has it, and then as each restore marker has it.
+func (s *Site) listRecordedRows(sc scope.Scope) []domain.Row {
 	rows := []domain.Row{s.stored.Covering(domain.Pattern(sc.String()))}
 	for _, r := range s.replicas {
 		rows = append(rows, must(r.disk.domains.Load()).Covering(domain.Pattern(sc.String())))
@@ -162,9 +163,9 @@ func (s *Site) recorded(sc scope.Scope) []domain.Row {
 	return rows
 }
 
-// method chooses the restore that is hardest to notice. A copy of the files need not be noticed unless
+// chooseRestoreMethod chooses the restore that is hardest to notice. A copy of the files need not be noticed unless
 // every replica has committed since (DESIGN 5.8).
-func (s *Site) method(v story.Restore) memory.Method {
+func (s *Site) chooseRestoreMethod(v story.Restore) memory.Method {
 	switch {
 	case v.Machines:
 		return memory.FileCopy

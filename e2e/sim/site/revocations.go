@@ -23,7 +23,7 @@ func (p *Person) Revoke(v story.Revoke) {
 	}
 	decided := p.revocations[v.Node]
 	decided.until = sentAt + v.For
-	s.agenda.After(v.For, p.readmit)
+	s.agenda.After(v.For, p.readmitNodes)
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		if _, err := r.People.RevokeNode(ctx, p.who, inmemory.NodeDecision{Node: v.Node, Reason: "suspect"}); err != nil {
 			return
@@ -35,7 +35,7 @@ func (p *Person) Revoke(v story.Revoke) {
 	})
 }
 
-func (p *Person) readmit() {
+func (p *Person) readmitNodes() {
 	s := p.site
 	for _, n := range must(s.database.reader.Refused(context.Background())) {
 		decided := p.revocations[n.Name]

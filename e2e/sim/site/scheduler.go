@@ -42,28 +42,29 @@ func (r scheduler) poll(ready func() bool, limit time.Duration) {
 	}
 }
 
-// step is called between two steps of a call of the database.
-func (r scheduler) step(p memory.Point) error {
+// onDatabaseStep is called between two steps of a call of the database.
+func (r scheduler) onDatabaseStep(p memory.Point) error {
 	s, began := r.site, r.site.agenda.Now()
 	if p.Call == "Enlist" && p.Step == memory.StepAnswer {
 		s.judgePromotion()
 	}
-	if r.ambush != nil && p.Call == "Transact" && s.dice.OneIn(3) {
-		r.ambush()
+	if r.pendingFault != nil && p.Call == "Transact" && s.dice.OneIn(3) {
+		r.pendingFault()
 	}
 	if p.Step == memory.StepWait {
 		s.LockWaits++
 		r.poll(p.Ready, lockTimeout)
 		return nil
 	}
-	if !r.pause(s.database.takes(p)) || s.database.fails() || s.agenda.Now() < r.cutOffUntil {
+	if !r.pause(s.database.drawStepDuration(p)) || s.database.shouldFail() || s.agenda.Now() < r.cutOffUntil {
 		return errBroken
 	}
 	r.noteStep(p)
 	if p.Call == "Transact" && p.Step == memory.StepBegin {
 		s.database.began[s.agenda.Running()] = s.agenda.Now()
 	}
-	if s.reachedAt = s.agenda.Now(); p.Call == "Renew" && p.Step == memory.StepAnswer {
+	s.reachedAt = s.agenda.Now()
+	if p.Call == "Renew" && p.Step == memory.StepAnswer {
 		r.renewedAt = began
 	}
 	return nil

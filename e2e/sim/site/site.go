@@ -39,7 +39,7 @@ type Site struct {
 	replicas []*Replica
 	old      int // of them
 	lossless bool
-	shared
+	siteState
 
 	inventoryVersion int // counts the changes of devices
 }
@@ -47,13 +47,22 @@ type Site struct {
 // New starts an authority.
 func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict *judge.Verdict) *Site {
 	s := &Site{
-		Name: as.Name, agenda: notes.Agenda, notes: notes, dice: agenda.NewDice(as.Name, 0),
-		old: as.Old, lossless: as.Lossless, policy: policyOf(scopes), quotas: quotasOf(as), timing: inmemory.DefaultTiming(), replicas: make([]*Replica, max(as.Replicas, 1)),
+		Name:     as.Name,
+		agenda:   notes.Agenda,
+		notes:    notes,
+		dice:     agenda.NewDice(as.Name, 0),
+		old:      as.Old,
+		lossless: as.Lossless,
+		policy:   policyOf(scopes),
+		quotas:   quotasOf(as),
+		timing:   inmemory.DefaultTiming(),
+		replicas: make([]*Replica, max(as.Replicas, 1)),
 	}
 	s.timing.MaxTTL, s.timing.Sweep = cmp.Or(as.MaxTTL, lease.DefaultBudget().TTL), cmp.Or(as.Sweep, s.timing.Sweep)
 	s.Judge = judge.New(verdict, notes, func(of scope.Scope) lease.Policy { return s.policy.Find(of).Policy })
 	for _, sc := range scopes {
-		if s.scopes = append(s.scopes, Scope(sc.Name)); sc.Model != "" {
+		s.scopes = append(s.scopes, Scope(sc.Name))
+		if sc.Model != "" {
 			s.devices = append(s.devices, newDevice(sc.Name, sc.Model))
 		}
 	}
@@ -77,7 +86,13 @@ func New(as story.Authority, scopes []story.Scope, notes *agenda.Notes, verdict 
 func policyOf(scopes []story.Scope) policy.Config {
 	c := policy.DefaultConfig()
 	for _, s := range scopes {
-		r := policy.Rule{Match: Tenant + "/" + s.Name, Capacity: s.Capacity, MaxHold: s.MaxHold, SupersedeTimeout: s.SupersedeTimeout, PassFor: &s.PassFor}
+		r := policy.Rule{
+			Match:            Tenant + "/" + s.Name,
+			Capacity:         s.Capacity,
+			MaxHold:          s.MaxHold,
+			SupersedeTimeout: s.SupersedeTimeout,
+			PassFor:          &s.PassFor,
+		}
 		r.SupersedeCleanup = &s.Cleanup
 		if s.Hard {
 			r.Reservations = "hard"
@@ -138,11 +153,12 @@ func (s *Site) MaxTTL() time.Duration { return s.timing.MaxTTL }
 
 // Do applies a verb whose subject is the authority.
 func (s *Site) Do(verb story.Verb) {
-	switch db := &s.database; v := verb.(type) {
+	db := &s.database
+	switch v := verb.(type) {
 	case story.CrashReplica:
-		s.Replica(v.Replica).strike(v, func(r *Replica) { r.crash(v.For) })
+		s.Replica(v.Replica).injectFault(v, func(r *Replica) { r.crash(v.For) })
 	case story.FreezeReplica:
-		s.Replica(v.Replica).strike(v, func(r *Replica) { r.freeze(v.For) })
+		s.Replica(v.Replica).injectFault(v, func(r *Replica) { r.freeze(v.For) })
 	case story.SlowStore:
 		db.slowUntil, db.slowBy = s.agenda.Now()+v.For, v.By
 	case story.FailStore:
@@ -159,9 +175,9 @@ func (s *Site) Do(verb story.Verb) {
 		s.notes.Struck(v)
 		s.Replica(v.Replica).cutOffUntil = s.agenda.Now() + v.For
 	case story.Dump:
-		s.dump()
+		s.takeDump()
 	case story.Restore:
-		s.restore(v)
+		s.restoreDump(v)
 	default:
 		s.doAsSite(verb)
 	}
@@ -172,7 +188,7 @@ func (s *Site) Unfinished() string {
 	if leases := s.Leases(); len(leases) > 0 {
 		return leases[0].Holder.ID + " still holds " + leases[0].Scope.Name()
 	}
-	if closed := s.database.closed(); len(closed) > 0 {
+	if closed := s.database.listClosedScopes(); len(closed) > 0 {
 		return closed[0].Scope.Name() + " is still " + string(closed[0].State)
 	}
 	if waiters := s.Waiters(); len(waiters) > 0 {
@@ -182,7 +198,7 @@ func (s *Site) Unfinished() string {
 }
 
 // Leases lists those that have not ended.
-func (s *Site) Leases() []lease.Lease { return s.database.leases(scope.Scope{}) }
+func (s *Site) Leases() []lease.Lease { return s.database.listLeases(scope.Scope{}) }
 
 // Waiters lists the requests in all queues.
 func (s *Site) Waiters() []waitqueue.Waiter { return s.Queue(scope.Scope{}) }

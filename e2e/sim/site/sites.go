@@ -10,13 +10,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// shared is what an authority has as one of two sites.
-type shared struct {
-	other     *Site
-	mail      mail
-	stored    domain.State                 // in the database now
-	contested []domain.Pattern             // that both databases give to their own site
-	taken     map[domain.Pattern]*takeOver // by the last take-over of this site
+// siteState is what an authority has as one of two sites.
+type siteState struct {
+	other      *Site
+	linkFaults linkFaults
+	stored     domain.State                 // in the database now
+	contested  []domain.Pattern             // that both databases give to their own site
+	taken      map[domain.Pattern]*takeOver // by the last take-over of this site
 
 	joinRefusals int                     // of its join, while the founder could not hand anything over
 	askedAt      map[int64]time.Duration // when each question was sent, by its time in nanoseconds
@@ -83,36 +83,37 @@ func (s *Site) Watch() {
 	}
 }
 
-// saved follows a commit of the domains.
-func (s *Site) saved(next domain.State) {
+// onDomainsSaved follows a commit of the domains.
+func (s *Site) onDomainsSaved(next domain.State) {
 	before := s.stored
-	s.store(next)
+	s.setStoredDomains(next)
 	if d := s.database.dump; d != nil && d.changedAt == 0 && next.History.Serial() > before.History.Serial() {
 		d.changedAt, d.changeSerial = s.agenda.Now(), next.History.Serial()
 	}
 	for _, r := range next.Rows {
 		was := before.Covering(r.Pattern)
+		staysHere := was.Site == s.Name && r.Site == s.Name
 		switch {
 		case was.Site == s.Name && was.Handover.Sealed && r.Unfetched:
 			s.notes.Struck(story.Handover{})
-		case was.Site == s.Name && was.Handover.To != "" && r.Site == s.Name && r.Handover.To == "":
+		case staysHere && was.Handover.To != "" && r.Handover.To == "":
 			s.notes.Struck(story.CancelHandover{})
-		case was.Site == s.Name && was.LetGo && r.Site == s.Name && r.Standby == "":
+		case staysHere && was.LetGo && r.Standby == "":
 			s.notes.Struck(story.LetGo{})
 		}
 		if r.Pause.ID != "" && r.Pause.ID != was.Pause.ID && next.Starts == before.Starts {
-			s.tookOver(r, was)
+			s.noteTakeover(r, was)
 		}
 	}
 }
 
-func (s *Site) tookOver(r, was domain.Row) {
+func (s *Site) noteTakeover(r, was domain.Row) {
 	t := &takeOver{Claim: r.Claim, scopes: s.Scopes(r.Pattern), keys: s.stored.Covering(domain.OfTenant(Tenant)).Pattern == r.Pattern}
 	s.taken[r.Pattern] = t
 	s.agenda.After(linkTimeout, func() { s.noteLosses(t) }) // after the response, and before the first grant
 	for _, sc := range s.Scopes(r.Pattern) {
 		s.Judge.TakenOver(sc)
-		if s.crosses(sc, was.Generation, r.Generation) {
+		if s.crossesTakeover(sc, was.Generation, r.Generation) {
 			s.Judge.Crossed(sc)
 		}
 	}
@@ -145,10 +146,11 @@ const (
 	MachineRestore   = "restore, machines"
 )
 
-// store notes what the database has now.
-func (s *Site) store(next domain.State) {
-	s.narrate(next)
-	if s.stored = next; s.other == nil {
+// setStoredDomains notes what the database has now.
+func (s *Site) setStoredDomains(next domain.State) {
+	s.logDomainChanges(next)
+	s.stored = next
+	if s.other == nil {
 		return
 	}
 	s.contested, s.other.contested = nil, nil
@@ -165,11 +167,12 @@ func (s *Site) doAsSite(verb story.Verb) {
 		s.Judge.Break("story", "%s: %s has joined no other site", story.Name(verb), s.Name)
 		return
 	}
-	now, m := s.agenda.Now(), &s.mail
+	now, m := s.agenda.Now(), &s.linkFaults
 	switch v := verb.(type) {
 	case story.CutLink:
-		if m.cutUntil = max(m.cutUntil, now+v.For); !v.OneWay {
-			s.other.mail.cutUntil = max(s.other.mail.cutUntil, now+v.For)
+		m.cutUntil = max(m.cutUntil, now+v.For)
+		if !v.OneWay {
+			s.other.linkFaults.cutUntil = max(s.other.linkFaults.cutUntil, now+v.For)
 		}
 	case story.LoseLetters:
 		m.loseUntil = now + v.For
@@ -178,7 +181,7 @@ func (s *Site) doAsSite(verb story.Verb) {
 	case story.RepeatLetters:
 		m.repeatUntil, m.repeatAfter = now+v.For, v.After
 	case story.Carry:
-		s.carry(v)
+		s.exchangeFiles(v)
 	case story.KillSite:
 		s.notes.Struck(v)
 		s.downUntil = max(s.downUntil, now+v.For)
@@ -197,8 +200,8 @@ func (s *Site) doAsSite(verb story.Verb) {
 	}
 }
 
-// attend does what Run of the real service does. No round waits for one of another kind.
-func (r *Replica) attend() {
+// startSiteLoops does what Run of the real service does. No round waits for one of another kind.
+func (r *Replica) startSiteLoops() {
 	ctx, busy := context.Background(), [2]bool{}
 	round := func(busy *bool, do func(context.Context) error) func() {
 		return func() {

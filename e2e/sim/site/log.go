@@ -8,19 +8,19 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// narrate writes down the rows that change.
-func (s *Site) narrate(next domain.State) {
+// logDomainChanges writes down the rows that change.
+func (s *Site) logDomainChanges(next domain.State) {
 	if s.notes.Detail == agenda.Nothing {
 		return
 	}
 	for _, r := range next.Rows {
-		if was, _ := s.stored.Row(r.Pattern); describe(was) != describe(r) {
-			s.notes.Say("%s stores %s", s.Name, describe(r))
+		if was, _ := s.stored.Row(r.Pattern); describeRow(was) != describeRow(r) {
+			s.notes.Say("%s stores %s", s.Name, describeRow(r))
 		}
 	}
 }
 
-func describe(r domain.Row) string {
+func describeRow(r domain.Row) string {
 	text := fmt.Sprintf("%s: of %s, standby %s, generation %d", r.Pattern, r.Site, cmp.Or(r.Standby, "none"), r.Generation)
 	for _, flag := range []struct {
 		set  bool
