@@ -64,7 +64,7 @@ func (j *Job) releaseOtherHolds(s *stream) {
 		case held.Job.Root() != j.id.Root():
 			j.host.judge.Break("I1", "%s releases the hold of %s, which is another job", j, held.Term.Holder.ID)
 		default:
-			s.step(node.Release{Hold: key})
+			s.handleEvent(node.Release{Hold: key})
 		}
 	}
 }

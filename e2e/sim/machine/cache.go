@@ -14,7 +14,10 @@ type Cache struct {
 
 // Clone returns a copy that later changes do not reach.
 func (c Cache) Clone() Cache {
-	c.Holds, c.Waiting, c.Covers, c.Receipts = slices.Clone(c.Holds), slices.Clone(c.Waiting), slices.Clone(c.Covers), slices.Clone(c.Receipts)
+	c.Holds = slices.Clone(c.Holds)
+	c.Waiting = slices.Clone(c.Waiting)
+	c.Covers = slices.Clone(c.Covers)
+	c.Receipts = slices.Clone(c.Receipts)
 	c.Results, c.Uses = slices.Clone(c.Results), slices.Clone(c.Uses)
 	return c
 }
@@ -33,25 +36,25 @@ func (c *Cache) Apply(change node.Change) {
 	case node.DeleteSession:
 		c.Stored = node.Stored{Covers: c.Covers, Results: c.Results, Uses: c.Uses}
 	case node.HoldRecord:
-		c.Holds = put(c.Holds, v, node.HoldRecord.ID)
+		c.Holds = upsertRow(c.Holds, v, node.HoldRecord.ID)
 	case node.DeleteHold:
-		c.Holds = remove(c.Holds, string(v), node.HoldRecord.ID)
+		c.Holds = removeRow(c.Holds, string(v), node.HoldRecord.ID)
 	case node.WaitingRecord:
-		c.Waiting = put(c.Waiting, v, request)
+		c.Waiting = upsertRow(c.Waiting, v, request)
 	case node.DeleteWaiting:
-		c.Waiting = remove(c.Waiting, string(v), request)
+		c.Waiting = removeRow(c.Waiting, string(v), request)
 	case node.Cover:
-		c.Covers = put(c.Covers, v, covered)
+		c.Covers = upsertRow(c.Covers, v, covered)
 	case node.DeleteCover:
-		c.Covers = remove(c.Covers, string(v), covered)
+		c.Covers = removeRow(c.Covers, string(v), covered)
 	case node.LeaseResult:
-		c.Results = put(c.Results, v, ended)
+		c.Results = upsertRow(c.Results, v, ended)
 	case node.DeleteResult:
-		c.Results = remove(c.Results, string(v), ended)
+		c.Results = removeRow(c.Results, string(v), ended)
 	case node.UseRecord:
-		c.Uses = put(c.Uses, v, used)
+		c.Uses = upsertRow(c.Uses, v, used)
 	case node.DeleteUse:
-		c.Uses = remove(c.Uses, string(v), used)
+		c.Uses = removeRow(c.Uses, string(v), used)
 	case node.Receipt:
 		c.keepHighest(v)
 	}
@@ -59,15 +62,15 @@ func (c *Cache) Apply(change node.Change) {
 
 func (c *Cache) keepHighest(r node.Receipt) {
 	if !slices.ContainsFunc(c.Receipts, func(have node.Receipt) bool { return have.Scope == r.Scope && have.Epoch >= r.Epoch }) {
-		c.Receipts = put(c.Receipts, r, func(r node.Receipt) string { return r.Scope })
+		c.Receipts = upsertRow(c.Receipts, r, func(r node.Receipt) string { return r.Scope })
 	}
 }
 
-func put[T any](rows []T, row T, key func(T) string) []T {
-	return append(remove(rows, key(row), key), row)
+func upsertRow[T any](rows []T, row T, key func(T) string) []T {
+	return append(removeRow(rows, key(row), key), row)
 }
 
-func remove[T any](rows []T, name string, key func(T) string) []T {
+func removeRow[T any](rows []T, name string, key func(T) string) []T {
 	return slices.DeleteFunc(rows, func(row T) bool { return key(row) == name })
 }
 

@@ -30,22 +30,30 @@ type waitingCall struct {
 	key ownership.Key
 }
 
-// forward admits a call, records its intent, and sends it.
-func (p *process) forward(j *Job, key ownership.Key) {
+// forwardCall admits a call, records its intent, and sends it.
+func (p *process) forwardCall(j *Job, key ownership.Key) {
 	permit, refused := p.gate.Admit(key)
 	if refused.MayWait() {
 		p.waiting = append(p.waiting, waitingCall{j, key})
 		return
 	}
 	if refused != nil {
-		j.actor.After(retryAfter, j.rest)
+		j.actor.After(retryAfter, j.pauseAfterCall)
 		return
 	}
 	t := permit.Term()
 	c := &call{process: p, job: j, permit: permit, grant: p.judge.Grant(t.Lease, t.Epoch), id: p.dice.ULID(p.clocks.Now())}
 	p.calls = append(p.calls, c)
-	p.journal.begin(effect.Effect{
-		ID: c.id, Key: c.id, Lease: t.Lease, Scope: t.Scope, Epoch: t.Epoch, Provider: "cloud", Operation: "write", Safety: effect.ManualOnly, State: effect.Started,
+	p.journal.recordIntent(effect.Effect{
+		ID:        c.id,
+		Key:       c.id,
+		Lease:     t.Lease,
+		Scope:     t.Scope,
+		Epoch:     t.Epoch,
+		Provider:  "cloud",
+		Operation: "write",
+		Safety:    effect.ManualOnly,
+		State:     effect.Started,
 	}, c.send)
 }
 
@@ -64,7 +72,7 @@ func (p *process) wakeWaitingCalls() {
 			if p.watch.admits(c.key) {
 				p.notes.Count(story.CallWaited)
 			}
-			p.forward(c.job, c.key)
+			p.forwardCall(c.job, c.key)
 		}
 	})
 }
@@ -91,7 +99,7 @@ func (c *call) send(err error) {
 	}
 	c.After(takes, func() { c.end(effect.Succeeded) })
 	c.cutWithHold()
-	c.job.actor.After(0, c.job.sent)
+	c.job.actor.After(0, c.job.onCallSent)
 }
 
 // cutWithHold cuts the call with its hold. If it has left in full, the gate decides whether it outlasts a suspension.
@@ -113,9 +121,9 @@ func (c *call) cutWithHold() {
 	}
 }
 
-// sends reports whether bytes of the call still leave. The kernel sends until the connection is cut.
+// isSending reports whether bytes of the call still leave. The kernel sends until the connection is cut.
 // After a sleep of the machine only what the gate lets the process write counts (I3).
-func (c *call) sends() bool { return c.agenda.Now() < c.sentAt && c.isConnected() }
+func (c *call) isSending() bool { return c.agenda.Now() < c.sentAt && c.isConnected() }
 
 // isConnected reports whether the provider has a client, without which it may stop its work.
 func (c *call) isConnected() bool {
@@ -125,7 +133,7 @@ func (c *call) isConnected() bool {
 func (c *call) end(outcome effect.State) {
 	if slices.Contains(c.calls, c) {
 		c.recordOutcome(outcome)
-		c.job.actor.After(0, c.job.rest)
+		c.job.actor.After(0, c.job.pauseAfterCall)
 	}
 }
 
@@ -140,7 +148,7 @@ func (c *call) recordOutcome(outcome effect.State) {
 	if outcome == effect.Succeeded && c.isKept {
 		c.notes.Count(story.ResponseKept)
 	}
-	c.journal.move(c.id, effect.Started, outcome)
+	c.journal.changeState(c.id, effect.Started, outcome)
 	c.permit.Done()
 	c.reportDrained()
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// checkTimeout bounds each question of a check to the authority.
+// checkTimeout bounds each request of a check to the authority.
 const checkTimeout = 5 * time.Second
 
 // notNamed is what a check has seen of an effect that it says nothing about.
@@ -56,7 +56,7 @@ func (j *Job) checkedRequest() *node.Request {
 	if j.check.forJob == nil {
 		return nil
 	}
-	return new(j.check.forJob.request().Request)
+	return new(j.check.forJob.buildRequest().Request)
 }
 
 // noteCheck tells the judge for which job leases are asked.
@@ -73,7 +73,7 @@ func (w *watch) noteCheck(leases []string, job *node.Request) {
 
 // hasCheckStep reports whether j is a check that has yet to read the evidence, or has made its calls.
 func (j *Job) hasCheckStep() bool {
-	return j.check.forJob != nil && (j.check.evidence == nil || j.todo <= 0)
+	return j.check.forJob != nil && (j.check.evidence == nil || j.callsLeft <= 0)
 }
 
 func (j *Job) takeCheckStep() {
@@ -92,12 +92,12 @@ func (j *Job) askAuthority(serve func(context.Context, *connection) func()) {
 	answered := false
 	j.actor.After(checkTimeout, func() {
 		if !answered && j.State == Working {
-			j.finish()
+			j.finishWork()
 		}
 	})
 	j.callSidecar(func(s *stream) {
 		c := s.uplink.current
-		if !s.uplink.usable() {
+		if !s.uplink.isUsable() {
 			return
 		}
 		c.toReplica(func(ctx context.Context) func() {
@@ -117,7 +117,7 @@ func (j *Job) askAuthority(serve func(context.Context, *connection) func()) {
 func (j *Job) readEvidence(ctx context.Context, c *connection) func() {
 	found, err := c.conn.Evidence(ctx, site.Scope(j.plan.Scopes[0]).String())
 	if err != nil || !found.MayCheck {
-		return j.finish
+		return j.finishWork
 	}
 	j.grants[0].CheckEvidence(found.Effects)
 	return func() {
@@ -125,7 +125,7 @@ func (j *Job) readEvidence(ctx context.Context, c *connection) func() {
 		j.host.notes.Say("%s runs under %s", j, j.grants[0])
 		j.grants[0].CheckOrdinal(j.check.forJob.plan, j.startedAt)
 		j.check.evidence = &found
-		j.work()
+		j.doNextStep()
 	}
 }
 
@@ -142,19 +142,24 @@ func (j *Job) reopenScope(ctx context.Context, c *connection) func() {
 			found.Resolutions = append(found.Resolutions, lease.Resolution{Effect: e.Effect.ID, Outcome: effect.Unknown, Seen: notNamed})
 		}
 	}
-	g, status, sentAt := j.grants[0], c.node.Status(), c.agenda.Now()
+	g := j.grants[0]
+	status := c.node.Status()
+	sentAt := c.agenda.Now()
 	g.NoteChecked(found.Resolutions)
 	ref := node.LeaseRef{Scope: g.Scope(), Lease: j.leases[0].id, Epoch: uint64(j.leases[0].epoch)}
 	a, err := c.conn.Do(ctx, node.Command{
-		ID: c.dice.ULID(c.clocks.Now()), Session: status.Session, Nonce: status.Nonce, Resolve: &node.ResolveCommand{LeaseRef: ref, Finding: found},
+		ID:      c.dice.ULID(c.clocks.Now()),
+		Session: status.Session,
+		Nonce:   status.Nonce,
+		Resolve: &node.ResolveCommand{LeaseRef: ref, Finding: found},
 	})
 	if err != nil || a.Code != lease.Done {
-		return j.finish
+		return j.finishWork
 	}
 	return func() {
 		j.host.notes.Count(story.CheckPassed)
 		j.host.judge.AcknowledgeFound(succeeded, sentAt)
-		j.finish()
+		j.finishWork()
 		j.check.forJob.askAgainIfRefused()
 	}
 }
@@ -171,7 +176,7 @@ func (j *Job) askAgainIfRefused() {
 // checkLearned judges I7 for an outcome that the journal learns from the authority: the silence of a check
 // is no outcome, and settles no key.
 func (p *process) checkLearned(r lease.Resolution) {
-	e := p.journal.find(r.Effect)
+	e := p.journal.findEntry(r.Effect)
 	if r.Seen != notNamed || e == nil {
 		return
 	}

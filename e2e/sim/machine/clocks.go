@@ -21,14 +21,18 @@ type clocks struct {
 	stepped time.Duration
 }
 
-// count is the time that the machine has counted since the history began.
-func (c *clocks) count() time.Duration { return c.base + (c.agenda.Now()-c.since)*(100+c.percent)/100 }
+// elapsed is the time that the machine has counted since the history began.
+func (c *clocks) elapsed() time.Duration {
+	return c.base + (c.agenda.Now()-c.since)*(100+c.percent)/100
+}
 
-func (c *clocks) Boot() boottime.Instant { return boottime.Instant(time.Minute + c.count() - c.booted) }
-func (c *clocks) Now() time.Time         { return agenda.Date(c.count() + c.stepped) }
+func (c *clocks) Boot() boottime.Instant {
+	return boottime.Instant(time.Minute + c.elapsed() - c.booted)
+}
+func (c *clocks) Now() time.Time { return agenda.Date(c.elapsed() + c.stepped) }
 
 func (c *clocks) readTime() node.Moment {
-	return node.Moment{Boot: c.Boot(), Mono: c.count() - c.slept, Wall: c.Now()}
+	return node.Moment{Boot: c.Boot(), Mono: c.elapsed() - c.slept, Wall: c.Now()}
 }
 
 // until returns the true time until an instant, rounded up.
@@ -36,13 +40,15 @@ func (c *clocks) until(at boottime.Instant) time.Duration {
 	return at.Sub(c.Boot())*100/(100+c.percent) + time.Microsecond
 }
 
-func (c *clocks) passed(at boottime.Instant) bool { return !c.Boot().Before(at) }
+func (c *clocks) hasPassed(at boottime.Instant) bool { return !c.Boot().Before(at) }
 
-func (c *clocks) drift(percent int) {
-	c.base, c.since, c.percent = c.count(), c.agenda.Now(), time.Duration(percent)
+func (c *clocks) setDrift(percent int) {
+	c.base = c.elapsed()
+	c.since = c.agenda.Now()
+	c.percent = time.Duration(percent)
 }
 
-func (c *clocks) reboot() { c.booted = c.count() }
+func (c *clocks) reboot() { c.booted = c.elapsed() }
 
 // alarm calls onDue at an instant of the machine's boottime.
 type alarm struct {
@@ -55,7 +61,8 @@ type alarm struct {
 
 // set replaces the instant.
 func (a *alarm) set(at boottime.Instant) {
-	if a.at = at; at == 0 {
+	a.at = at
+	if at == 0 {
 		return
 	}
 	wait := max(a.clocks.until(at), 1)
@@ -72,7 +79,8 @@ func (a *alarm) set(at boottime.Instant) {
 }
 
 func (a *alarm) fireIfDue() {
-	if a.planned = 0; a.at != 0 && a.clocks.passed(a.at) {
+	a.planned = 0
+	if a.at != 0 && a.clocks.hasPassed(a.at) {
 		a.onDue()
 		return
 	}

@@ -15,21 +15,21 @@ const commandDies = 400 * time.Millisecond
 
 // command is work that no proxy sees.
 type command struct {
-	stream    *stream        // that it was started with; nil: it has not started
-	under     []*judge.Grant // while it runs
-	names     []string       // of its effects: the ids of those leases
-	limit     boottime.Instant
-	startedAt time.Duration
-	tidies    bool // it has got TERM
-	forgotten bool // its sidecar has lost the record of its hold
+	stream        *stream        // that it was started with; nil: it has not started
+	under         []*judge.Grant // while it runs
+	names         []string       // of its effects: the ids of those leases
+	limit         boottime.Instant
+	startedAt     time.Duration
+	isTerminating bool // it has got TERM
+	forgotten     bool // its sidecar has lost the record of its hold
 }
 
 // announceCommand names the work to the sidecar, and starts the command when that is stored.
 func (j *Job) announceCommand() {
 	j.callSidecar(func(s *stream) {
 		n, _ := s.node.Notice(s.key)
-		s.stepThen(node.Attach{Hold: s.key, Binding: j.binding("deploy")}, func(err error) {
-			j.actor.After(0, func() { j.startCommand(s, terms(&n), err) })
+		s.handleEventThen(node.Attach{Hold: s.key, Binding: j.binding("deploy")}, func(err error) {
+			j.actor.After(0, func() { j.startCommand(s, listTerms(&n), err) })
 		})
 	})
 }
@@ -38,8 +38,8 @@ func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
 	if j.State != Working || j.command.stream != nil {
 		return
 	}
-	if err != nil || j.host.clocks.passed(j.news.deadline) {
-		j.finish()
+	if err != nil || j.host.clocks.hasPassed(j.holdStatus.deadline) {
+		j.finishWork()
 		return
 	}
 	j.host.notes.Say("%s starts its command", j)
@@ -49,7 +49,7 @@ func (j *Job) startCommand(s *stream, under []ownership.Term, err error) {
 		g.Began(t.Lease)
 		j.command.under, j.command.names = append(j.command.under, g), append(j.command.names, t.Lease)
 	}
-	j.work()
+	j.doNextStep()
 }
 
 // endCommand lets the command end by itself.
@@ -67,11 +67,12 @@ func (j *Job) endCommand() {
 // the last deadline. It reports false if the command has to be killed at once.
 func (j *Job) terminateCommand() bool {
 	clocks := &j.host.clocks
-	if j.plan.TidiesFor == 0 || j.State != Working || j.command.under == nil || j.pause.active || clocks.passed(j.deadline.at) {
+	isRunning := j.State == Working && j.command.under != nil && !j.pause.active
+	if j.plan.TidiesFor == 0 || !isRunning || clocks.hasPassed(j.deadline.at) {
 		return false
 	}
-	j.command.tidies = true
-	j.conclude(Lost)
+	j.command.isTerminating = true
+	j.setFinalState(Lost)
 	j.deadline.set(min(j.deadline.at, clocks.Boot().Add(j.host.budget().KillGrace)))
 	j.actor.After(j.plan.TidiesFor, func() {
 		if j.command.under == nil { // it was killed before it had finished
@@ -80,7 +81,7 @@ func (j *Job) terminateCommand() bool {
 		}
 		j.host.notes.Count(story.CommandTidied)
 		j.endCommand()
-		j.callSidecar(func(s *stream) { s.step(node.Release{Hold: s.key}) })
+		j.callSidecar(func(s *stream) { s.handleEvent(node.Release{Hold: s.key}) })
 		j.actor.After(10*time.Millisecond, j.giveUp)
 	})
 	return true
@@ -94,7 +95,7 @@ func (j *Job) killCommand(gone func()) {
 	}
 	j.host.kernel.After(j.host.dice.UpTo(commandDies), func() {
 		j.host.notes.Say("the command of %s is killed", j)
-		if j.pause.active && j.command.under != nil && j.host.clocks.passed(j.pause.deadline) {
+		if j.pause.active && j.command.under != nil && j.host.clocks.hasPassed(j.pause.deadline) {
 			j.host.notes.Count(story.PausedKilled)
 		}
 		if j.plan.Calls%2 == 0 { // its supervisors wait for a survivor, and keep their connection open
@@ -108,19 +109,23 @@ func (j *Job) killCommand(gone func()) {
 	})
 }
 
-// commandCounts reports whether I5 is promised for the command. A job that is paused cannot kill its
+// isCommandJudged reports whether I5 is promised for the command. A job that is paused cannot kill its
 // command at the last deadline that its sidecar has named. The sidecar does, if it was told of the
 // processes, and has not ended or been paused too. A paused command does nothing.
-func (j *Job) commandCounts() bool {
+func (j *Job) isCommandJudged() bool {
 	if j.pause.active {
 		return false
 	}
 	sidecar := j.command.stream.process
-	return !j.host.clocks.passed(j.command.limit) || !j.plan.Unkillable && !sidecar.Dead() && sidecar.pausedUntil < j.command.startedAt
+	if !j.host.clocks.hasPassed(j.command.limit) {
+		return true
+	}
+	sidecarCouldKill := !sidecar.Dead() && sidecar.pausedUntil < j.command.startedAt
+	return !j.plan.Unkillable && sidecarCouldKill
 }
 
-// children lists the processes that a job has started. Its command has the negative of its pid.
-func (j *Job) children() []node.Binding {
+// listChildren lists the processes that a job has started. Its command has the negative of its pid.
+func (j *Job) listChildren() []node.Binding {
 	if j.command.under == nil {
 		return nil
 	}
@@ -128,6 +133,6 @@ func (j *Job) children() []node.Binding {
 }
 
 func (m *Machine) commandRuns(b node.Binding) bool {
-	j := m.job(-b.PID)
+	j := m.findJob(-b.PID)
 	return j != nil && j.command.under != nil
 }

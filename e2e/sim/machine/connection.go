@@ -35,21 +35,21 @@ const (
 	ended
 )
 
-// toReplica sends a question. serve runs at the replica, and returns what the process does with the answer.
+// toReplica sends a request. serve runs at the replica, and returns what the process does with the response.
 func (c *connection) toReplica(serve func(context.Context) func()) {
-	takes, ok := c.network.carry(up)
+	takes, ok := c.network.drawDelivery(up)
 	if !ok {
-		c.breakSoon()
+		c.scheduleDisconnect()
 		return
 	}
-	c.arrive(takes, serve)
-	if c.phase == joined && c.network.repeats() {
-		c.arrive(takes+c.network.repeatAfter, serve)
+	c.deliverToReplica(takes, serve)
+	if c.phase == joined && c.network.shouldRepeat() {
+		c.deliverToReplica(takes+c.network.repeatAfter, serve)
 	}
 	c.survivesWrite()
 }
 
-func (c *connection) arrive(after time.Duration, serve func(context.Context) func()) {
+func (c *connection) deliverToReplica(after time.Duration, serve func(context.Context) func()) {
 	c.lastArrival = max(c.lastArrival, c.agenda.Now()+after)
 	c.agenda.After(after, func() {
 		if !c.replica.Up() {
@@ -57,7 +57,8 @@ func (c *connection) arrive(after time.Duration, serve func(context.Context) fun
 			return
 		}
 		c.replica.Serve(func(ctx context.Context) {
-			if answered := serve(ctx); c.replica.Up() {
+			answered := serve(ctx)
+			if c.replica.Up() {
 				c.toProcess(answered)
 			} else {
 				c.toProcess(c.end)
@@ -67,9 +68,9 @@ func (c *connection) arrive(after time.Duration, serve func(context.Context) fun
 }
 
 func (c *connection) toProcess(deliver func()) {
-	takes, ok := c.network.carry(down)
+	takes, ok := c.network.drawDelivery(down)
 	if !ok {
-		c.breakSoon()
+		c.scheduleDisconnect()
 		return
 	}
 	c.After(takes, func() {
@@ -79,13 +80,13 @@ func (c *connection) toProcess(deliver func()) {
 	})
 }
 
-// breakSoon ends a connection that has lost a message.
-func (c *connection) breakSoon() { c.After(c.dice.UpTo(c.patience()), c.end) }
+// scheduleDisconnect ends a connection that has lost a message.
+func (c *connection) scheduleDisconnect() { c.After(c.dice.UpTo(c.responseTimeout()), c.end) }
 
 func (c *connection) end() {
 	if was := c.phase; was != ended {
 		c.close()
-		c.lost(was)
+		c.onDisconnected(was)
 	}
 }
 
@@ -102,18 +103,18 @@ func (c *connection) close() {
 func (c *connection) peer() nodetest.Peer {
 	peer := nodetest.Peer{
 		Node: c.settings.Name, Tenants: []string{site.Tenant}, Inspect: c.inspect, ResetHooks: c.listDeclaredHooks(),
-		Nudged:  func(v lease.SetVersion) { c.toProcess(func() { c.step(node.Nudged{Version: v}) }) },
+		Nudged:  func(v lease.SetVersion) { c.toProcess(func() { c.handleEvent(node.Nudged{Version: v}) }) },
 		Dropped: func() { c.toProcess(c.end) },
 	}
 	if !c.settings.Claims {
-		peer.News = func(news node.News) { c.toProcess(func() { c.step(news) }) }
+		peer.News = func(news node.News) { c.toProcess(func() { c.handleEvent(news) }) }
 	}
 	return peer
 }
 
 // inspect tells the authority, after a restore, which effects have no outcome.
 func (c *connection) inspect(inmemory.Question) (inmemory.Report, error) {
-	if _, ok := c.network.carry(down); !ok || c.phase == ended || c.Still() > 0 {
+	if _, ok := c.network.drawDelivery(down); !ok || c.phase == ended || c.Still() > 0 {
 		return inmemory.Report{}, errUnreachable
 	}
 	if c.name != c.settings.Name { // a clone speaks for the node, without the files of the original
@@ -121,7 +122,7 @@ func (c *connection) inspect(inmemory.Question) (inmemory.Report, error) {
 	}
 	uncovered := func(cover node.Cover) bool { return cover.Journal != c.disk.journal.id }
 	return inmemory.Report{
-		Node: c.settings.Name, Effects: c.journal.list(func(e *entry) bool { return !e.settled() }),
+		Node: c.settings.Name, Effects: c.journal.listEffects(func(e *entry) bool { return !e.isSettled() }),
 		Complete: c.node.Status().KnowsWhatIsLeft(c.clocks.Boot(), c.process.budget) && !slices.ContainsFunc(c.disk.cache.Covers, uncovered),
 	}, nil
 }

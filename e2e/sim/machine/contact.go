@@ -17,12 +17,13 @@ type contact struct {
 
 // trackContact tells the judge which successes the node has had the chance to report: their holds had
 // ended at one renewal, and by the next one every message has got a response.
-func (w *watch) trackContact(q *question, r *node.Reply) {
+func (w *watch) trackContact(q *pendingMessage, r *node.Reply) {
+	isRejected := r.Answer.Code == lease.Rejected || r.Set.Refused != lease.NoReason
 	switch {
-	case r.Err != nil || r.Answer.Code == lease.Rejected || r.Answer.Code == lease.Provisional || r.Set.Refused != lease.NoReason:
+	case r.Err != nil || isRejected || r.Answer.Code == lease.Provisional:
 		w.contact = contact{}
 	case q.Beat == nil:
-	case len(w.uplink.questions) > 0 || len(w.cache.queue) > 0 || w.agenda.Now()-q.firstSentAt > time.Second: // the core may have given it up
+	case len(w.uplink.pending) > 0 || len(w.cache.queue) > 0 || w.agenda.Now()-q.firstSentAt > time.Second: // the core may have given it up
 		w.contact = contact{}
 	default:
 		for _, g := range w.contact.ended {

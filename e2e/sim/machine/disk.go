@@ -31,27 +31,30 @@ type write struct {
 }
 
 func (w *writer) write(apply func(), done func(error)) {
-	if w.queue = append(w.queue, write{apply, done}); len(w.queue) == 1 {
-		w.After(w.lag(), w.complete)
+	w.queue = append(w.queue, write{apply, done})
+	if len(w.queue) == 1 {
+		w.After(w.drawLatency(), w.completeWrite)
 	}
 }
 
-func (w *writer) complete() {
+func (w *writer) completeWrite() {
 	if stall := w.disk.slowUntil - w.agenda.Now(); stall > 0 {
 		w.notes.Struck(story.SlowDisk{})
-		w.After(stall, w.complete)
+		w.After(stall, w.completeWrite)
 		return
 	}
 	first := w.queue[0]
-	if w.queue = slices.Delete(w.queue, 0, 1); len(w.queue) > 0 {
-		w.After(w.lag()/4, w.complete)
+	w.queue = slices.Delete(w.queue, 0, 1)
+	if len(w.queue) > 0 {
+		w.After(w.drawLatency()/4, w.completeWrite)
 	}
 	if w.agenda.Now() < w.disk.fullUntil {
 		w.notes.Struck(story.FullDisk{})
 		first.done(errFull)
 		return
 	}
-	if first.apply(); w.survivesWrite() {
+	first.apply()
+	if w.survivesWrite() {
 		first.done(nil)
 	}
 }

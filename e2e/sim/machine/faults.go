@@ -11,11 +11,15 @@ import (
 
 // Do applies a fault whose subject is the machine.
 func (m *Machine) Do(verb story.Verb) {
-	switch now, n := m.agenda.Now(), &m.network; v := verb.(type) {
+	now := m.agenda.Now()
+	n := &m.network
+	switch v := verb.(type) {
 	case story.Lose:
 		n.loseUntil = now + v.For
 	case story.Delay:
-		n.delayUntil, n.delayBy, n.delayOnly = now+v.For, v.By, v.Only
+		n.delayUntil = now + v.For
+		n.delayBy = v.By
+		n.delayOnly = v.Only
 	case story.Repeat:
 		n.repeatUntil, n.repeatAfter = now+v.For, v.After
 	case story.Partition:
@@ -29,12 +33,12 @@ func (m *Machine) Do(verb story.Verb) {
 	case story.Revoke:
 		m.Site.Person.Revoke(v)
 	default:
-		m.strikeHost(verb)
+		m.injectHostFault(verb)
 	}
 }
 
-// strikeHost spares a machine that is off or asleep.
-func (m *Machine) strikeHost(verb story.Verb) {
+// injectHostFault spares a machine that is off or asleep.
+func (m *Machine) injectHostFault(verb story.Verb) {
 	if m.kernel.Dead() || m.kernel.Still() > 0 {
 		return
 	}
@@ -46,19 +50,19 @@ func (m *Machine) strikeHost(verb story.Verb) {
 	case story.Sleep:
 		m.sleep(v.For)
 	case story.Drift:
-		m.clocks.drift(v.Percent)
+		m.clocks.setDrift(v.Percent)
 		m.process.After(0, m.process.compareClocks)
 	case story.StepClock:
 		m.stepClock(v.By)
 		m.agenda.After(v.For, func() { m.stepClock(-v.By) })
 	default:
-		m.strikeProcess(verb)
+		m.injectProcessFault(verb)
 		return
 	}
 	m.notes.Struck(verb)
 }
 
-func (m *Machine) strikeProcess(verb story.Verb) {
+func (m *Machine) injectProcessFault(verb story.Verb) {
 	p := m.process
 	if p.Dead() {
 		return
@@ -66,7 +70,8 @@ func (m *Machine) strikeProcess(verb story.Verb) {
 	m.notes.Struck(verb)
 	switch v := verb.(type) {
 	case story.Crash:
-		if p.doom = v; v.Writes == 0 {
+		p.plannedCrash = v
+		if v.Writes == 0 {
 			p.exit(v.For)
 		}
 	case story.Restart:
@@ -76,7 +81,7 @@ func (m *Machine) strikeProcess(verb story.Verb) {
 		p.freeze(v.For)
 	case story.Wipe:
 		p.exit(time.Second)
-		m.wipe(v.Cache)
+		m.wipeFile(v.Cache)
 	}
 }
 
@@ -85,8 +90,8 @@ func (m *Machine) stepClock(by time.Duration) {
 	m.process.After(0, m.process.compareClocks)
 }
 
-// wipe sets a damaged file aside. Receipts survive in a file of their own.
-func (m *Machine) wipe(cacheFile bool) {
+// wipeFile sets a damaged file aside. Receipts survive in a file of their own.
+func (m *Machine) wipeFile(cacheFile bool) {
 	if cacheFile {
 		m.disk.cache = Cache{Receipts: m.disk.synced.Receipts}
 		m.disk.synced, m.disk.cacheLostAt = m.disk.cache.Clone(), m.clocks.Now()
@@ -102,7 +107,7 @@ func (m *Machine) powerOff() {
 	m.process.exit(0)
 	m.kernel.Die()
 	for _, j := range m.jobs {
-		j.conclude(Killed)
+		j.setFinalState(Killed)
 	}
 	m.forgetSurvivors()
 	m.jobs, m.survivors = nil, nil
@@ -126,11 +131,13 @@ func (m *Machine) sleep(d time.Duration) {
 func (m *Machine) Clone(v story.Clone) *Machine {
 	m.notes.Struck(v)
 	m.judge.NoteClone(m.settings.Name)
-	twin := assemble(m.name+"'", m.settings, m.Site, m.notes)
+	twin := newMachine(m.name+"'", m.settings, m.Site, m.notes)
 	twin.disk.synced = m.disk.cache.Clone()
 	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.Clone(), slices.Clone(m.disk.journal.entries)
 	if v.Beside {
-		twin.kernel, twin.bootID, twin.clocks = m.agenda.NewActor(), m.bootID, m.clocks
+		twin.kernel = m.agenda.NewActor()
+		twin.bootID = m.bootID
+		twin.clocks = m.clocks
 		twin.allowedUntil = m.allowedUntil
 		twin.lockFile.Inode = m.dice.Uint64()
 		twin.startProcess()

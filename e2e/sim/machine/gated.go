@@ -17,17 +17,17 @@ func (j *Job) isGated() bool {
 }
 
 // followVerdict lets a gated job wait beyond its hard deadline.
-func (j *Job) followVerdict(n news) {
+func (j *Job) followVerdict(n holdStatus) {
 	if !j.isGated() || j.State == Waiting {
 		return
 	}
-	wasSuspended := j.gated.deadline != 0 && j.host.clocks.passed(j.gated.deadline)
+	wasSuspended := j.gated.deadline != 0 && j.host.clocks.hasPassed(j.gated.deadline)
 	j.gated.deadline = n.deadline
 	if n.lost && j.State == Done { // the response to its release says so
 		j.State = Lost
 		j.host.notes.Say("%s is %s", j, Lost)
 	}
-	if n.over {
+	if n.anyEnded {
 		return
 	}
 	j.deadline.set(max(n.deadline, n.grace.until))

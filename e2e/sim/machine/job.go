@@ -48,21 +48,30 @@ type Job struct {
 	grants    []*judge.Grant // that it works under
 	succeeded bool           // its sidecar has taken that with its release, and not acknowledged it yet
 
-	stream   *stream
-	news     // the last
-	deadline alarm
-	todo     int // calls
-	calling  bool
-	command  command
-	pause    pause
-	gated    gated
-	check    check
+	stream     *stream
+	holdStatus // the last
+	deadline   alarm
+	callsLeft  int // calls
+	calling    bool
+	command    command
+	pause      pause
+	gated      gated
+	check      check
 }
 
 // Run starts a job. related is the job that it runs inside or after, or nil.
 func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	plan.Bound = plan.Bound || plan.Acquire > 0 // it has no stream either
-	j := &Job{State: Waiting, host: m, plan: plan, purpose: lease.Work, actor: m.kernel.Spawn(), pid: m.agenda.NewNumber(), lineage: cmp.Or(plan.Pipeline, plan.Job), todo: plan.Calls}
+	j := &Job{
+		State:     Waiting,
+		host:      m,
+		plan:      plan,
+		purpose:   lease.Work,
+		actor:     m.kernel.Spawn(),
+		pid:       m.agenda.NewNumber(),
+		lineage:   cmp.Or(plan.Pipeline, plan.Job),
+		callsLeft: plan.Calls,
+	}
 	if plan.Resets {
 		j.purpose, j.plan.Bound = lease.Clean, true
 	}
@@ -71,7 +80,7 @@ func (m *Machine) Run(plan story.Run, related *Job) *Job {
 	j.pause.due = alarm{clocks: &m.clocks, actor: j.actor, onDue: j.updatePause}
 	switch {
 	case m.kernel.Dead() || len(plan.Scopes)+len(plan.Any) == 0 && plan.Key == "":
-		j.conclude(Refused)
+		j.setFinalState(Refused)
 		return j
 	case related != nil && plan.After != "":
 		related.heir, j.lineage = j, cmp.Or(related.lineage, j.lineage)
@@ -83,7 +92,8 @@ func (m *Machine) Run(plan story.Run, related *Job) *Job {
 		m.notes.Count(story.NestedAwaited)
 		j.parent.awaited = append(j.parent.awaited, j)
 	}
-	if m.jobs = append(m.jobs, j); plan.Key != "" {
+	m.jobs = append(m.jobs, j)
+	if plan.Key != "" {
 		m.startAttempt(j)
 	} else {
 		j.actor.After(0, j.connect)
@@ -100,7 +110,7 @@ func (j *Job) Host() *Machine { return j.host }
 // Plan returns the line of the story that has started the job.
 func (j *Job) Plan() *story.Run { return &j.plan }
 
-func (m *Machine) job(pid int) *Job {
+func (m *Machine) findJob(pid int) *Job {
 	if i := slices.IndexFunc(m.jobs, func(j *Job) bool { return j.pid == pid }); i >= 0 {
 		return m.jobs[i]
 	}
@@ -113,7 +123,7 @@ func (j *Job) String() string { return j.plan.Job }
 // Ended reports whether the job neither waits nor works.
 func (j *Job) Ended() bool { return j.State != Waiting && j.State != Working }
 
-func (j *Job) conclude(s State) {
+func (j *Job) setFinalState(s State) {
 	if !j.Ended() {
 		j.State, j.EndedAt = s, j.host.agenda.Now()
 		j.host.notes.Say("%s is %s", j, s)
@@ -123,7 +133,8 @@ func (j *Job) conclude(s State) {
 // connect opens a stream to a process that the job has none to. The next process calls it again.
 func (j *Job) connect() {
 	p := j.host.process
-	if !p.serves() || j.plan.Key != "" || j.stream != nil && j.stream.process == p {
+	isConnected := j.stream != nil && j.stream.process == p
+	if !p.isServing() || j.plan.Key != "" || isConnected {
 		return
 	}
 	if j.plan.Bound && j.State == Waiting && j.stream != nil { // its one call has failed
@@ -136,7 +147,7 @@ func (j *Job) connect() {
 	case j.State == Done:
 		j.release()
 	case j.State == Working:
-		j.work()
+		j.doNextStep()
 	}
 }
 
@@ -144,44 +155,49 @@ func (j *Job) connect() {
 func (j *Job) callSidecar(do func(*stream)) {
 	s := j.stream
 	s.After(time.Millisecond, func() {
-		if s.serves() {
+		if s.isServing() {
 			do(s)
 		}
 	})
 }
 
-func (j *Job) hear(from *stream, n news) {
-	if from != j.stream || j.command.tidies || n.endedEarly && j.terminateCommand() {
+func (j *Job) onHoldStatus(from *stream, n holdStatus) {
+	if from != j.stream || j.command.isTerminating {
+		return
+	}
+	if n.endedEarly && j.terminateCommand() {
 		return
 	}
 	claimed := j.offered
-	if j.news = n; n.deadline != 0 && (j.State != Waiting || n.owned) {
+	j.holdStatus = n
+	if n.deadline != 0 && (j.State != Waiting || n.owned) {
 		j.deadline.set(n.deadline)
 	}
 	j.updatePause()
 	j.followVerdict(n)
 	switch {
-	case j.State == Done && !n.given:
+	case j.State == Done && !n.allReleased:
 	case j.State == Done && n.unstored:
 		j.giveUp()
-	case j.State == Done || n.over:
+	case j.State == Done || n.anyEnded:
 		j.acknowledgeSuccess()
 		j.giveUp()
 	case j.State == Waiting && n.owned:
 		j.beginWork()
 	case j.State == Waiting && n.offered != "" && n.offered != claimed:
-		j.callSidecar(func(s *stream) { s.step(node.Claim{Hold: s.key}) })
+		j.callSidecar(func(s *stream) { s.handleEvent(node.Claim{Hold: s.key}) })
 	}
 }
 
 // giveUp ends a job that has no hold any more.
 func (j *Job) giveUp() {
 	if j.State == Waiting {
-		if j.conclude(Refused); j.elsewhere && j.SentOn != nil {
+		j.setFinalState(Refused)
+		if j.elsewhere && j.SentOn != nil {
 			j.SentOn()
 		}
 	}
-	j.conclude(Lost)
+	j.setFinalState(Lost)
 	j.actor.Die()
 	j.killCommand(j.exit)
 }
@@ -191,7 +207,7 @@ func (j *Job) Kill() bool {
 	if j.actor.Dead() {
 		return false
 	}
-	j.conclude(Killed)
+	j.setFinalState(Killed)
 	j.actor.Die()
 	if s := j.stream; s != nil && s != j.command.stream { // its supervisors share only the first connection
 		s.After(time.Millisecond, s.close)
@@ -221,7 +237,7 @@ func (j *Job) exit() {
 func (p *process) abandonAll(b node.Binding) {
 	for _, key := range p.node.Keys() {
 		if held, _ := p.node.Held(key); held.Binding == b {
-			p.step(node.Abandon{Hold: key})
+			p.handleEvent(node.Abandon{Hold: key})
 		}
 	}
 }

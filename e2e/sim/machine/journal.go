@@ -20,28 +20,29 @@ type journalFile struct {
 // entry is an effect that is not settled, or whose outcome the authority still lacks.
 type entry struct {
 	effect.Effect
-	told bool // the authority has heard of it
-	due  bool // and not of its present state
+	wasReported bool // the authority has heard of it
+	needsReport bool // and not of its present state
 }
 
-func (e *entry) settled() bool { return !e.Open() && e.State != effect.Unknown }
+func (e *entry) isSettled() bool { return !e.Open() && e.State != effect.Unknown }
 
 // journal records the effects of a process.
 type journal struct {
-	file     writer
-	entries  []entry
-	flushing bool
-	left     bool // killed work is not on the disk yet
+	file                 writer
+	entries              []entry
+	flushing             bool
+	hasUnsavedKilledWork bool // killed work is not on the disk yet
 }
 
 // open takes the file over. What was started has an unknown outcome.
 func (j *journal) open(p *process, retell []string) {
 	j.file.process = p
 	for _, e := range p.disk.journal.entries {
-		if e.due = true; e.Open() {
+		e.needsReport = true
+		if e.Open() {
 			e.State = effect.Unknown
 		}
-		if !e.settled() || slices.Contains(retell, e.Lease) {
+		if !e.isSettled() || slices.Contains(retell, e.Lease) {
 			j.entries = append(j.entries, e)
 		}
 	}
@@ -51,7 +52,7 @@ func (j *journal) flush(done func(error)) { j.file.write(j.store, done) }
 
 func (j *journal) store() {
 	file := &j.file.disk.journal
-	file.entries, j.left = append(file.entries[:0], j.entries...), false
+	file.entries, j.hasUnsavedKilledWork = append(file.entries[:0], j.entries...), false
 }
 
 func (j *journal) flushSoon() {
@@ -61,29 +62,30 @@ func (j *journal) flushSoon() {
 	j.flushing = true
 	j.file.After(flushAfter-j.file.agenda.Now()%flushAfter, func() {
 		j.flush(func(err error) {
-			if j.flushing = false; err != nil {
+			j.flushing = false
+			if err != nil {
 				j.flushSoon()
 			}
 		})
 	})
 }
 
-// begin records an intent.
-func (j *journal) begin(e effect.Effect, durable func(error)) {
-	j.entries = append(j.entries, entry{Effect: e, due: true})
+// recordIntent records an intent.
+func (j *journal) recordIntent(e effect.Effect, durable func(error)) {
+	j.entries = append(j.entries, entry{Effect: e, needsReport: true})
 	j.flush(durable)
 }
 
-// leave records work that was killed.
-func (j *journal) leave(e effect.Effect) {
-	if j.find(e.ID) == nil {
-		e.State, j.left = effect.Unknown, true
-		j.entries = append(j.entries, entry{Effect: e, due: true})
+// recordKilledWork records work that was killed.
+func (j *journal) recordKilledWork(e effect.Effect) {
+	if j.findEntry(e.ID) == nil {
+		e.State, j.hasUnsavedKilledWork = effect.Unknown, true
+		j.entries = append(j.entries, entry{Effect: e, needsReport: true})
 		j.flushSoon()
 	}
 }
 
-func (j *journal) find(id string) *entry {
+func (j *journal) findEntry(id string) *entry {
 	for i := range j.entries {
 		if j.entries[i].ID == id {
 			return &j.entries[i]
@@ -92,21 +94,21 @@ func (j *journal) find(id string) *entry {
 	return nil
 }
 
-// move changes the state of an effect that is in the state from.
-func (j *journal) move(id string, from, to effect.State) {
-	if e := j.find(id); e != nil && e.State == from {
+// changeState changes the state of an effect that is in the state from.
+func (j *journal) changeState(id string, from, to effect.State) {
+	if e := j.findEntry(id); e != nil && e.State == from {
 		e.State = to
-		e.due = e.told || !e.settled()
+		e.needsReport = e.wasReported || !e.isSettled()
 		j.dropSettled()
 		j.flushSoon()
 	}
 }
 
 func (j *journal) dropSettled() {
-	j.entries = slices.DeleteFunc(j.entries, func(e entry) bool { return e.settled() && !e.due })
+	j.entries = slices.DeleteFunc(j.entries, func(e entry) bool { return e.isSettled() && !e.needsReport })
 }
 
-func (j *journal) list(wanted func(*entry) bool) (out []effect.Effect) {
+func (j *journal) listEffects(wanted func(*entry) bool) (out []effect.Effect) {
 	for i := range j.entries {
 		if e := &j.entries[i]; wanted(e) {
 			out = append(out, e.Effect)
@@ -115,29 +117,31 @@ func (j *journal) list(wanted func(*entry) bool) (out []effect.Effect) {
 	return out
 }
 
-// changes returns what the next heartbeat tells.
-func (j *journal) changes() []effect.Effect {
-	return j.list(func(e *entry) bool {
-		e.told = e.told || e.due
-		return e.due
+// collectUnreported returns what the next heartbeat tells.
+func (j *journal) collectUnreported() []effect.Effect {
+	return j.listEffects(func(e *entry) bool {
+		e.wasReported = e.wasReported || e.needsReport
+		return e.needsReport
 	})
 }
 
 func (j *journal) acknowledge(sent []effect.Effect) {
 	for i := range sent {
-		if e := j.find(sent[i].ID); e != nil && e.State == sent[i].State {
-			e.due = false
+		if e := j.findEntry(sent[i].ID); e != nil && e.State == sent[i].State {
+			e.needsReport = false
 		}
 	}
 	j.dropSettled()
 }
 
-// count answers the core, and reports whether an effect of the lease is still open.
-func (j *journal) count(c node.Count) (answer node.Counted, open bool) {
+// countEffects answers the core, and reports whether an effect of the lease is still open.
+func (j *journal) countEffects(c node.Count) (answer node.Counted, open bool) {
 	answer.Of = c
 	for i := range j.entries {
 		if e := &j.entries[i]; e.Lease == c.Lease {
-			if answer.Left, open = append(answer.Left, e.Effect), open || e.Open(); !e.settled() {
+			answer.Left = append(answer.Left, e.Effect)
+			open = open || e.Open()
+			if !e.isSettled() {
 				answer.Unknown++
 			}
 		}

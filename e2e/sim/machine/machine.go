@@ -43,12 +43,12 @@ type Machine struct {
 
 // New boots a machine.
 func New(as story.Node, at *site.Site, notes *agenda.Notes) *Machine {
-	m := assemble(as.Name, as, at, notes)
+	m := newMachine(as.Name, as, at, notes)
 	m.boot()
 	return m
 }
 
-func assemble(name string, as story.Node, at *site.Site, notes *agenda.Notes) *Machine {
+func newMachine(name string, as story.Node, at *site.Site, notes *agenda.Notes) *Machine {
 	m := &Machine{
 		Site: at, name: name, settings: as, agenda: notes.Agenda, notes: notes, judge: at.Judge, dice: agenda.NewDice(name, 0),
 		lockFile: lease.LockFile{Device: 1, Inode: 1},
@@ -71,14 +71,18 @@ func (m *Machine) boot() {
 	m.startProcess()
 }
 
-// lag is how long one message or one write takes.
-func (m *Machine) lag() time.Duration { return time.Millisecond + m.dice.UpTo(m.settings.Jitter) }
+// drawLatency is how long one message or one write takes.
+func (m *Machine) drawLatency() time.Duration {
+	return time.Millisecond + m.dice.UpTo(m.settings.Jitter)
+}
 
 // budget is the default one, scaled to the ttl, with the least margin that the lock delay allows.
 func (m *Machine) budget() lease.Budget {
 	b := lease.DefaultBudget()
 	b.TTL = cmp.Or(m.settings.TTL, b.TTL)
-	b.Interval, b.UncertainAfter, b.KillGrace = b.TTL/5, b.TTL*3/5, b.TTL/5
+	b.Interval = b.TTL / 5
+	b.UncertainAfter = b.TTL * 3 / 5
+	b.KillGrace = b.TTL / 5
 	need := lease.MarginFloor + b.TTL/5
 	b.Margin = max(need-b.LockDelay, lease.MarginFloor)
 	b.LockDelay = need - b.Margin
@@ -90,14 +94,15 @@ func (m *Machine) Retired() bool { return m.retired }
 
 // Unfinished names something that the machine still does. It is empty when the machine is idle.
 func (m *Machine) Unfinished() string {
-	switch p := m.process; {
+	p := m.process
+	switch {
 	case m.retired:
 		return ""
 	case len(m.jobs) > 0:
 		return m.jobs[0].plan.Job + " is still " + string(m.jobs[0].State)
 	case len(m.survivors) > 0:
 		return "a process of " + m.survivors[0].of + " still lives"
-	case p.Dead() || !p.uplink.usable():
+	case p.Dead() || !p.uplink.isUsable():
 		return m.name + " has no connection"
 	}
 	for _, key := range m.process.node.Keys() {

@@ -19,9 +19,9 @@ func (j *Job) IsInside(other *Job) bool {
 	return j.parent != nil && (j.parent == other || j.parent.IsInside(other))
 }
 
-// checkAlone judges I1 for a job that begins to work: whoever else acts under its leases is a job that it
+// checkSoleUser judges I1 for a job that begins to work: whoever else acts under its leases is a job that it
 // runs inside.
-func (j *Job) checkAlone() {
+func (j *Job) checkSoleUser() {
 	for _, g := range j.grants {
 		for _, other := range j.host.jobs {
 			switch {
@@ -41,10 +41,10 @@ func (j *Job) actsUnder(g *judge.Grant) bool {
 	if i < 0 || j.State == Waiting {
 		return false
 	}
-	if j.command.under != nil && j.commandCounts() {
+	if j.command.under != nil && j.isCommandJudged() {
 		return true
 	}
-	sends := func(c *call) bool { return c.job == j && c.grant == g && c.sends() }
+	sends := func(c *call) bool { return c.job == j && c.grant == g && c.isSending() }
 	return !p.Dead() && (slices.ContainsFunc(p.calls, sends) || p.watch.admits(j.keys[i]))
 }
 

@@ -26,14 +26,16 @@ const (
 )
 
 func (n *network) partition(v story.Partition) {
-	if n.cutUntil[down] = n.agenda.Now() + v.For; !v.Answers {
+	n.cutUntil[down] = n.agenda.Now() + v.For
+	if !v.Answers {
 		n.cutUntil[up] = n.cutUntil[down]
 	}
 }
 
-// carry returns how long a message takes, or false if it is lost.
-func (n *network) carry(d direction) (time.Duration, bool) {
-	switch now := n.agenda.Now(); {
+// drawDelivery returns how long a message takes, or false if it is lost.
+func (n *network) drawDelivery(d direction) (time.Duration, bool) {
+	now := n.agenda.Now()
+	switch {
 	case now < n.cutUntil[d]:
 		n.notes.Struck(story.Partition{})
 		return 0, false
@@ -42,18 +44,19 @@ func (n *network) carry(d direction) (time.Duration, bool) {
 		return 0, false
 	case now < n.delayUntil && n.delayOnly == nil && n.dice.OneIn(2):
 		n.notes.Struck(story.Delay{})
-		return n.lag() + n.delayBy, true
+		return n.drawLatency() + n.delayBy, true
 	}
-	return n.lag(), true
+	return n.drawLatency(), true
 }
 
-// holdsBack reports whether the answer to a question is one of those that a story delays.
-func (n *network) holdsBack(m node.Message) bool {
-	return n.agenda.Now() < n.delayUntil && slices.ContainsFunc(n.delayOnly, func(kind string) bool { return strings.HasPrefix(subject(m), kind) })
+// shouldDelayResponse reports whether the response to a request is one of those that a story delays.
+func (n *network) shouldDelayResponse(m node.Message) bool {
+	isOfKind := func(kind string) bool { return strings.HasPrefix(describeMessage(m), kind) }
+	return n.agenda.Now() < n.delayUntil && slices.ContainsFunc(n.delayOnly, isOfKind)
 }
 
-// repeats reports whether a question arrives once more.
-func (n *network) repeats() bool {
+// shouldRepeat reports whether a request arrives once more.
+func (n *network) shouldRepeat() bool {
 	if n.agenda.Now() >= n.repeatUntil {
 		return false
 	}

@@ -27,7 +27,7 @@ type attempt struct {
 func (m *Machine) startAttempt(j *Job) {
 	a := &attempt{job: j, id: m.dice.ULID(m.clocks.Now())}
 	j.attempt = a
-	j.actor.After(0, a.begin)
+	j.actor.After(0, a.requestBegin)
 	m.agenda.After(reportEvery, a.keepReporting)
 }
 
@@ -36,8 +36,8 @@ func (a *attempt) caller() idempotency.Caller {
 	return idempotency.Caller{Name: name, Digest: idempotency.Digest{1}}
 }
 
-// begin asks until the authority has decided, or the wait is over.
-func (a *attempt) begin() {
+// requestBegin asks until the authority has decided, or the wait is over.
+func (a *attempt) requestBegin() {
 	j := a.job
 	if j.State != Waiting {
 		return
@@ -46,7 +46,7 @@ func (a *attempt) begin() {
 		j.giveUp()
 		return
 	}
-	j.actor.After(beginRetry, a.begin)
+	j.actor.After(beginRetry, a.requestBegin)
 	j.host.callAuthority(func(ctx context.Context, c *connection) func() {
 		answer, _ := c.conn.BeginKey(ctx, idempotency.BeginRequest{Caller: a.caller(), Attempt: a.id, Lineage: j.parent.lineageAtNode()}) // an error has no code
 		return func() { j.actor.After(0, func() { a.onResponse(answer) }) }
@@ -58,7 +58,8 @@ func (a *attempt) onResponse(answer idempotency.Answer) {
 	if j.State != Waiting {
 		return
 	}
-	switch j.Refusal = answer.Reason; answer.Code {
+	j.Refusal = answer.Reason
+	switch answer.Code {
 	case idempotency.Begun:
 		j.host.notes.Say("%s executes the key %s", j, j.plan.Key)
 		j.State, a.executed = Working, true
@@ -70,7 +71,8 @@ func (a *attempt) onResponse(answer idempotency.Answer) {
 	case idempotency.Running, idempotency.IsUnknown:
 		j.giveUp()
 	default:
-		if j.elsewhere = answer.Reason == lease.OtherSite; j.elsewhere {
+		j.elsewhere = answer.Reason == lease.OtherSite
+		if j.elsewhere {
 			j.giveUp()
 		}
 	}
@@ -81,7 +83,7 @@ func (a *attempt) finish() {
 		a.job.actor.After(time.Second, a.finish)
 		return
 	}
-	a.job.conclude(Done)
+	a.job.setFinalState(Done)
 	a.job.giveUp()
 	a.reportOutcome()
 }
@@ -117,7 +119,7 @@ func (a *attempt) reportOutcome() {
 func (m *Machine) callAuthority(serve func(context.Context, *connection) func()) {
 	p := m.process
 	p.After(0, func() {
-		if c := p.uplink.current; p.serves() && p.uplink.usable() {
+		if c := p.uplink.current; p.isServing() && p.uplink.isUsable() {
 			c.toReplica(func(ctx context.Context) func() { return serve(ctx, c) })
 		}
 	})

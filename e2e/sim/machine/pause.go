@@ -13,17 +13,17 @@ type pause struct {
 	deadline    boottime.Instant // the hard deadline at its beginning
 	reported    boottime.Instant
 	termPending bool // the command handles it when it continues
-	needs       needs
+	needs       dependencies
 }
 
-// graceNews is what a job reads about the grace from a notice.
-type graceNews struct {
+// graceStatus is what a job reads about the grace from a notice.
+type graceStatus struct {
 	uncertainAt, since boottime.Instant
 	until              boottime.Instant // zero: there is no grace
 }
 
-func graceNewsOf(n *node.Notice) graceNews {
-	out := graceNews{uncertainAt: n.UncertainAt, since: n.UncertainSince, until: n.GraceUntil}
+func graceStatusOf(n *node.Notice) graceStatus {
+	out := graceStatus{uncertainAt: n.UncertainAt, since: n.UncertainSince, until: n.GraceUntil}
 	for i := range n.More {
 		out.uncertainAt, out.until = min(out.uncertainAt, n.More[i].UncertainAt), min(out.until, n.More[i].GraceUntil)
 	}
@@ -32,9 +32,11 @@ func graceNewsOf(n *node.Notice) graceNews {
 
 // updatePause pauses or resumes the command, by the last news and the time.
 func (j *Job) updatePause() {
-	p, uncertain := &j.pause, j.host.clocks.passed(j.grace.uncertainAt)
+	p, uncertain := &j.pause, j.host.clocks.hasPassed(j.grace.uncertainAt)
+	hasCommand := j.State == Working && j.command.under != nil
+	usesGrace := j.grace.until != 0 || p.active
 	switch {
-	case j.State != Working || j.command.under == nil || j.over || j.grace.until == 0 && !p.active:
+	case !hasCommand || j.anyEnded || !usesGrace:
 		return
 	case j.owned && !uncertain:
 		p.due.set(j.grace.uncertainAt)
@@ -44,21 +46,22 @@ func (j *Job) updatePause() {
 		p.due.set(j.grace.uncertainAt)
 		return
 	case !p.active:
-		p.active, p.deadline = true, j.news.deadline
+		p.active, p.deadline = true, j.holdStatus.deadline
 		j.host.notes.Say("%s pauses its command", j)
 		j.host.notes.Count(story.CommandPaused)
 		j.noteAttempts()
 	}
-	j.deadline.set(max(j.news.deadline, j.grace.until))
+	j.deadline.set(max(j.holdStatus.deadline, j.grace.until))
 	if since := j.grace.since; since != 0 && since != p.reported {
 		p.reported = since
-		j.callSidecar(func(s *stream) { s.step(node.Paused{Hold: s.key, For: since}) })
+		j.callSidecar(func(s *stream) { s.handleEvent(node.Paused{Hold: s.key, For: since}) })
 	}
 }
 
 // onDeadline ends the job, unless it was paused itself and can still pause its command.
 func (j *Job) onDeadline() {
-	if j.updatePause(); !j.pause.active || j.host.clocks.passed(j.deadline.at) {
+	j.updatePause()
+	if !j.pause.active || j.host.clocks.hasPassed(j.deadline.at) {
 		j.giveUp()
 	}
 }
@@ -70,7 +73,7 @@ func (j *Job) resumeCommand() {
 	}
 	j.pause.active = false
 	j.host.notes.Say("%s resumes its command", j)
-	if j.host.clocks.passed(j.pause.deadline) {
+	if j.host.clocks.hasPassed(j.pause.deadline) {
 		j.host.notes.Count(story.CommandResumed)
 	}
 	for _, g := range j.command.under {
@@ -78,8 +81,8 @@ func (j *Job) resumeCommand() {
 	}
 	j.checkNeeds()
 	if j.pause.termPending {
-		j.finish()
+		j.finishWork()
 		return
 	}
-	j.work()
+	j.doNextStep()
 }

@@ -32,33 +32,46 @@ type process struct {
 	uplink  uplink
 	watch   watch
 
-	streams     []*stream
-	calls       []*call
-	waiting     []waitingCall
-	resets      []*reset
-	draining    []ownership.Key
-	pausedUntil time.Duration // by a freeze, or a sleep of the machine
-	doom        story.Crash   // counts down its writes
-	stopped     func()        // follows the end of Close; nil: the process is not stopping
+	streams      []*stream
+	calls        []*call
+	waiting      []waitingCall
+	resets       []*reset
+	draining     []ownership.Key
+	pausedUntil  time.Duration // by a freeze, or a sleep of the machine
+	plannedCrash story.Crash   // counts down its writes
+	stopped      func()        // follows the end of Close; nil: the process is not stopping
 }
 
 func (m *Machine) startProcess() {
 	p := &process{Machine: m, Actor: m.kernel.Spawn(), budget: m.budget(), gate: gate.New(&m.clocks), last: m.clocks.readTime()}
-	p.wake = alarm{clocks: &m.clocks, actor: p.Actor, onDue: func() { p.step(node.Tick{}) }}
-	m.process, p.cache.process, p.uplink.process, p.watch.process = p, p, p, p
+	p.wake = alarm{clocks: &m.clocks, actor: p.Actor, onDue: func() { p.handleEvent(node.Tick{}) }}
+	m.process = p
+	p.cache.process = p
+	p.uplink.process = p
+	p.watch.process = p
 	m.notes.Say("the sidecar of %s starts", m.name)
 	m.judge.CheckCovers(m.settings.Name, m.hasCover)
 	var work node.Work
-	p.node, work = node.New(p.config(), m.left(), p.last)
+	p.node, work = node.New(p.config(), m.loadStoredState(), p.last)
 	p.journal.open(p, work.Retell)
-	p.do(&work, p.open)
+	p.applyWork(&work, p.startServing)
 }
 
 func (p *process) config() node.Config {
 	cfg := node.Config{
-		Node: p.settings.Name, BootID: p.bootID, LockFile: p.lockFile, Nonce: p.newName(), Budget: p.budget,
-		SettleTimeout: settleTimeout, FetchCost: p.settings.FetchCost, FetchPause: p.settings.FetchCost, Journal: p.disk.journal.id, Resets: p.hasHook,
-		Grace: p.settings.Grace, CacheLostAt: p.disk.cacheLostAt, SearchesProcesses: true,
+		Node:              p.settings.Name,
+		BootID:            p.bootID,
+		LockFile:          p.lockFile,
+		Nonce:             p.newName(),
+		Budget:            p.budget,
+		SettleTimeout:     settleTimeout,
+		FetchCost:         p.settings.FetchCost,
+		FetchPause:        p.settings.FetchCost,
+		Journal:           p.disk.journal.id,
+		Resets:            p.hasHook,
+		Grace:             p.settings.Grace,
+		CacheLostAt:       p.disk.cacheLostAt,
+		SearchesProcesses: true,
 	}
 	copy(cfg.Seed[:], p.name+p.agenda.Now().String())
 	return cfg
@@ -68,20 +81,20 @@ func (m *Machine) hasCover(lease string) bool {
 	return slices.ContainsFunc(m.disk.cache.Covers, func(c node.Cover) bool { return c.Lease == lease })
 }
 
-// left returns what a new process finds.
-func (m *Machine) left() node.Stored {
+// loadStoredState returns what a new process finds.
+func (m *Machine) loadStoredState() node.Stored {
 	left := m.disk.cache.Clone().Stored
 	left.Running = map[node.Binding][]node.Binding{}
 	for _, h := range left.Holds {
-		if j := m.job(h.Binding.PID); j != nil && j.State != Killed {
-			left.Running[h.Binding] = j.children()
+		if j := m.findJob(h.Binding.PID); j != nil && j.State != Killed {
+			left.Running[h.Binding] = j.listChildren()
 		}
 	}
 	return left
 }
 
-// open connects to the authority and lets callers in. A process that cannot write does not start.
-func (p *process) open(err error) {
+// startServing connects to the authority and lets callers in. A process that cannot write does not start.
+func (p *process) startServing(err error) {
 	if err != nil {
 		p.exit(2 * time.Second)
 		return
@@ -93,13 +106,14 @@ func (p *process) open(err error) {
 	}
 }
 
-// serves reports whether callers reach the process.
-func (p *process) serves() bool { return !p.Dead() && p.uplink.started && p.stopped == nil }
+// isServing reports whether callers reach the process.
+func (p *process) isServing() bool { return !p.Dead() && p.uplink.started && p.stopped == nil }
 
 // survivesWrite counts a write to the disk or the connection towards a crash.
 func (p *process) survivesWrite() bool {
-	if p.doom.Writes--; p.doom.Writes == 0 {
-		p.exit(p.doom.For)
+	p.plannedCrash.Writes--
+	if p.plannedCrash.Writes == 0 {
+		p.exit(p.plannedCrash.For)
 	}
 	return !p.Dead()
 }
@@ -111,12 +125,12 @@ func (p *process) exit(pause time.Duration) {
 	}
 	p.notes.Say("the sidecar of %s ends", p.name)
 	p.Die()
-	p.uplink.hangUp()
+	p.uplink.disconnect()
 	for _, c := range p.calls {
-		c.job.actor.After(0, c.job.rest)
+		c.job.actor.After(0, c.job.pauseAfterCall)
 	}
 	for _, c := range p.waiting {
-		c.job.actor.After(0, c.job.rest)
+		c.job.actor.After(0, c.job.pauseAfterCall)
 	}
 	p.calls, p.waiting = nil, nil
 	for _, r := range p.resets {
@@ -144,11 +158,11 @@ func (p *process) stop(pause time.Duration) {
 		p.exit(pause)
 	})
 	p.After(closeTimeout, p.stopped)
-	p.step(node.Close{JournalSettled: len(p.journal.list(func(e *entry) bool { return !e.settled() })) == 0})
+	p.handleEvent(node.Close{JournalSettled: len(p.journal.listEffects(func(e *entry) bool { return !e.isSettled() })) == 0})
 }
 
 func (p *process) finishWrites(last node.Write) {
-	p.store(last, nil)
+	p.writeCache(last, nil)
 	p.journal.store()
 	for _, w := range p.cache.queue {
 		w.apply()
@@ -183,5 +197,5 @@ func (p *process) compareClocks() {
 	if p.clocks.readTime().Jump(p.last) != "" {
 		p.watch.clockJumped()
 	}
-	p.step(node.Tick{})
+	p.handleEvent(node.Tick{})
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// request returns what a job asks for.
-func (j *Job) request() node.Start {
+// buildRequest returns what a job asks for.
+func (j *Job) buildRequest() node.Start {
 	plan := &j.plan
 	scopeRequests := j.listAsks()
 	keys := make([]ownership.Key, len(scopeRequests))
@@ -31,7 +31,9 @@ func (j *Job) request() node.Start {
 	case plan.Latest:
 		r.Mode = lease.ModeLatest
 	}
-	r.KeepFor, r.IfKept, r.Ordinal = plan.KeepFor, plan.IfKept, uint64(plan.Ordinal)
+	r.KeepFor = plan.KeepFor
+	r.IfKept = plan.IfKept
+	r.Ordinal = uint64(plan.Ordinal)
 	r.CheckFor = j.checkedRequest()
 	r.Grace = j.isGated() || plan.Command && !plan.Bound
 	if plan.Rollback {

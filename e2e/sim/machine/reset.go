@@ -44,11 +44,14 @@ type reset struct {
 }
 
 func (p *process) startReset(t ownership.Term) {
-	r, takes, result := &reset{key: t.Key, grant: p.judge.Grant(t.Lease, t.Epoch)}, hookTakes, node.Reset{Result: node.ResetDone}
+	r := &reset{key: t.Key, grant: p.judge.Grant(t.Lease, t.Epoch)}
+	takes := hookTakes
+	result := node.Reset{Result: node.ResetDone}
 	if p.agenda.Now() < p.hooks.until {
 		p.notes.Struck(story.BreakHook{})
 		r.outlives = p.hooks.outlives
-		if takes += p.hooks.slow; p.hooks.slow == 0 {
+		takes += p.hooks.slow
+		if p.hooks.slow == 0 {
 			result = node.Reset{Result: node.ResetFailed, Note: "exit code 1"}
 		}
 	}
@@ -71,18 +74,19 @@ func (p *process) endReset(r *reset, result node.Reset) {
 		return
 	}
 	p.notes.Say("the reset hook under %s ends as %s", r.grant, result.Result)
-	if p.resets = without(p.resets, r); result.Result == node.ResetDone {
+	p.resets = without(p.resets, r)
+	if result.Result == node.ResetDone {
 		r.grant.Reset()
 	}
 	p.leaveHookSurvivor(r)
-	p.post(node.ResetEnded{Hold: r.key, Reset: result})
+	p.postEvent(node.ResetEnded{Hold: r.key, Reset: result})
 }
 
 // pollDirtyDevices asks for devices that wait for a reset, and acquires and releases them.
 func (p *process) pollDirtyDevices() {
 	p.After(cleanEvery, p.pollDirtyDevices)
 	c := p.uplink.current
-	if !p.uplink.usable() || !p.judge.AnyBlocked(p.hasHook) { // that saves time only
+	if !p.uplink.isUsable() || !p.judge.AnyBlocked(p.hasHook) { // that saves time only
 		return
 	}
 	c.toReplica(func(ctx context.Context) func() {

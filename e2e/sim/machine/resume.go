@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// needs is what a paused command relies on beside its own leases.
-type needs struct {
+// dependencies is what a paused command relies on beside its own leases.
+type dependencies struct {
 	suspended bool           // by its sidecar, which has not been confirmed since
 	ended     []*judge.Grant // of the holds inside and around it that have ended meanwhile
 	attempts  []*attempt     // inside it, that were in progress when it was paused
@@ -30,7 +30,7 @@ func (p *process) followSuspensions(w *node.Work) {
 		for _, other := range slices.Concat(j.ancestors, j.descendants) {
 			n.ended = append(n.ended, p.listEndingGrants(other, w)...)
 		}
-		n.suspended = w.Trust == nil || p.clocks.passed(w.Trust.Deadline)
+		n.suspended = w.Trust == nil || p.clocks.hasPassed(w.Trust.Deadline)
 	}
 }
 
@@ -63,13 +63,14 @@ func (j *Job) isPausedFromOutside() bool {
 // checkNeeds judges a command that resumes: no lease and no key inside or around it is another's.
 func (j *Job) checkNeeds() {
 	n := j.pause.needs
-	j.pause.needs = needs{}
+	j.pause.needs = dependencies{}
 	for _, g := range n.ended {
 		j.host.judge.Acts(g, j.plan.Job, "resumes its command")
 	}
 	for _, a := range n.attempts {
 		if a.job.State == Working && !j.host.Site.IsAttemptInProgress(a.id) {
-			j.host.judge.Break(judge.Acknowledged, "%s resumes its command, and the key %s of %s is no longer in progress", j, a.job.plan.Key, a.job)
+			j.host.judge.Break(judge.Acknowledged, "%s resumes its command, and the key %s of %s is no longer in progress",
+				j, a.job.plan.Key, a.job)
 		}
 	}
 }

@@ -20,47 +20,49 @@ func (j *Job) beginWork() {
 		j.grants = append(j.grants, g)
 	}
 	j.checkDevices()
-	j.checkAlone()
-	j.work()
+	j.checkSoleUser()
+	j.doNextStep()
 }
 
-// work does the next thing under the holds: it starts the command, makes a call, or releases.
-func (j *Job) work() {
+// doNextStep does the next thing under the holds: it starts the command, makes a call, or releases.
+func (j *Job) doNextStep() {
 	switch {
 	case j.State != Working || j.calling || j.pause.active:
 	case j.hasCheckStep():
 		j.takeCheckStep()
 	case j.plan.Command && !j.plan.Bound && j.command.stream == nil:
 		j.announceCommand()
-	case j.superseded && !j.plan.Stubborn, j.todo <= 0 && len(j.Awaited()) == 0:
-		j.finish()
-	case j.todo <= 0:
-		j.actor.After(awaitPoll, j.work)
+	case j.superseded && !j.plan.Stubborn, j.callsLeft <= 0 && len(j.Awaited()) == 0:
+		j.finishWork()
+	case j.callsLeft <= 0:
+		j.actor.After(awaitPoll, j.doNextStep)
 	default:
-		j.callSidecar(j.call)
+		j.callSidecar(j.startCall)
 	}
 }
 
-func (j *Job) call(s *stream) {
+func (j *Job) startCall(s *stream) {
 	if j.calling {
 		return
 	}
 	j.calling = true
-	s.forward(j, j.keys[j.todo%len(j.keys)])
+	s.forwardCall(j, j.keys[j.callsLeft%len(j.keys)])
 }
 
-// sent counts a call whose first byte has left.
-func (j *Job) sent() {
-	if j.todo--; j.todo == 0 && j.plan.Early && j.State == Working && !j.pause.active {
-		j.finish()
+// onCallSent counts a call whose first byte has left.
+func (j *Job) onCallSent() {
+	j.callsLeft--
+	endsEarly := j.callsLeft == 0 && j.plan.Early
+	if endsEarly && j.State == Working && !j.pause.active {
+		j.finishWork()
 	}
 }
 
-// rest follows the end of a call.
-func (j *Job) rest() {
+// pauseAfterCall follows the end of a call.
+func (j *Job) pauseAfterCall() {
 	j.actor.After(j.plan.Rest+50*time.Millisecond, func() {
 		j.calling = false
-		j.work()
+		j.doNextStep()
 	})
 }
 
@@ -70,24 +72,24 @@ func (j *Job) Term() {
 		if j.pause.active {
 			j.pause.termPending = true
 		} else if !j.Ended() && len(j.keys) > 0 {
-			j.finish()
+			j.finishWork()
 		}
 	})
 }
 
-// finish ends the work in order.
-func (j *Job) finish() {
+// finishWork ends the work in order.
+func (j *Job) finishWork() {
 	if j.State == Working && j.command.stream != nil && j.command.under == nil { // the sidecar has killed the command
 		j.giveUp()
 		return
 	}
-	j.conclude(Done)
+	j.setFinalState(Done)
 	j.endCommand()
 	if !j.plan.Settles {
 		j.release()
 		return
 	}
-	j.end(node.Settle{Hold: j.keys[0]}, "settled")
+	j.endHolds(node.Settle{Hold: j.keys[0]}, "settled")
 	j.actor.After(j.plan.Each, j.release)
 }
 
@@ -97,15 +99,17 @@ func (j *Job) release() {
 	}
 	ending := node.Ending{Succeeded: !j.plan.Fails}
 	if j.heir != nil {
-		ending.HandOnTo = j.heir.news.request
+		ending.HandOnTo = j.heir.holdStatus.request
 	}
 	ending.NoWait = ending.HandOnTo == "" && j.plan.Calls%2 == 1
-	j.end(node.Release{Hold: j.keys[0], Ending: ending}, "released")
+	j.endHolds(node.Release{Hold: j.keys[0], Ending: ending}, "released")
 }
 
-func (j *Job) end(e node.Event, how string) {
+func (j *Job) endHolds(e node.Event, how string) {
 	j.callSidecar(func(s *stream) {
-		if release, ok := e.(node.Release); ok && release.Ending.Succeeded && j.plan.Ordinal > 0 && s.isHeld(release.Hold) {
+		release, isRelease := e.(node.Release)
+		reportsOrdinal := isRelease && release.Ending.Succeeded && j.plan.Ordinal > 0
+		if reportsOrdinal && s.isHeld(release.Hold) {
 			j.succeeded = true
 		}
 		stored := func(err error) {
@@ -113,9 +117,10 @@ func (j *Job) end(e node.Event, how string) {
 				j.acknowledgeSuccess()
 			}
 		}
-		switch err := s.stepThen(e, stored).Err; {
+		err := s.handleEventThen(e, stored).Err
+		switch {
 		case err == nil:
-			s.watch.shut(j.keys, how)
+			s.watch.markHoldsEnded(j.keys, how)
 		case errors.Is(err, node.ErrSuspended):
 			j.deferRelease()
 		}
@@ -125,7 +130,7 @@ func (j *Job) end(e node.Event, how string) {
 // isHeld reports whether no hold of a request has ended or is being released.
 func (p *process) isHeld(key ownership.Key) bool {
 	n, known := p.node.Notice(key)
-	return known && !slices.ContainsFunc(terms(&n), func(t ownership.Term) bool { return !isHeldState(t.State) })
+	return known && !slices.ContainsFunc(listTerms(&n), func(t ownership.Term) bool { return !isHeldState(t.State) })
 }
 
 // acknowledgeSuccess follows the write of the release, or its response.

@@ -21,9 +21,10 @@ type stream struct {
 // open starts the request of a job, or attaches to its hold.
 func (s *stream) open() {
 	var a node.Answer
-	switch j := s.job; {
+	j := s.job
+	switch {
 	case j.State == Waiting:
-		a = s.step(j.request())
+		a = s.handleEvent(j.buildRequest())
 		s.key = a.Hold
 	case len(j.keys) == 0:
 		return
@@ -32,80 +33,82 @@ func (s *stream) open() {
 	default:
 		s.key = j.keys[0]
 		held, _ := s.node.Held(s.key)
-		a = s.step(node.Attach{Hold: s.key, Binding: j.binding(held.Binding.Work)})
+		a = s.handleEvent(node.Attach{Hold: s.key, Binding: j.binding(held.Binding.Work)})
 	}
-	switch n, known := s.node.Notice(s.key); {
+	n, known := s.node.Notice(s.key)
+	switch {
 	case s.Dead():
 	case a.Err != nil || !known:
 		s.job.actor.After(0, s.job.giveUp)
 	default:
 		s.streams = append(s.streams, s)
-		s.send(&n)
+		s.sendNotice(&n)
 	}
 }
 
-// tell hands the news of a step to the callers.
-func (p *process) tell(w *node.Work) {
+// notifyCallers hands the news of a step to the callers.
+func (p *process) notifyCallers(w *node.Work) {
 	for _, s := range p.streams {
 		for i := range w.Tell {
 			if w.Tell[i].Key == s.key {
-				s.send(&w.Tell[i])
+				s.sendNotice(&w.Tell[i])
 			}
 		}
 		if w.Trust == nil {
 			continue
 		}
 		if n, ok := p.node.Renewal(s.key); ok {
-			s.send(&n)
+			s.sendNotice(&n)
 		}
 	}
 }
 
-func (s *stream) send(n *node.Notice) {
-	heard := newsOf(n)
+func (s *stream) sendNotice(n *node.Notice) {
+	heard := holdStatusOf(n)
 	s.job.startChecksIfBlocked(n)
 	s.lost = n.Lost()
 	s.job.command.limit = cmp.Or(heard.deadline, s.job.command.limit)
-	s.job.actor.After(0, func() { s.job.hear(s, heard) })
+	s.job.actor.After(0, func() { s.job.onHoldStatus(s, heard) })
 	if n.Final && !s.job.plan.Bound {
-		s.After(0, s.end)
+		s.After(0, s.abandonHold)
 	}
 }
 
-// end abandons the hold. Nothing happens to one that was released or is detached.
-func (s *stream) end() {
+// abandonHold abandons the hold. Nothing happens to one that was released or is detached.
+func (s *stream) abandonHold() {
 	if slices.Contains(s.streams, s) {
 		s.streams = without(s.streams, s)
 		isDetached := s.job.isAcquire() && len(s.job.grants) > 0
 		if !isDetached {
-			s.step(node.Abandon{Hold: s.key})
+			s.handleEvent(node.Abandon{Hold: s.key})
 		}
 	}
 }
 
 // close follows the end of the connection.
 func (s *stream) close() {
-	if s.end(); s.lost && s.serves() {
-		s.step(node.Silent{Hold: s.key})
+	s.abandonHold()
+	if s.lost && s.isServing() {
+		s.handleEvent(node.Silent{Hold: s.key})
 	}
 }
 
-// news is what a job reads from a notice.
-type news struct {
-	keys       []ownership.Key
-	leases     []leaseToken
-	deadline   boottime.Instant // the earliest; zero: none
-	grace      graceNews
-	request    string // its name in the queue
-	offered    string // leases that wait for a claim
-	owned      bool
-	superseded bool
-	over       bool // any of its holds
-	lost       bool // the same
-	given      bool // all of them
-	unstored   bool // the keeper acknowledges its success only after the write
-	endedEarly bool // by the authority
-	elsewhere  bool // another site owns a scope
+// holdStatus is what a job reads from a notice.
+type holdStatus struct {
+	keys        []ownership.Key
+	leases      []leaseToken
+	deadline    boottime.Instant // the earliest; zero: none
+	grace       graceStatus
+	request     string // its name in the queue
+	offered     string // leases that wait for a claim
+	owned       bool
+	superseded  bool
+	anyEnded    bool // any of its holds
+	lost        bool // the same
+	allReleased bool // all of them
+	unstored    bool // the keeper acknowledges its success only after the write
+	endedEarly  bool // by the authority
+	elsewhere   bool // another site owns a scope
 }
 
 type leaseToken struct {
@@ -113,19 +116,19 @@ type leaseToken struct {
 	epoch epoch.Epoch
 }
 
-func terms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
+func listTerms(n *node.Notice) []ownership.Term { return append([]ownership.Term{n.Term}, n.More...) }
 
-func newsOf(n *node.Notice) news {
-	out := news{owned: true, lost: n.Lost(), given: n.Given(), unstored: n.CarriesSuccess}
-	out.add(&n.Term)
+func holdStatusOf(n *node.Notice) holdStatus {
+	out := holdStatus{owned: true, lost: n.Lost(), allReleased: n.Given(), unstored: n.CarriesSuccess}
+	out.addTerm(&n.Term)
 	for i := range n.More {
-		out.add(&n.More[i])
+		out.addTerm(&n.More[i])
 	}
-	out.grace = graceNewsOf(n)
+	out.grace = graceStatusOf(n)
 	return out
 }
 
-func (n *news) add(t *ownership.Term) {
+func (n *holdStatus) addTerm(t *ownership.Term) {
 	n.keys, n.leases = append(n.keys, t.Key), append(n.leases, leaseToken{t.Lease, t.Epoch})
 	if t.Deadline != 0 {
 		n.deadline = min(cmp.Or(n.deadline, t.Deadline), t.Deadline)
@@ -138,7 +141,8 @@ func (n *news) add(t *ownership.Term) {
 	}
 	n.owned = n.owned && t.State == ownership.Owned
 	n.superseded = n.superseded || t.SupersededBy != ""
-	n.endedEarly = n.endedEarly || t.State == ownership.Lost && (t.Reason == ownership.Revoked || t.Reason == ownership.SiteUnconfirmed)
+	byAuthority := t.Reason == ownership.Revoked || t.Reason == ownership.SiteUnconfirmed
+	n.endedEarly = n.endedEarly || t.State == ownership.Lost && byAuthority
 	n.elsewhere = n.elsewhere || t.Reason == ownership.OtherSite
-	n.over = n.over || t.State == ownership.Lost || t.State == ownership.Unowned
+	n.anyEnded = n.anyEnded || t.State == ownership.Lost || t.State == ownership.Unowned
 }

@@ -83,7 +83,7 @@ func (p *process) leaveHookSurvivor(r *reset) {
 func (p *process) searchProcesses(s node.Search) {
 	var found []node.Survivor
 	for _, tree := range s.Trees {
-		if j := p.job(tree.Supervisor.PID); j != nil && j.command.under != nil {
+		if j := p.findJob(tree.Supervisor.PID); j != nil && j.command.under != nil {
 			found = append(found, node.Survivor{PID: -j.pid, Name: "deploy"})
 		}
 	}
@@ -97,7 +97,7 @@ func (p *process) searchProcesses(s node.Search) {
 			found = append(found, node.Survivor{PID: alive.pid, Name: "sudo"})
 		}
 	}
-	p.post(node.Searched{Hold: s.Hold, Survivors: found})
+	p.postEvent(node.Searched{Hold: s.Hold, Survivors: found})
 }
 
 // eachJudgedSurvivor calls f for each lease of each survivor.

@@ -16,16 +16,16 @@ import (
 type watch struct {
 	*process
 	gateEntries []*gateEntry
-	provedAt    boottime.Instant // sending of the last question whose answer had a duration
+	provedAt    boottime.Instant // sending of the last request whose response had a duration
 	jumpedAt    boottime.Instant
 	contact     contact
 }
 
 // gateEntry is a hold with a lease, in the gate.
 type gateEntry struct {
-	key   ownership.Key
-	grant *judge.Grant
-	shut  string // why it must never admit again
+	key          ownership.Key
+	grant        *judge.Grant
+	closedReason string // why it must never admit again
 }
 
 // Watch judges I5 and I11: it shows everything that acts on the machine, or could. A sleeping one does nothing.
@@ -35,7 +35,7 @@ func (m *Machine) Watch() {
 	}
 	for _, j := range m.jobs {
 		for _, g := range j.command.under {
-			if g.IsInvalid() && j.commandCounts() {
+			if g.IsInvalid() && j.isCommandJudged() {
 				m.judge.Acts(g, j.plan.Job, "runs its command")
 			}
 		}
@@ -50,7 +50,7 @@ func (w *watch) checkSilent() {
 	for _, c := range w.calls {
 		switch {
 		case !c.grant.IsInvalid():
-		case c.sends():
+		case c.isSending():
 			w.judge.Acts(c.grant, c.job.plan.Job, "sends a call")
 		case c.isConnected() && !w.judge.Reconciles(c.grant.Scope()): // else somebody has checked the provider
 			w.judge.Acts(c.grant, c.job.plan.Job, "keeps a provider working")
@@ -83,11 +83,11 @@ func (w *watch) findGateEntry(key ownership.Key) *gateEntry {
 	return nil
 }
 
-// published follows the changes of the gate.
-func (w *watch) published(work *node.Work) {
+// onPublished follows the changes of the gate.
+func (w *watch) onPublished(work *node.Work) {
 	for i := range work.Publish {
 		if t := &work.Publish[i].Term; t.Lease != "" {
-			w.follow(t)
+			w.trackTerm(t)
 		}
 	}
 	for _, key := range work.Forget {
@@ -95,11 +95,11 @@ func (w *watch) published(work *node.Work) {
 	}
 	w.checkDeadline(work.Trust)
 	for i := range work.Tell {
-		w.checkWhole(&work.Tell[i])
+		w.checkNoPartialGrant(&work.Tell[i])
 	}
 }
 
-func (w *watch) follow(t *ownership.Term) {
+func (w *watch) trackTerm(t *ownership.Term) {
 	d := w.findGateEntry(t.Key)
 	if d == nil {
 		d = &gateEntry{key: t.Key}
@@ -108,45 +108,46 @@ func (w *watch) follow(t *ownership.Term) {
 	if w.judge.Grant(t.Lease, t.Epoch) == nil {
 		w.judge.NoteUse(w.name, t)
 	}
-	switch d.grant = w.judge.Grant(t.Lease, t.Epoch); {
+	d.grant = w.judge.Grant(t.Lease, t.Epoch)
+	switch {
 	case t.State == ownership.Lost:
-		d.shut = "lost"
+		d.closedReason = "lost"
 	case t.SupersededBy != "" && t.State == ownership.Owned && !w.judge.AllowsCleanup(t.Scope):
-		d.shut = "superseded"
+		d.closedReason = "superseded"
 	}
-	w.checkShut(d)
+	w.checkGateClosed(d)
 }
 
-// shut notes that a caller has ended its holds.
-func (w *watch) shut(keys []ownership.Key, why string) {
+// markHoldsEnded notes that a caller has ended its holds.
+func (w *watch) markHoldsEnded(keys []ownership.Key, why string) {
 	for _, key := range keys {
 		if d := w.findGateEntry(key); d != nil {
-			d.shut = why
-			w.checkShut(d)
+			d.closedReason = why
+			w.checkGateClosed(d)
 		}
 	}
 }
 
-// checkShut judges I3: the end of a hold is final.
-func (w *watch) checkShut(d *gateEntry) {
-	if d.shut != "" && w.admits(d.key) {
-		w.judge.Break("I3", "%s admits calls under %s, although the hold was %s", w.name, d.grant, d.shut)
+// checkGateClosed judges I3: the end of a hold is final.
+func (w *watch) checkGateClosed(d *gateEntry) {
+	if d.closedReason != "" && w.admits(d.key) {
+		w.judge.Break("I3", "%s admits calls under %s, although the hold was %s", w.name, d.grant, d.closedReason)
 	}
 }
 
-// checkWhole judges I8: no gate of a request is open while another part of it waits.
-func (w *watch) checkWhole(n *node.Notice) {
+// checkNoPartialGrant judges I8: no gate of a request is open while another part of it waits.
+func (w *watch) checkNoPartialGrant(n *node.Notice) {
 	if len(n.More) == 0 {
 		return
 	}
-	all := terms(n)
+	all := listTerms(n)
 	waits := func(t ownership.Term) bool { return t.State == ownership.Acquiring || t.State == ownership.Waiting }
 	if slices.ContainsFunc(all, waits) && slices.ContainsFunc(all, func(t ownership.Term) bool { return w.admits(t.Key) }) {
 		w.judge.Break("I8", "%s admits calls of %s, which still waits for a scope", w.name, n.Holder.ID)
 	}
 }
 
-func (w *watch) onQuestion(m node.Message) {
+func (w *watch) onMessage(m node.Message) {
 	if m.Command != nil {
 		w.checkSilenceClaim(m.Command)
 	}
@@ -191,18 +192,18 @@ func (w *watch) noteRefusal(request *node.AcquireCommand, a *lease.Answer, sentA
 	}
 }
 
-func (w *watch) answered(r *node.Reply) {
+func (w *watch) onResponse(r *node.Reply) {
 	if remaining := max(r.Answer.Remaining, r.Set.Remaining); remaining > 0 {
-		w.allow(r.To.SentAt, remaining)
+		w.extendAllowedDeadline(r.To.SentAt, remaining)
 		w.provedAt = max(w.provedAt, r.To.SentAt)
 	}
 }
 
-func (w *watch) allow(sentAt boottime.Instant, remaining time.Duration) {
+func (w *watch) extendAllowedDeadline(sentAt boottime.Instant, remaining time.Duration) {
 	w.allowedUntil = max(w.allowedUntil, sentAt.Add(remaining-w.budget.Margin))
 }
 
-// checkDeadline judges I4: no lease is relied on for longer than an answer allows (DESIGN 4.4).
+// checkDeadline judges I4: no lease is relied on for longer than a response allows (DESIGN 4.4).
 func (w *watch) checkDeadline(t *node.Trust) {
 	if t != nil && len(w.gateEntries) > 0 && t.Deadline > max(w.allowedUntil, w.clocks.Boot()) {
 		w.judge.Break("I4", "%s relies on %s for longer than the authority has allowed", w.name, w.gateEntries[0].grant)
@@ -213,7 +214,7 @@ func (w *watch) clockJumped() { w.jumpedAt = w.clocks.Boot() }
 
 // checkConfirmed judges I4: a call starts only while the session is confirmed (DESIGN 4.7).
 func (w *watch) checkConfirmed(c *call) {
-	if w.provedAt < w.jumpedAt || w.clocks.passed(w.provedAt.Add(w.budget.UncertainAfter)) {
+	if w.provedAt < w.jumpedAt || w.clocks.hasPassed(w.provedAt.Add(w.budget.UncertainAfter)) {
 		w.judge.Break("I4", "%s sends a call under %s, which is not confirmed", c.job, c.grant)
 	}
 }

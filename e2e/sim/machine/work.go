@@ -11,44 +11,45 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// step hands an event to the core, and does its work.
-func (p *process) step(e node.Event) node.Answer { return p.stepThen(e, nil) }
+// handleEvent hands an event to the core, and does its work.
+func (p *process) handleEvent(e node.Event) node.Answer { return p.handleEventThen(e, nil) }
 
-// stepThen does the same, and calls written when the Write of the step is done.
-func (p *process) stepThen(e node.Event, written func(error)) node.Answer {
+// handleEventThen does the same, and calls written when the Write of the step is done.
+func (p *process) handleEventThen(e node.Event, written func(error)) node.Answer {
 	if p.Dead() {
 		return node.Answer{Err: errGone}
 	}
 	p.last = p.clocks.readTime()
 	work := p.node.Step(p.last, e)
-	p.do(&work, written)
+	p.applyWork(&work, written)
 	return work.Answer
 }
 
 var errGone = errors.New("the sidecar has ended")
 
-// post hands an event over after what is due already.
-func (p *process) post(e node.Event) { p.After(0, func() { p.step(e) }) }
+// postEvent hands an event over after what is due already.
+func (p *process) postEvent(e node.Event) { p.After(0, func() { p.handleEvent(e) }) }
 
-func (p *process) do(w *node.Work, written func(error)) {
-	p.narrate(w.Reports)
-	p.doGate(w)
-	p.doJournal(w)
-	p.doProcesses(w)
+func (p *process) applyWork(w *node.Work, written func(error)) {
+	p.logReports(w.Reports)
+	p.applyGateWork(w)
+	p.applyJournalWork(w)
+	p.applyProcessWork(w)
 	if len(w.Write.Changes) > 0 {
-		p.store(w.Write, written)
+		p.writeCache(w.Write, written)
 	}
-	if p.uplink.do(w); p.Dead() {
+	p.uplink.applyWork(w)
+	if p.Dead() {
 		return
 	}
 	if w.Closed != nil {
 		p.After(0, p.stopped)
 	}
-	p.tell(w)
+	p.notifyCallers(w)
 	p.wake.set(w.Wake)
 }
 
-func (p *process) doGate(w *node.Work) {
+func (p *process) applyGateWork(w *node.Work) {
 	p.followSuspensions(w)
 	if len(w.Publish) > 0 {
 		p.gate.Publish(w.Publish...)
@@ -68,7 +69,7 @@ func (p *process) doGate(w *node.Work) {
 	for _, key := range w.Forget {
 		p.gate.Forget(key)
 	}
-	p.watch.published(w)
+	p.watch.onPublished(w)
 	if len(w.Publish) > 0 || len(w.Forget) > 0 || w.Trust != nil {
 		p.wakeWaitingCalls()
 	}
@@ -78,40 +79,40 @@ func (p *process) reportDrained() {
 	p.draining = slices.DeleteFunc(p.draining, func(key ownership.Key) bool {
 		idle := p.gate.InFlight(key) == 0
 		if idle {
-			p.post(node.Drained{Hold: key})
+			p.postEvent(node.Drained{Hold: key})
 		}
 		return idle
 	})
 }
 
-func (p *process) doJournal(w *node.Work) {
+func (p *process) applyJournalWork(w *node.Work) {
 	for _, e := range w.Leave {
-		p.journal.leave(e)
+		p.journal.recordKilledWork(e)
 	}
 	for _, id := range w.Undo {
-		for _, e := range p.journal.list(func(e *entry) bool { return e.Lease == id }) {
-			p.journal.move(e.ID, effect.Unknown, effect.Reconciled)
+		for _, e := range p.journal.listEffects(func(e *entry) bool { return e.Lease == id }) {
+			p.journal.changeState(e.ID, effect.Unknown, effect.Reconciled)
 		}
 	}
 	for _, r := range w.Resolve {
 		p.checkLearned(r)
-		p.journal.move(r.Effect, effect.Unknown, effect.Reconciled)
+		p.journal.changeState(r.Effect, effect.Unknown, effect.Reconciled)
 	}
 	for _, c := range w.Count {
-		p.count(c)
+		p.countEffects(c)
 	}
 }
 
-func (p *process) count(c node.Count) {
-	answer, open := p.journal.count(c)
-	if open && !p.clocks.passed(c.Until) {
-		p.After(100*time.Millisecond, func() { p.count(c) })
+func (p *process) countEffects(c node.Count) {
+	answer, open := p.journal.countEffects(c)
+	if open && !p.clocks.hasPassed(c.Until) {
+		p.After(100*time.Millisecond, func() { p.countEffects(c) })
 		return
 	}
-	p.post(answer)
+	p.postEvent(answer)
 }
 
-func (p *process) doProcesses(w *node.Work) {
+func (p *process) applyProcessWork(w *node.Work) {
 	for _, t := range w.Reset {
 		p.startReset(t)
 	}
@@ -119,7 +120,7 @@ func (p *process) doProcesses(w *node.Work) {
 		p.interruptReset(key)
 	}
 	for _, h := range w.Kill {
-		if j := p.job(h.Binding.PID); j != nil {
+		if j := p.findJob(h.Binding.PID); j != nil {
 			j.killCommand(func() {})
 		}
 	}
@@ -128,14 +129,14 @@ func (p *process) doProcesses(w *node.Work) {
 	}
 	for _, probe := range w.Probe {
 		if !slices.ContainsFunc(probe.Processes, p.commandRuns) {
-			p.post(node.Exited{Hold: probe.Hold})
+			p.postEvent(node.Exited{Hold: probe.Hold})
 		}
 	}
 }
 
-func (p *process) store(w node.Write, written func(error)) {
+func (p *process) writeCache(w node.Write, written func(error)) {
 	p.cache.write(func() {
-		if p.journal.left {
+		if p.journal.hasUnsavedKilledWork {
 			p.journal.store()
 		}
 		for _, c := range w.Changes {
@@ -145,7 +146,8 @@ func (p *process) store(w node.Write, written func(error)) {
 			p.disk.synced = p.disk.cache.Clone()
 		}
 	}, func(err error) {
-		if p.step(node.Written{Number: w.Number, Err: err}); written != nil && !p.Dead() {
+		p.handleEvent(node.Written{Number: w.Number, Err: err})
+		if written != nil && !p.Dead() {
 			written(err)
 		}
 	})

@@ -9,40 +9,48 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// narrate notes what the core reports of its holds.
-func (p *process) narrate(reports []node.Report) {
+// logReports notes what the core reports of its holds.
+func (p *process) logReports(reports []node.Report) {
 	if p.notes.Detail == agenda.Nothing {
 		return
 	}
 	for _, r := range reports {
-		switch t := r.Term; {
-		case t != nil && r.From == ownership.Acquiring && t.State == ownership.Waiting && t.Detail == "":
-		case t != nil && (t.State != ownership.Acquiring || p.notes.Detail == agenda.Messages):
-			p.notes.Say("%s: the hold of %s on %s is %s", p.name, t.Holder.ID, t.Scope.Name(), words(string(t.State), string(t.Reason), t.Detail))
-		case t == nil && r.What != node.HeartbeatRenewed && r.What != node.HeartbeatFailed && r.What != node.FetchFailed:
-			p.notes.Say("%s: %s", p.name, words(string(r.What), r.Detail))
+		t := r.Term
+		if t == nil {
+			isRoutine := r.What == node.HeartbeatRenewed || r.What == node.HeartbeatFailed || r.What == node.FetchFailed
+			if !isRoutine {
+				p.notes.Say("%s: %s", p.name, joinNonEmpty(string(r.What), r.Detail))
+			}
+			continue
+		}
+		joinsQueue := r.From == ownership.Acquiring && t.State == ownership.Waiting && t.Detail == ""
+		isShown := t.State != ownership.Acquiring || p.notes.Detail == agenda.Messages
+		if isShown && !joinsQueue {
+			p.notes.Say("%s: the hold of %s on %s is %s",
+				p.name, t.Holder.ID, t.Scope.Name(), joinNonEmpty(string(t.State), string(t.Reason), t.Detail))
 		}
 	}
 }
 
-// narrateReply notes a question with its answer.
-func (p *process) narrateReply(how string, r *node.Reply) {
+// logReply notes a request with its response.
+func (p *process) logReply(how string, r *node.Reply) {
 	if p.notes.Detail < agenda.Messages {
 		return
 	}
 	a := r.Answer
-	answer := fmt.Sprint(words(string(a.Code), string(a.Reason)), " ", a.Version, " ", a.Remaining)
+	answer := fmt.Sprint(joinNonEmpty(string(a.Code), string(a.Reason)), " ", a.Version, " ", a.Remaining)
 	switch {
 	case r.Err != nil:
 		answer = r.Err.Error()
 	case r.To.Fetch != nil:
 		answer = fmt.Sprint(len(r.Set.Leases), " leases ", r.Set.Version, " ", r.Set.Remaining, " ", r.Set.Refused)
 	}
-	p.notes.Say("  %s %s #%d %s: %s", p.name, how, r.To.Number, subject(r.To), answer)
+	p.notes.Say("  %s %s #%d %s: %s", p.name, how, r.To.Number, describeMessage(r.To), answer)
 }
 
-func subject(m node.Message) string {
-	switch c := m.Command; {
+func describeMessage(m node.Message) string {
+	c := m.Command
+	switch {
 	case m.Beat != nil:
 		return fmt.Sprint("heartbeat ", m.Beat.Applied)
 	case m.Fetch != nil:
@@ -73,4 +81,4 @@ func subject(m node.Message) string {
 	return "close"
 }
 
-func words(parts ...string) string { return strings.Join(without(parts, ""), ": ") }
+func joinNonEmpty(parts ...string) string { return strings.Join(without(parts, ""), ": ") }
