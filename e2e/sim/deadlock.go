@@ -190,7 +190,8 @@ func (g *waitGraph) findHandoverObstacle(p domain.Pattern) []bool {
 func (g *waitGraph) isLeaseStuck(l lease.Lease) bool {
 	return slices.ContainsFunc(g.jobs, func(j *machine.Job) bool {
 		if l.IsKeep() {
-			return g.stuck[j] && j.State == machine.Waiting && l.KeptFor(j.Plan().Pipeline) && slices.Contains(j.Plan().Scopes, site.NameOf(l.Scope))
+			isStuckWaiting := g.stuck[j] && j.State == machine.Waiting
+			return isStuckWaiting && l.KeptFor(j.Plan().Pipeline) && slices.Contains(j.Plan().Scopes, site.NameOf(l.Scope))
 		}
 		return g.stuck[j] && j.State == machine.Working && j.String() == l.Holder.ID
 	})

@@ -32,8 +32,15 @@ func Play(s story.Story, detail agenda.Detail) History {
 	w := newWorld(s, detail)
 	defer w.agenda.Close()
 	w.play()
-	h := History{Verdict: w.verdict, Length: w.agenda.Now(), Nodes: len(w.machines), Faults: w.notes.Faults, Notes: w.notes.Lines, Jobs: map[machine.State]int{}}
-	h.Grants, h.Calls = w.counts()
+	h := History{
+		Verdict: w.verdict,
+		Length:  w.agenda.Now(),
+		Nodes:   len(w.machines),
+		Faults:  w.notes.Faults,
+		Notes:   w.notes.Lines,
+		Jobs:    map[machine.State]int{},
+	}
+	h.Grants, h.Calls = w.countGrantsAndCalls()
 	for _, s := range w.sites {
 		h.LockWaits += s.LockWaits
 	}
@@ -53,7 +60,7 @@ func (w *world) play() {
 			w.verdict.Break("panic", "%v", p)
 		}
 	}()
-	for steps, at := 0, w.agenda.Now(); !w.rested && !w.verdict.Broken() && w.agenda.Step(); steps++ {
+	for steps, at := 0, w.agenda.Now(); !w.isIdle && !w.verdict.Broken() && w.agenda.Step(); steps++ {
 		for _, m := range w.machines {
 			m.Watch()
 		}

@@ -21,25 +21,25 @@ const (
 
 // progress is what the judges of I9 remember.
 type progress struct {
-	calmAt   time.Duration // when the faults so far are over
+	quietAt  time.Duration // when the faults so far are over
 	activeAt time.Duration // of the last line or call
 	calls    int
 	filling  bool
-	rested   bool
+	isIdle   bool
 
-	faultsEndAt time.Duration // like calmAt, without the handovers
+	faultsEndAt time.Duration // like quietAt, without the handovers
 	stuckSince  map[*machine.Job]time.Duration
 
-	slack     time.Duration // two sites may wait for the longest ttl several times in a row
-	journeys  []*journey
-	returning string // what the way back waits for
+	slack      time.Duration // two sites may wait for the longest ttl several times in a row
+	roundTrips []*roundTrip
+	returning  string // what the way back waits for
 }
 
-func (w *world) disturbed(l story.Line) {
+func (w *world) noteActivity(l story.Line) {
 	w.activeAt = max(w.activeAt, l.At)
 	lasts, fault := story.Lasts(l.Do)
 	if fault {
-		w.calmAt = max(w.calmAt, l.At+lasts)
+		w.quietAt = max(w.quietAt, l.At+lasts)
 	}
 	switch v := l.Do.(type) {
 	case story.FreezeScopes:
@@ -58,7 +58,7 @@ func (w *world) disturbed(l story.Line) {
 func (w *world) checkQueues() {
 	w.agenda.After(queueCheck, w.checkQueues)
 	before := w.agenda.Now() - cancelling - w.slack
-	if before < w.calmAt {
+	if before < w.quietAt {
 		return
 	}
 	for _, s := range w.sites {
@@ -70,19 +70,20 @@ func (w *world) checkQueues() {
 	}
 }
 
-// awaitRest judges that every job ends, every node connects and every scope becomes free.
-func (w *world) awaitRest() {
-	now, left := w.agenda.Now(), w.unfinished()
-	if _, calls := w.counts(); calls != w.calls {
+// awaitIdle judges that every job ends, every node connects and every scope becomes free.
+func (w *world) awaitIdle() {
+	now, left := w.agenda.Now(), w.describeUnfinished()
+	if _, calls := w.countGrantsAndCalls(); calls != w.calls {
 		w.calls, w.activeAt = calls, max(w.activeAt, now)
 	}
-	if w.rested = left == "" && now > w.activeAt; now > max(w.calmAt, w.activeAt)+recovery+w.slack {
+	w.isIdle = left == "" && now > w.activeAt
+	if now > max(w.quietAt, w.activeAt)+recovery+w.slack {
 		w.verdict.Break("I9", "%s, %s after the last fault and the last call", left, recovery+w.slack)
 	}
-	w.agenda.After(time.Second, w.awaitRest)
+	w.agenda.After(time.Second, w.awaitIdle)
 }
 
-func (w *world) unfinished() string {
+func (w *world) describeUnfinished() string {
 	if w.returning != "" {
 		return w.returning
 	}
@@ -102,10 +103,12 @@ func (w *world) unfinished() string {
 	return ""
 }
 
-// fill runs short jobs on one machine after another, until each has done one and the counts are reached.
-func (w *world) fill(v story.Fill, done int) {
-	grants, calls := w.counts()
-	if w.filling = len(w.machines) > 0 && (done < len(w.machines) || grants < v.Grants || calls < v.Calls); !w.filling {
+// runFillJobs runs short jobs on one machine after another, until each has done one and the counts are reached.
+func (w *world) runFillJobs(v story.Fill, done int) {
+	grants, calls := w.countGrantsAndCalls()
+	needsMore := done < len(w.machines) || grants < v.Grants || calls < v.Calls
+	w.filling = len(w.machines) > 0 && needsMore
+	if !w.filling {
 		return
 	}
 	m, name := w.machines[done%len(w.machines)], "fill"+strconv.Itoa(len(w.jobs))
@@ -115,7 +118,7 @@ func (w *world) fill(v story.Fill, done int) {
 		if j.State == machine.Done || m.Retired() {
 			done++
 		}
-		w.fill(v, done)
+		w.runFillJobs(v, done)
 	})
 }
 

@@ -86,7 +86,7 @@ func requireSameHistories(t *testing.T, drawStory func(uint64) story.Story, coun
 	next := *from
 	for seed, h := range playSeeds(drawStory, firstSeeds(count), agenda.Messages, window) {
 		require.Equal(t, next, seed)
-		require.Equal(t, sim.Play(parse(t, drawStory(seed).String()), agenda.Messages), h, "seed %d", seed)
+		require.Equal(t, sim.Play(parseStory(t, drawStory(seed).String()), agenda.Messages), h, "seed %d", seed)
 		next++
 	}
 	require.Equal(t, *from+count, next)

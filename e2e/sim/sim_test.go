@@ -36,15 +36,16 @@ func TestStories(t *testing.T) {
 			t.Parallel()
 			text, err := os.ReadFile(file)
 			require.NoError(t, err)
-			h := sim.Play(parse(t, string(text)), detail)
-			if t.Log("\n" + strings.Join(h.Notes, "\n")); h.Verdict.Broken() {
+			h := sim.Play(parseStory(t, string(text)), detail)
+			t.Log("\n" + strings.Join(h.Notes, "\n"))
+			if h.Verdict.Broken() {
 				t.Errorf("the story breaks %s", h.Verdict)
 			}
 		})
 	}
 }
 
-func parse(t *testing.T, text string) story.Story {
+func parseStory(t *testing.T, text string) story.Story {
 	t.Helper()
 	s, err := story.Parse(text)
 	require.NoError(t, err)
@@ -53,7 +54,7 @@ func parse(t *testing.T, text string) story.Story {
 
 // TestABrokenPromiseIsExplained with a clock that is far worse than the design allows.
 func TestABrokenPromiseIsExplained(t *testing.T) {
-	text := sim.Explain(parse(t, `
+	text := sim.Explain(parseStory(t, `
 		0s  authority east replicas=2
 		0s  node a
 		0s  node b
@@ -65,7 +66,7 @@ func TestABrokenPromiseIsExplained(t *testing.T) {
 		5s  run second on=b scopes=test-account:pool wait=1m calls=3`))
 	require.Contains(t, text, "# I5: first sends a call under lease 1 of pool, after the grant of lease 2 of pool\n")
 	require.NotContains(t, text, "crash")
-	require.Equal(t, "I5", sim.Play(parse(t, text), agenda.Nothing).Verdict.Promise)
+	require.Equal(t, "I5", sim.Play(parseStory(t, text), agenda.Nothing).Verdict.Promise)
 }
 
 func TestAStoryThatIsWrongFails(t *testing.T) {
@@ -76,6 +77,6 @@ func TestAStoryThatIsWrongFails(t *testing.T) {
 		"9s kill-site east":     "story: kill-site: east has joined no other site",
 		"9s kill other":         `story: job "other" has not started`,
 	} {
-		require.Equal(t, want, sim.Play(parse(t, start+line), agenda.Nothing).Verdict.String())
+		require.Equal(t, want, sim.Play(parseStory(t, start+line), agenda.Nothing).Verdict.String())
 	}
 }

@@ -8,11 +8,12 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 )
 
-// run starts a job as soon as it may.
-func (w *world) run(v story.Run) {
-	switch needed := w.findLastTry(v.Needs); {
+// scheduleJob starts a job as soon as it may.
+func (w *world) scheduleJob(v story.Run) {
+	needed := w.findLastTry(v.Needs)
+	switch {
 	case w.isTooEarly(v), needed != nil && !needed.Ended():
-		w.agenda.After(jobPoll, func() { w.run(v) })
+		w.agenda.After(jobPoll, func() { w.scheduleJob(v) })
 	case v.Loop > 0:
 		w.runLoop(v)
 	case needed != nil:
@@ -27,8 +28,9 @@ func (w *world) runLoop(v story.Run) {
 	next := v
 	next.Job, next.Rest = v.Job+"-"+strconv.Itoa(v.Loop), 0
 	v.Loop--
-	if w.startJob(next); w.jobs[next.Job] != nil {
-		w.whenEnded(w.jobs[next.Job], func() { w.agenda.After(v.Pause, func() { w.run(v) }) })
+	w.startJob(next)
+	if w.jobs[next.Job] != nil {
+		w.whenEnded(w.jobs[next.Job], func() { w.agenda.After(v.Pause, func() { w.scheduleJob(v) }) })
 	}
 }
 
@@ -36,15 +38,16 @@ func (w *world) runLoop(v story.Run) {
 // have gone to the other site.
 func (w *world) startJob(v story.Run) {
 	related := w.findLastTry(cmp.Or(v.After, v.Inside))
-	m, ok := find[*machine.Machine](w, v.On)
+	m, ok := findSubject[*machine.Machine](w, v.On)
 	if !ok {
 		return
 	}
 	if v.Inside != "" && related != nil {
 		m = related.Host()
 	}
-	if w.jobs[v.Job] = m.Run(v, related); v.Inside == "" {
-		w.follow(w.jobs[v.Job], m.Site, v, 0)
+	w.jobs[v.Job] = m.Run(v, related)
+	if v.Inside == "" {
+		w.retryAtOtherSite(w.jobs[v.Job], m.Site, v, 0)
 	}
 }
 
@@ -61,5 +64,6 @@ func (w *world) findLastTry(name string) *machine.Job {
 func (w *world) isTooEarly(v story.Run) bool {
 	parent := w.findLastTry(v.Inside)
 	m, _ := w.subjects[v.On].(*machine.Machine)
-	return v.Awaited && parent != nil && parent.State == machine.Waiting || m != nil && m.Site.IsJoining()
+	parentWaits := v.Awaited && parent != nil && parent.State == machine.Waiting
+	return parentWaits || m != nil && m.Site.IsJoining()
 }

@@ -18,8 +18,11 @@ type Tally struct {
 
 // Add counts a history.
 func (t *Tally) Add(h History) {
-	if t.Histories++; t.struck == nil {
-		t.struck, t.sum.Faults, t.sum.Jobs = map[string]int{}, map[string]int{}, map[machine.State]int{}
+	t.Histories++
+	if t.struck == nil {
+		t.struck = map[string]int{}
+		t.sum.Faults = map[string]int{}
+		t.sum.Jobs = map[machine.State]int{}
 	}
 	t.sum.Length += h.Length
 	t.sum.Grants += h.Grants
@@ -50,7 +53,8 @@ func (t *Tally) String() string {
 	jobs := t.sum.Jobs
 	fmt.Fprintf(&text, "%d histories, %.0f virtual hours: %d grants, %d calls, %d waits for a row lock\n",
 		t.Histories, t.sum.Length.Hours(), t.sum.Grants, t.sum.Calls, t.sum.LockWaits)
-	fmt.Fprintf(&text, "jobs: %d done, %d refused, %d lost, %d killed\n", jobs[machine.Done], jobs[machine.Refused], jobs[machine.Lost], jobs[machine.Killed])
+	fmt.Fprintf(&text, "jobs: %d done, %d refused, %d lost, %d killed\n",
+		jobs[machine.Done], jobs[machine.Refused], jobs[machine.Lost], jobs[machine.Killed])
 	fmt.Fprintf(&text, "%-20s %10s %10s\n", "fault or action", "times", "histories")
 	for _, name := range t.Rows {
 		fmt.Fprintf(&text, "%-20s %10d %10d\n", name, t.sum.Faults[name], t.struck[name])

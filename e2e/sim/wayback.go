@@ -18,60 +18,61 @@ const (
 	CameBack = "way-back"   // a domain went there and back
 )
 
-// journey is the way of one domain to the other site and back.
-type journey struct {
-	domain  domain.Pattern
-	granted []*site.Site // one after the other
-	job     *machine.Job
-	at      *site.Site // of the job
-	left    string     // what has to happen next
+// roundTrip is the way of one domain to the other site and back.
+type roundTrip struct {
+	domain   domain.Pattern
+	granted  []*site.Site // one after the other
+	job      *machine.Job
+	at       *site.Site // of the job
+	nextStep string     // what has to happen next
 }
 
 const stations = 3
 
-// wayBack judges that no domain is stuck: without a further take-over, each one grants and can be moved.
-func (w *world) wayBack(v story.WayBack) {
+// checkWayBack judges that no domain is stuck: without a further take-over, each one grants and can be moved.
+func (w *world) checkWayBack(v story.WayBack) {
 	w.returning = "the way back has not begun"
-	if wait := w.calmAt - w.agenda.Now(); wait > 0 {
-		w.agenda.After(wait, func() { w.wayBack(v) })
+	if wait := w.quietAt - w.agenda.Now(); wait > 0 {
+		w.agenda.After(wait, func() { w.checkWayBack(v) })
 		return
 	}
 	for _, s := range w.sites {
 		for _, p := range s.Domains() {
-			if domain.Pattern(v.Domain).Contains(p) && !slices.ContainsFunc(w.journeys, func(j *journey) bool { return j.domain == p }) {
-				w.journeys = append(w.journeys, &journey{domain: p})
+			if domain.Pattern(v.Domain).Contains(p) && !slices.ContainsFunc(w.roundTrips, func(j *roundTrip) bool { return j.domain == p }) {
+				w.roundTrips = append(w.roundTrips, &roundTrip{domain: p})
 			}
 		}
 	}
 	w.returning = ""
-	for _, j := range w.journeys {
-		if w.travel(j); len(j.granted) < stations {
-			w.returning = fmt.Sprintf("%s has no way back: %s", j.domain, j.left)
+	for _, j := range w.roundTrips {
+		w.advanceRoundTrip(j)
+		if len(j.granted) < stations {
+			w.returning = fmt.Sprintf("%s has no way back: %s", j.domain, j.nextStep)
 		}
 	}
 	if w.returning != "" {
-		w.agenda.After(time.Second, func() { w.wayBack(v) })
+		w.agenda.After(time.Second, func() { w.checkWayBack(v) })
 	}
 }
 
-// owners lists the sites whose database says that they serve a domain.
-func (w *world) owners(p domain.Pattern) []*site.Site {
+// listOwners lists the sites whose database says that they serve a domain.
+func (w *world) listOwners(p domain.Pattern) []*site.Site {
 	return slices.DeleteFunc(slices.Clone(w.sites), func(s *site.Site) bool { return !s.Serves(p) })
 }
 
-func (w *world) travel(j *journey) {
+func (w *world) advanceRoundTrip(j *roundTrip) {
 	if j.job != nil && j.job.Ended() {
 		if j.job.State == machine.Done {
-			w.arrive(j)
+			w.noteGrantAtSite(j)
 		}
 		j.job = nil
 	}
-	owners := w.owners(j.domain)
+	owners := w.listOwners(j.domain)
 	if len(j.granted) == stations || j.job != nil {
 		return
 	}
 	if len(owners) != 1 {
-		j.left = fmt.Sprintf("%d sites serve it", len(owners))
+		j.nextStep = fmt.Sprintf("%d sites serve it", len(owners))
 		return
 	}
 	j.at = owners[0]
@@ -79,20 +80,27 @@ func (w *world) travel(j *journey) {
 	scopes, nodes := j.at.Scopes(j.domain), w.nodesOf(j.at)
 	switch {
 	case len(j.granted) > 0 && j.granted[len(j.granted)-1] == j.at:
-		j.left = j.at.Name + " does not hand it over"
+		j.nextStep = j.at.Name + " does not hand it over"
 		j.at.Person.Decide(story.Handover{Domain: string(j.domain)})
 	case len(scopes) == 0 || len(nodes) == 0:
-		w.arrive(j)
+		w.noteGrantAtSite(j)
 	default:
 		name, sc := "back"+strconv.Itoa(len(w.jobs)), scopes[len(w.jobs)%len(scopes)]
-		j.left = j.at.Name + " does not grant " + sc.Name()
-		j.job = nodes[len(w.jobs)%len(nodes)].Run(story.Run{Job: name, Scopes: []string{site.NameOf(sc)}, Wait: 20 * time.Second, Patient: true, Calls: 1}, nil)
+		j.nextStep = j.at.Name + " does not grant " + sc.Name()
+		j.job = nodes[len(w.jobs)%len(nodes)].Run(story.Run{
+			Job:     name,
+			Scopes:  []string{site.NameOf(sc)},
+			Wait:    20 * time.Second,
+			Patient: true,
+			Calls:   1,
+		}, nil)
 		w.jobs[name] = j.job
 	}
 }
 
-func (w *world) arrive(j *journey) {
-	if j.granted = append(j.granted, j.at); len(j.granted) == stations {
+func (w *world) noteGrantAtSite(j *roundTrip) {
+	j.granted = append(j.granted, j.at)
+	if len(j.granted) == stations {
 		w.notes.Count(CameBack)
 	}
 }
@@ -104,8 +112,8 @@ func (w *world) nodesOf(s *site.Site) []*machine.Machine {
 // mostHops bounds how often a job goes to the other site. During a handover each may name the other one.
 const mostHops = 4
 
-// follow starts a job again at the other site when it is refused with other-site. Its name gets a ' each time.
-func (w *world) follow(j *machine.Job, from *site.Site, v story.Run, hops int) {
+// retryAtOtherSite starts a job again at the other site when it is refused with other-site. Its name gets a ' each time.
+func (w *world) retryAtOtherSite(j *machine.Job, from *site.Site, v story.Run, hops int) {
 	j.SentOn = func() {
 		nodes := w.nodesOf(from.Other())
 		if hops == mostHops || len(nodes) == 0 {
@@ -116,14 +124,14 @@ func (w *world) follow(j *machine.Job, from *site.Site, v story.Run, hops int) {
 			v.Job += "'"
 			next := nodes[len(w.jobs)%len(nodes)].Run(v, nil)
 			w.jobs[v.Job] = next
-			w.follow(next, from.Other(), v, hops+1)
+			w.retryAtOtherSite(next, from.Other(), v, hops+1)
 		})
 	}
 }
 
 func (w *world) expectOwner(v story.ExpectOwner) {
 	var names []string
-	for _, s := range w.owners(domain.Pattern(v.Domain)) {
+	for _, s := range w.listOwners(domain.Pattern(v.Domain)) {
 		names = append(names, s.Name)
 	}
 	if got := fmt.Sprint(names); got != "["+v.Is+"]" {
@@ -131,9 +139,9 @@ func (w *world) expectOwner(v story.ExpectOwner) {
 	}
 }
 
-func (w *world) join(v story.Join) {
-	s, known := find[*site.Site](w, v.Authority)
-	founder, alsoKnown := find[*site.Site](w, v.To)
+func (w *world) joinSites(v story.Join) {
+	s, known := findSubject[*site.Site](w, v.Authority)
+	founder, alsoKnown := findSubject[*site.Site](w, v.To)
 	switch {
 	case !known || !alsoKnown:
 	case s.Judge.Site == "" || founder.Judge.Site == "":

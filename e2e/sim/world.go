@@ -33,29 +33,29 @@ func newWorld(s story.Story, detail agenda.Detail) *world {
 			w.scopes = append(w.scopes, policy)
 		}
 	}
-	w.agenda.After(0, w.readOn)
+	w.agenda.After(0, w.scheduleNextLines)
 	w.agenda.After(queueCheck, w.checkQueues)
 	w.agenda.After(deadlockCheck, w.checkDeadlocks)
 	return w
 }
 
-func (w *world) readOn() {
+func (w *world) scheduleNextLines() {
 	for ; len(w.rest) > 0; w.rest = w.rest[1:] {
 		l := w.rest[0]
 		if wait := l.At - w.agenda.Now(); wait > 0 {
-			w.agenda.After(wait, w.readOn)
+			w.agenda.After(wait, w.scheduleNextLines)
 			return
 		}
 		if w.notes.Detail > agenda.Nothing && l.At > 0 {
 			w.notes.Say("> %s", story.Sentence(l.Do))
 		}
-		w.disturbed(l)
-		w.do(l.Do)
+		w.noteActivity(l)
+		w.applyVerb(l.Do)
 	}
-	w.awaitRest()
+	w.awaitIdle()
 }
 
-func (w *world) do(verb story.Verb) {
+func (w *world) applyVerb(verb story.Verb) {
 	switch v := verb.(type) {
 	case story.Scope:
 	case story.Authority:
@@ -64,13 +64,13 @@ func (w *world) do(verb story.Verb) {
 	case story.Node:
 		w.addNode(v)
 	case story.Clone:
-		if m, ok := find[*machine.Machine](w, v.Node); ok {
+		if m, ok := findSubject[*machine.Machine](w, v.Node); ok {
 			w.addMachine(v.Node+"'", m.Clone(v))
 		}
 	case story.Run:
-		w.run(v)
+		w.scheduleJob(v)
 	case story.GiveBack:
-		if m, ok := find[*machine.Machine](w, v.On); ok {
+		if m, ok := findSubject[*machine.Machine](w, v.On); ok {
 			m.GiveBack(v)
 		}
 	case story.Kill, story.Pause, story.Expect:
@@ -85,22 +85,22 @@ func (w *world) do(verb story.Verb) {
 			s.ChangeInventory(verb)
 		}
 	case story.Join:
-		w.join(v)
+		w.joinSites(v)
 	case story.ExpectOwner:
 		w.expectOwner(v)
 	case story.WayBack:
-		w.wayBack(v)
+		w.checkWayBack(v)
 	case story.Fill:
-		w.fill(v, 0)
+		w.runFillJobs(v, 0)
 	default:
-		if s, ok := find[subject](w, story.Subject(verb)); ok {
+		if s, ok := findSubject[subject](w, story.Subject(verb)); ok {
 			s.Do(verb)
 		}
 	}
 }
 
-// find returns a site or a machine. A name that the story has not introduced is its own fault.
-func find[T subject](w *world, name string) (T, bool) {
+// findSubject returns a site or a machine. A name that the story has not introduced is its own fault.
+func findSubject[T subject](w *world, name string) (T, bool) {
 	s, ok := w.subjects[name].(T)
 	if !ok {
 		w.verdict.Break("story", "%q is no authority or node of the story", name)
@@ -112,7 +112,7 @@ func (w *world) addNode(v story.Node) {
 	if v.Authority == "" && len(w.sites) > 0 {
 		v.Authority = w.sites[0].Name
 	}
-	if s, ok := find[*site.Site](w, v.Authority); ok {
+	if s, ok := findSubject[*site.Site](w, v.Authority); ok {
 		w.addMachine(v.Name, machine.New(v, s, &w.notes))
 	}
 }
@@ -145,7 +145,7 @@ func (w *world) doToJob(verb story.Verb) {
 	}
 }
 
-func (w *world) counts() (grants, calls int) {
+func (w *world) countGrantsAndCalls() (grants, calls int) {
 	for _, s := range w.sites {
 		grants += s.Judge.Grants
 	}
