@@ -18,8 +18,8 @@ type AcquireRequest struct {
 	Origin  Origin `json:",omitzero"`
 	Purpose Purpose
 
-	Units  int  // of a scope with a capacity; 0 is 1
-	Beside bool // takes no unit, and runs beside the holders of the scope
+	Units  int  // how many units of a scope with a capacity; 0 means 1
+	Beside bool // the lease takes no unit, so its job runs in parallel with the holders of the scope
 	// Expected is the epoch that the caller has read. The request is refused when the scope
 	// was held again since. Optimistic scopes need it.
 	Expected *epoch.Epoch
@@ -34,23 +34,27 @@ type AcquireRequest struct {
 
 	// Live asks for a grant that needs no claim, where the policy allows one.
 	Live bool `json:",omitempty"`
-	// Covered says that the node can account for the lease, even if it never gets the response.
+	// Covered says that the node has recorded the lease on its disk in advance. So it can later report
+	// which writes were sent under the lease, even if it never gets the response.
 	Covered bool `json:",omitempty"`
 	// IfKept refuses the request unless the scope is kept for its lineage.
 	IfKept bool `json:",omitempty"`
-	// Finishing says that its operation is under way, so a handover does not hold it back (S7).
+	// Finishing says that the handover of a domain to another site waits for the operation of this
+	// request. The handover therefore must not delay the request (S7).
 	Finishing bool `json:",omitempty"`
-	// GivenBackBy names who has given the scope back while the request waited: its lease makes no keep.
+	// GivenBackBy names who has given the scope back while the request waited. The scope is
+	// then not kept for the pipeline when this lease is released.
 	GivenBackBy string `json:",omitempty"`
 }
 
 // canSkipClaim reports whether the lease is live at its grant. Without a claim, the authority cannot tell
 // a lost response from running work, so the lease may end uncleanly although nothing ran. Such an end
-// must not use up a reservation. It may close the scope only if the account of the node opens it again
-// (DESIGN 3, Session 6).
+// must not use up a reservation. It may block the scope only if the node can reopen it, by reporting
+// that nothing ran (DESIGN 3, Session 6).
 func (r AcquireRequest) canSkipClaim(p Policy) bool {
 	isUnreservedWork := r.Purpose == Work && r.Reservation == ""
-	opensAgain := p.OnUncleanEnd == FreeAfter || p.OnUncleanEnd == ReconcileAfter && r.Covered
+	nodeCanReopen := p.OnUncleanEnd == ReconcileAfter && r.Covered
+	opensAgain := p.OnUncleanEnd == FreeAfter || nodeCanReopen
 	return r.Live && isUnreservedWork && opensAgain
 }
 
@@ -76,7 +80,7 @@ func Acquire(f Facts, p Policy, c Case, r AcquireRequest) (Change, Answer) {
 }
 
 // Admit says whether the scope would be granted now, or else why not: Busy when
-// the end of a lease can help, Rejected otherwise. The case must be settled.
+// the end of a lease can help, Rejected otherwise. The caller must first apply [Facts.Settle] to c.
 func (f Facts) Admit(p Policy, c Case, r AcquireRequest) (Answer, bool) {
 	return f.checkGrantable(p, c.Apply(f.expireLeasesForGrant(p, c, r)), r)
 }
@@ -92,7 +96,7 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool)
 	if refused := f.checkNotAwaitingOperator(c.Scope); refused != nil {
 		return *refused, false
 	}
-	if a, closed := f.checkScopeState(p, c, r.Purpose); closed {
+	if a, isRefused := f.checkScopeState(p, c, r.Purpose); isRefused {
 		return f.preferDrainOrFreeze(p, c, r, a), false
 	}
 	if r.Purpose == Clean {
@@ -106,7 +110,8 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool)
 	}
 	if kept {
 		c = c.withoutKeep(p, k, r)
-	} else if r.IfKept { // a job of its pipeline has the scope, and may keep it
+	} else if r.IfKept {
+		// There is no keep yet. But a job of the same pipeline holds the scope, and its release may make one.
 		return f.busyAnswer(p, c), false
 	}
 	if a, reserved := f.checkReservations(p, c, r); reserved {
@@ -156,8 +161,9 @@ func Admissible(p Policy, c Case, r AcquireRequest) *Answer {
 	return nil
 }
 
-// Speaks authenticates a request. It returns nil when s, which was loaded for id, is alive and
-// belongs to the calling process, and otherwise the refusal.
+// Speaks authenticates a request: it checks that the process with this nonce may act for the session id.
+// s is the stored record of that session. Speaks returns nil if the session is alive and belongs to the
+// process, and otherwise the refusal.
 func (f Facts) Speaks(s Session, id, nonce string) *Answer {
 	refuse := func(r Reason, detail string) *Answer {
 		a := newRejection(r, detail)
@@ -181,6 +187,7 @@ func unknownSessionDetail(id string) string { return "session " + id + " is unkn
 // checkScopeState refuses what the stored state of a scope does not admit. A
 // blocked scope admits requests to reconcile, and requests to clean where the policy
 // says so. An open one has nothing to reconcile, and admits a request to clean only as a health check.
+// The second result is true if the request is refused.
 func (f Facts) checkScopeState(p Policy, c Case, want Purpose) (Answer, bool) {
 	r := f.Seen(p, c.Scope)
 	a := Answer{Code: Rejected, Detail: r.Reason, Epoch: r.Epoch}
@@ -261,8 +268,10 @@ func (f Facts) retryAfterHint(p Policy, l Lease, s Session) time.Duration {
 	if l.State == Draining && !l.hasSurvivors() {
 		until = l.DrainUntil
 	}
-	left := min(until.Add(wait).Sub(f.Now), f.maxDeadlineAhead(s)+wait)
-	return max(left, f.expiryPauseLeft(s.TTL, wait), 0)
+	left := until.Add(wait).Sub(f.Now)
+	left = min(left, f.maxDeadlineAhead(s)+wait) // the clock may have been set back
+	pauseLeft := f.expiryPauseLeft(s.TTL, wait)
+	return max(left, pauseLeft, 0)
 }
 
 // Grant gives the scope to s under a new epoch. Call it only after Admit has accepted the request.

@@ -88,11 +88,11 @@ type Answer struct {
 	Lease   *Lease        `json:"lease,omitempty"`
 	More    []Lease       `json:"more,omitempty"` // granted with Lease, for a set of scopes; to a release: the new delegation
 	Session *Session      `json:"session,omitempty"`
-	Version SetVersion    `json:"version"` // of the session's set after this
+	Version SetVersion    `json:"version"` // the version of the session's set of leases after this command
 	Holder  *Summary      `json:"holder,omitempty"`
 	Epoch   epoch.Epoch   `json:"epoch,omitempty"`   // the scope's, after this
 	Receipt epoch.Receipt `json:"receipt,omitempty"` // of Lease
-	// Receipts are those of More.
+	// Receipts are the receipts of the leases in More.
 	Receipts []epoch.Receipt `json:"receipts,omitempty"`
 
 	// Reservation is the one that was made, changed or consumed, or that is in the way. In a grant,
@@ -102,7 +102,7 @@ type Answer struct {
 
 	Remaining  time.Duration `json:"-"`
 	RetryAfter time.Duration `json:"retry_after,omitempty"` // when a retry may help
-	Delegate   time.Duration `json:"delegate,omitempty"`    // to a release: that of the policy, if it allows a delegation
+	Delegate   time.Duration `json:"delegate,omitempty"`    // after a release: the policy's Delegate, if it allows a delegation
 }
 
 // Summary describes the holder of a scope, and whether it is alive, for a caller whose

@@ -26,7 +26,7 @@ const Recalling Reason = "recalling"
 const (
 	MaxDelegatedUses = 4096
 	MaxDelegationAge = time.Minute // after which its node begins no use
-	RecallTimeout    = time.Second // for which a recall is awaited by those who cannot queue
+	RecallTimeout    = time.Second // how long a request that cannot queue waits for a recall
 )
 
 // IsDelegation reports whether l lets its node grant the scope.

@@ -73,8 +73,8 @@ func (f Facts) Forgotten() time.Duration { return f.dataLossWaitLeft(0, f.LockDe
 // on the authority's, so no policy goes below it.
 func (f Facts) scopeLockDelay(p Policy) time.Duration { return max(p.LockDelay, f.LockDelay) }
 
-// sessionLockDelay is the lock delay that applies to s, whatever the scope. A replica may have
-// another one than the replica that the sidecar of s asked.
+// sessionLockDelay is the lock delay that applies to s, whatever the scope. This replica's lock delay
+// may differ from the one that another replica told the sidecar of s, so the longer one counts.
 func (f Facts) sessionLockDelay(s Session) time.Duration { return max(f.LockDelay, s.LockDelay) }
 
 // maxDeadlineAhead is the longest time ahead that a deadline of s can lie. A session may

@@ -39,7 +39,7 @@ func (f Facts) GraceLeft(l Lease, s Session) time.Duration {
 // enough, it ends none. So a lease stays if its end would only close its scope.
 func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
 	isHealthCheck := r.Purpose == Clean && c.Scope.State == Open
-	if isHealthCheck { // it would block the scope, and then be granted as its reset
+	if isHealthCheck { // ending a lease would block the scope, and the check would then be granted as a reset
 		return Change{}
 	}
 	inGrace := func(l Lease) bool { return f.IsInGrace(p, l, c.Sessions[l.Session]) }

@@ -103,9 +103,9 @@ func (f Facts) liftedLocallyNote(r reservation.Reservation) string {
 type Parcel struct {
 	Domain domain.Pattern
 	Nonce  string // of the request that the other site has responded to
-	From   string // that site
+	From   string // the name of the other site
 
-	OrdinalState *OrdinalState // is merged with that of the scope. An older release sends only Ordinal
+	OrdinalState *OrdinalState // merged into the scope's own state. An older release sends only Ordinal
 	Ordinal      *uint64       // nil: it stays
 	RaiseOnly    bool          // a higher ordinal stays
 	Add, End     []reservation.Reservation

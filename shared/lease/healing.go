@@ -54,7 +54,7 @@ func (f Facts) recordFailedReset(p Policy, c Case, l Lease, why string) Change {
 	l.setMark(markResetFailed, why)
 	failure := fmt.Sprintf("the reset hook on %s failed, and is retried (attempt %d of %d): %s", by, attempt, maxResetAttempts, why)
 	rec := c.Scope
-	if !rec.Forgotten { // that reason says what an operator would have to check
+	if !rec.Forgotten { // after a data loss, keep the stored reason: it says what an operator has to check
 		rec.State, rec.Reason = Blocked, failure
 	}
 	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(by, ActionResetFailed, l, failure)}}

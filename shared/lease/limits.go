@@ -6,7 +6,7 @@ import (
 )
 
 // Limits of a request. The command, the sidecar and the authority all check them, so that a request
-// which cannot succeed is refused where it begins. Those of texts are in bytes.
+// which cannot succeed is refused where it begins. Lengths of texts are in bytes.
 const (
 	MaxScopes = 64
 	MaxName   = 200

@@ -10,7 +10,7 @@ import (
 
 // Lowering records that an operator has lowered the ordinal of a scope. The zero value says that none has.
 type Lowering struct {
-	// Epoch is below that of every later grant. The successes up to it are taken back.
+	// Successes up to Epoch are taken back. Every later grant has a higher epoch.
 	Epoch epoch.Epoch `json:"epoch"`
 	// Count orders the lowerings that have no grant between them.
 	Count int `json:"count"`

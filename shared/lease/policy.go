@@ -93,10 +93,10 @@ type Policy struct {
 	Delegate time.Duration `json:"delegate,omitempty"`
 
 	Capacity         int           `json:"capacity"`           // units of requirement capacity, else zero: see Slots
-	Mode             Mode          `json:"mode"`               // of a request that names none
+	Mode             Mode          `json:"mode"`               // the default mode of a request
 	SupersedeTimeout time.Duration `json:"supersede_timeout"`  // a superseded lease is ended early after it
 	QueueLimit       int           `json:"queue_limit"`        // waiters; one more is refused
-	WaitTimeout      time.Duration `json:"wait_timeout"`       // of a request that names none, and the longest that one may name
+	WaitTimeout      time.Duration `json:"wait_timeout"`       // the default wait of a request, and also its maximum
 	MaxPriority      int           `json:"max_priority"`       // the highest that a request may name
 	PassFor          time.Duration `json:"pass_for,omitempty"` // how long requests for this scope alone may pass a waiting set
 

@@ -72,7 +72,7 @@ const (
 	HolderPerson HolderKind = "person"
 )
 
-// HolderKinds returns those of leases that a sidecar can ask for.
+// HolderKinds returns the kinds of holders for which a sidecar can request a lease.
 func HolderKinds() []HolderKind {
 	return []HolderKind{
 		HolderRun, HolderJobAttempt, HolderController, HolderDeployment,
@@ -171,7 +171,7 @@ type Lease struct {
 	// Marks are further facts. Read them with CurrentMarks, or with a method such as IsRecalled.
 	Marks Marks `json:"marks,omitempty"`
 
-	// Labels are those of a device in the inventory. Only responses to its node have them.
+	// Labels are the labels that the inventory lists for the device. Only responses to its node have them.
 	Labels device.Labels `json:"labels,omitempty"`
 	// OnUncleanEnd is the present policy of the scope. It is never stored: only responses to its node have it.
 	OnUncleanEnd OnUncleanEnd `json:"-"`

@@ -25,8 +25,8 @@ type ResolveRequest struct {
 	Resolutions []Resolution
 	Reopen      bool
 	Seen        string // with Reopen: what was seen of the whole; evidence may be incomplete
-	// With Reopen, after a data loss: nodes that have not reported since ForgottenAt, and those of
-	// them whose report an operator does not wait for.
+	// These fields count with Reopen, after a data loss. Silent lists the nodes that have not reported since
+	// ForgottenAt. An operator can decide not to wait for some of them.
 	Silent      []string
 	Without     []string
 	Reason      string // for Without
@@ -48,7 +48,7 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 		ch = ch.merge(f.endOperatorLease(p, c, &l, by))
 		return ch, Answer{Code: AlreadyEnded, Lease: &l, Epoch: c.Scope.Epoch, Detail: "the scope is open already"}
 	}
-	if c.Scope.State == Quarantined && r.Actor == "" { // it was quarantined after the controller's grant
+	if c.Scope.State == Quarantined && r.Actor == "" { // the scope was quarantined after the controller's grant
 		return ch, Answer{Code: Rejected, Reason: ScopeQuarantined, Detail: c.Scope.Reason, Epoch: c.Scope.Epoch}
 	}
 	found, refused := f.recordResolutions(c, r, by)

@@ -17,7 +17,7 @@ type ResultRequest struct {
 	Nonce       string
 	Lease       string
 	Epoch       epoch.Epoch
-	Ordinal     uint64 // that has succeeded; 0: none
+	Ordinal     uint64 // the ordinal that has succeeded; 0: none
 	ResetFailed string // why the reset hook failed; empty: it did not
 	// Survivors names processes that still run under the lease. Such a request says nothing else, and comes
 	// before the release.

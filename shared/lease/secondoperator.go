@@ -41,14 +41,14 @@ type PendingForce struct {
 // ForceReleaseByPeople is ForceRelease under a policy that may need two operators. It then ends the
 // lease only if the audit lines have a pending request of another operator with the same epoch and
 // the same AcceptUnreconciled. Otherwise it records the request and answers SecondPersonNeeded.
-// A call that would end nothing is answered as by ForceRelease.
+// A call that would change nothing needs no second operator, and goes straight to ForceRelease.
 func ForceReleaseByPeople(f Facts, p Policy, c Case, r ForceReleaseRequest, lines []Audit) (Change, Answer) {
 	if p.ForceReleasePeople < 2 {
 		return ForceRelease(f, p, c, r)
 	}
 	r.Epoch = c.resolveDelegatedEpoch(r.Epoch)
-	target, forces := f.forceTarget(p, c, r)
-	if !forces {
+	target, hasEffect := f.forceTarget(p, c, r)
+	if !hasEffect {
 		return ForceRelease(f, p, c, r)
 	}
 	var own *PendingForce
@@ -85,11 +85,12 @@ func (f Facts) PendingForces(p Policy, c Case, lines []Audit) []PendingForce {
 	for _, line := range lines {
 		r := pendingForceFromAudit(p, c.Scope.Scope, line)
 		inTime := f.Now.Sub(r.At).Abs() < p.SecondPersonTime() // the clock may have been set back
-		if line.Action != r.pendingAuditAction() || line.Scope != r.Scope.String() || !inTime {
+		isRequest := line.Action == ForceRequested || line.Action == ForceUnreconciledRequested
+		if !isRequest || line.Scope != r.Scope.String() || !inTime {
 			continue
 		}
-		target, forces := f.forceTarget(p, c, r.ForceReleaseRequest)
-		if forces && target.ID == line.Lease {
+		target, hasEffect := f.forceTarget(p, c, r.ForceReleaseRequest)
+		if hasEffect && target.ID == line.Lease {
 			out = append(out, r)
 		}
 	}

@@ -48,7 +48,7 @@ func Convert(f Facts, p Policy, c Case, r Ref, u Use) (Change, Answer) {
 	l.ID, l.Epoch = u.Lease, u.Epoch
 	l.Holder, l.Origin = u.Holder, u.Origin
 	l.Lineage = u.Lineage
-	l.clearMarks() // they are those of the delegation
+	l.clearMarks() // the marks belong to the delegation, not to this use
 	delegatedFor := f.Now.Sub(d.AcquiredAt)
 	held := max(min(u.Held, delegatedFor), 0) // no use is older than its delegation
 	l.AcquiredAt = f.Stamp().Add(-held.Truncate(time.Microsecond))
