@@ -8,8 +8,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Party returns the name under which w is part of a deadlock cycle: that of its
-// operation, or its own.
+// Party returns the name under which w is part of a deadlock cycle. It is the name of
+// w's operation, or w's own name if it has no operation.
 func (w Waiter) Party() string {
 	if w.Lineage != "" {
 		return w.Lineage
@@ -31,14 +31,14 @@ func (w Waiter) In(cycle []string) bool {
 }
 
 // AsksForSeveral reports whether w asks for several scopes or several units. Only such a waiter can
-// wait for a holder for whom those behind it do not wait as well.
+// be blocked by a holder that does not also block the waiters behind it.
 func (w Waiter) AsksForSeveral() bool {
 	return len(w.Asks) > 1 || slices.ContainsFunc(w.Asks, func(a Ask) bool { return a.Units > 1 })
 }
 
 // Ring returns a deadlock cycle, or nil. A cycle is the names of parties that wait for each other for
 // ever: each waits for the next, and the last for the first. units returns the capacity of a scope.
-// If of names a party, Ring returns the cycle that this party is in or waits for, and nil if it will
+// If the parameter `of` names a party, Ring returns the cycle that this party is in or waits for, and nil if it will
 // get its turn.
 //
 // A request that can be granted is assumed to end. An operation is assumed to release what it
@@ -53,7 +53,8 @@ func Ring(waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, of 
 // BlockingDeviceFunc returns a taken device without which w cannot be granted, or the zero scope.
 type BlockingDeviceFunc func(w Waiter, isTaken func(scope.Scope) bool) scope.Scope
 
-// FindDeadlock is Ring with the requests for any device. Without blockingDevice they wait for nobody.
+// FindDeadlock is Ring, and also follows requests for any device. If blockingDevice is nil, such a request
+// waits for nobody.
 func FindDeadlock(
 	waiters []Waiter, held []lease.Lease, units func(scope.Scope) int, blockingDevice BlockingDeviceFunc, of string,
 ) []string {
@@ -77,11 +78,11 @@ type waitGraph struct {
 	units     func(scope.Scope) int
 	waiters   []Waiter // in queue order
 	removed   []bool
-	queues    map[scope.Scope][]int         // of waiters
-	remaining map[string]int                // waiters of a party, and of its parts
-	holds     []lease.Lease                 // of those parties
-	held      map[scope.Scope]int           // units, by parties that are left
-	byScope   map[scope.Scope][]lease.Lease // of holds
+	queues    map[scope.Scope][]int         // indexes into waiters
+	remaining map[string]int                // how many waiters a party and its parts still have
+	holds     []lease.Lease                 // the leases that those parties hold
+	held      map[scope.Scope]int           // how many units the remaining parties hold
+	byScope   map[scope.Scope][]lease.Lease // the same leases, by scope
 
 	blockingDevice BlockingDeviceFunc
 }
@@ -122,7 +123,7 @@ func newWaitGraph(waiters []Waiter, held []lease.Lease, units func(scope.Scope) 
 
 // removeUnblockedWaiters removes waiters that can proceed. It checks each waiter that reaches the head
 // of a queue, the head of every scope that is released, and then the waiters that are in no queue. It
-// reports whether it has removed one of those, which calls for another round.
+// reports whether it has removed a waiter that is in no queue. The caller must then call it again.
 func (g *waitGraph) removeUnblockedWaiters() (again bool) {
 	heldByParty := map[string][]lease.Lease{}
 	for _, l := range g.holds {

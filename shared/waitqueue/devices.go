@@ -20,7 +20,7 @@ type DeviceAsk struct {
 func (w Waiter) AsksForDevices() bool { return len(w.Devices) > 0 }
 
 // IsPeerOf reports whether l is a device of a job that runs beside w, and so ends without w. The parallel
-// jobs of a pipeline have one lineage. A job inside another one has a part of it, or is Enclosed.
+// jobs of a pipeline have one lineage. A nested job has a part of that lineage, or is Enclosed.
 func (w Waiter) IsPeerOf(l lease.Lease) bool {
 	if !w.AsksForDevices() || w.Enclosed {
 		return false

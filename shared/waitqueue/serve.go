@@ -28,11 +28,11 @@ const (
 // no units of a scope waits for nobody there, and blocks nobody.
 func Serve(waiters []Waiter, turn func(Waiter) Turn) { ServeAt(time.Time{}, waiters, turn) }
 
-// ServeAt is Serve with one exception: a request for one scope also gets its turn when only sets
-// stay before it that let others pass at this time.
+// ServeAt is Serve with one exception: a request for one scope may pass earlier requests for sets of
+// scopes, if each of them still allows that at the time now. See [Waiter.LetsPass].
 func ServeAt(now time.Time, waiters []Waiter, turn func(Waiter) Turn) {
-	kept := map[scope.Scope]bool{}       // for somebody who goes first and still waits
-	impassable := map[scope.Scope]bool{} // the same, and nobody may pass
+	kept := map[scope.Scope]bool{}       // scopes for which an earlier request still waits
+	impassable := map[scope.Scope]bool{} // the kept scopes where nobody may pass that request
 	for _, w := range sortedByQueueOrder(waiters) {
 		isBehindAnother := slices.ContainsFunc(w.Asks, func(a Ask) bool {
 			if !w.Takes(a) {

@@ -41,7 +41,7 @@ type Waiter struct {
 	Finishing bool `json:"finishing,omitempty"`
 	// Live: its sidecar takes a grant that needs no claim.
 	Live bool `json:"live,omitempty"`
-	// Covered is that of lease.AcquireRequest. It is not stored, because it counts only for a grant at once.
+	// Covered is lease.AcquireRequest.Covered. It is not stored, because only an immediate grant uses it.
 	Covered bool `json:"-"`
 	// Devices are chosen by the authority; see AsksForDevices. Only such a request has the next four fields.
 	Devices    []DeviceAsk   `json:"devices,omitempty"`
@@ -56,7 +56,7 @@ type Waiter struct {
 	// PlacedAt is the position that it has from its job's earlier wait, or from a request that it
 	// replaced; else zero.
 	PlacedAt time.Time `json:"placed_at,omitzero"`
-	// OrderAt is Placed less the aging of its priority. Time does not change it, so
+	// OrderAt is Placed minus priority*aging. Time does not change it, so
 	// that aging needs no re-sorting. Only Prioritize does.
 	OrderAt   time.Time `json:"order_at"`
 	WaitUntil time.Time `json:"wait_until"`
@@ -90,7 +90,7 @@ type Ask struct {
 	Override    string `json:"override,omitempty"`
 	// PassFor is how long requests for this scope alone may pass the waiter, if that is a set.
 	PassFor time.Duration `json:"pass_for,omitempty"`
-	// GivenBackBy names who has given the scope back meanwhile: the lease makes no keep.
+	// GivenBackBy names who has given the scope back meanwhile. It is then not kept for the pipeline.
 	GivenBackBy string `json:"given_back_by,omitempty"`
 }
 
@@ -119,7 +119,7 @@ func (w Waiter) Placed() time.Time { return cmp.Or(w.PlacedAt, w.EnqueuedAt) }
 func (w Waiter) Prioritize(priority int, aging time.Duration) Waiter {
 	w.Priority = priority
 	w.OrderAt = w.Placed().Add(-time.Duration(priority) * aging)
-	lead := lease.MaxWait + (MaxPriority+1)*aging // more than the oldest request with the highest priority has
+	lead := lease.MaxWait + (MaxPriority+1)*aging // enough to pass the oldest request with the highest priority
 	switch {
 	case w.Continues: // a finishing request may wait for its keep
 		w.OrderAt = w.OrderAt.Add(-2 * lead)
@@ -160,8 +160,8 @@ func (w Waiter) Scopes() []scope.Scope {
 	return out
 }
 
-// Park keeps the position of w in its queues, and lets others pass it. by is the scope
-// that w cannot have, why the text for users.
+// Park keeps the position of w in its queues, and lets others pass it. The parameter `by` is the scope
+// that w cannot have, and `why` is the text for users.
 func (w Waiter) Park(by scope.Scope, why string) Waiter {
 	w.Parked = why
 	w.ParkedBy = by
