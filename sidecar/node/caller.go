@@ -36,10 +36,10 @@ type Request struct {
 // Ask is a scope request: one scope of a Request.
 type Ask struct {
 	Scope    scope.Scope
-	Units    int          // of a scope with a capacity; 0 is 1
-	Expected *epoch.Epoch // that the caller has read; nil: any
+	Units    int          // how many units of a scope with a capacity; 0 means 1
+	Expected *epoch.Epoch // the epoch that the caller has read; nil: any
 
-	Reservation string // that becomes the lease; empty: none
+	Reservation string // the reservation that the lease consumes; empty: none
 
 	// Labels ask for any device that has them. Scope is then the device.Queue of the tenant, and all
 	// asks of the request must be of this kind.
@@ -60,12 +60,12 @@ type Manner struct {
 	KeepFor time.Duration // a release that has succeeded keeps the scopes for the lineage; 0: it does not
 	IfKept  bool          // refused unless each scope is kept for the lineage
 
-	// CheckFor goes with lease.Reconcile: the scope is granted only if its block is all that keeps this
-	// request from a grant. Nil: it is granted whenever it is blocked.
+	// CheckFor goes with lease.Reconcile: the scope is granted only if its block is the only obstacle
+	// to the request CheckFor. Nil: it is granted whenever it is blocked.
 	CheckFor *Request
 
-	Waited        time.Duration // since the caller first asked, if it asks again
-	FormerRequest string        // under which the caller was queued until then; empty: none
+	Waited        time.Duration // for a retry: the time since the caller first asked
+	FormerRequest string        // for a retry: the id of the request that was queued before; empty: none
 
 	Override string       // why the request may bypass a freeze; empty: it may not
 	Origin   lease.Origin // shown to operators; a retry may have another one
@@ -81,7 +81,7 @@ type Binding struct {
 	Detach    time.Duration `json:"detach,omitempty"`
 	// Until is when Detach expires. The node sets it, so that a restart does not prolong the hold.
 	Until boottime.Instant `json:"until,omitempty"`
-	Work  string           `json:"work,omitempty"` // of the caller that no proxy sees; its outcome is unknown if the caller dies
+	Work  string           `json:"work,omitempty"` // work that bypasses the proxy; its outcome is unknown if the caller dies
 	// Supervised says that the descendants of the process do the work, and may be killed. Spared names
 	// the children that it had before.
 	Supervised bool   `json:"supervised,omitempty"`
@@ -105,7 +105,7 @@ type Ending struct {
 	// does not wait any more the scope is released all the same, and the final term
 	// says NoSuccessor.
 	HandOnTo string
-	Trace    string // as in Manner; empty: that of the hold
+	Trace    string // a W3C traceparent; empty: the hold's own
 	// NoWait says that the caller does not wait for the authority's response. The release may then wait
 	// a moment for another message, so that one transaction decides both.
 	NoWait bool
@@ -118,7 +118,7 @@ type Held struct {
 	Binding  Binding
 	Lineage  string
 	Job      ownership.Job
-	Link     string // of its Origin
+	Link     string // the link in the request's Origin
 	InFlight int64
 	// Survivors names the processes that hold up the end of the hold; empty: none was found.
 	Survivors string

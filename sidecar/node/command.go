@@ -99,7 +99,7 @@ type ReclaimCommand struct {
 type SealedGrant struct {
 	Lease       lease.Lease
 	Receipt     epoch.Receipt
-	Reservation string // that it has consumed
+	Reservation string // the reservation that it has consumed
 }
 
 // ConvertCommand replaces a delegation with an ordinary lease for its running use.
@@ -160,7 +160,7 @@ type ResultCommand struct {
 	ResetFailed string
 	Survivors   string // names processes that still run under the lease; such a command says nothing else
 
-	generation epoch.Generation // that the node knew when it sent this
+	generation epoch.Generation // the generation that the node knew when it sent this
 }
 
 // ResolveCommand is what a controller found under its lease to reconcile.

@@ -16,16 +16,16 @@ type Trust struct {
 	Deadline    boottime.Instant // everything is cut
 	KillGrace   time.Duration
 	Doubt       ownership.Reason // why the session is uncertain; empty: it is not
-	Detail      string           // of the doubt
+	Detail      string           // explains Doubt
 
 	Grace time.Duration    // after the deadline, for suspended holds; zero: the authority cannot resume it
-	Since boottime.Instant // the doubt began; zero: there is none, or no grace is configured
+	Since boottime.Instant // when the doubt began; zero: there is none, or no grace is configured
 }
 
 // Entry is a hold as the gate stores it.
 type Entry struct {
 	Term    ownership.Term
-	Renewed bool             // its instants are those of the Trust, not those of Term
+	Renewed bool             // its deadlines come from the Trust, not from Term
 	Limit   boottime.Instant // its latest deadline; zero: none
 
 	Pausable bool // it can be suspended: its caller pauses its work, or has asked for the grace

@@ -73,7 +73,7 @@ func (n *heartbeat) onHeartbeatFailed(err error) {
 	if why != "" && !n.hasPassed(n.trust.Deadline) { // a site usually stops waiting in time to keep the leases
 		pause /= 3
 	}
-	if n.session.connected { // else the last registration says more
+	if n.session.connected { // while disconnected, the last registration gives the better reason
 		n.session.setSiteWaitReason(why)
 	}
 	n.scheduleNext(n.fromNow(pause + n.randomJitter(pause)))

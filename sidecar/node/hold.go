@@ -52,7 +52,7 @@ const (
 
 // endState is what is known about the end of a hold.
 type endState struct {
-	endReason       lease.EndReason // that its release names
+	endReason       lease.EndReason // the reason that its release gives
 	ending          Ending
 	sharerSucceeded bool   // a hold that has left its lease has succeeded
 	unfenced        bool   // the gate is known to have admitted no request under its lease

@@ -45,7 +45,7 @@ type Set struct {
 	Remaining time.Duration
 	Leases    []SetLease
 	Ended     []Ended
-	Owed      []lease.Lease // of this node, ended uncleanly and not settled
+	Owed      []lease.Lease // this node's leases that have ended uncleanly and are not settled
 	Waiting   []Standing    // requests of the session that wait, and those asked for that the authority knows
 	History   string        // opaque; the same in two sets if the store has lost no data between them. Empty: not known
 }

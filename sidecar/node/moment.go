@@ -20,7 +20,7 @@ type Moment struct {
 	Boot boottime.Instant
 	Mono time.Duration // does not advance while the machine sleeps
 	Wall time.Time
-	Blur time.Duration // of boottime between the first and the last clock that was read
+	Blur time.Duration // how much boottime passed between reading the first clock and the last
 
 	// Delayed is ownership.StoodStill or ownership.SlowDisk if this machine has delayed the renewal
 	// that is due. It changes what users are told, and no decision.

@@ -14,7 +14,7 @@ import (
 // isInside reports whether r is proven to be nested in the hold outer. Both have the same user, and
 //
 //   - r has presented the key of outer, or of a hold inside it; or
-//   - r has the lineage of outer or a part of it, and the process of outer has started that of r; or
+//   - r has the lineage of outer or a part of it, and the process of outer has started r's process; or
 //   - r has a part of that lineage, and comes from the same process, or is a step of a detached hold.
 //
 // Only a key nests a request in a hold of another job.

@@ -19,7 +19,7 @@ type Config struct {
 	Node          string
 	BootID        string
 	LockFile      lease.LockFile
-	Nonce         string       // a new one; that of the previous process is kept if it was never used
+	Nonce         string       // a new nonce; the previous process's nonce is kept instead if it was never used
 	Seed          [32]byte     // of ids and jitter
 	Budget        lease.Budget // LockDelay is the authority's, told at registration
 	SettleTimeout time.Duration
@@ -30,7 +30,7 @@ type Config struct {
 	Journal       string                 // names the journal: only the same one knows every effect of a lease
 	JournalBefore bool                   // the journal is older than its name
 	Resets        func(scope.Scope) bool // whether a scope has a reset hook; nil: none has
-	Grace         time.Duration          // for which a hold with paused work outlasts its hard deadline
+	Grace         time.Duration          // how long a hold with paused work outlasts its hard deadline
 	CacheLostAt   time.Time              // when a damaged cache was last replaced; zero: never
 	// SearchesProcesses says that Work.Search is answered. Without it, the work of a caller counts as
 	// stopped when the authority would grant its scope to others.

@@ -33,7 +33,7 @@ type Survivor struct {
 	Name      string `json:"name,omitempty"`
 }
 
-// Search asks for the processes of some trees, for those of Known, and for their descendants.
+// Search asks for the processes of some trees, for the processes in Known, and for their descendants.
 type Search struct {
 	Hold  ownership.Key
 	Trees []ProcessTree

@@ -14,11 +14,11 @@ type Status struct {
 	Session    string // empty: none
 	Nonce      string
 	Detail     string           // what is wrong with it
-	Confirmed  boottime.Instant // a whole ttl counts from here; zero: never
+	Confirmed  boottime.Instant // the start of the session's present ttl; zero: never confirmed
 	Version    lease.SetVersion // of the applied set
 	Holds      int
 	Owed       int // ended leases for which the authority expects an account
-	Uncovered  int // those of them that the journal does not know from their grant on
+	Uncovered  int // the Owed leases for which the journal may lack effects
 	Working    int // holds that have ended, and whose command or reset hook may still act
 	Unrecorded int // results of leases that the authority may lack
 

@@ -94,8 +94,8 @@ func (n *quiescence) awaitWorkEnd(h *hold) {
 	n.timers.set(h, workTimeout, max(t.Deadline.Add(slack), h.graceUntil))
 }
 
-// requestKill has the command of a caller and those of its effects killed, before the authority can grant
-// its scope to others.
+// requestKill asks to kill the caller's command and the commands of its effects, before the authority can
+// grant the scope to others.
 func (n *quiescence) requestKill(h *hold) {
 	held, _ := n.Held(h.term.Key)
 	isHidden := held.Binding.Supervised && held.Binding.PID == 0 // its kill can only report a failure

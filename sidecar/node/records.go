@@ -20,7 +20,7 @@ type records struct {
 	last          uint64 // the number of the last Write
 	continuations []continuation
 	writeError    string           // of the last Write
-	failedAt      boottime.Instant // of the last Write that has failed; zero: none
+	failedAt      boottime.Instant // when a Write last failed; zero: never
 }
 
 // continuation is an action that waits for a Write.

@@ -240,7 +240,8 @@ func (n *requests) handleAcquireReply(reply *Reply) {
 	a := &reply.Answer
 	c := reply.To.Command.Acquire
 	r := n.byID[c.Request]
-	isNotGranted := reply.isMalformed() || reply.Err == nil && a.Code != lease.Acquired
+	isAnsweredWithoutGrant := reply.Err == nil && a.Code != lease.Acquired
+	isNotGranted := reply.isMalformed() || isAnsweredWithoutGrant
 	if c.Covered && isNotGranted {
 		n.forgetCovers(r, c)
 	}

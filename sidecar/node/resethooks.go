@@ -88,7 +88,7 @@ func (n *resetHooks) interruptHook(h *hold) {
 		n.onHookEnded(h, Reset{Result: ResetInterrupted})
 	case resetting:
 		n.quiescence.pinAppliedVersion(h)
-		if h.reset.Result == "" { // else only its survivors are left
+		if h.reset.Result == "" { // with a result, the hook has ended and only its survivors are left
 			n.work.Interrupt = append(n.work.Interrupt, h.term.Key)
 		}
 	}

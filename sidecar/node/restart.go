@@ -172,7 +172,7 @@ func (n restart) restoreHold(r *request, c HoldRecord) *hold {
 	h.keeps = c.Keeps
 	h.sharerSucceeded = c.SharerSucceeded
 	h.waitingRelease = c.WaitingRelease
-	if c.Options == (LeaseOptions{}) && !c.Shares { // of an earlier release
+	if c.Options == (LeaseOptions{}) && !c.Shares { // an earlier release wrote the record
 		c.Options = h.requestedOptions()
 	}
 	n.holds.assignLease(h, grant{lease: c.Lease, reliance: renewed, options: c.Options, shared: c.Shares, fromRestart: true})

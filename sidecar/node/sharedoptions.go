@@ -90,7 +90,7 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 	return nil
 }
 
-// speaksForLease reports whether the success of h is that of its lease. A nested hold must have asked
+// speaksForLease reports whether the success of h counts as the success of its lease. A nested hold must have asked
 // for what a success records: the job around it may still fail.
 func (h *hold) speaksForLease() bool {
 	return !h.shared || h.request.Ordinal != 0 || h.request.KeepFor > 0

@@ -80,9 +80,9 @@ type SessionRecord struct {
 	Nonce       string           `json:"nonce"`
 	BootID      string           `json:"boot_id"`
 	TTL         time.Duration    `json:"ttl"`
-	Margin      time.Duration    `json:"margin,omitempty"` // that its lock delay was checked with; 0: of an earlier release
+	Margin      time.Duration    `json:"margin,omitempty"` // the lock delay was checked against it; 0: from an earlier release
 	AuthorityID string           `json:"authority_id"`
-	ConfirmedAt boottime.Instant `json:"confirmed_at"`      // sending of the last heartbeat that was answered
+	ConfirmedAt boottime.Instant `json:"confirmed_at"`      // when the last answered heartbeat was sent
 	History     string           `json:"history,omitempty"` // token of the last applied set, if a grace is configured
 }
 
@@ -105,9 +105,9 @@ type HoldRecord struct {
 	Asked     string        `json:"asked,omitempty"` // digest of the request; empty: of an earlier release
 	End       string        `json:"end,omitempty"`   // why it has ended, once it has; its release is still owed
 	EndDetail string        `json:"end_detail,omitempty"`
-	Succeeded bool          `json:"succeeded,omitempty"`  // for its release
-	HandOnTo  string        `json:"hand_on_to,omitempty"` // the same
-	Keeps     bool          `json:"keeps,omitempty"`      // the same
+	Succeeded bool          `json:"succeeded,omitempty"`  // sent with its release
+	HandOnTo  string        `json:"hand_on_to,omitempty"` // sent with its release
+	Keeps     bool          `json:"keeps,omitempty"`      // sent with its release
 	KeepFor   time.Duration `json:"keep_for,omitempty"`   // of its request
 
 	Warning    string `json:"warning,omitempty"`     // of its lease
@@ -123,12 +123,12 @@ type HoldRecord struct {
 	Enclosing       string       `json:"enclosing,omitempty"`        // secret: the keys of the holds in which it is nested, between spaces
 	Caller          Binding      `json:"caller,omitzero"`            // the process that has asked
 	Ordinal         uint64       `json:"ordinal,omitempty"`          // of its request
-	Link            string       `json:"link,omitempty"`             // of its Origin
+	Link            string       `json:"link,omitempty"`             // the link in the request's Origin
 	Options         LeaseOptions `json:"options,omitzero"`           // of its lease
 	SharerSucceeded bool         `json:"sharer_succeeded,omitempty"` // a hold that has left its lease has succeeded
 
 	Job     ownership.Job `json:"job,omitempty"`
-	Grace   bool          `json:"grace,omitempty"`   // its request has asked for it
+	Grace   bool          `json:"grace,omitempty"`   // its request has asked for the grace
 	Callers string        `json:"callers,omitempty"` // with a grace: the process that has asked and its ancestors, as in Binding.Ancestors
 
 	Delegation      string      `json:"delegation,omitempty"` // the lease under which this node has granted it
@@ -162,7 +162,7 @@ type Cover struct {
 	Scope   scope.Scope `json:"scope"`
 	Epoch   epoch.Epoch `json:"epoch"`   // 0: it was stored before the grant
 	Journal string      `json:"journal"` // identity of the file
-	At      time.Time   `json:"at"`      // of the grant, by the wall clock
+	At      time.Time   `json:"at"`      // the time of the grant, by the wall clock
 	// Succeeded says that the holder has succeeded, and the authority has rejected its release. Only
 	// earlier releases set it; see LeaseResult.
 	Succeeded bool `json:"succeeded,omitempty"`
@@ -180,8 +180,8 @@ type LeaseResult struct {
 	RecordedIn  epoch.Generation `json:"recorded_in,omitempty"` // 0: the authority may not have it
 }
 
-// JournalBefore is the Journal of covers whose holds come from a version that
-// did not write any: they hold for a journal that is as old.
+// JournalBefore is the Journal of covers whose holds come from a release that
+// wrote no covers. They are valid only for a journal that is also from such a release.
 const JournalBefore = "before-covers"
 
 // WaitingRecord is a request of this process in the authority's queues. The next process cancels

@@ -6,7 +6,7 @@ import "github.com/forgeyard/concurrency/shared/lease"
 // nobody waits for any more.
 type strays struct {
 	*Node
-	leases map[string]lease.Lease // that are being released
+	leases map[string]lease.Lease // the leases that are being released
 	failed map[string]bool        // releases that the next set may show to be owed still
 }
 
@@ -19,7 +19,7 @@ func (n *strays) releaseIfStray(l *lease.Lease) {
 	if known || len(n.holds.byLease[l.ID]) > 0 || n.session.id == "" {
 		return
 	}
-	if n.delegations.byID[l.ID] != nil { // it goes back when no use runs under it
+	if n.delegations.byID[l.ID] != nil { // a delegation is given back later, when no job uses it
 		return
 	}
 	n.leases[l.ID] = *l

@@ -207,7 +207,7 @@ func (n *survivors) startWatching(h *hold) {
 	afterKillGrace := n.fromNow(n.cfg.Budget.KillGrace + time.Second)
 	due := min(afterKillGrace, n.latestKillTime(h))
 	p.reportAt = max(due, n.fromNow(probeInterval))
-	if len(p.found) > 0 { // they were found before a restart
+	if len(p.found) > 0 { // the survivors were found before a restart
 		p.reportAt = n.now.Boot
 	}
 	n.timers.set(h, searchWork, p.reportAt)

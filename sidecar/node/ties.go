@@ -180,8 +180,9 @@ func (n *ties) needsHold(r *request, h *hold) bool {
 	return !h.request.isDetached() || !slices.ContainsFunc(n.holds.byLease[h.term.Lease], keepsLease)
 }
 
-// listDependentHolds returns the holds that may not resume without h, the oldest first: those of its request,
-// and those of paused commands. A gated hold needs no other request, as it needs none without an outage.
+// listDependentHolds returns the holds that may not resume without h, the oldest first. They are the holds
+// of the same request, and the holds of paused commands. A gated hold depends on no other request, just as
+// when there is no outage.
 func (n *ties) listDependentHolds(h *hold) []*hold {
 	dependent := slices.Clone(h.request.holds)
 	for _, first := range h.request.tied.oldestFirst() {

@@ -112,7 +112,7 @@ func (n *Node) fireTimer(h *hold, d timerKind) {
 	}
 }
 
-// timerKey names a timer. Those of the node have no hold.
+// timerKey names a timer. A timer of the whole node has no hold.
 type timerKey struct {
 	hold *hold
 	kind timerKind

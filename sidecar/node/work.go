@@ -19,8 +19,8 @@ type Work struct {
 	Forget  []ownership.Key
 
 	// For the journal.
-	Retell  []string           // of New only: leases whose settled effects the authority may not know
-	Leave   []effect.Effect    // work that was killed: record it as unknown, unless its id is known, durably before the next Write
+	Retell  []string           // set only by New: leases whose settled effects the authority may not know
+	Leave   []effect.Effect    // killed work: record it as unknown, unless its id is known. Sync before the next Write
 	Undo    []string           // leases whose unknown effects a reset has undone
 	Resolve []lease.Resolution // what others have seen of unknown effects
 	Count   []Count            // answered by Counted
@@ -38,15 +38,15 @@ type Work struct {
 	// For the connection.
 	SessionEnded bool      // earlier messages need no response, and are not sent again
 	Reregister   bool      // end the connection, and register on a new one
-	Joined       *Result   // of Registered: without an error the connection may be used
-	Closed       *Result   // of Close
+	Joined       *Result   // the result of Registered: without an error the connection may be used
+	Closed       *Result   // the result of Close
 	Send         []Message // answered by Reply
 
 	Answer  Answer   // to the event of a caller
 	Tell    []Notice // to the callers of these holds
 	Reports []Report // for the log and the metrics
 
-	Wake boottime.Instant // of the next Tick, in place of any earlier one; zero: none
+	Wake boottime.Instant // when to call Tick next; it replaces any earlier Wake; zero: none
 }
 
 // Result ends something that took more than one step.
@@ -54,7 +54,7 @@ type Result struct{ Err error }
 
 // Answer is the immediate response to a caller's event.
 type Answer struct {
-	Hold ownership.Key // of Start
+	Hold ownership.Key // the hold that Start has made
 	Err  error         // ErrNoHold, *CommandIDError
 }
 
@@ -90,7 +90,7 @@ type Report struct {
 	What   What
 	Lease  LeaseRef // if it is about one
 	Detail string
-	Count  int // of unknown effects; HeartbeatFailed: the number of the attempt
+	Count  int // the number of unknown effects; for HeartbeatFailed, the number of the attempt
 
 	From ownership.State // HoldChanged
 	Term *ownership.Term // HoldChanged, HoldRestored
