@@ -55,7 +55,7 @@ func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error 
 	if err := losses.UpdateDataLoss(ctx, d); err != nil {
 		return fmt.Errorf("end the recovery: %w", err)
 	}
-	if err := e.Renew(ctx); err != nil { // it finds a further data loss, after which the update changes nothing
+	if err := e.Renew(ctx); err != nil { // Renew detects another data loss, after which the update changes nothing
 		return err
 	}
 	if err := e.RefreshDataLoss(ctx); err != nil {
@@ -68,7 +68,7 @@ func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error 
 	return nil
 }
 
-// applyDataLossUpdate ignores another data loss than that of the last registration.
+// applyDataLossUpdate applies d only if it is about the data loss that the last registration has found.
 func (e *Engine) applyDataLossUpdate(d *lease.DataLoss) {
 	h := &e.history
 	h.mu.Lock()

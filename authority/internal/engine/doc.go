@@ -12,8 +12,8 @@
 // # Without goroutines
 //
 // With Options.Scheduler the same code runs on the goroutines of the callers, for simulations.
-// The first caller is the writer until the queue is empty, follow-up transactions included. Commands that
-// arrive while it is suspended in the store form its next batch
+// The first caller becomes the writer. It runs transactions, and those that follow from them, until the
+// queue is empty. Commands that arrive while it waits for the store form its next batch
 // (TestCommandsBehindASuspendedWriterFormOneBatch). Each heartbeat is a statement of its own.
 //
 // # Guarantees
@@ -25,20 +25,22 @@
 //     with the same ids, a limited number of times and with jitter. It splits a batch that
 //     conflicts, so that one locked scope delays only its own commands for long.
 //   - The expiry pause is evaluated in the transaction that uses it (DESIGN 4.2).
-//   - No transaction is decided on a store that may have lost data. Another identity of the
-//     database, a lost incarnation row, or a verified receipt ahead of the store first
-//     raises the generation and begins a full pause (DESIGN 5.8).
-//   - After a data loss a replica runs no command before it has merged the restrictions that it knows
-//     (TestMerge_PrecedesEveryCommandOfALateReplica). Its marker has a decision before anybody gets the response.
+//   - No transaction is decided on a store that may have lost data. The engine first raises the
+//     generation and begins a full expiry pause (DESIGN 5.8). It has three signs of a data loss: the
+//     identity of the database has changed, the row that this process has stored (its incarnation)
+//     is gone, or a node shows a verified receipt for an epoch that the store has not reached.
+//   - After a data loss, a replica first stores again the restrictions that it knows, such as freezes
+//     and revocations. Only then does it run commands (TestMerge_PrecedesEveryCommandOfALateReplica).
+//     It saves an operator's decision beside its restore marker file before anybody gets the response.
 //   - A replica that starts after a data loss pauses too, until one replica has waited out the pause
 //     by its own clock (TestFC98_AClockSteppedAheadSparesNoStartThePause).
-//   - Some queues cannot be served by a transaction, because it has not locked everything
-//     that the waiters ask for. Another transaction serves them at once. If that one is
-//     lost, the scope is still due, and one sweep finds it
+//   - A transaction cannot serve a queue unless it has locked every scope that the waiters ask for.
+//     A second transaction then serves the queue at once. If the second one is lost, the scope
+//     stays marked as due, and the next periodic sweep serves it
 //     (TestFC30_NobodyWaitsAtAFreeScopeForLongerThanOneSweep). Transactions that change
 //     nothing cause no further ones.
-//   - Both queues are limited. What does not fit is refused with ErrOverloaded, and never
-//     dropped silently.
+//   - The engine buffers a limited number of commands and of heartbeats. What does not fit is
+//     refused with ErrOverloaded, and never dropped silently.
 //
 // Not guaranteed: order between two callers.
 package engine

@@ -89,7 +89,7 @@ func (d *DryRun) copyScope(ctx context.Context, s store.Store, sc scope.Scope) (
 		return nil, err
 	}
 	rec := view.Record
-	if rec.State == "" { // it was never used
+	if rec.State == "" { // the scope was never used
 		rec = lease.Record{Scope: sc, State: lease.Open}
 	}
 	d.Scopes[sc] = rec

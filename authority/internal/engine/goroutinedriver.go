@@ -13,13 +13,16 @@ import (
 )
 
 const (
-	maxBeats  = 1024 // of one statement
-	slowBeats = 32   // heartbeats at once that wait for a locked row
+	maxBeats  = 1024 // the most heartbeats that one statement renews
+	slowBeats = 32   // the most heartbeats that may wait for a locked row at the same time
 
-	// A statement costs as much as dozens of its rows, so a steady stream of heartbeats shares one
-	// in each beatWindow.
-	beatWindow  = 10 * time.Millisecond
-	enoughBeats = 64 // in the last statement and the queue together: then waiting would only limit the rate
+	// A statement has a fixed cost as high as the cost of dozens of rows. So while heartbeats keep
+	// arriving, the driver runs only one statement in each beatWindow.
+	beatWindow = 10 * time.Millisecond
+
+	// The driver does not wait for the end of the window if the last statement and the queue together
+	// have at least enoughBeats heartbeats. Under such a load, waiting would only limit the rate.
+	enoughBeats = 64
 )
 
 // goroutineDriver is the driver of a real authority: one goroutine for commands, and one for heartbeats.
@@ -32,43 +35,43 @@ type goroutineDriver struct {
 	done    sync.WaitGroup
 }
 
-func (l *goroutineDriver) start() {
-	l.done.Go(l.runCommandLoop)
-	l.done.Go(l.runHeartbeatLoop)
+func (g *goroutineDriver) start() {
+	g.done.Go(g.runCommandLoop)
+	g.done.Go(g.runHeartbeatLoop)
 }
 
-func (l *goroutineDriver) stop() {
-	l.closing.Do(func() { close(l.beats) })
-	l.done.Wait()
+func (g *goroutineDriver) stop() {
+	g.closing.Do(func() { close(g.beats) })
+	g.done.Wait()
 }
 
-func (l *goroutineDriver) runCommandLoop() {
-	for l.e.writeNext() {
+func (g *goroutineDriver) runCommandLoop() {
+	for g.e.writeNext() {
 		// A caller that was just answered may have its next command ready. It joins
 		// the next batch instead of waiting for a whole commit.
 		runtime.Gosched()
 	}
 }
 
-func (l *goroutineDriver) runHeartbeatLoop() {
+func (g *goroutineDriver) runHeartbeatLoop() {
 	machine := clock.System() // heartbeats must not wait for a manual clock
 	var batch, deferred []*beatCall
 	for {
-		batch, deferred = collectBatch(l.beats, deferred, maxBeats, func(c *beatCall) string { return c.beat.Session })
+		batch, deferred = collectBatch(g.beats, deferred, maxBeats, func(c *beatCall) string { return c.beat.Session })
 		if batch == nil {
 			return
 		}
 		began := machine.Boot()
-		l.e.renewSessions(batch, false)
-		delay := computeBeatDelay(len(batch), len(l.beats), machine.Boot().Sub(began))
+		g.e.renewSessions(batch, skipLockedRows)
+		delay := computeBeatDelay(len(batch), len(g.beats), machine.Boot().Sub(began))
 		if delay > 0 {
 			<-machine.NewTimer(delay).C()
 		}
 	}
 }
 
-// computeBeatDelay returns how long the queued heartbeats wait for more, after a statement that took so
-// long. A heartbeat that finds the engine idle does not wait.
+// computeBeatDelay returns how long to collect more heartbeats before the next statement. written and
+// took are the size and the duration of the last statement. A heartbeat that finds the engine idle does not wait.
 func computeBeatDelay(written, queued int, took time.Duration) time.Duration {
 	if queued == 0 || written+queued >= enoughBeats {
 		return 0
@@ -76,7 +79,7 @@ func computeBeatDelay(written, queued int, took time.Duration) time.Duration {
 	return max(beatWindow-took, 0)
 }
 
-func (l *goroutineDriver) awaitReply(c *call) Reply {
+func (g *goroutineDriver) awaitReply(c *call) Reply {
 	select {
 	case r := <-c.response:
 		return r
@@ -85,40 +88,41 @@ func (l *goroutineDriver) awaitReply(c *call) Reply {
 	}
 }
 
-func (l *goroutineDriver) submitBeat(c *beatCall) error { return tryEnqueue(l.e, l.beats, c) }
+func (g *goroutineDriver) submitBeat(c *beatCall) error { return tryEnqueue(g.e, g.beats, c) }
 
-// retryContendedBeat does not stall the lane.
-func (l *goroutineDriver) retryContendedBeat(c *beatCall) {
+// retryContendedBeat retries a heartbeat whose session row was locked. It waits for the row in a
+// goroutine of its own, so that other heartbeats are not delayed.
+func (g *goroutineDriver) retryContendedBeat(c *beatCall) {
 	select {
-	case l.slow <- struct{}{}:
+	case g.slow <- struct{}{}:
 	default:
 		c.respond(lease.Answer{}, fmt.Errorf("%w: too many locked session rows", ErrOverloaded))
 		return
 	}
-	l.done.Go(func() {
-		defer func() { <-l.slow }()
-		l.e.renewSessions([]*beatCall{c}, true)
+	g.done.Go(func() {
+		defer func() { <-g.slow }()
+		g.e.renewSessions([]*beatCall{c}, waitForLockedRow)
 	})
 }
 
 // backOff waits between d/2 and d, for jitter.
-func (l *goroutineDriver) backOff(d time.Duration) {
-	timer := l.e.opts.Clock.NewTimer(d/2 + rand.N(d/2+1))
+func (g *goroutineDriver) backOff(d time.Duration) {
+	timer := g.e.opts.Clock.NewTimer(d/2 + rand.N(d/2+1))
 	defer timer.Stop()
 	<-timer.C()
 }
 
-func (l *goroutineDriver) txContext() (context.Context, context.CancelFunc) {
-	return context.WithTimeout(context.Background(), l.e.opts.Timeout)
+func (g *goroutineDriver) txContext() (context.Context, context.CancelFunc) {
+	return context.WithTimeout(context.Background(), g.e.opts.Timeout)
 }
 
-func (l *goroutineDriver) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
+func (g *goroutineDriver) withTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, d)
 }
 
-func (l *goroutineDriver) lockGenerationRaise() error {
-	l.raising.Lock()
+func (g *goroutineDriver) lockGenerationRaise() error {
+	g.raising.Lock()
 	return nil
 }
 
-func (l *goroutineDriver) unlockGenerationRaise() { l.raising.Unlock() }
+func (g *goroutineDriver) unlockGenerationRaise() { g.raising.Unlock() }

@@ -44,6 +44,12 @@ func (e *Engine) SendBeat(b lease.Beat, respond func(lease.Answer, error)) {
 	}
 }
 
+// The values of the parameter wait of renewSessions.
+const (
+	skipLockedRows   = false
+	waitForLockedRow = true
+)
+
 // renewSessions runs one statement for the batch and responds to the heartbeats that it could
 // renew. With wait, the batch is one heartbeat whose row was locked at the first attempt.
 func (e *Engine) renewSessions(batch []*beatCall, wait bool) {

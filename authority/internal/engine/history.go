@@ -30,7 +30,7 @@ type history struct {
 	watch        storeclock.Watch
 	steps        clockSteps
 	steady       clock.Steady
-	longest      time.Duration    // any session can act for so long after its last heartbeat
+	longest      time.Duration    // the longest time that any session can act after its last heartbeat
 	lostAt       time.Time        // History.LostAt
 	dataLoss     *lease.DataLoss  // Engine.DataLoss
 	reclaimsIn   epoch.Generation // store.Standing.ReclaimsIn
@@ -39,7 +39,7 @@ type history struct {
 	pausing      epoch.Generation // the generation whose pause after a data loss the store still records; 0: none
 	cause        storeclock.Cause // of the expiry pause
 	until        boottime.Instant // when the pause for that cause ends
-	failure      error            // of the last Renew
+	failure      error            // the error of the last Renew
 }
 
 // History is a snapshot for operators.
@@ -47,7 +47,7 @@ type History struct {
 	Identity   store.Identity
 	Generation epoch.Generation
 	Pause      time.Duration    // what is left of the expiry pause for the longest session; 0: none
-	Silent     time.Duration    // since the store acknowledged a write
+	Silent     time.Duration    // time since the store last acknowledged a write
 	Longest    time.Duration    // how long a session that the store has lost can act after a data loss
 	PauseCause storeclock.Cause // while Pause is above 0; a clock step or a data loss outweighs a stall that follows it
 	Failure    error            // why the store refused the last sweep's write; nil: it did not
@@ -56,8 +56,8 @@ type History struct {
 	LostAt time.Time
 
 	ShortLoss     ShortLoss // zero unless the last data loss is one
-	MayLackLeases bool      // a node may still use one that the store has lost
-	MayReclaim    bool      // and may reclaim it
+	MayLackLeases bool      // a node may still use a lease that the store has lost
+	MayReclaim    bool      // a node may also reclaim such a lease
 }
 
 // ShortLoss is a failover that counts as a data loss only because a replica was missing. The logs of the

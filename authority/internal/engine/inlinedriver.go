@@ -58,11 +58,13 @@ func (d *inlineDriver) submitBeat(c *beatCall) error {
 	if d.e.stopping.Load() {
 		return ErrClosed
 	}
-	d.e.renewSessions([]*beatCall{c}, false)
+	d.e.renewSessions([]*beatCall{c}, skipLockedRows)
 	return nil
 }
 
-func (d *inlineDriver) retryContendedBeat(c *beatCall) { d.e.renewSessions([]*beatCall{c}, true) }
+func (d *inlineDriver) retryContendedBeat(c *beatCall) {
+	d.e.renewSessions([]*beatCall{c}, waitForLockedRow)
+}
 
 func (d *inlineDriver) backOff(most time.Duration) { d.e.opts.Scheduler.Sleep(most) }
 

@@ -23,8 +23,8 @@ func Cleaned(s scope.Scope, r lease.CleanedRequest) Action {
 // Cleaning is the reason of a waiter that is parked until a reset hook has run.
 const Cleaning = string(lease.ScopeCleaning)
 
-// parkReason returns the reason for which w is parked. It differs from that of the
-// refusal when the scope opens by itself, after a reset or a data loss.
+// parkReason returns the reason for which w is parked. It differs from the refusal's
+// reason when the scope opens by itself, after a reset or a data loss.
 func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) lease.Reason {
 	if s.isBlockedOnlyByReset(f, w, refusal) {
 		return lease.ScopeCleaning

@@ -39,7 +39,8 @@ const (
 // has no ID: it is idempotent by its nature and nothing is stored for it.
 type Command struct {
 	store.Command
-	FormerDigest *[32]byte // that an earlier release stored for the same request; nil: it is Digest
+	// FormerDigest is the digest that an earlier release computed for the same request. Nil means Digest.
+	FormerDigest *[32]byte
 	Action       Action
 }
 
@@ -73,19 +74,19 @@ type Action struct {
 	freeze          string // id of the freeze that is changed
 	allReservations bool   // load every reservation of the scopes
 
-	others      []scope.Scope // beside Scope, when it is about several
+	others      []scope.Scope // the scopes after Scope, if the action has several
 	waiter      string        // id of the request that the action is about
 	former      string        // id of the request that it resumes
-	lineage     string        // whose leases are loaded: that of a request that may wait
-	operation   string        // the lineage of any request; its leases are loaded during a handover
+	lineage     string        // load the leases of this lineage; set for a request that may wait
+	operation   string        // the lineage of the request, even if it cannot wait; a handover loads its leases
 	wholeQueue  bool          // load the whole queue, not only its head
-	mayDeadlock bool          // it can cause a deadlock, whatever its operation holds
+	mayDeadlock bool          // look for deadlocks among all waiters, because the order of a queue changes
 	makesKeep   bool
 	overdue     bool // load the waiters whose wait has timed out
 
 	request *waitqueue.Waiter // recorded as refused if the response rejects it
 
-	key     idempotency.Name // of an action on a key, which has no scope
+	key     idempotency.Name // set for an action on an idempotency key, which has no scope
 	keyRule keyRule
 
 	// Without keyRule, exactly one of these is set: a rule over one scope, or one over several
@@ -112,8 +113,8 @@ func (a Action) scopes() []scope.Scope {
 	return append([]scope.Scope{a.Scope}, a.others...)
 }
 
-// Submit asks for one or several scopes at once, and waits for them in the
-// authority when it may.
+// Submit asks for one or several scopes at once. If they are busy and r.Wait allows it, the request
+// joins their queues.
 func Submit(r Submission) Action {
 	scopes := r.Waiter.Scopes()
 	a := Action{
@@ -197,7 +198,7 @@ func Claim(s scope.Scope, r lease.Ref) Action {
 		}}
 }
 
-// Renew moves a lease's own limit to extend from now.
+// Renew moves the time limit of a lease to now plus extend.
 func Renew(s scope.Scope, r lease.Ref, extend time.Duration) Action {
 	return Action{Verb: VerbRenew, Scope: s, Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -205,7 +206,7 @@ func Renew(s scope.Scope, r lease.Ref, extend time.Duration) Action {
 		}}
 }
 
-// Release ends a lease by its holder.
+// Release ends a lease at the request of its holder.
 func Release(s scope.Scope, r lease.ReleaseRequest) Action {
 	return Action{Verb: VerbRelease, Scope: s, Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -262,7 +263,8 @@ func ReopenAfterCut(rec lease.Record) Action {
 		}}
 }
 
-// Vacate ends what has expired on a scope of another site, and opens it.
+// Vacate cleans up a scope that now belongs to another site. It ends the expired leases, and lifts the
+// block here, because the other site has the block too and decides about it.
 func Vacate(s scope.Scope) Action {
 	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.Vacate}
 }
@@ -293,7 +295,7 @@ func Register(r lease.RegisterRequest, witnesses []Witness) Action {
 		}}
 }
 
-// Close ends a session by its own process.
+// Close ends a session at the request of its sidecar.
 func Close(session, nonce string) Action {
 	return Action{Verb: VerbClose, Session: session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {

@@ -11,8 +11,7 @@ import (
 )
 
 // quarantineScope closes a scope whose records contradict each other, and rejects the command.
-// lease.Validate does not check the change, because it starts from records that no rule can have
-// made.
+// lease.Validate does not check the change, because the records are invalid before it already.
 func (s *txState) quarantineScope(f lease.Facts, a Action, c lease.Case, why string) Result {
 	ch := f.Quarantine(lease.Policy{}, c, why)
 	s.applyChange(a, ch, c.Apply(ch))
@@ -56,15 +55,17 @@ func Forget(f lease.Facts, l store.Loaded, policyOf func(scope.Scope) lease.Poli
 			return store.Changes{}, fmt.Errorf("forget %s: %w", rec.Scope, err)
 		}
 		st.applyChange(a, ch, after)
-		if rec := st.scopeRecord(rec.Scope); rec.Queued > 0 { // waiters keep their positions, and learn why they wait
-			rec.DueAt = store.AtOnce()
-			st.scopes.put(rec.Scope.ID(), rec)
+		updated := st.scopeRecord(rec.Scope)
+		if updated.Queued > 0 {
+			// The waiters keep their positions. Serve the queue at once, so that they learn why they wait.
+			updated.DueAt = store.AtOnce()
+			st.scopes.put(updated.Scope.ID(), updated)
 		}
 	}
 	return st.collectChanges(), nil
 }
 
-// Reclaim makes a lease live again that drains because of a failover.
+// Reclaim makes a lease live again, if it is draining because of a failover.
 func Reclaim(s scope.Scope, r lease.Ref) Action {
 	return Action{Verb: VerbReclaim, Scope: s, Session: r.Session,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
@@ -72,7 +73,7 @@ func Reclaim(s scope.Scope, r lease.Ref) Action {
 		}}
 }
 
-// ReclaimLostGrant stores a lease again whose grant a failover has lost.
+// ReclaimLostGrant stores a lease again, after a failover has lost its grant.
 func ReclaimLostGrant(nonce string, held lease.Lease, reservation string) Action {
 	return Action{Verb: VerbReclaim, Scope: held.Scope, Session: held.Session, evidence: true, allReservations: reservation != "",
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {

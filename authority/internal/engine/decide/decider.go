@@ -23,7 +23,7 @@ const Defect lease.Reason = "defect"
 type Sealer struct {
 	Authority string
 	Key       epoch.ReceiptKey
-	OtherKeys []epoch.ReceiptKey // that it has used before, or that another replica uses already
+	OtherKeys []epoch.ReceiptKey // earlier keys, and keys that another replica uses already
 }
 
 // AllKeys returns the keys that verify, with Key first.
@@ -47,7 +47,7 @@ type Decider struct {
 // Result is what became of one command.
 type Result struct {
 	Answer   lease.Answer
-	Key      idempotency.Answer // of an action on a key, instead
+	Key      idempotency.Answer // replaces Answer for an action on an idempotency key
 	Replayed bool               // the response was stored before, by this or another replica
 	Defect   error              // why the change was refused, when Answer.Reason is Defect
 }
@@ -91,9 +91,9 @@ func (e *AheadError) Error() string { return "decide: a receipt is ahead of the 
 // MoreLocksError says that the transaction has to lock these scopes too.
 type MoreLocksError struct {
 	Scopes []scope.Scope
-	Whole  []scope.Scope // whose queues it has to load as a whole
+	Whole  []scope.Scope // scopes whose whole queue must be loaded
 
-	demands []inventory.Demand // whose candidates its last attempt locks
+	demands []inventory.Demand // the last attempt locks every device that could meet these
 }
 
 // Error implements error.

@@ -22,7 +22,7 @@ type lockedDevices struct {
 	lockedDemands map[inventory.Demand]bool // the results of isDemandLocked
 	demands       []inventory.Demand        // of the commands so far
 
-	passedOn     []scope.Scope      // whose next lease is being granted without a reset
+	passedOn     []scope.Scope      // devices whose next lease is being granted without a reset
 	surveyNeeded *SurveyNeededError // fails the transaction
 }
 

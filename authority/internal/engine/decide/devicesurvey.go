@@ -22,7 +22,7 @@ const VerbAnnounceInventory Verb = "announce-inventory"
 type PoolSurvey struct {
 	Inventory  *inventory.Inventory
 	Generation epoch.Generation // a data loss can bring former uses back
-	Version    string           // that the queue had before the read
+	Version    string           // the version of the queue before the read
 	Aliases    *inventory.Aliases
 }
 

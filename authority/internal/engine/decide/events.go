@@ -19,7 +19,7 @@ type Events struct {
 	Passed   []Passed
 	Ended    []lease.Lease
 	Closed   []lease.Record // scopes that became blocked or quarantined
-	ResetDue []scope.Scope  // those of Closed that only wait for a routine reset
+	ResetDue []scope.Scope  // the scopes in Closed that only wait for a routine reset
 	Reopened []lease.Record
 	Lost     []idempotency.Record // executions whose outcome became unknown
 }

@@ -123,7 +123,7 @@ func (s *txState) checkSelfDeadlock(f lease.Facts, w waitqueue.Waiter) *lease.An
 		for _, l := range s.leasesOf(s.scopeID(a.Scope)) {
 			if lease.PartOf(w.Lineage, l.Lineage) && l.Units() > 0 && !l.IsKeep() {
 				v, _ := s.lookupSession(l.Session)
-				if f.IsInGrace(s.policyOf(a.Scope), l, v) { // it ends without its holder
+				if f.IsInGrace(s.policyOf(a.Scope), l, v) { // the lease ends without its holder's help
 					continue
 				}
 				if l.EndReason == lease.HistoryWasCut && l.Holder == w.Holder { // the job has given it up, and asks again

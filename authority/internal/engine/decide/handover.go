@@ -48,9 +48,11 @@ func (s *txState) markFinishing(w waitqueue.Waiter) waitqueue.Waiter {
 }
 
 // PromoteFinishing returns the commands that promote the waiting requests for which a handover waits.
-// Those are the requests that were queued before it began, and those of operations outside the domain
-// that hold what a holder inside waits for. waiting and held are those of store.Queues.Ring.
-// underKeys are requests that may belong to the execution of an idempotency key that it waits for.
+// There are two kinds: requests that were queued before the handover began, and requests of an operation
+// outside the domain that holds a scope for which a holder inside waits.
+//
+// waiting and held are the results of store.Queues.Ring. underKeys are requests that may belong to
+// the execution of an idempotency key for which the handover waits.
 func PromoteFinishing(
 	m *domain.Map, devices *inventory.Inventory, waiting, underKeys []waitqueue.Waiter, held []lease.Lease,
 ) (out []Command) {

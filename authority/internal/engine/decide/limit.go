@@ -76,7 +76,8 @@ func SubmitBeyondQuota(r Submission, depth int, limited Action) Action {
 			return submit(s, f)
 		}
 		a := limited.queueRule(s, f)
-		if a.Limited() && r.Wait > 0 { // it would be retried for as long as those who fill the quota wait for it
+		if a.Limited() && r.Wait > 0 {
+			// Look for a deadlock: the jobs that fill the quota may wait for this request, and it would retry for ever.
 			return *cmp.Or(s.checkDeadlock(r.Waiter.Enqueue(f.Stamp(), s.decider.Aging)), &a)
 		}
 		return a

@@ -11,7 +11,7 @@ import (
 // serve no queue: a later one may forbid what an earlier one would grant.
 const VerbMerge Verb = "merge"
 
-// IsMerge reports whether the commands are those of such a transaction.
+// IsMerge reports whether the commands form a transaction of VerbMerge.
 func IsMerge(cmds []Command) bool { return len(cmds) > 0 && cmds[0].Action.Verb == VerbMerge }
 
 // AwaitMerge does nothing. Like every command, it runs only after the merge that is due.

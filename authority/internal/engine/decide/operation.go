@@ -11,7 +11,7 @@ import (
 // operation is what a request belongs to.
 type operation struct {
 	lineage, node string
-	tenants       []string // that the request names
+	tenants       []string // the tenants that the request names
 }
 
 func operationOf(w waitqueue.Waiter) operation {

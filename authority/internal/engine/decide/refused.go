@@ -23,7 +23,7 @@ const cancelAsTimeoutMargin = time.Second
 type Refused struct {
 	refusal.Record // Picture is set only if a newer request has replaced it
 	Waiter         waitqueue.Waiter
-	Held           map[scope.Scope][]lease.Lease // of those of its scopes that were locked
+	Held           map[scope.Scope][]lease.Lease // the leases of the requested scopes that the transaction has locked
 	Ahead          []waitqueue.Waiter            // the first requests of those scopes
 
 	// Of a deadlock: the requests and leases that can be part of it.

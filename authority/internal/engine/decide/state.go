@@ -18,7 +18,7 @@ type txState struct {
 	queues        queues
 	defect        error         // of the command that runs now
 	missingLocks  []scope.Scope // scopes that must be locked too before anything can be decided
-	missingQueues []scope.Scope // those of them whose whole queue is needed
+	missingQueues []scope.Scope // the scopes in missingLocks whose whole queue is needed
 	devices       lockedDevices
 
 	ids             map[scope.Scope]scope.ID     // of the loaded scopes, because computing an id is slow

@@ -121,7 +121,7 @@ func (s *txState) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) 
 	if !wantsToWait || (a.Closed() && !s.waitsForClosedScopes(f, w, r)) {
 		s.queues.changed.drop(w.ID)
 		s.lockSetsBefore(f, w)
-		if s.isBlockedOnlyByReset(f, w, a) { // it opens by itself, and counts as busy
+		if s.isBlockedOnlyByReset(f, w, a) { // the scope opens by itself, so it counts as busy
 			a.Reason, a.Detail = lease.NoReason, "it is reset first: "+a.Detail
 		}
 		return noWaitRefusal(w, s.preferPause(f, w, a))

@@ -59,7 +59,7 @@ func isParallelByRequest(p lease.Policy, sc scope.Scope) bool {
 	return sc.Kind() == scope.WorkflowGroup && p.Mode != lease.ModeAllowParallel
 }
 
-// addParallelMark marks the grant to a job that has named another mode than the allow-parallel of its policy.
+// addParallelMark marks the grant to a job that overrides the mode allow-parallel of its policy.
 func addParallelMark(p lease.Policy, ch *lease.Change, granted *lease.Lease) {
 	if p.Mode != lease.ModeAllowParallel || granted.Purpose != lease.Work || !granted.Exclusive {
 		return
@@ -142,7 +142,8 @@ func listingInUse(rec lease.Record, held []lease.Lease) string {
 	return rec.Listing
 }
 
-// addListing gives a grant of a device the listing of the use that it continues, or else that of the inventory.
+// addListing copies the listing of a device into its grant. If the grant continues an earlier use, the listing
+// comes from that use, and otherwise from the inventory.
 func (s *txState) addListing(f lease.Facts, ch *lease.Change, granted *lease.Lease) {
 	sc := granted.Scope
 	inv := s.currentInventory()

@@ -63,7 +63,7 @@ func (s *txState) rememberOwedReset(ch *lease.Change, granted lease.Lease) {
 
 // removeSkippedReset returns the policy of a scope that no hook resets. After an unclean end it must not wait for one.
 func (s *txState) removeSkippedReset(sc scope.Scope, p lease.Policy) lease.Policy {
-	if p.OnUncleanEnd != lease.CleanAfter { // that saves reading the record
+	if p.OnUncleanEnd != lease.CleanAfter { // checked first, to avoid reading the record
 		return p
 	}
 	return s.currentInventory().AdjustPolicy(s.scopeRecord(sc), p)

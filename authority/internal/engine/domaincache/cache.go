@@ -15,7 +15,7 @@ import (
 )
 
 var (
-	// ErrOutdated says that a transaction has read another version than the cache has.
+	// ErrOutdated says that a transaction and the cache have different versions of the domains.
 	ErrOutdated = errors.New("the domains have changed")
 	// ErrWaits says that the replica serves no node for now. Nothing was done.
 	ErrWaits = errors.New("the site waits")
@@ -39,9 +39,9 @@ type Cache struct {
 	saving sync.Mutex // held while the marker is written
 
 	mu             sync.Mutex
-	reads          uint64 // that have begun
-	installed      uint64 // the number of the one that is in force
-	concurrentUpTo uint64 // the reads up to this number have overlapped with that one
+	reads          uint64 // how many reads have begun
+	installed      uint64 // the number of the read whose result is in force
+	concurrentUpTo uint64 // the reads up to this number have overlapped with the installed read
 	serial         uint64
 	version        string
 	domains        *domain.Map

@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// TieKept is for how long a replica reports a tie that it has seen.
+// TieKept is how long a replica reports a tie: two sites have claimed one domain with the same generation.
 const TieKept = time.Hour
 
 // ErrNoMarker says that the replica keeps the domains nowhere but in its database.
@@ -24,7 +24,7 @@ type observed struct {
 	ties      map[domain.Pattern]boottime.Instant
 }
 
-// Last returns what was read last, without I/O. Its Now is advanced by this replica's clock.
+// Last returns the records of the last read, without I/O. It adds the time since that read to their field Now.
 func (c *Cache) Last() Records {
 	c.mu.Lock()
 	defer c.mu.Unlock()

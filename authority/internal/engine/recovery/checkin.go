@@ -34,7 +34,7 @@ func (l Lost) endsWork() bool {
 
 // checkIn is the stored form of store.ReplicaRow.CheckIn.
 type checkIn struct {
-	Identity store.Identity // that it was made for
+	Identity store.Identity // the database for which the check-in was made
 	Short    bool           // the database lacks commits of the replica
 	Problem  string         // why the replica cannot say that the logs have everything; empty: it can
 	Lost
@@ -129,7 +129,7 @@ type Progress struct {
 	Failure  string   // why the failover is a data loss
 	Missing  []string // replicas that have not checked in
 
-	Partial Partial // if they are the only reason for Failure
+	Partial Partial // set if the missing replicas are the only reason for Failure
 }
 
 // Partial is what the other replicas know of a failover that is a data loss only because one is missing.
@@ -138,8 +138,8 @@ type Partial struct {
 	MayReclaim  bool      // nothing that their logs have would have stopped a holder
 }
 
-// Judge returns the state of a recovery that this replica has waited for so long. Only a member
-// completes it, because no other replica can write.
+// Judge returns the state of a recovery. w says how long this replica has waited. Only a member
+// completes a recovery, because no other replica can write.
 func Judge(c Config, r store.Roster, w Wait) Progress {
 	var p Progress
 	var problem string

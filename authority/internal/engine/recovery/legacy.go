@@ -16,7 +16,7 @@ import (
 // addLegacyMarks adds the marks of a lease in the form that every release has. Other marks are left out.
 func (d digest) addLegacyMarks(l *lease.Lease) digest { return d.addText(l.EndedBy) }
 
-// omitLegacyMarks removes the marks that EndedBy stands for. Those of a later release stay.
+// omitLegacyMarks removes the marks that EndedBy stands for. Marks of a later release stay.
 func omitLegacyMarks(l *lease.Lease) {
 	marks := maps.Clone(l.CurrentMarks())
 	l.Marks = nil

@@ -25,7 +25,7 @@ type Commit struct {
 	At       time.Time // by the store's clock
 	Read     []rowDigest
 	Commands []store.Command
-	Replayed []int // those of Commands that had a stored result
+	Replayed []int // indexes of the Commands that had a stored result
 	Changes  store.Changes
 }
 

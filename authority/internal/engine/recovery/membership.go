@@ -13,7 +13,7 @@ import (
 // Config of one replica.
 type Config struct {
 	Replica  string        // its id
-	Live     time.Duration // a replica that is silent for so long is retired, and no recovery gives it up sooner
+	Live     time.Duration // how long a replica may be silent before it is retired, or a recovery gives it up
 	Pause    time.Duration // max_ttl + lock_delay: no replica pauses for less after a data loss
 	Lossless bool          // the operator has declared that no failover loses a commit
 }
@@ -37,18 +37,18 @@ const retiredKept = time.Hour
 // Peers is what a replica has seen of the roster in its own history. The zero value has seen nothing.
 type Peers struct {
 	rows    map[string]peer
-	askedAt boottime.Instant // for the last roster
-	lostAt  boottime.Instant // of RecordDataLoss; 0: none
+	askedAt boottime.Instant // when the last roster was requested
+	lostAt  boottime.Instant // the time given to RecordDataLoss; 0: none
 }
 
 type peer struct {
 	store.ReplicaRow
-	seenAt    boottime.Instant // first with this membership
+	seenAt    boottime.Instant // when the row was first seen with this membership
 	renewedAt boottime.Instant // as far as this replica can tell
 }
 
-// Observe records a roster that was asked for at a time. The others get a whole Live again after a
-// gap, because the database may have been away for them too.
+// Observe records a roster, and when it was requested. After a gap between two rosters, the silence of
+// the other replicas counts from zero again, because the database may have been unreachable for them too.
 func (p *Peers) Observe(c Config, r store.Roster, asked boottime.Instant) {
 	if asked.Before(p.askedAt) {
 		return

@@ -99,7 +99,7 @@ func (n *rowNames) addRowsOf(c *Commit) {
 
 // Decide returns the changes for what the store has loaded for Batch. It fails with ErrGap.
 func (p *Replay) Decide(l store.Loaded) (store.Changes, error) {
-	if _, done := l.Replayed[0]; done { // the first command is that of the replay itself
+	if _, done := l.Replayed[0]; done { // the first command stands for the replay itself
 		return store.Changes{}, nil
 	}
 	s := &replayState{Replay: p, loaded: l, results: map[int][]byte{0: []byte("{}")}}

@@ -22,7 +22,7 @@ type Event uint8
 
 // The events.
 const (
-	NewGeneration     Event = iota // it has registered, and got another generation than it had
+	NewGeneration     Event = iota // it has registered, and its generation has changed
 	Applied                        // it has asked for admission
 	Admitted                       // a roster of its own history lists it as a member
 	FailedOver                     // it has found a new timeline that no replica has registered with

@@ -34,7 +34,7 @@ type Ordinal struct {
 	State lease.OrdinalState `json:"state"`
 }
 
-// Quarantine is that of a scope at an epoch. Its repair takes a higher epoch.
+// Quarantine records that a scope was quarantined at an epoch. Its repair takes a higher epoch.
 type Quarantine struct {
 	Scope  scope.Scope `json:"scope"`
 	Epoch  epoch.Epoch `json:"epoch"`

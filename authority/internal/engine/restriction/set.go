@@ -236,8 +236,8 @@ func (s *Set) ListMissing(rows Rows) (missing []Fact) {
 	return missing
 }
 
-// AddStored adds the row that f is about, and reports whether the database has one. It is not for a quarantine,
-// whose row is that of its scope.
+// AddStored adds the row that f is about, and reports whether the database has one. Do not call it for a quarantine,
+// which is stored in the row of its scope.
 func (rows *Rows) AddStored(f Fact, s Stored) bool {
 	switch {
 	case s.Closure != nil:
