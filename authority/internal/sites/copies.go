@@ -64,8 +64,8 @@ type copies struct {
 	version string
 }
 
-// of returns the copy of a domain. A domain that was split off, and has no copy yet, begins with that of the
-// most exact domain around it.
+// of returns the copy of a domain. A domain that was split off, and has no copy yet, begins with the copy of
+// the narrowest domain that contains it.
 func (all copies) of(p domain.Pattern) domainCopy {
 	if c, ok := all.Domains[p]; ok {
 		return c

@@ -24,7 +24,7 @@ const (
 	filePageSize = 20_000 // in a file, where a round takes an operator's time
 	maxOpenKeys  = 10_000
 
-	maxUpdateBytes = 8 << 20 // of all updates, in JSON
+	maxUpdateBytes = 8 << 20 // the size limit of all updates together, as JSON
 	maxPageBytes   = maxUpdateBytes / 2
 	// A handover allows only half of maxSnapshotBytes, because freezes can be made until its commit.
 	maxSnapshotBytes = 6 << 20
@@ -32,7 +32,7 @@ const (
 
 // copyRequest is in every question of a site that copies domains. An older release ignores it.
 type copyRequest struct {
-	Limit   int          `json:"limit"` // of the changed records
+	Limit   int          `json:"limit"` // the most changed records to send
 	Domains []copyCursor `json:"domains,omitempty"`
 }
 
@@ -61,7 +61,7 @@ type copyUpdate struct {
 	Position int64                `json:"position"`
 
 	More     bool      `json:"more,omitempty"`     // the copy is not complete yet; ask again
-	Digest   string    `json:"digest,omitempty"`   // of the snapshot; empty: with More, or it is too large to send
+	Digest   string    `json:"digest,omitempty"`   // the snapshot's digest; empty if More is set, or the snapshot is too large
 	Snapshot *snapshot `json:"snapshot,omitempty"` // unless the cursor has that digest
 }
 

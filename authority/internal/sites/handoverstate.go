@@ -92,7 +92,7 @@ func (s *Service) buildHandoverState(ctx context.Context, m *domain.Map, p domai
 // importHandoverState imports a domain from the answer of a site that keeps no copies.
 func (s *Service) importHandoverState(ctx context.Context, t transfer, all copies, p domain.Pattern, sent []Luggage) (copies, error) {
 	i := slices.IndexFunc(sent, func(l Luggage) bool { return l.Pattern == p })
-	if i < 0 { // it sends none for a handover before the join
+	if i < 0 { // the other site sends no state for a handover before the join
 		return all, nil
 	}
 	l := commandList{incomingDomain: t.incoming(p)}

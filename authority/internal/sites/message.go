@@ -15,7 +15,7 @@ import (
 
 // Letter is a message between sites, in JSON: a question or an answer.
 type Letter struct {
-	ID string `json:"id"` // an answer has that of its question
+	ID string `json:"id"` // a response has the ID of its request
 	domain.Message
 	Credentials domain.Credentials `json:"credentials"` // of the sender
 

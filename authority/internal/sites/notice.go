@@ -9,7 +9,7 @@ import (
 
 // Notice is what every page says about the site.
 type Notice struct {
-	Site   string   // of the configuration; empty: this authority is no site
+	Site   string   // the configured name; empty: this authority is no site
 	Serial uint64   // changes with the domains
 	Waits  string   // why this replica serves no node; empty: it does
 	Closed []Domain // of this site: they wait for an answer, for a pause or for an operator
@@ -43,13 +43,13 @@ func (s *Service) Covering(p access.Person, sc scope.Scope) *Domain {
 	return new(s.describeDomain(r, r.State.Covering(domain.Pattern(sc.String()))))
 }
 
-// maySeeDomain reports whether a user who may read is shown a domain. Those of other tenants stay hidden (I10).
+// maySeeDomain reports whether a user with read access may see a domain. Other tenants' domains stay hidden (I10).
 func maySeeDomain(p access.Person, d domain.Pattern) bool {
 	return d == domain.Rest || p.MayOnPart(access.Read, string(d))
 }
 
 // notServingReason says why this replica serves no node, or nothing. The exact reason names a domain, which
-// can be that of another tenant.
+// can belong to another tenant.
 func (s *Service) notServingReason(p access.Person) string {
 	err := s.replica.Engine.CheckRenewalsAllowed()
 	switch {

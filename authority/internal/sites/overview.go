@@ -15,7 +15,7 @@ import (
 // Overview is what an operator sees of sites and domains.
 type Overview struct {
 	Now     time.Time
-	Site    string // of the configuration; empty: this authority is no site
+	Site    string // the configured name; empty: this authority is no site
 	Code    string
 	Starts  uint64
 	Waits   string // why this replica serves no node; empty: it does
@@ -29,13 +29,13 @@ type Site struct {
 	HeardAt             time.Time // zero: never
 	Silent              bool      // it should have been heard since
 	Partner             bool      // it shares a domain with this site
-	Failure             string    // of the last question of this replica; only for admins of all tenants
+	Failure             string    // why this replica's last request to the site failed; only for admins of all tenants
 }
 
 // Condition is the state of a domain in one word.
 type Condition string
 
-// The conditions. The first that applies is that of a domain.
+// The conditions. A domain has the first one that applies.
 const (
 	Elsewhere   Condition = "elsewhere"   // another site owns it
 	Unfetched   Condition = "unfetched"   // it was handed over, and the new owner does not grant yet
@@ -70,7 +70,7 @@ func (d Domain) Away() bool {
 	return d.Condition == Elsewhere || d.Condition == Unfetched || d.Condition == Arriving
 }
 
-// Overview lists the sites, and the domains in which the user may read any scope. Those of other tenants
+// Overview lists the sites, and the domains in which the user may read any scope. Other tenants' domains
 // stay hidden (I10).
 func (s *Service) Overview(ctx context.Context, p access.Person) (Overview, error) {
 	if err := p.May(access.Read); err != nil {

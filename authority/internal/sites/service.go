@@ -23,7 +23,7 @@ const DefaultDownFor = time.Minute
 
 // Config of a Service.
 type Config struct {
-	Name        string // of this site; empty: it has none, and every use case is refused
+	Name        string // the name of this site; if it is empty, every operation is refused
 	Credentials domain.Credentials
 	Link        Link
 	// Reach fails if Link could fetch the card of a site, but not ask it. It may be nil.

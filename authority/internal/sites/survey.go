@@ -27,9 +27,9 @@ type Survey struct {
 
 // Report is the answer to a Survey.
 type Report struct {
-	Rules []policy.Rule       `json:"rules,omitempty"` // that can match scopes of the patterns, in their order
+	Rules []policy.Rule       `json:"rules,omitempty"` // the policy rules that can match scopes of the patterns, in order
 	Nodes map[string][]string `json:"nodes,omitempty"` // by tenant: admitted, and not for one job
-	// Grants are those of the key nodes. An older release sends nil.
+	// Grants come from the configuration key `nodes`. An older release sends nil.
 	Grants []access.NodeGrant `json:"grants"`
 }
 
@@ -146,7 +146,7 @@ func (s *Service) Warnings(ctx context.Context, p access.Person) ([]Warning, err
 	return out, nil
 }
 
-// surveyPartners returns the reports of the other sites of these rows. That of a silent one is nil.
+// surveyPartners returns the reports of the other sites of these rows. A site that does not respond has nil.
 func (s *Service) surveyPartners(ctx context.Context, r domaincache.Records, rows []domain.Row) map[string]*Report {
 	asked := map[string][]string{}
 	for _, row := range rows {

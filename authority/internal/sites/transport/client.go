@@ -111,7 +111,7 @@ func (l *Link) Ask(ctx context.Context, to domain.Peer, question sites.Letter) (
 type request struct {
 	method, address string
 	pass, body      []byte
-	limit           int64 // of the response
+	limit           int64 // the size limit of the response
 }
 
 func (l *Link) buildQuestionRequest(to domain.Peer, question sites.Letter) (r request, err error) {

@@ -30,9 +30,9 @@ const MaxKeys = 4
 // Config of a Link. With the zero value nothing can be sealed.
 type Config struct {
 	Signer signed.Signer
-	CA     []*x509.Certificate // of the own listener: published, and trusted for other sites
-	Roots  []*x509.Certificate // trusted for other sites, beside those of the system
-	Clock  clock.Clock         // nil: that of the system
+	CA     []*x509.Certificate // the CA of this site's listener; it is published, and also trusted for other sites
+	Roots  []*x509.Certificate // trusted for other sites, in addition to the system's roots
+	Clock  clock.Clock         // nil: the system clock
 }
 
 // Link is one site's end of all links. It is safe for concurrent use.

@@ -17,7 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/textfile"
 )
 
-// Malformed is the reason for a text that no site has sealed as what it is taken for.
+// Malformed is the reason for a text that is not a sealed text of the expected type.
 const Malformed domain.Reason = "malformed"
 
 // The types of sealed texts.
@@ -30,7 +30,7 @@ const (
 // algorithm is the name of Ed25519 in a JWS header. No other is accepted.
 const algorithm = "EdDSA"
 
-const maxHeader = 1 << 10 // encoded
+const maxHeader = 1 << 10 // bytes of an encoded header
 
 func segmentEncoding() *base64.Encoding { return base64.RawURLEncoding.Strict() }
 
@@ -74,8 +74,7 @@ func (l *Link) signJWS(kind, site string, content any) ([]byte, error) {
 	}
 	payload := segmentEncoding().EncodeToString(plain)
 	var parts []string
-	shown := payload
-	for _, key := range l.keys {
+	for i, key := range l.keys {
 		h, err := json.Marshal(header{algorithm, kind, signed.KeyID(key.Public().(ed25519.PublicKey)), site})
 		if err != nil {
 			return nil, fmt.Errorf("seal: %w", err)
@@ -85,13 +84,17 @@ func (l *Link) signJWS(kind, site string, content any) ([]byte, error) {
 		if err != nil {
 			return nil, fmt.Errorf("seal: %w", err)
 		}
-		parts, shown = append(parts, head+"."+shown+"."+segmentEncoding().EncodeToString(signature)), ""
+		shown := ""
+		if i == 0 { // every key signs the payload, but only the first part carries it
+			shown = payload
+		}
+		parts = append(parts, head+"."+shown+"."+segmentEncoding().EncodeToString(signature))
 	}
 	return []byte(strings.Join(parts, "~") + "\n"), nil
 }
 
-// Open returns a message that a known key of its sender has signed. It takes the text as editors and
-// shells save it, also with its line broken. It fails with the error of peer, or with a
+// Open returns a message that a known key of its sender has signed. It also accepts a text that an editor
+// or a shell has re-encoded or wrapped. It fails with the error of peer, or with a
 // *domain.RefusedError for Malformed or domain.WrongKey.
 func (l *Link) Open(ctx context.Context, sealed []byte, peer func(context.Context, string) (domain.Peer, error)) (sites.Letter, error) {
 	e, err := parseEnvelope(messageType, sealed)
@@ -115,15 +118,16 @@ func (e envelope) verifySender(ctx context.Context, peer func(context.Context, s
 // decodeMessage must be called only after the signature was verified.
 func (e envelope) decodeMessage() (sites.Letter, error) {
 	var message sites.Letter
-	if !decodeSegment(e.payload, &message) || message.From != e.site || !areCredentialsWellFormed(message.Credentials) {
+	isDecoded := decodeSegment(e.payload, &message)
+	if !isDecoded || message.From != e.site || !areCredentialsWellFormed(message.Credentials) {
 		return sites.Letter{}, domain.Refuse(Malformed, "site %s has signed something that is not a message from it", e.site)
 	}
 	return message, nil
 }
 
 func parseEnvelope(kind string, sealed []byte) (envelope, error) {
-	const saved = 3 // UTF-16, and line breaks
-	if len(sealed) > saved*MaxMessage {
+	const maxGrowth = 3 // a text grows when it is saved as UTF-16, or with line breaks
+	if len(sealed) > maxGrowth*MaxMessage {
 		return envelope{}, domain.Refuse(Malformed, "the text has %d bytes, and the limit is %d", len(sealed), MaxMessage)
 	}
 	malformed := domain.Refuse(Malformed, "the text is not a message of a site, or a part of it is missing")
@@ -132,19 +136,28 @@ func parseEnvelope(kind string, sealed []byte) (envelope, error) {
 		return envelope{}, malformed
 	}
 	parts := strings.SplitN(string(bytes.Map(dropSpace, text)), "~", MaxKeys+1)
+	if len(parts) > MaxKeys {
+		return envelope{}, malformed
+	}
 	var e envelope
 	for i, part := range parts {
 		head, rest, _ := strings.Cut(part, ".")
 		payload, signature, _ := strings.Cut(rest, ".")
-		var h header
-		if i == MaxKeys || len(head) > maxHeader || len(signature) != segmentEncoding().EncodedLen(ed25519.SignatureSize) || !decodeSegment(head, &h) {
+		h, ok := parseHeader(kind, head)
+		if !ok {
 			return envelope{}, malformed
 		}
 		if i == 0 {
-			e.site, e.payload, payload = h.Site, payload, ""
+			e.site = h.Site
+			e.payload = payload
+		} else if h.Site != e.site || payload != "" { // a later part only adds a signature of the same site
+			return envelope{}, malformed
+		}
+		if len(signature) != segmentEncoding().EncodedLen(ed25519.SignatureSize) {
+			return envelope{}, malformed
 		}
 		raw, err := segmentEncoding().DecodeString(signature)
-		if err != nil || payload != "" || h.Algorithm != algorithm || h.Type != kind || h.Site != e.site || domain.CheckName(h.Site) != nil {
+		if err != nil {
 			return envelope{}, malformed
 		}
 		e.seals = append(e.seals, jwsSignature{head, h.Key, raw})
@@ -152,11 +165,27 @@ func parseEnvelope(kind string, sealed []byte) (envelope, error) {
 	return e, nil
 }
 
-func dropSpace(c rune) rune {
-	if c == '\n' || c == '\r' || c == ' ' || c == '\t' {
-		return -1
+// parseHeader decodes a JWS header. It reports false unless the header has the expected algorithm and
+// type, and a valid site name.
+func parseHeader(kind, encoded string) (header, bool) {
+	if len(encoded) > maxHeader {
+		return header{}, false
 	}
-	return c
+	var h header
+	if !decodeSegment(encoded, &h) {
+		return header{}, false
+	}
+	isExpected := h.Algorithm == algorithm && h.Type == kind
+	return h, isExpected && domain.CheckName(h.Site) == nil
+}
+
+func dropSpace(c rune) rune {
+	switch c {
+	case '\n', '\r', ' ', '\t':
+		return -1
+	default:
+		return c
+	}
 }
 
 func decodeSegment(encoded string, into any) bool {
@@ -177,5 +206,7 @@ func (e envelope) verifySignature(known domain.Credentials) error {
 		}
 		return nil
 	}
-	return domain.Refuse(domain.WrongKey, "the text is signed with no key that is stored for site %s; if that site has a new key, add it again with `forgeyard sites add`", e.site)
+	return domain.Refuse(domain.WrongKey,
+		"the text is signed with no key that is stored for site %s; if that site has a new key, add it again with `forgeyard sites add`",
+		e.site)
 }
