@@ -103,8 +103,8 @@ func (c call) newRequestHash(r *http.Request) hash.Hash {
 	return h
 }
 
-// streamingBody returns a body that is forwarded while it arrives. Its digest is that of the request's
-// head.
+// streamingBody returns a body that is forwarded while it arrives. Its digest covers only the head
+// of the request.
 func (c call) streamingBody(r *http.Request) *body {
 	b := body{stream: r.Body, size: -1}
 	c.newRequestHash(r).Sum(b.digest[:0])

@@ -34,7 +34,7 @@ type Provider struct {
 	Aliases []*url.URL     // other URLs by which it refers to itself in responses
 	Scopes  scope.Patterns // the scopes that may use it; empty: all
 	Roots   *x509.CertPool
-	CAFile  string // that Roots was read from; each TLS handshake reads it again
+	CAFile  string // the file that Roots was read from; each TLS handshake reads it again
 	Routes  route.Table
 	Signed  []route.Signature // requests that have one are sent with nothing added
 	Limits  int               // the status with which it rejects a request before any work (rate limit); 0: none
@@ -112,15 +112,15 @@ type Config struct {
 	Tracer     *tracing.Tracer // nil: off
 	Registerer prometheus.Registerer
 	Watchdog   *watchdog.Watchdog // nil: none
-	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
-	MaxPause   time.Duration      // for which an outage can pause a caller; the timeouts for its requests allow for that
+	TTL        time.Duration      // the session's ttl; the wait for a confirmation is shorter
+	MaxPause   time.Duration      // how long an outage can pause a caller; the timeouts for its requests allow for that
 	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string             // for bodies above 1 MiB; default the system's
 	Silence    SilenceLimits
 	// ServeNamed takes the CONNECT requests of confined jobs. It may be nil.
 	ServeNamed http.HandlerFunc
-	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
+	// CheckTarget rejects a provider whose URL has changed since the lease was granted. It may be nil.
 	CheckTarget func(t ownership.Term, provider string) error
 	// Free returns the free space in SpoolDir, in bytes. Tests inject faults here. Nil asks the
 	// kernel.

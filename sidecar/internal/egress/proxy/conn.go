@@ -14,8 +14,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 )
 
-// fencedConn is an upstream connection whose writes are checked: the first one of
-// a call as an admission, the later ones against the hard deadline. Only those of a read are not.
+// fencedConn is an upstream connection that checks each write to its socket. The first write of
+// a call must pass admission, and the later ones must come before the hard deadline. A call that only
+// reads from the provider is not checked.
 type fencedConn struct {
 	net.Conn              // TLS where the provider has it
 	raw      http1.Socket // what linger is set on

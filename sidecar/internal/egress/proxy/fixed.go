@@ -17,7 +17,7 @@ import (
 type FixedTarget struct {
 	Scope       scope.Scope // the provider must be for it
 	Provider    string
-	Prefix      string // of the escaped path, before that of the provider
+	Prefix      string // the part of the escaped path that comes before the provider's path
 	Intercepted bool   // the sidecar terminates TLS in the provider's name
 	IsAPIServer bool   // the address is a controller's API server, and serves only this provider
 }

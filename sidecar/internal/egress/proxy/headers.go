@@ -109,7 +109,7 @@ func addFencingHeaders(in http.Header, t ownership.Term, effectID string, known 
 	h := passthroughHeaders(in)
 	h.Set(HeaderScope, t.Scope.String())
 	h.Set(HeaderLease, t.Lease)
-	if t.Grant.Fence != ownership.FenceNone { // else others write under the scope too, and no token orders them
+	if t.Grant.Fence != ownership.FenceNone { // with FenceNone, several holders write at once, and no token orders them
 		h.Set(HeaderToken, t.Epoch.String())
 	}
 	if t.Grant.Fence == ownership.FenceSlot {

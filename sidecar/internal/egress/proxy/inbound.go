@@ -60,7 +60,7 @@ func (p *Proxy) checkHost(r *http.Request) *gate.Refusal {
 	return nil
 }
 
-// checkInterceptedHost rejects a request for another host than the provider of its connection.
+// checkInterceptedHost rejects a request whose host is not the provider of its connection.
 func (u *upstream) checkInterceptedHost(r *http.Request) *gate.Refusal {
 	targetAgreesWithHost := !r.URL.IsAbs() || r.URL.Host == r.Host
 	for _, own := range u.provider.Names() {

@@ -2,7 +2,7 @@ package proxy
 
 import "github.com/prometheus/client_golang/prometheus"
 
-// metrics are those of the proxy alone. egress.Metrics has the shared ones.
+// metrics has the metrics that only the proxy uses. egress.Metrics has the shared ones.
 type metrics struct {
 	proven   *prometheus.CounterVec
 	unprobed prometheus.Counter

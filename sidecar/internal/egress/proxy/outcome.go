@@ -14,7 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// outcomeRules returns the rules for the response to a mutation: those of its route, then its provider's.
+// outcomeRules returns the rules for the response to a mutation: first the route's, then the provider's.
 func (c call) outcomeRules() route.Outcomes {
 	if len(c.op.Outcomes) == 0 {
 		return c.upstream.provider.Outcomes

@@ -56,7 +56,7 @@ func (t *pingedTransport) closeIdleIfUnusable() {
 type pingedTransportKey struct{}
 
 // needsPings reports whether the caller takes the sidecar for an API server. Other servers may close a
-// connection that is pinged so often, as those of gRPC do.
+// connection that is pinged so often, as gRPC servers do.
 func (c call) needsPings(r *http.Request) bool {
 	if c.isFromController {
 		return true

@@ -55,7 +55,7 @@ func (u *upstream) isSignedRequest(header http.Header, rawQuery string) bool {
 	m := message{header: header, query: rawQuery}
 	return slices.ContainsFunc(u.provider.Signed, func(s route.Signature) bool {
 		value, found, err := m.valueAt(s.At)
-		if err != nil { // it may be signed
+		if err != nil { // an unreadable value may be a signature
 			return true
 		}
 		return found && strings.HasPrefix(value, s.Prefix)

@@ -25,7 +25,7 @@ import (
 // counts. Three follow it, the last one after eight windows. A busy probeQueue delays them.
 const (
 	maxProbes         = 7
-	firstPauseDivisor = 16 // of the window
+	firstPauseDivisor = 16 // the first pause is the window divided by this
 	probeTimeout      = 30 * time.Second
 	maxResponseSize   = 16 << 20 // bytes; a longer response is not inspected
 )
@@ -45,7 +45,7 @@ type prober struct {
 	resource      resource
 	changed       atomic.Bool   // something else was at the resource, or was put there, since the attempt
 	stopWatching  func()        // ends the updates of changed
-	probes        int           // that were sent
+	probes        int           // how many probes were sent
 	pause         time.Duration // before the next one
 }
 

@@ -11,8 +11,8 @@ import (
 
 // Limits of the probes of all providers together.
 const (
-	maxProbedEffects    = 1024                   // that wait for a probe, or have one running
-	maxConcurrentProbes = 4                      // that run at a time
+	maxProbedEffects    = 1024                   // the most effects that wait for a probe, or have one running
+	maxConcurrentProbes = 4                      // the most probes that run at a time
 	minProbeInterval    = 100 * time.Millisecond // between the starts of two probes
 )
 

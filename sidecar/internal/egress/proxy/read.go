@@ -126,7 +126,8 @@ func (s *streamedBody) Read(b []byte) (int, error) {
 func (p *Proxy) writeReadFailure(w http.ResponseWriter, r *http.Request, c call, err error) {
 	p.cfg.Log.Warn("read", zap.String("operation", c.op.Name), zap.String("cause", egress.Cause(err)))
 	if r.ContentLength != 0 && r.ProtoMajor == 1 {
-		// Else net/http waits for the rest of the upload, or after stopReading cancels every request of the connection.
+		// Otherwise net/http would wait for the rest of the upload. Or, after stopReading, it would cancel
+		// every request on the connection.
 		w.Header().Set("Connection", "close")
 	}
 	detail := c.upstream.provider.describe() + " did not respond" + p.describeReadError(err)

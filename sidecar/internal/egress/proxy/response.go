@@ -21,7 +21,7 @@ func (p *Proxy) relayResponse(w http.ResponseWriter, out io.Writer, resp *http.R
 	copyFields(h, "", resp.Header, head)
 	declareTrailers(h, resp.Trailer, head)
 	w.WriteHeader(resp.StatusCode)
-	if !head.BodyReady { // else head and body share one write
+	if !head.BodyReady { // a body that is ready is sent with the head, in one write
 		_ = http.NewResponseController(w).Flush() // the caller may have disconnected
 	}
 	buffer := p.buffers.getBuffer()

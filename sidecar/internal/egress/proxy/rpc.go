@@ -84,7 +84,7 @@ func setGRPCStatus(h http.Header, prefix string, code int, message string) {
 // rejectedRPC is the reason of a call that failed. The number of its status follows.
 const rejectedRPC = "refused by the provider with the gRPC status "
 
-// classifyGRPCResponse returns what a whole response says. status is that of gRPC, and empty if a gateway
+// classifyGRPCResponse returns what a whole response says. status is the gRPC status, and empty if a gateway
 // answered. Rules for outcomes find the trailers among the headers.
 func (s *mutation) classifyGRPCResponse(resp *http.Response, status string) effect.Attempt {
 	attempt := s.call.attemptFromStatus(resp.StatusCode)

@@ -223,7 +223,7 @@ func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
 	l.conn.bindPermit(s.life.Permit)
 	s.guardConn(l.conn)
 	resp, err := l.client.RoundTrip(req, func() {
-		if !s.stream { // else there is more to come
+		if !s.stream { // a stream still has more to send
 			s.guard.UnwatchWhenAcked(l.conn.raw)
 		}
 	})

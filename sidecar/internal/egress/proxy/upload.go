@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"errors"
@@ -29,8 +28,8 @@ var (
 	errCallerLeft     = errors.New("the client did not send its whole body")
 )
 
-// canStreamUpload reports whether a body may be sent while it arrives: a part of it leaves nothing, and nothing
-// needs it as a whole. A small one gains nothing.
+// canStreamUpload reports whether a body may be sent while it arrives. An incomplete body must be harmless
+// at the provider, and the proxy must not need the whole body first. A small body is not worth streaming.
 func (p *Proxy) canStreamUpload(r *http.Request, c call) bool {
 	leavesNoPart := c.op.Atomic || c.op.Harmless
 	hasSuitableLength := r.ContentLength > maxMemoryBody && r.ContentLength <= p.bodyLimit(c)
@@ -78,8 +77,9 @@ func (p *Proxy) streamUpload(w http.ResponseWriter, r *http.Request, c call) (is
 	return true
 }
 
-// discardRestOfUpload follows an early response. Many clients read that only when they have sent their whole body,
-// and would see a reset instead. A response without a length ends only with the handler, so it cannot wait.
+// discardRestOfUpload reads and drops the rest of a body whose response was sent early. Many clients read the
+// response only after they have sent their whole body, and would otherwise see a connection reset.
+// It does nothing if the response has no Content-Length: such a response ends only when the handler returns.
 func (p *Proxy) discardRestOfUpload(w http.ResponseWriter, r *http.Request) {
 	if w.Header().Get("Connection") != "close" || w.Header().Get("Content-Length") == "" {
 		return
@@ -92,7 +92,7 @@ func (p *Proxy) discardRestOfUpload(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// addLengthToRejection reads a short rejection that has no length, so that discardRestOfUpload can follow it.
+// addLengthToRejection buffers a short rejection and sets its Content-Length, which discardRestOfUpload needs.
 // It leaves a success alone, because its body may show the progress of the upload.
 func addLengthToRejection(resp *http.Response) {
 	if resp.ContentLength >= 0 || resp.StatusCode < http.StatusMultipleChoices {
@@ -101,9 +101,14 @@ func addLengthToRejection(resp *http.Response) {
 	body := resp.Body
 	text, err := io.ReadAll(io.LimitReader(body, maxEarlyRejection+1))
 	isWhole := err == nil && len(text) <= maxEarlyRejection
-	var rest io.Reader = body
-	if isWhole || err != nil {
-		rest = errorReader{cmp.Or(err, io.EOF)}
+	var rest io.Reader // what the caller reads after text
+	switch {
+	case err != nil:
+		rest = errorReader{err}
+	case isWhole:
+		rest = errorReader{io.EOF}
+	default:
+		rest = body
 	}
 	resp.Body = &readCloser{Reader: io.MultiReader(bytes.NewReader(text), rest), Closer: body}
 	if isWhole && len(resp.Trailer) == 0 {
@@ -111,7 +116,8 @@ func addLengthToRejection(resp *http.Response) {
 	}
 }
 
-// newUploadBody returns a body whose digest covers only the head. That of its upload covers everything.
+// newUploadBody returns a body whose digest covers only the head of the request.
+// upload.wholeDigest also covers the content.
 func (c call) newUploadBody(w http.ResponseWriter, r *http.Request) *body {
 	content := &body{size: r.ContentLength}
 	content.upload = &upload{caller: w, request: r, hash: c.newRequestHash(r), left: r.ContentLength}
@@ -119,8 +125,8 @@ func (c call) newUploadBody(w http.ResponseWriter, r *http.Request) *body {
 	return content
 }
 
-// upload is the body of a mutation that is sent while it arrives. Another goroutine than the handler's reads it.
-// The methods that a mutation calls do nothing for nil.
+// upload is the body of a mutation that is sent while it arrives. It is read outside the handler's goroutine.
+// A mutation that is not streamed has a nil upload, so the methods that it calls accept a nil receiver.
 type upload struct {
 	caller  http.ResponseWriter
 	request *http.Request
@@ -174,12 +180,13 @@ func (u *upload) beginRead() error {
 	return nil
 }
 
-// passOn takes the result of a read of the caller's body, and returns that of Read.
+// passOn hashes and counts the data that was read from the caller. It returns what Read must return.
 func (u *upload) passOn(data []byte, readErr error) (int, error) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	isLast := int64(len(data)) == u.left
-	if u.isStopped || isLast && u.isAbandoned {
+	mustWithhold := isLast && u.isAbandoned
+	if u.isStopped || mustWithhold {
 		return 0, errUploadStopped
 	}
 	if readErr != nil && !isLast {
@@ -206,14 +213,14 @@ func (u *upload) stopTransfer() {
 	u.isStopped = true
 }
 
-// stopAndWait returns when the caller's body is the handler's again.
+// stopAndWait stops the upload and waits for a running read. Afterwards the handler may use the request body.
 func (u *upload) stopAndWait() {
 	u.stopTransfer()
-	u.reading.Lock()
+	u.reading.Lock() // only to wait until Read has returned
 	defer u.reading.Unlock()
 }
 
-// bindAttempt names the effect of the upload, and has the upload stopped when ctx ends.
+// bindAttempt sets the effect that records the upload. It also stops the upload when ctx ends.
 func (u *upload) bindAttempt(ctx context.Context, e *egress.RunningEffect) {
 	if u == nil {
 		return
@@ -234,7 +241,7 @@ func (u *upload) withholdLastByte() (isIncomplete bool) {
 	return u.left > 0
 }
 
-// wholeDigest returns that of the whole request, or false if the upload is incomplete.
+// wholeDigest returns the digest of the whole request, or false if the upload is incomplete.
 func (u *upload) wholeDigest() (sum [sha256.Size]byte, isWhole bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -242,8 +249,9 @@ func (u *upload) wholeDigest() (sum [sha256.Size]byte, isWhole bool) {
 	return sum, u.left == 0
 }
 
-// prepareResponse closes the caller's connection after a response that comes before the end of the upload. Else
-// net/http would wait for the rest of the upload before it responds. It reports whether it closes the connection.
+// prepareResponse closes the caller's connection after a response that comes before the end of the upload.
+// Otherwise net/http would wait for the rest of the upload before it responds. It reports whether the
+// connection will be closed.
 func (u *upload) prepareResponse() (willClose bool) {
 	if u == nil || u.request.ProtoMajor != 1 {
 		return false

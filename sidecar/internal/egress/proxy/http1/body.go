@@ -13,7 +13,7 @@ type body struct {
 	from io.Reader
 	ctx  context.Context
 	keep bool  // the response leaves the connection open
-	err  error // that has ended the call
+	err  error // the error that has ended the call
 }
 
 // Read implements io.Reader.

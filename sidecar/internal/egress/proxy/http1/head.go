@@ -21,7 +21,7 @@ type Head struct {
 // Head describes the last response.
 func (c *Conn) Head() Head { return c.head }
 
-// readResponse reads one head, which may be that of an interim response.
+// readResponse reads the head of one response, which may be an interim response (1xx).
 func (c *Conn) readResponse(req *http.Request) (*http.Response, error) {
 	early, _ := c.in.Peek(c.in.Buffered()) // cannot fail
 	c.source.recorded = append(c.source.recorded[:0], early...)
