@@ -83,7 +83,7 @@ func all() []mutant {
 		{"two people accept the same", "shared/lease/secondoperator.go", " || first.AcceptUnreconciled != r.AcceptUnreconciled", "", rules + " -run=TestARequestForAForceRelease"},
 		{"a request for a force release lapses", "shared/lease/secondoperator.go", "|| !inTime {", "|| !inTime && false {", rules + " -run=TestARequestForAForceRelease"},
 		{"a request from far in the future does not count", "shared/lease/secondoperator.go", "f.Now.Sub(r.At).Abs()", "f.Now.Sub(r.At)", rules + " -run=TestARequestForAForceRelease"},
-		{"only a request counts as the first person", "shared/lease/secondoperator.go", "line.Action != r.pendingAuditAction() || ", "", rules + " -run=TestARequestForAForceRelease"},
+		{"only a request counts as the first person", "shared/lease/secondoperator.go", "!isRequest || ", "!isRequest && false || ", rules + " -run=TestARequestForAForceRelease"},
 		{"a request counts for its own scope", "shared/lease/secondoperator.go", " || line.Scope != r.Scope.String()", "", rules + " -run=TestARequestForAForceRelease"},
 		{"a request ends with its lease", "shared/lease/secondoperator.go", "hasEffect && target.ID == line.Lease", "hasEffect && (true || target.ID == \"\")", rules + " -run=TestARequestForAForceRelease"},
 		{"a device that nobody gave back is reset first (FC-82)", "shared/lease/clean.go", "return p.OnUncleanEnd == CleanAfter && !isExempt", "return false && !isExempt", rules},
