@@ -235,7 +235,7 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 }
 
 var journalOnly = withReason("only the journal of its sidecar decides by it",
-	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats")
+	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete")
 
 func (b bench) waiters() storedRecord[waitqueue.Waiter] {
 	batch := func(w waitqueue.Waiter) store.Batch { return store.Batch{Scopes: w.Scopes(), Waiters: []string{w.ID}} }

@@ -220,7 +220,7 @@ func canonicalAddress(text string) (string, error) {
 		return "", &input.Error{
 			Field:   "address",
 			Value:   input.Clip(stripUserinfo(text)),
-			Problem: "must be that of the listener for people, such as https://west.example:7401",
+			Problem: "must be the address of the operator API, such as https://west.example:7401",
 		}
 	}
 	return "https://" + u.Host, nil

@@ -28,6 +28,7 @@ func unsentFields() map[string]string {
 		".Left.Observed.":              "nobody has observed an unknown outcome",
 		".Left.Declared.":              "only the journal reads it",
 		".Left.Stream.":                "only the journal reads it",
+		".Left.Incomplete.":            "only the journal reads it",
 		".Left.Repeats.":               "only the journal reads it",
 
 		".Answer.Session.":       "only a registration has one, and that has its own message",

@@ -103,8 +103,10 @@ func TestCheckIn_HasOnlyTheFieldsOfRelease03(t *testing.T) {
 		want = append(want, "Commits.Changes.Scopes.lowering."+field)
 	}
 	want = append(want, "Commits.Changes.Scopes.listing") // detachListings
-	// Only the journal of a sidecar sets this field, and JSON omits it otherwise.
-	want = append(want, "Effects.effect.stream", "Commits.Changes.Evidence.effect.stream")
+	// Only the journal of a sidecar sets these fields, and JSON omits them otherwise.
+	for _, field := range []string{"stream", "incomplete"} {
+		want = append(want, "Effects.effect."+field, "Commits.Changes.Evidence.effect."+field)
+	}
 
 	fields := map[string]bool{}
 	addJSONFields(fields, "", reflect.TypeFor[checkIn]())

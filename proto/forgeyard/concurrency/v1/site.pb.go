@@ -139,7 +139,7 @@ func (x *ListSitesResponse) GetNow() *timestamppb.Timestamp {
 type Site struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                // The URL of its listener for people.
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                // The URL of its operator API.
 	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`                      // The fingerprint of its key.
 	HeardAt       *timestamppb.Timestamp `protobuf:"bytes,4,opt,name=heard_at,json=heardAt,proto3" json:"heard_at,omitempty"` // When it was heard last. Absent if it never was.
 	Silent        bool                   `protobuf:"varint,5,opt,name=silent,proto3" json:"silent,omitempty"`                 // True if it should have been heard since.
@@ -231,7 +231,7 @@ func (x *Site) GetFailure() string {
 type MeetSiteRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Name          string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`                                     // The name of the other site.
-	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                               // The URL of its listener for people, such as https://west.example:7401.
+	Address       string                 `protobuf:"bytes,2,opt,name=address,proto3" json:"address,omitempty"`                               // The URL of its operator API, such as https://west.example:7401.
 	Code          string                 `protobuf:"bytes,3,opt,name=code,proto3" json:"code,omitempty"`                                     // Its code, as it shows it itself. Without a code nothing is stored.
 	CommandId     *string                `protobuf:"bytes,1000,opt,name=command_id,json=commandId,proto3,oneof" json:"command_id,omitempty"` // A retry with the same ULID gets the first response.
 	unknownFields protoimpl.UnknownFields
