@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func briefly(t *testing.T, w *work, callers int) (result, error) {
+func measureBriefly(t *testing.T, w *work, callers int) (result, error) {
 	noProfile := func() (func() error, error) { return func() error { return nil }, nil }
 	return w.measure(t.Context(), callers, time.Millisecond, noProfile)
 }
@@ -25,7 +25,7 @@ func TestATurnFailsIfALockDoesNotExclude(t *testing.T) {
 	var tokens atomic.Uint64
 	unlock := func(context.Context) error { mu.Unlock(); return nil }
 	turn := func(lock acquire) error {
-		_, err := briefly(t, lockWork(row{kind: queue, callers: 4}, lock), 4)
+		_, err := measureBriefly(t, lockWork(row{kind: queue, callers: 4}, lock), 4)
 		return err
 	}
 	require.NoError(t, turn(func(context.Context, int) (uint64, func(context.Context) error, error) {
@@ -36,16 +36,16 @@ func TestATurnFailsIfALockDoesNotExclude(t *testing.T) {
 		return 7, func(context.Context) error { return nil }, nil
 	}), errTwoHolders, "a token came twice")
 
-	var w witness
-	_, err := w.enter(1, time.Now())
+	var w lockObserver
+	_, err := w.recordAcquire(1, time.Now())
 	require.NoError(t, err)
-	_, err = w.enter(2, time.Now())
+	_, err = w.recordAcquire(2, time.Now())
 	require.ErrorIs(t, err, errTwoHolders, "the first holder has not left")
 }
 
 func TestATurnFailsAtAnError(t *testing.T) {
 	refused := errors.New("refused")
-	_, err := briefly(t, lockWork(row{kind: pairs, callers: 1}, func(context.Context, int) (uint64, func(context.Context) error, error) {
+	_, err := measureBriefly(t, lockWork(row{kind: pairs, callers: 1}, func(context.Context, int) (uint64, func(context.Context) error, error) {
 		return 0, func(context.Context) error { return refused }, nil
 	}), 1)
 	require.ErrorIs(t, err, refused)
@@ -55,17 +55,17 @@ func TestATurnFailsIfRequestsMissTheProvider(t *testing.T) {
 	target := &provider{}
 	for served, want := range map[*provider]bool{target: true, {}: false} {
 		srv := httptest.NewServer(served)
-		_, err := briefly(t, target.calls(row{kind: changes, callers: 2}, srv.URL), 2)
+		_, err := measureBriefly(t, target.requestWorkload(row{kind: changes, callers: 2}, srv.URL), 2)
 		require.Equal(t, want, err == nil, err)
 		srv.Close()
 	}
 }
 
 func TestATurnFailsIfAProgramDoesNotRunItsCommand(t *testing.T) {
-	res, err := briefly(t, commandWork(nil, "env"), 1)
+	res, err := measureBriefly(t, commandWork(nil, "env"), 1)
 	require.NoError(t, err)
 	require.Positive(t, res.costs[1].micros)
-	_, err = briefly(t, commandWork(nil, "true"), 1)
+	_, err = measureBriefly(t, commandWork(nil, "true"), 1)
 	require.ErrorContains(t, err, `printed ""`)
 }
 
@@ -99,7 +99,7 @@ func TestLink_DelaysTheHandshakeAndEachExchange(t *testing.T) {
 	defer transport.CloseIdleConnections()
 	for _, least := range []time.Duration{2 * roundTrip, roundTrip} {
 		began := time.Now()
-		require.NoError(t, call(t.Context(), transport, changes, "http://"+target.address))
+		require.NoError(t, sendRequest(t.Context(), transport, changes, "http://"+target.address))
 		require.GreaterOrEqual(t, time.Since(began), least)
 	}
 }

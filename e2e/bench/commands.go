@@ -24,7 +24,7 @@ func etcdctlLock(_ context.Context, l *lab, r row) (*work, error) {
 	if err != nil {
 		return nil, err
 	}
-	return commandWork([]meter{processes("etcd", e.PID())}, besideThisProgram("etcdctl"), "--endpoints", e.address, "lock", l.lockName(r, 0)), nil
+	return commandWork([]meter{newProcessMeter("etcd", e.PID())}, besideThisProgram("etcdctl"), "--endpoints", e.address, "lock", l.lockName(r, 0)), nil
 }
 
 // commandWork starts a program whose last argument is the command `true`. Its meter includes the
@@ -43,7 +43,7 @@ func commandWork(meters []meter, program string, args ...string) *work {
 	own := meter{name: "command", read: func() (time.Duration, error) { return time.Duration(used.Load()), nil }}
 	return &work{
 		meters: append([]meter{own}, meters...),
-		do:     timed(func(ctx context.Context, _ int) error { return run(ctx, "", "true") }),
-		warm:   timed(func(ctx context.Context, _ int) error { return run(ctx, "held\n", "echo", "held") }),
+		do:     timeOperation(func(ctx context.Context, _ int) error { return run(ctx, "", "true") }),
+		warm:   timeOperation(func(ctx context.Context, _ int) error { return run(ctx, "held\n", "echo", "held") }),
 	}
 }

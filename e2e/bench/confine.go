@@ -14,23 +14,25 @@ import (
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
-// confining is the authority of the product with one more sidecar, and the servers that its jobs reach.
-type confining struct {
+// confineStack is the authority of the product with one more sidecar, and the servers that its jobs reach.
+type confineStack struct {
 	*product
 	sshd *sshServer
 	echo *net.TCPAddr
 }
 
-func startConfining(ctx context.Context, l *lab) (*confining, error) {
+func startConfining(ctx context.Context, l *lab) (*confineStack, error) {
 	p, err := l.productWithoutSidecars()
 	if err != nil {
 		return nil, err
 	}
-	c := &confining{product: p}
-	if c.sshd, err = startSSHServer(ctx, l); err != nil {
+	c := &confineStack{product: p}
+	c.sshd, err = startSSHServer(ctx, l)
+	if err != nil {
 		return nil, err
 	}
-	if c.echo, err = startEchoServer(l); err != nil {
+	c.echo, err = startEchoServer(l)
+	if err != nil {
 		return nil, err
 	}
 	target, _ := l.provider() // the product has started it
@@ -65,7 +67,7 @@ func startEchoServer(l *lab) (*net.TCPAddr, error) {
 
 // job is what a turn knows about the job that it measures.
 type job struct {
-	*confining
+	*confineStack
 	lab      *lab
 	scope    string
 	confined bool
@@ -80,7 +82,7 @@ func (f jobWork) prepare(confined bool) func(context.Context, *lab, row) (*work,
 		if err != nil {
 			return nil, err
 		}
-		return f(ctx, job{confining: c, lab: l, scope: defaultScopes + l.lockName(r, 0), confined: confined})
+		return f(ctx, job{confineStack: c, lab: l, scope: defaultScopes + l.lockName(r, 0), confined: confined})
 	}
 }
 
@@ -107,7 +109,7 @@ func openConnections(ctx context.Context, j job) (*work, error) {
 	}
 	// These are builtins of bash, so no process is started.
 	exchange := fmt.Sprintf("{ echo ping >&3 && read -r -u 3; } 3<>/dev/tcp/%s/%d", j.echo.IP, j.echo.Port)
-	w.do = timed(func(context.Context, int) error { return sh.run(exchange) })
+	w.do = timeOperation(func(context.Context, int) error { return sh.run(exchange) })
 	return w, nil
 }
 
@@ -119,7 +121,7 @@ func copyFile(size int64) jobWork {
 			return nil, err
 		}
 		w.slow = true
-		w.meters = append(w.meters, processes("sshd", j.sshd.PID()))
+		w.meters = append(w.meters, newProcessMeter("sshd", j.sshd.PID()))
 		w.warm = func(context.Context, int) (time.Duration, error) { return j.timeCopy(sh, 0) }
 		w.do = func(context.Context, int) (time.Duration, error) { return j.timeCopy(sh, size) }
 		return w, nil
@@ -157,7 +159,7 @@ func (j job) startShell(ctx context.Context) (*shell, *work, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	w := &work{meters: []meter{processes("command", sh.pid)}}
+	w := &work{meters: []meter{newProcessMeter("command", sh.pid)}}
 	w.finish = func(ctx context.Context, _ int) error { return errors.Join(sh.close(), j.awaitNoHolds(ctx)) }
 	if !j.confined {
 		return sh, w, nil

@@ -31,13 +31,13 @@ type counter struct {
 	exact bool
 }
 
-// counted is a product with one sidecar, and its counters.
-type counted struct {
+// countedProduct is a product with one sidecar, and its counters.
+type countedProduct struct {
 	*product
 	counters []counter
 }
 
-func startCounted(ctx context.Context, l *lab) (*counted, error) {
+func startCounted(ctx context.Context, l *lab) (*countedProduct, error) {
 	bin, syncLog, err := writeSyncTracers(l)
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func startCounted(ctx context.Context, l *lab) (*counted, error) {
 		return nil, err
 	}
 	l.atClose(func() { db.Close(ctx) })
-	return &counted{product: p, counters: []counter{
+	return &countedProduct{product: p, counters: []counter{
 		// Each request of a node that is not a heartbeat is one command.
 		{name: roundTrips, exact: true, read: metricReader(p.authority.Ops, "forgeyard_engine_batch_commands_sum")},
 		// Transaction ids would count subtransactions too, and pg_stat_database lags by up to a second.

@@ -101,7 +101,7 @@ func startDeviceWaiter(ctx context.Context, p *product) (<-chan error, error) {
 		}
 		ended <- err
 	}()
-	return ended, await(ctx, func() error {
+	return ended, retryUntilSuccess(ctx, func() error {
 		queued, err := countQueued()
 		if err == nil && queued == before {
 			return errors.New("the request for a device is not queued")

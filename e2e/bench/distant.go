@@ -2,8 +2,8 @@ package main
 
 import "context"
 
-// distant has the systems of the rows with a link. Each starts when a turn first needs it.
-type distant struct {
+// remoteSystems has the systems of the rows with a link. Each starts when a turn first needs it.
+type remoteSystems struct {
 	authority func() (*product, error) // a sidecar that reaches its authority through a link
 	etcd      func() (*etcd, error)    // clients that reach the server through a link
 	provider  func() (*provider, error)
@@ -11,13 +11,13 @@ type distant struct {
 	nginx     func() (*server, error)  // in front of that provider
 }
 
-func newDistant(ctx context.Context, l *lab) distant {
-	return distant{
-		authority: once(ctx, l, startDistantAuthority),
-		etcd:      once(ctx, l, dialDistantEtcd),
-		provider:  once(ctx, l, startDistantProvider),
-		sidecar:   once(ctx, l, startSidecarOfDistantProvider),
-		nginx:     once(ctx, l, startNginxOfDistantProvider),
+func newDistant(ctx context.Context, l *lab) remoteSystems {
+	return remoteSystems{
+		authority: startOnce(ctx, l, startDistantAuthority),
+		etcd:      startOnce(ctx, l, dialDistantEtcd),
+		provider:  startOnce(ctx, l, startDistantProvider),
+		sidecar:   startOnce(ctx, l, startSidecarOfDistantProvider),
+		nginx:     startOnce(ctx, l, startNginxOfDistantProvider),
 	}
 }
 

@@ -36,7 +36,7 @@ func startEtcd(ctx context.Context, l *lab) (*etcd, error) {
 		return nil, err
 	}
 	program := besideThisProgram("etcd")
-	s, err := l.serve(ctx, address, program, "--data-dir", filepath.Join(l.dir, "etcd"), "--log-level", "error",
+	s, err := l.startServer(ctx, address, program, "--data-dir", filepath.Join(l.dir, "etcd"), "--log-level", "error",
 		"--listen-client-urls", "http://"+address, "--advertise-client-urls", "http://"+address,
 		"--listen-peer-urls", "http://"+members, "--initial-advertise-peer-urls", "http://"+members, "--initial-cluster", "default=http://"+members)
 	if err != nil {
@@ -59,7 +59,7 @@ func dialEtcd(ctx context.Context, l *lab, s *server) (*etcd, error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	return e, await(ctx, func() error {
+	return e, retryUntilSuccess(ctx, func() error {
 		_, err := e.clients[0].Get(ctx, "ready")
 		return err
 	})
@@ -74,7 +74,8 @@ func etcdLocks(ctx context.Context, l *lab, r row) (*work, error) {
 	}
 	sessions, mutexes := make([]*concurrency.Session, r.callers), make([]*concurrency.Mutex, r.callers)
 	for caller := range r.callers {
-		if sessions[caller], err = concurrency.NewSession(e.clients[caller%nodes], concurrency.WithTTL(etcdTTL), concurrency.WithContext(ctx)); err != nil {
+		sessions[caller], err = concurrency.NewSession(e.clients[caller%nodes], concurrency.WithTTL(etcdTTL), concurrency.WithContext(ctx))
+		if err != nil {
 			return nil, err
 		}
 		mutexes[caller] = concurrency.NewMutex(sessions[caller], "/"+l.lockName(r, caller))
@@ -88,7 +89,7 @@ func etcdLocks(ctx context.Context, l *lab, r row) (*work, error) {
 			return 0, nil, err
 		}
 		return uint64(m.Header().Revision), m.Unlock, nil
-	}, processes("etcd", e.PID()))
+	}, newProcessMeter("etcd", e.PID()))
 	w.finish = func(context.Context, int) (err error) {
 		for _, s := range sessions {
 			err = errors.Join(err, s.Close())
@@ -117,5 +118,5 @@ func etcdJobs(turn context.Context, l *lab, r row) (*work, error) {
 		unlock := func(ctx context.Context) error { return errors.Join(m.Unlock(ctx), session.Close()) }
 		return uint64(m.Header().Revision), unlock, nil
 	}
-	return lockWork(r, lock, processes("etcd", e.PID())), nil
+	return lockWork(r, lock, newProcessMeter("etcd", e.PID())), nil
 }

@@ -16,7 +16,7 @@ type goal struct {
 
 // ratioGoal divides a figure by that of a peer.
 func ratioGoal(what string, f figure, peer string, target measure.Target) goal {
-	compute := func(rounds, ofPeer []result) float64 { return ratio(rounds, ofPeer, f) }
+	compute := func(rounds, ofPeer []result) float64 { return medianRatio(rounds, ofPeer, f) }
 	return goal{text: what + ", " + peer + " = 1", peer: peer, compute: compute, target: target}
 }
 

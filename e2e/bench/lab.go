@@ -35,32 +35,38 @@ type lab struct {
 
 	product   func() (*product, error)
 	reusing   func() (*product, error)
-	confining func() (*confining, error)
+	confining func() (*confineStack, error)
 	devices   func() (*product, error)
 	etcd      func() (*etcd, error)
 	redis     func() (*server, error)
 	nginx     func() (*server, error)
 	provider  func() (*provider, error)
-	distant   distant
+	distant   remoteSystems
 }
 
 func newLab(ctx context.Context, o options) (l *lab, err error) {
 	l = &lab{options: o}
-	if l.bin, err = filepath.Abs(o.bin); err != nil {
+	l.bin, err = filepath.Abs(o.bin)
+	if err != nil {
 		return nil, err
 	}
-	if l.dir, err = os.MkdirTemp("", "fy-bench-"); err != nil {
+	l.dir, err = os.MkdirTemp("", "fy-bench-")
+	if err != nil {
 		return nil, err
 	}
-	l.product, l.etcd, l.provider = once(ctx, l, startProduct), once(ctx, l, startEtcd), once(ctx, l, startProvider)
-	l.redis, l.nginx, l.reusing = once(ctx, l, startRedis), once(ctx, l, startNginx), once(ctx, l, startReusingSidecar)
-	l.confining = once(ctx, l, startConfining)
-	l.devices = once(ctx, l, startDeviceProduct)
+	l.product = startOnce(ctx, l, startProduct)
+	l.etcd = startOnce(ctx, l, startEtcd)
+	l.provider = startOnce(ctx, l, startProvider)
+	l.redis = startOnce(ctx, l, startRedis)
+	l.nginx = startOnce(ctx, l, startNginx)
+	l.reusing = startOnce(ctx, l, startReusingSidecar)
+	l.confining = startOnce(ctx, l, startConfining)
+	l.devices = startOnce(ctx, l, startDeviceProduct)
 	l.distant = newDistant(ctx, l)
 	return l, nil
 }
 
-func once[T any](ctx context.Context, l *lab, start func(context.Context, *lab) (T, error)) func() (T, error) {
+func startOnce[T any](ctx context.Context, l *lab, start func(context.Context, *lab) (T, error)) func() (T, error) {
 	return sync.OnceValues(func() (T, error) { return start(ctx, l) })
 }
 
@@ -88,8 +94,8 @@ func (l *lab) newLockName() string { return fmt.Sprintf("new-%d", l.newNames.Add
 // results has the result of each round, by the name of the turn.
 type results map[string][]result
 
-// play gives every contender a turn in every round. Every second round has the opposite order.
-func (l *lab) play(ctx context.Context, rows []row) (results, error) {
+// runRounds gives every contender a turn in every round. Every second round has the opposite order.
+func (l *lab) runRounds(ctx context.Context, rows []row) (results, error) {
 	got := results{}
 	for round := range l.rounds {
 		for _, r := range rows {
@@ -98,13 +104,13 @@ func (l *lab) play(ctx context.Context, rows []row) (results, error) {
 				slices.Reverse(order)
 			}
 			for _, c := range order {
-				res, err := l.turn(ctx, r, c)
+				res, err := l.runTurn(ctx, r, c)
 				if err != nil {
 					return nil, err
 				}
 				name := r.turnName(c.name)
 				got[name] = append(got[name], res)
-				log.Printf("round %d of %d  %-30s %7s/s %7s µs  %s", round+1, l.rounds, name, measure.Number(res.rate), measure.Number(res.total()), res.disturbance)
+				log.Printf("round %d of %d  %-30s %7s/s %7s µs  %s", round+1, l.rounds, name, measure.Number(res.rate), measure.Number(res.totalMicros()), res.disturbance)
 			}
 		}
 	}
@@ -126,8 +132,8 @@ func freeAddress() (string, error) {
 	return ln.Addr().String(), ln.Close()
 }
 
-// serve starts a program, and blocks until it accepts connections at the address.
-func (l *lab) serve(ctx context.Context, address, program string, args ...string) (*server, error) {
+// startServer starts a program, and blocks until it accepts connections at the address.
+func (l *lab) startServer(ctx context.Context, address, program string, args ...string) (*server, error) {
 	p, err := cluster.Start(cluster.Command{
 		Name: filepath.Base(program), Path: program, Args: args, Dir: l.dir,
 		// If this program is killed, nginx must still end its workers.
@@ -137,7 +143,7 @@ func (l *lab) serve(ctx context.Context, address, program string, args ...string
 		return nil, err
 	}
 	l.atClose(func() { p.Kill() })
-	err = await(ctx, func() error {
+	err = retryUntilSuccess(ctx, func() error {
 		select {
 		case <-p.Gone():
 			return nil
@@ -157,8 +163,8 @@ func (l *lab) serve(ctx context.Context, address, program string, args ...string
 	}
 }
 
-// await calls try until it returns nil. After waitTimeout, it returns the last error.
-func await(ctx context.Context, try func() error) error {
+// retryUntilSuccess calls try until it returns nil. After waitTimeout, it returns the last error.
+func retryUntilSuccess(ctx context.Context, try func() error) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	for {

@@ -29,9 +29,9 @@ func releaseWithoutWaiting(ctx context.Context, h *client.Hold) error {
 // newLineage names a new operation, as each `forgeyard run` does.
 func newLineage() client.Option { return client.Lineage("run-" + rand.Text()[:10]) }
 
-// leases acquires and releases scopes with the Go client. The callers are spread over the sidecars.
+// leaseWorkload acquires and releases scopes with the Go client. The callers are spread over the sidecars.
 // Each function of more adds an option to each request.
-func leases(prefix string, release release, more ...func() client.Option) func(context.Context, *lab, row) (*work, error) {
+func leaseWorkload(prefix string, release release, more ...func() client.Option) func(context.Context, *lab, row) (*work, error) {
 	return func(_ context.Context, l *lab, r row) (*work, error) {
 		p, err := l.productFor(r)
 		if err != nil {
@@ -39,13 +39,15 @@ func leases(prefix string, release release, more ...func() client.Option) func(c
 		}
 		scopes := make([]scope.Scope, r.callers)
 		for caller := range scopes {
-			if scopes[caller], err = scope.Parse(prefix + l.lockName(r, caller)); err != nil {
+			scopes[caller], err = scope.Parse(prefix + l.lockName(r, caller))
+			if err != nil {
 				return nil, err
 			}
 		}
 		w := lockWork(r, func(ctx context.Context, caller int) (_ uint64, _ func(context.Context) error, err error) {
 			if r.usesNewLocks() {
-				if scopes[caller], err = scope.Parse(prefix + l.newLockName()); err != nil {
+				scopes[caller], err = scope.Parse(prefix + l.newLockName())
+				if err != nil {
 					return 0, nil, err
 				}
 			}

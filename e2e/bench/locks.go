@@ -19,26 +19,26 @@ type acquire func(ctx context.Context, caller int) (token uint64, release func(c
 // pairs is that of acquire and release together. The delay of a queue is that of a hand-on: from the
 // call that releases until the next caller has acquired. The delay of acquires leaves out the release.
 func lockWork(r row, lock acquire, meters ...meter) *work {
-	witnesses := make([]witness, r.callers)
+	witnesses := make([]lockObserver, r.callers)
 	pair := func(ctx context.Context, caller int, hold time.Duration) (time.Duration, error) {
 		w, began := &witnesses[caller], time.Now()
 		switch r.kind {
 		case queue:
 			w = &witnesses[0]
 		case cold, acquires: // tokens of different locks have no order
-			w = &witness{}
+			w = &lockObserver{}
 		}
 		token, release, err := lock(ctx, caller)
 		if err != nil {
 			return 0, fmt.Errorf("acquire: %w", err)
 		}
 		acquired := time.Since(began)
-		handOn, err := w.enter(token, began)
+		handOn, err := w.recordAcquire(token, began)
 		if err != nil {
 			return 0, err
 		}
 		time.Sleep(hold)
-		w.leave()
+		w.recordRelease()
 		if err := release(ctx); err != nil {
 			return 0, fmt.Errorf("release: %w", err)
 		}
@@ -60,16 +60,16 @@ func lockWork(r row, lock acquire, meters ...meter) *work {
 	}
 }
 
-// witness sees every holder of one lock.
-type witness struct {
+// lockObserver sees every holder of one lock.
+type lockObserver struct {
 	mu    sync.Mutex
 	held  bool
 	token uint64
 	left  time.Time
 }
 
-// enter returns how long the caller has waited since the last holder left.
-func (w *witness) enter(token uint64, asked time.Time) (time.Duration, error) {
+// recordAcquire returns how long the caller has waited since the last holder left.
+func (w *lockObserver) recordAcquire(token uint64, asked time.Time) (time.Duration, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	switch {
@@ -82,7 +82,7 @@ func (w *witness) enter(token uint64, asked time.Time) (time.Duration, error) {
 	return min(time.Since(asked), time.Since(w.left)), nil
 }
 
-func (w *witness) leave() {
+func (w *lockObserver) recordRelease() {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.held, w.left = false, time.Now()

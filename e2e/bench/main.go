@@ -99,7 +99,7 @@ func runBenchmark(ctx context.Context, l *lab, pattern *regexp.Regexp) error {
 	if err != nil {
 		return err
 	}
-	got, err := l.play(ctx, rows)
+	got, err := l.runRounds(ctx, rows)
 	if err != nil {
 		return err
 	}

@@ -96,7 +96,7 @@ func (p *product) addSidecar(ctx context.Context, l *lab, config cluster.Sidecar
 	}
 	l.atClose(func() { c.Close() })
 	p.sidecars, p.clients = append(p.sidecars, s), append(p.clients, c)
-	return await(ctx, func() error {
+	return retryUntilSuccess(ctx, func() error {
 		status, err := s.Local().Status(ctx)
 		if err == nil && status.GetState() != "confirmed" {
 			err = fmt.Errorf("the session of %s is %s", config.Node, status.GetState())
@@ -112,17 +112,17 @@ func (p *product) meters() []meter {
 	for _, s := range p.sidecars {
 		pids, ops = append(pids, s.PID()), append(ops, s.Ops)
 	}
-	sidecars, authority := processes("sidecar", pids...), processes("authority", p.authority.Process.PID())
+	sidecars, authority := newProcessMeter("sidecar", pids...), newProcessMeter("authority", p.authority.Process.PID())
 	sidecars.ops, authority.ops = ops, []string{p.authority.Ops}
 	if p.postgres == nil {
 		return []meter{sidecars, authority}
 	}
-	return []meter{sidecars, authority, processes("postgres", p.postgres.PID())}
+	return []meter{sidecars, authority, newProcessMeter("postgres", p.postgres.PID())}
 }
 
 // awaitNoHolds blocks until every release has been completed.
 func (p *product) awaitNoHolds(ctx context.Context) error {
-	return await(ctx, func() error {
+	return retryUntilSuccess(ctx, func() error {
 		for _, s := range p.sidecars {
 			if holds, err := measure.Metric(ctx, s.Ops, "forgeyard_sidecar_holds", ""); err != nil {
 				return err

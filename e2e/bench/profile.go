@@ -15,10 +15,10 @@ import (
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
-// profile starts CPU profiles for a turn of the product, if the flags ask for them. stop blocks until
+// startProfiles starts CPU profiles for a turn of the product, if the flags ask for them. stop blocks until
 // they are written. Their names look like pairs-16-free.sidecar.7-0.pprof, where 7 counts the turns and 0
 // the sidecars. `go tool pprof` adds up the files that it is given.
-func (l *lab) profile(ctx context.Context, turn string, meters []meter) (stop func() error, err error) {
+func (l *lab) startProfiles(ctx context.Context, turn string, meters []meter) (stop func() error, err error) {
 	if l.profiles == "" || !slices.ContainsFunc(meters, func(m meter) bool { return len(m.ops) > 0 }) {
 		return func() error { return nil }, nil
 	}

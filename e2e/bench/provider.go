@@ -63,13 +63,13 @@ func (p *provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	io.WriteString(w, plan)
 }
 
-// calls sends the requests of a row to a proxy. It checks that the provider has seen each of them once.
-func (p *provider) calls(r row, base string, meters ...meter) *work {
+// requestWorkload sends the requests of a row to a proxy. It checks that the provider has seen each of them once.
+func (p *provider) requestWorkload(r row, base string, meters ...meter) *work {
 	transport := &http.Transport{MaxIdleConnsPerHost: r.callers}
 	url, before := strings.TrimSuffix(base, "/")+"/prod", p.served.Load()
 	return &work{
 		meters: meters,
-		do:     timed(func(ctx context.Context, _ int) error { return call(ctx, transport, r.kind, url) }),
+		do:     timeOperation(func(ctx context.Context, _ int) error { return sendRequest(ctx, transport, r.kind, url) }),
 		finish: func(_ context.Context, sent int) error {
 			transport.CloseIdleConnections()
 			if served := p.served.Load() - before; served != int64(sent) {
@@ -80,7 +80,7 @@ func (p *provider) calls(r row, base string, meters ...meter) *work {
 	}
 }
 
-func call(ctx context.Context, transport http.RoundTripper, k kind, url string) error {
+func sendRequest(ctx context.Context, transport http.RoundTripper, k kind, url string) error {
 	method, body := http.MethodGet, io.Reader(nil)
 	if k == changes {
 		method, body = http.MethodPut, strings.NewReader(plan)

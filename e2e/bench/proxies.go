@@ -61,7 +61,7 @@ func serveNginx(ctx context.Context, l *lab, target *provider) (*server, error) 
 		program = "/usr/sbin/nginx" // Debian has this folder in the PATH of root only
 	}
 	l.noteVersion("nginx", program, "-v")
-	return l.serve(ctx, address, program, "-c", config, "-e", "stderr")
+	return l.startServer(ctx, address, program, "-c", config, "-e", "stderr")
 }
 
 // throughNginx sends all requests to a location of nginxConfig.
@@ -76,7 +76,7 @@ func throughNginx(location string) func(context.Context, *lab, row) (*work, erro
 			return nil, err
 		}
 		target, _ := l.providerFor(r) // nginx has started it
-		return target.calls(r, "http://"+nginx.address+location, processes("nginx", nginx.PID())), nil
+		return target.requestWorkload(r, "http://"+nginx.address+location, newProcessMeter("nginx", nginx.PID())), nil
 	}
 }
 
@@ -108,7 +108,7 @@ func fencedCalls(ctx context.Context, l *lab, r row, p *product, provider string
 		return nil, err
 	}
 	target, _ := l.providerFor(r) // the product has started it
-	w := target.calls(r, h.BaseURLs()[provider], p.meters()...)
+	w := target.requestWorkload(r, h.BaseURLs()[provider], p.meters()...)
 	counted := w.finish
 	w.finish = func(ctx context.Context, sent int) error {
 		return errors.Join(counted(ctx, sent), releaseAndWait(ctx, h))

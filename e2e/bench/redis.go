@@ -20,7 +20,7 @@ func startRedis(ctx context.Context, l *lab) (*server, error) {
 	}
 	host, port, _ := net.SplitHostPort(address) // a listener has made it
 	l.noteVersion("Redis", "redis-server", "--version")
-	return l.serve(ctx, address, "redis-server", "--bind", host, "--port", port, "--dir", l.dir,
+	return l.startServer(ctx, address, "redis-server", "--bind", host, "--port", port, "--dir", l.dir,
 		"--appendonly", "yes", "--appendfsync", "always", "--save", "")
 }
 
@@ -32,14 +32,17 @@ func redisLocks(ctx context.Context, l *lab, r row) (*work, error) {
 	}
 	conns, keys := make([]redis.Conn, r.callers), make([]string, r.callers)
 	for caller := range conns {
-		if conns[caller], err = redis.DialContext(ctx, "tcp", s.address, redis.DialReadTimeout(waitTimeout)); err != nil {
+		conns[caller], err = redis.DialContext(ctx, "tcp", s.address, redis.DialReadTimeout(waitTimeout))
+		if err != nil {
 			return nil, err
 		}
 		keys[caller] = l.lockName(r, caller)
 	}
 	unlock := redis.NewScript(1, unlockScript)
 	w := lockWork(r, func(ctx context.Context, caller int) (uint64, func(context.Context) error, error) {
-		conn, key, holder := conns[caller], keys[caller], rand.Text()
+		conn := conns[caller]
+		key := keys[caller]
+		holder := rand.Text()
 		_, err := redis.String(conn.Do("SET", key, holder, "NX", "PX", waitTimeout.Milliseconds())) // a refusal is an error
 		return 0, func(context.Context) error {
 			deleted, err := redis.Bool(unlock.Do(conn, key, holder))
@@ -48,7 +51,7 @@ func redisLocks(ctx context.Context, l *lab, r row) (*work, error) {
 			}
 			return err
 		}, errors.Join(err, ctx.Err())
-	}, processes("redis", s.PID()))
+	}, newProcessMeter("redis", s.PID()))
 	w.finish = func(context.Context, int) (err error) {
 		for _, conn := range conns {
 			err = errors.Join(err, conn.Close())

@@ -17,9 +17,9 @@ import (
 // leasesOfNode is how many leases one operation renews.
 const leasesOfNode = 10
 
-// heartbeats lets nodes of package crowd renew their sessions as fast as they can. A sidecar cannot do
+// heartbeatWorkload lets nodes of package crowd renew their sessions as fast as they can. A sidecar cannot do
 // that: it waits for its interval.
-func heartbeats(ctx context.Context, l *lab, r row) (*work, error) {
+func heartbeatWorkload(ctx context.Context, l *lab, r row) (*work, error) {
 	p, err := l.product()
 	if err != nil {
 		return nil, err
@@ -37,7 +37,7 @@ func heartbeats(ctx context.Context, l *lab, r row) (*work, error) {
 	})
 	return &work{
 		meters: p.meters(),
-		do:     timed(func(_ context.Context, caller int) error { return c.Nodes[caller].Renew() }),
+		do:     timeOperation(func(_ context.Context, caller int) error { return c.Nodes[caller].Renew() }),
 		finish: func(context.Context, int) error { // a release fails if its lease was lost
 			return c.Each(func(caller int, n *crowd.Node) (err error) {
 				for _, ref := range held[caller] {
@@ -64,24 +64,25 @@ func etcdKeepAlives(ctx context.Context, l *lab, r row) (*work, error) {
 	}
 	all := make([]etcdNode, r.callers)
 	for i := range all {
-		if err := all[i].join(ctx, e.address); err != nil {
+		if err := all[i].grantLeases(ctx, e.address); err != nil {
 			return nil, err
 		}
 	}
 	return &work{
-		meters: []meter{processes("etcd", e.PID())},
-		do:     timed(func(_ context.Context, caller int) error { return all[caller].renew() }),
+		meters: []meter{newProcessMeter("etcd", e.PID())},
+		do:     timeOperation(func(_ context.Context, caller int) error { return all[caller].renewLeases() }),
 		finish: func(ctx context.Context, _ int) (err error) {
 			for _, n := range all {
-				err = errors.Join(err, n.leave(ctx))
+				err = errors.Join(err, n.revokeLeases(ctx))
 			}
 			return err
 		},
 	}, nil
 }
 
-func (n *etcdNode) join(ctx context.Context, address string) (err error) {
-	if n.client, err = clientv3.New(clientv3.Config{Context: ctx, Endpoints: []string{address}, Logger: zap.NewNop()}); err != nil {
+func (n *etcdNode) grantLeases(ctx context.Context, address string) (err error) {
+	n.client, err = clientv3.New(clientv3.Config{Context: ctx, Endpoints: []string{address}, Logger: zap.NewNop()})
+	if err != nil {
 		return err
 	}
 	for range leasesOfNode {
@@ -95,7 +96,7 @@ func (n *etcdNode) join(ctx context.Context, address string) (err error) {
 	return err
 }
 
-func (n *etcdNode) renew() error {
+func (n *etcdNode) renewLeases() error {
 	for _, id := range n.leases {
 		if err := n.stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(id)}); err != nil {
 			return err
@@ -111,7 +112,7 @@ func (n *etcdNode) renew() error {
 	return nil
 }
 
-func (n *etcdNode) leave(ctx context.Context) error {
+func (n *etcdNode) revokeLeases(ctx context.Context) error {
 	for _, id := range n.leases {
 		if _, err := n.client.Revoke(ctx, id); err != nil {
 			return err

@@ -26,12 +26,12 @@ func median(rounds []result, f figure) float64 {
 	return measure.Median(values)
 }
 
-// ratio divides round by round, and returns the median.
-func ratio(rounds, others []result, f figure) float64 {
-	return measure.Median(ratios(rounds, others, f))
+// medianRatio divides round by round, and returns the median.
+func medianRatio(rounds, others []result, f figure) float64 {
+	return measure.Median(ratiosByRound(rounds, others, f))
 }
 
-func ratios(rounds, others []result, f figure) (each []float64) {
+func ratiosByRound(rounds, others []result, f figure) (each []float64) {
 	for i := range others {
 		each = append(each, f(rounds[i])/f(others[i]))
 	}
@@ -118,7 +118,7 @@ func printTurns(w io.Writer, rows []row, got results) {
 				if len(peer) == 0 {
 					return ""
 				}
-				return measure.Number(ratio(rounds, peer, f))
+				return measure.Number(medianRatio(rounds, peer, f))
 			}
 			var costs []string
 			for i, role := range rounds[0].costs {
@@ -126,7 +126,7 @@ func printTurns(w io.Writer, rows []row, got results) {
 			}
 			lines = append(lines, []string{
 				r.turnName(c.name), plain(rate), compared(rate), plain(p50), plain(p99), plain(slowestDuration),
-				plain(result.total), compared(result.total), strings.Join(costs, ", "),
+				plain(result.totalMicros), compared(result.totalMicros), strings.Join(costs, ", "),
 			})
 		}
 	}

@@ -71,7 +71,7 @@ func allRows() []row {
 		leaseRow(queue, 16), leaseRow(queue, 128),
 		{kind: renewals, callers: 128, peer: "etcd", contenders: []contender{
 			{name: "etcd", prepare: etcdKeepAlives},
-			{name: "forgeyard", prepare: heartbeats},
+			{name: "forgeyard", prepare: heartbeatWorkload},
 		}},
 		proxyRow(reads, 1), proxyRow(reads, 16), proxyRow(reads, 64),
 		proxyRow(changes, 1), proxyRow(changes, 16), proxyRow(changes, 64),
@@ -88,28 +88,28 @@ func allRows() []row {
 func leaseRow(k kind, callers int) row {
 	r := row{kind: k, callers: callers, peer: "etcd", contenders: []contender{
 		{name: "etcd", prepare: etcdLocks},
-		{name: "free", prepare: leases(freeScopes, releaseAndWait)},
-		{name: "default", prepare: leases(defaultScopes, releaseAndWait)},
-		{name: "free-nowait", prepare: leases(freeScopes, releaseWithoutWaiting)},
-		{name: "default-nowait", prepare: leases(defaultScopes, releaseWithoutWaiting)},
+		{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
+		{name: "default", prepare: leaseWorkload(defaultScopes, releaseAndWait)},
+		{name: "free-nowait", prepare: leaseWorkload(freeScopes, releaseWithoutWaiting)},
+		{name: "default-nowait", prepare: leaseWorkload(defaultScopes, releaseWithoutWaiting)},
 	}}
 	if k == pairs { // Redis has no queue, and a scope with waiters is not delegated
 		r.contenders = append(r.contenders,
-			contender{name: "delegated", prepare: leases(delegatedScopes, releaseAndWait)}, contender{name: "redis", prepare: redisLocks})
+			contender{name: "delegated", prepare: leaseWorkload(delegatedScopes, releaseAndWait)}, contender{name: "redis", prepare: redisLocks})
 	}
 	return r
 }
 
 // jobContender asks as `forgeyard run` does: under the default policy, and with a lineage.
 func jobContender(g goal) contender {
-	return contender{name: "job", prepare: leases(defaultScopes, releaseAndWait, newLineage), goals: []goal{g}}
+	return contender{name: "job", prepare: leaseWorkload(defaultScopes, releaseAndWait, newLineage), goals: []goal{g}}
 }
 
 // coldRow has a target for the rate of jobs, with etcd-job = 1.
 func coldRow(callers int, target measure.Target) row {
 	return row{kind: cold, callers: callers, peer: "etcd", contenders: []contender{
 		{name: "etcd", prepare: etcdLocks},
-		{name: "free", prepare: leases(freeScopes, releaseAndWait)},
+		{name: "free", prepare: leaseWorkload(freeScopes, releaseAndWait)},
 		{name: "etcd-job", prepare: etcdJobs},
 		jobContender(ratioGoal("operations a second", rate, "etcd-job", target)),
 	}}

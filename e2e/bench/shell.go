@@ -34,7 +34,8 @@ func startShell(ctx context.Context, dir string, wrapper []string) (*shell, erro
 	s.cmd.Stderr = log
 	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
 	s.cmd.Cancel = func() error { return syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL) }
-	if s.input, err = s.cmd.StdinPipe(); err != nil {
+	s.input, err = s.cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	output, err := s.cmd.StdoutPipe()

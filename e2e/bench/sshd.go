@@ -68,6 +68,6 @@ func startSSHServer(ctx context.Context, l *lab) (*sshServer, error) {
 		program = "/usr/sbin/sshd" // Debian has this folder in the PATH of root only
 	}
 	l.noteVersion("OpenSSH", "ssh", "-V")
-	s, err := l.serve(ctx, address, program, "-D", "-e", "-f", serverConfig)
+	s, err := l.startServer(ctx, address, program, "-D", "-e", "-f", serverConfig)
 	return &sshServer{server: s, clientConfig: clientConfig}, err
 }

@@ -43,8 +43,8 @@ type meter struct {
 	ops  []string // addresses that serve profiles
 }
 
-// processes returns a meter for processes and all their descendants.
-func processes(name string, pids ...int) meter {
+// newProcessMeter returns a meter for processes and all their descendants.
+func newProcessMeter(name string, pids ...int) meter {
 	return meter{name: name, read: func() (sum time.Duration, err error) {
 		for _, pid := range pids {
 			t, err := measure.TreeTime(pid)
@@ -79,15 +79,15 @@ type peak struct {
 	bytes float64
 }
 
-func (r result) total() (micros float64) {
+func (r result) totalMicros() (micros float64) {
 	for _, c := range r.costs {
 		micros += c.micros
 	}
 	return micros
 }
 
-// turn lets one contender do the work of a row. The result has a disturbance also after an error.
-func (l *lab) turn(ctx context.Context, r row, c contender) (res result, err error) {
+// runTurn lets one contender do the work of a row. The result has a disturbance also after an error.
+func (l *lab) runTurn(ctx context.Context, r row, c contender) (res result, err error) {
 	l.turns++
 	name, frozen := r.turnName(c.name), watchForFreeze()
 	defer func() {
@@ -104,7 +104,7 @@ func (l *lab) turn(ctx context.Context, r row, c contender) (res result, err err
 	if err != nil {
 		return res, err
 	}
-	return w.measure(ctx, r.callers, max(l.turnLength(), w.shortest), func() (func() error, error) { return l.profile(ctx, name, w.meters) })
+	return w.measure(ctx, r.callers, max(l.turnLength(), w.shortest), func() (func() error, error) { return l.startProfiles(ctx, name, w.meters) })
 }
 
 // measure warms up, repeats the operation for the given time, and checks the outcome. It calls
@@ -124,7 +124,7 @@ func (w *work) measure(ctx context.Context, callers int, length time.Duration, p
 	if err != nil {
 		return result{}, err
 	}
-	res, operations, err := w.metered(ctx, callers, length)
+	res, operations, err := w.runWithMeters(ctx, callers, length)
 	if profileErr := stopProfile(); err == nil {
 		err = profileErr
 	}
@@ -137,7 +137,7 @@ func (w *work) measure(ctx context.Context, callers int, length time.Duration, p
 	return res, err
 }
 
-func (w *work) metered(ctx context.Context, callers int, length time.Duration) (res result, operations int, err error) {
+func (w *work) runWithMeters(ctx context.Context, callers int, length time.Duration) (res result, operations int, err error) {
 	self := meter{name: "client", read: func() (time.Duration, error) { return measure.ProcessorTime(os.Getpid()) }}
 	meters := append([]meter{self}, w.meters...)
 	before, err := readAll(meters)
@@ -166,7 +166,8 @@ func (w *work) metered(ctx context.Context, callers int, length time.Duration) (
 func readAll(meters []meter) (times []time.Duration, err error) {
 	times = make([]time.Duration, len(meters))
 	for i, m := range meters {
-		if times[i], err = m.read(); err != nil {
+		times[i], err = m.read()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -198,8 +199,8 @@ func (w *work) repeatFor(ctx context.Context, callers int, length time.Duration,
 	return slices.Concat(delays...), err
 }
 
-// timed makes an operation whose delay is its own duration.
-func timed(do func(ctx context.Context, caller int) error) func(context.Context, int) (time.Duration, error) {
+// timeOperation makes an operation whose delay is its own duration.
+func timeOperation(do func(ctx context.Context, caller int) error) func(context.Context, int) (time.Duration, error) {
 	return func(ctx context.Context, caller int) (time.Duration, error) {
 		began := time.Now()
 		err := do(ctx, caller)
