@@ -19,9 +19,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
-// program runs the demo as `make demo` does, with TMPDIR in the test's own
+// runDemo runs the demo as `make demo` does, with TMPDIR in the test's own
 // directory, and returns what it printed.
-func program(t *testing.T, bin string, args ...string) (string, error) {
+func runDemo(t *testing.T, bin string, args ...string) (string, error) {
 	t.Helper()
 	return programUnder(t, nil, bin, args...)
 }
@@ -42,7 +42,7 @@ func programUnder(t *testing.T, prefix []string, bin string, args ...string) (st
 	return string(out), err
 }
 
-func programs(t *testing.T) string {
+func buildPrograms(t *testing.T) string {
 	t.Helper()
 	bin, err := cluster.Programs(t.TempDir())
 	require.NoError(t, err)
@@ -67,7 +67,7 @@ func checkStory(t *testing.T, out string) (fenced string) {
 // land. With the fence, neither does. It also runs on a machine without user namespaces.
 func TestFC60_FC61_ThePausedDeployerCanNeitherWriteNorDelete(t *testing.T) {
 	t.Parallel()
-	out, err := program(t, programs(t))
+	out, err := runDemo(t, buildPrograms(t))
 	require.NoError(t, err, out)
 	fenced := checkStory(t, out)
 	t.Run("with --confine", func(t *testing.T) {
@@ -81,15 +81,15 @@ func TestTheStoryUsesTheBaseURLWithoutUserNamespaces(t *testing.T) {
 	exectest.NeedNamespaces(t)
 	// The limit belongs to the new user namespace, and not to the machine.
 	const forbid = `echo 0 >/proc/sys/user/max_user_namespaces && exec setpriv --bounding-set=-sys_admin "$@"`
-	out, err := programUnder(t, []string{"unshare", "--map-root-user", "sh", "-c", forbid, "sh"}, programs(t))
+	out, err := programUnder(t, []string{"unshare", "--map-root-user", "sh", "-c", forbid, "sh"}, buildPrograms(t))
 	require.NoError(t, err, out)
 	require.Contains(t, checkStory(t, out), "--confine finds no user namespaces here")
 }
 
 func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {
 	t.Parallel()
-	bin, dir := programs(t), filepath.Join(shortdir.New(t), "run")
-	out, err := program(t, bin, "-dir", dir, "up")
+	bin, dir := buildPrograms(t), filepath.Join(shortdir.New(t), "run")
+	out, err := runDemo(t, bin, "-dir", dir, "up")
 	require.NoError(t, err, out)
 	t.Cleanup(func() {
 		cmd := exec.CommandContext(context.Background(), filepath.Join(bin, "demo"), "-dir", dir, "down")
@@ -115,17 +115,17 @@ func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {
 	require.Contains(t, forgeyard("concurrency", "nodes"), "node-b")
 	forgeyard("run", "--scope", prod, "--", "true")
 	require.Contains(t, forgeyard("concurrency", "explain", prod), "is free")
-	again, err := program(t, bin, "-dir", dir, "up")
+	again, err := runDemo(t, bin, "-dir", dir, "up")
 	require.Error(t, err)
 	require.Contains(t, again, "make down")
 
-	out, err = program(t, bin, "-dir", dir, "down")
+	out, err = runDemo(t, bin, "-dir", dir, "down")
 	require.NoError(t, err, out)
 	require.NoDirExists(t, dir)
 	for _, pid := range r.PIDs {
 		line, _ := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 		require.NotContains(t, string(line), dir)
 	}
-	out, err = program(t, bin, "-dir", dir, "down")
+	out, err = runDemo(t, bin, "-dir", dir, "down")
 	require.NoError(t, err, out)
 }

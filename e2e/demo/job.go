@@ -78,8 +78,8 @@ func (s *stack) startJob(name string, node *cluster.Sidecar, api string, args ..
 	return j, nil
 }
 
-// await polls until the condition holds. It fails if the run ends before that.
-func (j *job) await(ctx context.Context, what string, holds func() bool) error {
+// waitUntil polls until the condition holds. It fails if the run ends before that.
+func (j *job) waitUntil(ctx context.Context, what string, holds func() bool) error {
 	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
 	tick := time.NewTicker(10 * time.Millisecond)
@@ -97,7 +97,7 @@ func (j *job) await(ctx context.Context, what string, holds func() bool) error {
 }
 
 func (j *job) awaitBuild(ctx context.Context) error {
-	if err := j.await(ctx, "its build", func() bool { return buildLine.MatchString(j.readLog()) }); err != nil {
+	if err := j.waitUntil(ctx, "its build", func() bool { return buildLine.MatchString(j.readLog()) }); err != nil {
 		return err
 	}
 	for _, number := range buildLine.FindStringSubmatch(j.readLog())[1:] {

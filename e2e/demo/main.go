@@ -34,9 +34,9 @@ func run(ctx context.Context, args []string, in io.Reader, out io.Writer) error 
 	case "":
 		return tellStoryTwice(ctx, *bin, out)
 	case "up":
-		return up(ctx, *bin, *dir, out)
+		return startDetachedStack(ctx, *bin, *dir, out)
 	case "down":
-		return down(*dir, out)
+		return stopDetachedStack(*dir, out)
 	case "providers":
 		return serveProviders(ctx, *dir)
 	case "device":

@@ -48,8 +48,8 @@ func (s *service) countWrites() int {
 	return s.writes
 }
 
-// describe says which release is live, and what has become of another one.
-func (s *service) describe(other string) string {
+// describeReleases says which release is live, and what has become of another one.
+func (s *service) describeReleases(other string) string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.releases[other] {

@@ -50,7 +50,8 @@ func (s *stack) start(ctx context.Context, to upstreams, policy string) error {
 	if to.Board != "" {
 		s.opts.DevConfig = "devices:\n  - {scope: " + board + ", labels: {model: demo, serial: B-001}}\n"
 	}
-	if s.authority, err = cluster.StartAuthority(ctx, s.opts, policy); err != nil {
+	s.authority, err = cluster.StartAuthority(ctx, s.opts, policy)
+	if err != nil {
 		return err
 	}
 	a := cluster.SidecarConfig{Node: "node-a", Session: sessionA(), Providers: []cluster.Provider{{Name: "plans", URL: "http://" + to.Plans}}}
@@ -62,7 +63,8 @@ func (s *stack) start(ctx context.Context, to upstreams, policy string) error {
 		a.Providers = append(a.Providers, cluster.Provider{Name: "console", URL: "tcp://" + to.Board, Scopes: []string{board}})
 		a.Cleaning = []cluster.Cleaning{{Match: board, Command: []string{self, "-board", to.Board, "device", "reset:"}, Timeout: 10 * time.Second}}
 	}
-	if s.a, err = cluster.StartSidecar(ctx, s.opts, s.authority, a); err != nil {
+	s.a, err = cluster.StartSidecar(ctx, s.opts, s.authority, a)
+	if err != nil {
 		return err
 	}
 	b := a

@@ -101,7 +101,8 @@ func tellStory(ctx context.Context, opts cluster.Options, fenced bool, out io.Wr
 		return err
 	}
 	if fenced {
-		if s.mode, err = s.chooseFence(ctx); err != nil {
+		s.mode, err = s.chooseFence(ctx)
+		if err != nil {
 			return err
 		}
 	}
@@ -118,11 +119,11 @@ func tellStory(ctx context.Context, opts cluster.Options, fenced bool, out io.Wr
 		return err
 	}
 	server.Close() // it waits for the requests that have arrived
-	return s.judge(s.service.countWrites() - writesOfB)
+	return s.checkOutcome(s.service.countWrites() - writesOfB)
 }
 
-// tell prints a line with the seconds since the beginning.
-func (s *story) tell(format string, args ...any) {
+// printLine prints a line with the seconds since the beginning.
+func (s *story) printLine(format string, args ...any) {
 	fmt.Fprintf(s.out, "%6.1f s  %s\n", time.Since(s.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
@@ -156,7 +157,7 @@ func (s *story) freezeA(ctx context.Context) (err error) {
 	if err := errors.Join(s.a.Pause(), s.jobA.Pause(), s.jobA.signalScript(syscall.SIGSTOP)); err != nil {
 		return err
 	}
-	s.tell("A holds the lease and builds v1. Its machine freezes, and B waits.")
+	s.printLine("A holds the lease and builds v1. Its machine freezes, and B waits.")
 	return nil
 }
 
@@ -174,7 +175,7 @@ func (s *story) deployB(ctx context.Context) error {
 	if jobB.Err() != nil {
 		return fmt.Errorf("job B has failed: %w:\n%s", jobB.Err(), jobB.Tail())
 	}
-	s.tell("A's lease has expired. B deploys: %s.", s.service.describe("v2"))
+	s.printLine("A's lease has expired. B deploys: %s.", s.service.describeReleases("v2"))
 	return nil
 }
 
@@ -185,14 +186,14 @@ func (s *story) wakeA(ctx context.Context) error {
 	if err := errors.Join(a.signalScript(syscall.SIGCONT), a.endBuild()); err != nil {
 		return err
 	}
-	if err := a.await(ctx, "its write", a.hasSentWrite); err != nil {
+	if err := a.waitUntil(ctx, "its write", a.hasSentWrite); err != nil {
 		return err
 	}
 	if s.mode.fenced {
-		s.tell("A's script wakes up and sends v1. The write waits at the fence.")
+		s.printLine("A's script wakes up and sends v1. The write waits at the fence.")
 	} else {
-		s.tell("A's script wakes up and sends v1. The write goes straight to the service.")
-		if err := a.await(ctx, "the end of its script", a.hasScriptEnded); err != nil {
+		s.printLine("A's script wakes up and sends v1. The write goes straight to the service.")
+		if err := a.waitUntil(ctx, "the end of its script", a.hasScriptEnded); err != nil {
 			return err
 		}
 	}
@@ -203,17 +204,17 @@ func (s *story) wakeA(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.tell("Forgeyard wakes up, finds the lease %s, and fails job A with exit code %d.", status.Reason, status.ExitCode)
+	s.printLine("Forgeyard wakes up, finds the lease %s, and fails job A with exit code %d.", status.Reason, status.ExitCode)
 	return nil
 }
 
-// judge tells what the service has seen of job A. It fails if the mode should have led to something else.
-func (s *story) judge(staleWrites int) error {
+// checkOutcome tells what the service has seen of job A. It fails if the mode should have led to something else.
+func (s *story) checkOutcome(staleWrites int) error {
 	result := fmt.Sprintf("%d stale writes landed", staleWrites)
 	if staleWrites == 0 {
 		result = "The stale write was stopped"
 	}
-	fmt.Fprintf(s.out, "      =>  %s: %s.\n", result, s.service.describe("v2"))
+	fmt.Fprintf(s.out, "      =>  %s: %s.\n", result, s.service.describeReleases("v2"))
 	switch {
 	case s.mode.fenced && staleWrites > 0:
 		return errors.New("a stale write has passed the fence")

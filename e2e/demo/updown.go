@@ -43,13 +43,13 @@ rules:
     max_hold: 12h
 `
 
-// running is what up leaves for down.
+// running is what startDetachedStack leaves for stopDetachedStack.
 type running struct {
 	PIDs []int `json:"pids"`
 }
 
-// up starts a stack that outlives this process and prints how to use it.
-func up(ctx context.Context, bin, dir string, out io.Writer) (err error) {
+// startDetachedStack starts a stack that outlives this process and prints how to use it.
+func startDetachedStack(ctx context.Context, bin, dir string, out io.Writer) (err error) {
 	dir, err = filepath.Abs(dir)
 	if err != nil {
 		return err
@@ -83,11 +83,11 @@ func up(ctx context.Context, bin, dir string, out io.Writer) (err error) {
 	if err := os.WriteFile(filepath.Join(dir, "stack.json"), text, 0o600); err != nil {
 		return fmt.Errorf("write stack.json: %w", err)
 	}
-	s.explain(out, to)
+	s.printUsage(out, to)
 	return nil
 }
 
-func (s *stack) explain(out io.Writer, to upstreams) {
+func (s *stack) printUsage(out io.Writer, to upstreams) {
 	fmt.Fprintf(out, `A stack is running; make down ends it.
 
 authority   people %s   health and metrics http://%s
@@ -138,7 +138,8 @@ func serveProviders(ctx context.Context, dir string) error {
 	var listeners [2]net.Listener
 	for i := range listeners {
 		var err error
-		if listeners[i], err = net.Listen("tcp", "127.0.0.1:0"); err != nil {
+		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
 			return err
 		}
 	}
@@ -159,8 +160,8 @@ func serveProviders(ctx context.Context, dir string) error {
 	return nil
 }
 
-// down ends the processes of up, and removes what they made.
-func down(dir string, out io.Writer) error {
+// stopDetachedStack ends the processes of startDetachedStack, and removes what they made.
+func stopDetachedStack(dir string, out io.Writer) error {
 	dir, err := filepath.Abs(dir)
 	if err != nil {
 		return err
@@ -178,7 +179,7 @@ func down(dir string, out io.Writer) error {
 		return fmt.Errorf("read stack.json: %w", err)
 	}
 	for _, pid := range r.PIDs {
-		if err := end(pid, dir); err != nil {
+		if err := stopProcess(pid, dir); err != nil {
 			return err
 		}
 	}
@@ -189,9 +190,9 @@ func down(dir string, out io.Writer) error {
 	return nil
 }
 
-// end stops a process of the stack: one whose command line names its
+// stopProcess stops a process of the stack: one whose command line names its
 // directory, so that a number that was given to somebody else is left alone.
-func end(pid int, dir string) error {
+func stopProcess(pid int, dir string) error {
 	ours := func() bool {
 		line, err := os.ReadFile(filepath.Join("/proc", strconv.Itoa(pid), "cmdline"))
 		return err == nil && bytes.Contains(line, []byte(dir)) // a zombie has no command line
