@@ -21,7 +21,7 @@ type Options struct {
 	DevConfig string // YAML for the configuration of StartAuthority; empty: none
 }
 
-func (o Options) program(name string) string { return filepath.Join(o.Bin, name) }
+func (o Options) programPath(name string) string { return filepath.Join(o.Bin, name) }
 
 // AuthorityReady is what the authority announces.
 type AuthorityReady struct{ places.DevAuthority }
@@ -71,14 +71,14 @@ func StartAuthority(ctx context.Context, opts Options, policy string) (*Authorit
 // Restart starts a stopped authority again on its data and addresses.
 func (a *Authority) Restart(ctx context.Context) error {
 	if a.ca != nil {
-		return a.serve(ctx)
+		return a.migrateAndStart(ctx)
 	}
 	return a.start(ctx, a.args)
 }
 
-// admit returns how a node proves itself: by join token, or by a certificate
+// issueNodeCredentials returns how a node proves itself: by join token, or by a certificate
 // that is written into dir.
-func (a *Authority) admit(node, dir string, tenants []string) (map[string]any, error) {
+func (a *Authority) issueNodeCredentials(node, dir string, tenants []string) (map[string]any, error) {
 	if a.ca == nil {
 		return map[string]any{"people_address": a.People, "ca_file": a.CA, "join_token_file": a.JoinTokenFile}, nil
 	}
@@ -115,7 +115,7 @@ func (a *Authority) dir() string {
 }
 
 func (a *Authority) start(ctx context.Context, args []string) error {
-	p, err := Start(Command{Name: "authority", Path: a.opts.program("forgeyard-authority"), Args: args, Dir: a.opts.Dir, Detached: a.opts.Detached})
+	p, err := Start(Command{Name: "authority", Path: a.opts.programPath("forgeyard-authority"), Args: args, Dir: a.opts.Dir, Detached: a.opts.Detached})
 	if err != nil {
 		return err
 	}

@@ -37,13 +37,13 @@ func (s *Sidecar) Clone(name string) (*Sidecar, error) {
 	if err != nil {
 		return nil, fmt.Errorf("clone sidecar: %w", err)
 	}
-	text, err := os.ReadFile(c.config())
+	text, err := os.ReadFile(c.configPath())
 	if err != nil {
 		return nil, fmt.Errorf("clone sidecar: %w", err)
 	}
 	text = bytes.ReplaceAll(text, []byte(s.dir+"/"), []byte(c.dir+"/"))
 	text = bytes.ReplaceAll(text, []byte("data_dir: "+s.dir+"\n"), []byte("data_dir: "+c.dir+"\n"))
-	if err := os.WriteFile(c.config(), text, 0o600); err != nil {
+	if err := os.WriteFile(c.configPath(), text, 0o600); err != nil {
 		return nil, fmt.Errorf("clone sidecar: %w", err)
 	}
 	return c, nil

@@ -106,7 +106,7 @@ func (p *Process) Pause() error {
 	}
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for !p.stopped() {
+	for !p.isPaused() {
 		select {
 		case <-tick.C:
 		case <-p.gone:
@@ -116,9 +116,9 @@ func (p *Process) Pause() error {
 	return nil
 }
 
-// stopped reports whether no thread runs code of the program any more. Once one has stopped, those that
+// isPaused reports whether no thread runs code of the program any more. Once one has stopped, those that
 // wait in the kernel stop on their way out. One that starts a child waits there until the child runs.
-func (p *Process) stopped() bool {
+func (p *Process) isPaused() bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.PID())) // the pattern is valid
 	states := ""
 	for _, thread := range threads {

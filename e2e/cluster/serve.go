@@ -48,19 +48,21 @@ func ServeAuthority(ctx context.Context, opts Options, c Serving) (*Authority, e
 	if err := os.MkdirAll(a.dir(), 0o700); err != nil {
 		return nil, fmt.Errorf("serve authority: %w", err)
 	}
-	if err := a.configure(c); err != nil {
+	if err := a.writeConfig(c); err != nil {
 		return nil, fmt.Errorf("serve authority: %w", err)
 	}
-	return a, a.serve(ctx)
+	return a, a.migrateAndStart(ctx)
 }
 
-func (a *Authority) configure(c Serving) error {
+func (a *Authority) writeConfig(c Serving) error {
 	ports, err := a.freePorts()
 	if err != nil {
 		return err
 	}
-	a.Nodes, a.People, a.Ops = "127.0.0.1:"+ports[0], "127.0.0.1:"+ports[1], "127.0.0.1:"+ports[2]
-	if err := a.keys(c.Of, c.Address); err != nil {
+	a.Nodes = "127.0.0.1:" + ports[0]
+	a.People = "127.0.0.1:" + ports[1]
+	a.Ops = "127.0.0.1:" + ports[2]
+	if err := a.writeKeys(c.Of, c.Address); err != nil {
 		return err
 	}
 	token, err := os.ReadFile(a.AdminTokenFile)
@@ -108,11 +110,13 @@ func (a *Authority) SiteSection(name string) map[string]any {
 	return map[string]any{"name": name, "key_file": filepath.Join(a.dir(), "site.pem"), "down_for": SiteDownFor.String()}
 }
 
-// keys makes the CA, the server's certificate, the receipt key and the files
+// writeKeys makes the CA, the server's certificate, the receipt key and the files
 // for users; a later replica copies what it shares with the first.
-func (a *Authority) keys(of *Authority, address net.IP) error {
+func (a *Authority) writeKeys(of *Authority, address net.IP) error {
 	file := func(name string) string { return filepath.Join(a.dir(), name) }
-	a.CA, a.AdminTokenFile, a.OperatorConfig = file("ca.pem"), file("admin.token"), file("operator.yaml")
+	a.CA = file("ca.pem")
+	a.AdminTokenFile = file("admin.token")
+	a.OperatorConfig = file("operator.yaml")
 	if of != nil {
 		a.ca = of.ca
 		for _, name := range []string{"ca.pem", "ca-key.pem", "server.pem", "server-key.pem", "receipt.key", "signing.pem", "site.pem", "admin.token"} {
@@ -159,8 +163,8 @@ func writeKeyFile(path string) error {
 	return os.WriteFile(path, key, 0o600)
 }
 
-func (a *Authority) serve(ctx context.Context) error {
-	if err := a.complete("migrate"); err != nil {
+func (a *Authority) migrateAndStart(ctx context.Context) error {
+	if err := a.runSubcommand("migrate"); err != nil {
 		return err
 	}
 	return a.Resurrect(ctx)
@@ -168,31 +172,34 @@ func (a *Authority) serve(ctx context.Context) error {
 
 // Resurrect is Restart of a served authority without `migrate`, as a service manager does it.
 func (a *Authority) Resurrect(ctx context.Context) error {
-	if err := a.launch("serve"); err != nil {
+	if err := a.startSubcommand("serve"); err != nil {
 		return err
 	}
 	return a.awaitHealthy(ctx)
 }
 
 // Recover tells the database of a served authority that is stopped that it has lost history.
-func (a *Authority) Recover(reason string) error { return a.complete("recover", "--reason", reason) }
+func (a *Authority) Recover(reason string) error {
+	return a.runSubcommand("recover", "--reason", reason)
+}
 
-// launch starts a command of the program with the file of a served authority.
-func (a *Authority) launch(verb string, flags ...string) error {
+// startSubcommand starts a command of the program with the file of a served authority.
+func (a *Authority) startSubcommand(verb string, flags ...string) error {
 	args := append([]string{verb, "-c", filepath.Join(a.dir(), "authority.yaml")}, flags...)
-	p, err := Start(Command{Name: filepath.Base(a.dir()), Path: a.opts.program("forgeyard-authority"), Args: args, Dir: a.opts.Dir, Detached: a.opts.Detached})
+	p, err := Start(Command{Name: filepath.Base(a.dir()), Path: a.opts.programPath("forgeyard-authority"), Args: args, Dir: a.opts.Dir, Detached: a.opts.Detached})
 	if err == nil {
 		a.Process = p
 	}
 	return err
 }
 
-// complete is launch for a command that ends by itself.
-func (a *Authority) complete(verb string, flags ...string) error {
-	if err := a.launch(verb, flags...); err != nil {
+// runSubcommand is startSubcommand for a command that ends by itself.
+func (a *Authority) runSubcommand(verb string, flags ...string) error {
+	if err := a.startSubcommand(verb, flags...); err != nil {
 		return err
 	}
-	if <-a.gone; a.err != nil {
+	<-a.gone
+	if a.err != nil {
 		return fmt.Errorf("%s: %w:\n%s", verb, a.err, a.Tail())
 	}
 	return nil
@@ -232,7 +239,8 @@ func (a *Authority) freePorts() (ports [3]string, err error) {
 	for i := range ports {
 		for range 50 {
 			ports[i] = strconv.Itoa(24_000 + mrand.N(8_000))
-			if err = a.reserve(ports[i]); err == nil {
+			err = a.reservePort(ports[i])
+			if err == nil {
 				break
 			}
 		}
@@ -243,9 +251,9 @@ func (a *Authority) freePorts() (ports [3]string, err error) {
 	return ports, nil
 }
 
-// reserve keeps a free port from every other Authority, also of other test processes, by binding
+// reservePort keeps a free port from every other Authority, also of other test processes, by binding
 // the UDP port of the same number.
-func (a *Authority) reserve(port string) error {
+func (a *Authority) reservePort(port string) error {
 	kept, err := net.ListenPacket("udp", "127.0.0.1:"+port)
 	if err != nil {
 		return err
@@ -278,7 +286,8 @@ func (a *Authority) Reconfigure(section string, v any) error {
 	if err := yaml.Unmarshal(text, &config); err != nil {
 		return err
 	}
-	if config[section] = v; v == nil {
+	config[section] = v
+	if v == nil {
 		delete(config, section)
 	}
 	if err := writeYAML(path, config); err != nil {

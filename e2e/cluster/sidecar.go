@@ -102,7 +102,7 @@ func StartSidecar(ctx context.Context, opts Options, a *Authority, c SidecarConf
 	if settle == 0 {
 		settle = 5 * time.Second
 	}
-	identity, err := a.admit(c.Node, s.dir, c.Tenants)
+	identity, err := a.issueNodeCredentials(c.Node, s.dir, c.Tenants)
 	if err != nil {
 		return nil, fmt.Errorf("start sidecar: %w", err)
 	}
@@ -126,7 +126,7 @@ func StartSidecar(ctx context.Context, opts Options, a *Authority, c SidecarConf
 		"providers": c.Providers, "cleaning": c.Cleaning, "log": map[string]any{"level": "info", "format": "console"},
 	}
 	maps.Copy(config, c.More)
-	if err := writeYAML(s.config(), config); err != nil {
+	if err := writeYAML(s.configPath(), config); err != nil {
 		return nil, fmt.Errorf("start sidecar: %w", err)
 	}
 	return s, s.Restart(ctx)
@@ -141,7 +141,7 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 		}
 	}
 	p, err := Start(Command{
-		Name: filepath.Base(s.dir), Path: s.opts.program("forgeyard-sidecar"), Args: []string{"run", "--config", s.config()},
+		Name: filepath.Base(s.dir), Path: s.opts.programPath("forgeyard-sidecar"), Args: []string{"run", "--config", s.configPath()},
 		Dir: s.opts.Dir, Detached: s.opts.Detached, Network: s.network, Contained: s.contained,
 	})
 	if err != nil {
@@ -166,7 +166,7 @@ func (s *Sidecar) Wake(ctx context.Context) error {
 	}
 }
 
-func (s *Sidecar) config() string { return filepath.Join(s.dir, "sidecar.yaml") }
+func (s *Sidecar) configPath() string { return filepath.Join(s.dir, "sidecar.yaml") }
 
 // Local speaks to the sidecar's own API.
 func (s *Sidecar) Local() *Local { return NewLocal(s.Socket) }

@@ -46,7 +46,7 @@ func (c *Collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer c.mu.Unlock()
 	c.raw = append(c.raw, body...)
 	for _, of := range request.GetResourceSpans() {
-		service := texts(of.GetResource().GetAttributes())["service.name"]
+		service := attributeStrings(of.GetResource().GetAttributes())["service.name"]
 		for _, scope := range of.GetScopeSpans() {
 			for _, s := range scope.GetSpans() {
 				c.spans = append(c.spans, spanOf(service, s))
@@ -58,12 +58,12 @@ func (c *Collector) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 func spanOf(service string, s *trace.Span) Span {
 	return Span{
 		Trace: hex.EncodeToString(s.GetTraceId()), ID: hex.EncodeToString(s.GetSpanId()), Parent: hex.EncodeToString(s.GetParentSpanId()),
-		Service: service, Name: s.GetName(), Failed: s.GetStatus().GetCode() == trace.Status_STATUS_CODE_ERROR, Attributes: texts(s.GetAttributes()),
+		Service: service, Name: s.GetName(), Failed: s.GetStatus().GetCode() == trace.Status_STATUS_CODE_ERROR, Attributes: attributeStrings(s.GetAttributes()),
 		Start: time.Unix(0, int64(s.GetStartTimeUnixNano())), Took: time.Duration(s.GetEndTimeUnixNano() - s.GetStartTimeUnixNano()),
 	}
 }
 
-func texts(attributes []*common.KeyValue) map[string]string {
+func attributeStrings(attributes []*common.KeyValue) map[string]string {
 	out := map[string]string{}
 	for _, a := range attributes {
 		out[a.GetKey()] = a.GetValue().GetStringValue()
@@ -88,7 +88,7 @@ func (c *Collector) Raw() string {
 // Tree returns the spans below a parent, a line for each.
 func (c *Collector) Tree(parent string) string {
 	var b strings.Builder
-	walk(c.Spans(), parent, nil, func(path []Span) {
+	walkSpans(c.Spans(), parent, nil, func(path []Span) {
 		s := path[len(path)-1]
 		fmt.Fprintf(&b, "%-48s %-19s %8s  %s\n", strings.Repeat("  ", len(path)-1)+s.Name, s.Service, s.Took.Round(100*time.Microsecond),
 			strings.TrimSpace(s.Attributes["concurrency.result"]+" "+cmp.Or(s.Attributes["concurrency.scope"], s.Attributes["concurrency.operation"])))
@@ -99,7 +99,7 @@ func (c *Collector) Tree(parent string) string {
 // Paths returns a text for each span below a parent, with the spans above it:
 // "forgeyard:concurrency.acquire > forgeyard-sidecar:concurrency.acquire".
 func (c *Collector) Paths(parent string) (out []string) {
-	walk(c.Spans(), parent, nil, func(path []Span) {
+	walkSpans(c.Spans(), parent, nil, func(path []Span) {
 		var names []string
 		for _, s := range path {
 			names = append(names, s.Service+":"+s.Name)
@@ -109,12 +109,12 @@ func (c *Collector) Paths(parent string) (out []string) {
 	return out
 }
 
-func walk(all []Span, parent string, above []Span, visit func(path []Span)) {
+func walkSpans(all []Span, parent string, above []Span, visit func(path []Span)) {
 	for _, s := range all {
 		if s.Parent == parent {
 			path := append(slices.Clone(above), s)
 			visit(path)
-			walk(all, s.ID, path, visit)
+			walkSpans(all, s.ID, path, visit)
 		}
 	}
 }

@@ -40,14 +40,15 @@ type Crowd struct {
 func Gather(ctx context.Context, a *cluster.Authority, cfg Config) (*Crowd, error) {
 	c := &Crowd{Nodes: make([]*Node, cfg.Nodes)}
 	return c, c.Each(func(i int, _ *Node) (err error) {
-		if c.Nodes[i], err = join(ctx, a, fmt.Sprintf("%s-%05d", cmp.Or(cfg.Prefix, "runner"), i), cfg); err == nil {
-			go c.renew(ctx, c.Nodes[i], cfg.Interval)
+		c.Nodes[i], err = joinNode(ctx, a, fmt.Sprintf("%s-%05d", cmp.Or(cfg.Prefix, "runner"), i), cfg)
+		if err == nil {
+			go c.renewPeriodically(ctx, c.Nodes[i], cfg.Interval)
 		}
 		return err
 	})
 }
 
-func join(ctx context.Context, a *cluster.Authority, name string, cfg Config) (*Node, error) {
+func joinNode(ctx context.Context, a *cluster.Authority, name string, cfg Config) (*Node, error) {
 	dir, err := os.MkdirTemp("", "crowd-")
 	if err != nil {
 		return nil, err
@@ -65,12 +66,12 @@ func join(ctx context.Context, a *cluster.Authority, name string, cfg Config) (*
 	if err != nil {
 		return nil, err
 	}
-	return connect(ctx, name, a.Nodes, identity.ClientTLS(&cert, roots, "localhost"), cfg)
+	return connectNode(ctx, name, a.Nodes, identity.ClientTLS(&cert, roots, "localhost"), cfg)
 }
 
-// renew keeps the phase of the node. Otherwise one pause of this process would make all nodes that were
+// renewPeriodically keeps the phase of the node. Otherwise one pause of this process would make all nodes that were
 // due in it renew at the same instant for ever, which separate machines do not.
-func (c *Crowd) renew(ctx context.Context, n *Node, interval time.Duration) {
+func (c *Crowd) renewPeriodically(ctx context.Context, n *Node, interval time.Duration) {
 	defer n.Vanish()
 	for next := time.Now().Add(rand.N(interval)); clock.Wait(ctx, clock.System(), time.Until(next)) == nil; {
 		began := time.Now()

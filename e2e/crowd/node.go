@@ -31,14 +31,16 @@ type Node struct {
 	health         *pb.HealthReport // until a heartbeat has carried it
 }
 
-// connect dials and registers. The session lasts as long as ctx.
-func connect(ctx context.Context, name, address string, identity *tls.Config, cfg Config) (n *Node, err error) {
+// connectNode dials and registers. The session lasts as long as ctx.
+func connectNode(ctx context.Context, name, address string, identity *tls.Config, cfg Config) (n *Node, err error) {
 	n = &Node{Name: name, nonce: ulid.Make().String(), health: &pb.HealthReport{Host: name}}
-	if n.tunnel, err = tunnel.Dial(ctx, address, tunnel.OfferDirect(identity), tunnel.Options{KeepAlive: cfg.Interval * 11 / 10}); err != nil {
+	n.tunnel, err = tunnel.Dial(ctx, address, tunnel.OfferDirect(identity), tunnel.Options{KeepAlive: cfg.Interval * 11 / 10})
+	if err != nil {
 		return nil, err
 	}
 	go grpc.NewServer(tunnel.ServerOptions()...).Serve(n.tunnel.Listener()) // refuses every call, until the tunnel ends
-	if n.conn, err = n.tunnel.ClientConn(); err != nil {
+	n.conn, err = n.tunnel.ClientConn()
+	if err != nil {
 		return nil, errors.Join(err, n.tunnel.Close())
 	}
 	if n.tunnel.IsDirect() {
@@ -62,7 +64,9 @@ func (n *Node) register(ttl time.Duration) error {
 		ProtocolMin: 1, ProtocolMax: 1, Nonce: n.nonce, BootId: n.Name, LockDevice: 1, LockInode: 1, Ttl: durationpb.New(ttl),
 		Software: "crowd", CommandId: ulid.Make().String(),
 	}}})
-	if n.session, n.applied = f.GetRegistered().GetSession(), f.GetRegistered().GetVersion(); err == nil && n.session == "" {
+	n.session = f.GetRegistered().GetSession()
+	n.applied = f.GetRegistered().GetVersion()
+	if err == nil && n.session == "" {
 		err = fmt.Errorf("not registered: %v", f)
 	}
 	return err
@@ -74,7 +78,9 @@ func (n *Node) roundTrip(f *pb.UpFrame) (*pb.DownFrame, error) {
 	n.seq++
 	f.Seq = n.seq
 	if h := f.GetHeartbeat(); h != nil {
-		h.Applied, h.Health, n.health = n.applied, n.health, nil
+		h.Applied = n.applied
+		h.Health = n.health
+		n.health = nil
 	}
 	if err := n.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{f}}); err != nil && err != io.EOF {
 		return nil, err
@@ -93,8 +99,10 @@ func (n *Node) roundTrip(f *pb.UpFrame) (*pb.DownFrame, error) {
 	return answer, nil
 }
 
-func (n *Node) command(c *pb.Command, want string) (*pb.Answer, error) {
-	c.CommandId, c.Session, c.Nonce = ulid.Make().String(), n.session, n.nonce
+func (n *Node) sendCommand(c *pb.Command, want string) (*pb.Answer, error) {
+	c.CommandId = ulid.Make().String()
+	c.Session = n.session
+	c.Nonce = n.nonce
 	f, err := n.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Command{Command: c}})
 	if a := f.GetAnswer(); err == nil && a.GetCode() != want {
 		err = fmt.Errorf("%s: %s %s %s, not %s", n.Name, a.GetCode(), a.GetReason(), a.GetDetail(), want)
@@ -102,7 +110,7 @@ func (n *Node) command(c *pb.Command, want string) (*pb.Answer, error) {
 	return f.GetAnswer(), err
 }
 
-func acquire(scope, holder string, wait time.Duration) *pb.Command {
+func newAcquireCommand(scope, holder string, wait time.Duration) *pb.Command {
 	return &pb.Command{Action: &pb.Command_Acquire{Acquire: &pb.Acquire{
 		Scope: scope, Holder: &pb.Holder{Kind: "deployment", Id: holder}, LeaseId: ulid.Make().String(), Wait: durationpb.New(wait),
 	}}}
@@ -110,7 +118,7 @@ func acquire(scope, holder string, wait time.Duration) *pb.Command {
 
 // Hold acquires and claims a scope that is free.
 func (n *Node) Hold(scope, holder string) (*pb.LeaseRef, error) {
-	a, err := n.command(acquire(scope, holder, 0), "acquired")
+	a, err := n.sendCommand(newAcquireCommand(scope, holder, 0), "acquired")
 	if err != nil {
 		return nil, err
 	}
@@ -120,21 +128,21 @@ func (n *Node) Hold(scope, holder string) (*pb.LeaseRef, error) {
 
 // Claim makes a lease live that was granted to this node.
 func (n *Node) Claim(ref *pb.LeaseRef) error {
-	_, err := n.command(&pb.Command{Action: &pb.Command_Claim{Claim: ref}}, "claimed")
+	_, err := n.sendCommand(&pb.Command{Action: &pb.Command_Claim{Claim: ref}}, "claimed")
 	return err
 }
 
 // Release gives a lease back.
 func (n *Node) Release(ref *pb.LeaseRef) error {
-	_, err := n.command(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref, Why: "released"}}}, "done")
+	_, err := n.sendCommand(&pb.Command{Action: &pb.Command_Release{Release: &pb.Release{Lease: ref, Why: "released"}}}, "done")
 	return err
 }
 
 // Wait joins the queue of a scope that is held, for an hour. It returns the id of the request, which
 // is also that of its lease.
 func (n *Node) Wait(scope, holder string) (string, error) {
-	c := acquire(scope, holder, time.Hour)
-	_, err := n.command(c, "queued")
+	c := newAcquireCommand(scope, holder, time.Hour)
+	_, err := n.sendCommand(c, "queued")
 	return c.GetAcquire().GetLeaseId(), err
 }
 

@@ -48,7 +48,7 @@ func (b *Board) hangUp(whom func(*conn) bool) {
 	}
 }
 
-func (b *Board) accept() {
+func (b *Board) acceptConnections() {
 	for {
 		got, err := b.listener.Accept()
 		if err != nil {
@@ -80,42 +80,42 @@ func (c *conn) serve() {
 	defer close(c.ended)
 	defer c.Close()
 	for {
-		text, err := receive(c.in)
+		text, err := receiveText(c.in)
 		if err != nil {
 			break
 		}
-		_ = reply(c, text, c.do)
+		_ = sendReply(c, text, c.runCommand)
 		if text == "console:" {
-			c.console()
+			c.serveConsole()
 			break
 		}
 	}
-	if w := c.now(Writer{}); w != (Writer{}) {
-		c.board.lab.add(Entry{Board: c.board.name, Host: c.host, Writer: w, Left: true})
+	if w := c.updateWriter(Writer{}); w != (Writer{}) {
+		c.board.lab.addEntry(Entry{Board: c.board.name, Host: c.host, Writer: w, Left: true})
 	}
 }
 
-// do runs one command. The first one introduces the writer, and writes nothing.
-func (c *conn) do(text string) (string, error) {
+// runCommand runs one command. The first one introduces the writer, and writes nothing.
+func (c *conn) runCommand(text string) (string, error) {
 	verb, rest, _ := strings.Cut(text, ":")
 	if verb == "host" {
 		epoch, err := strconv.ParseUint(rest, 10, 64)
-		c.now(Writer{Epoch: epoch})
+		c.updateWriter(Writer{Epoch: epoch})
 		return "", err
 	}
-	w := c.now(Writer{})
+	w := c.updateWriter(Writer{})
 	if w == (Writer{}) {
 		return "", errors.New("who are you? say host:EPOCH first")
 	}
 	if verb == "reset" {
-		c.now(Writer{Epoch: w.Epoch, Reset: true})
+		c.updateWriter(Writer{Epoch: w.Epoch, Reset: true})
 	}
-	c.write(text)
-	return c.board.run(verb, rest)
+	c.logWrite(text)
+	return c.board.runCommand(verb, rest)
 }
 
-// now returns the writer, after a change unless w is zero.
-func (c *conn) now(w Writer) Writer {
+// updateWriter returns the writer, after a change unless w is zero.
+func (c *conn) updateWriter(w Writer) Writer {
 	c.board.mu.Lock()
 	defer c.board.mu.Unlock()
 	if w != (Writer{}) {
@@ -124,45 +124,45 @@ func (c *conn) now(w Writer) Writer {
 	return c.writer
 }
 
-// write puts what came into the log, behind all that earlier connections have
+// logWrite puts what came into the log, behind all that earlier connections have
 // brought.
-func (c *conn) write(text string) {
-	e := Entry{Board: c.board.name, Host: c.host, Writer: c.now(Writer{}), Text: text}
-	for _, other := range c.earlier() {
-		if !established(other) {
+func (c *conn) logWrite(text string) {
+	e := Entry{Board: c.board.name, Host: c.host, Writer: c.updateWriter(Writer{}), Text: text}
+	for _, other := range c.earlierConns() {
+		if !isEstablished(other) {
 			<-other.ended
-		} else if w := other.now(Writer{}); w != (Writer{}) && w != e.Writer {
+		} else if w := other.updateWriter(Writer{}); w != (Writer{}) && w != e.Writer {
 			e.Beside = append(e.Beside, w)
 		}
 	}
-	c.board.lab.add(e)
+	c.board.lab.addEntry(e)
 }
 
-func (c *conn) earlier() []*conn {
+func (c *conn) earlierConns() []*conn {
 	c.board.mu.Lock()
 	defer c.board.mu.Unlock()
 	return slices.Clone(c.board.conns[:slices.Index(c.board.conns, c)])
 }
 
-// console reads lines until the connection ends.
-func (c *conn) console() {
+// serveConsole reads lines until the connection ends.
+func (c *conn) serveConsole() {
 	for {
 		line, err := c.in.ReadString('\n')
 		if err != nil {
 			return
 		}
-		c.write(strings.TrimSpace(line))
+		c.logWrite(strings.TrimSpace(line))
 		_, _ = fmt.Fprintf(c, "%s$ %s", c.board.name, line) // he may be gone
 	}
 }
 
-func (b *Board) run(verb, rest string) (string, error) {
+func (b *Board) runCommand(verb, rest string) (string, error) {
 	switch verb {
 	case "install":
-		b.install(rest)
+		b.installApps(rest)
 	case "shell":
 		if rest == "apps" {
-			return cmp.Or(strings.Join(b.install(), " "), "none"), nil
+			return cmp.Or(strings.Join(b.installApps(), " "), "none"), nil
 		}
 	case "brick":
 		b.mu.Lock()
@@ -170,22 +170,22 @@ func (b *Board) run(verb, rest string) (string, error) {
 		b.bricked = true
 	case "console":
 	case "reset":
-		return "", b.forget()
+		return "", b.resetState()
 	default:
 		return "", fmt.Errorf("%s: unknown command", verb)
 	}
 	return "", nil
 }
 
-// install returns what is installed then.
-func (b *Board) install(apps ...string) []string {
+// installApps returns what is installed then.
+func (b *Board) installApps(apps ...string) []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.apps = append(b.apps, apps...)
 	return slices.Clone(b.apps)
 }
 
-func (b *Board) forget() error {
+func (b *Board) resetState() error {
 	b.mu.Lock()
 	work := b.reset
 	b.mu.Unlock()

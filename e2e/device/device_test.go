@@ -31,25 +31,25 @@ func setup(t *testing.T) *bench {
 	return b
 }
 
-func (b *bench) talk(epoch string, commands ...string) (string, error) {
+func (b *bench) sendCommands(epoch string, commands ...string) (string, error) {
 	var out strings.Builder
 	err := device.Talk(b.t.Context(), b.address, epoch, commands, strings.NewReader(""), &out)
 	return strings.TrimSpace(out.String()), err
 }
 
-// console opens one that stays open until the returned function is called.
-func (b *bench) console(epoch string) (input io.Writer, leave func()) {
+// openConsole opens one that stays open until the returned function is called.
+func (b *bench) openConsole(epoch string) (input io.Writer, leave func()) {
 	ctx, cancel := context.WithCancel(b.t.Context())
 	in, input := io.Pipe()
 	go func() { _ = device.Talk(ctx, b.address, epoch, []string{"console:"}, in, io.Discard) }() // it is cut
-	b.await(epoch, func(e device.Entry) bool { return e.Text == "console:" })
+	b.awaitEntry(epoch, func(e device.Entry) bool { return e.Text == "console:" })
 	return input, func() {
 		cancel()
-		b.await(epoch, func(e device.Entry) bool { return e.Left })
+		b.awaitEntry(epoch, func(e device.Entry) bool { return e.Left })
 	}
 }
 
-func (b *bench) await(epoch string, wanted func(device.Entry) bool) {
+func (b *bench) awaitEntry(epoch string, wanted func(device.Entry) bool) {
 	b.t.Helper()
 	ctx, cancel := context.WithTimeout(b.t.Context(), 20*time.Second)
 	defer cancel()
@@ -60,18 +60,18 @@ func (b *bench) await(epoch string, wanted func(device.Entry) bool) {
 func TestABoardKeepsWhatIsInstalledUntilItIsReset(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	out, err := b.talk("7", "install:shop", "install:bank", "shell:apps")
+	out, err := b.sendCommands("7", "install:shop", "install:bank", "shell:apps")
 	require.NoError(t, err)
 	require.Equal(t, "shop bank", out)
-	_, err = b.talk("7", "reset:")
+	_, err = b.sendCommands("7", "reset:")
 	require.NoError(t, err)
-	out, err = b.talk("8", "shell:apps", "dance:")
+	out, err = b.sendCommands("8", "shell:apps", "dance:")
 	require.Equal(t, "none", out)
 	require.ErrorContains(t, err, "dance: the board says: dance: unknown command")
 	require.NoError(t, device.Judge(b.lab.Log()))
-	_, err = b.talk("8", "brick:", "reset:")
+	_, err = b.sendCommands("8", "brick:", "reset:")
 	require.ErrorContains(t, err, "reset: the board says: no answer from the bootloader")
-	_, err = b.talk("8", "reset:")
+	_, err = b.sendCommands("8", "reset:")
 	require.NoError(t, err)
 }
 
@@ -90,7 +90,7 @@ func TestTheJudgeSeesWhoWritesOutOfTurn(t *testing.T) {
 			t.Parallel()
 			b := setup(t)
 			for _, s := range c.steps {
-				_, err := b.talk(s[0], s[1:]...)
+				_, err := b.sendCommands(s[0], s[1:]...)
 				require.NoError(t, err)
 			}
 			if err := device.Judge(b.lab.Log()); c.says == "" {
@@ -105,17 +105,17 @@ func TestTheJudgeSeesWhoWritesOutOfTurn(t *testing.T) {
 func TestTheJudgeSeesTwoWritersAtOnce(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	input, leave := b.console("7")
+	input, leave := b.openConsole("7")
 	_, err := io.WriteString(input, "ls\n")
 	require.NoError(t, err)
-	b.await("7", func(e device.Entry) bool { return e.Text == "ls" })
+	b.awaitEntry("7", func(e device.Entry) bool { return e.Text == "ls" })
 	leave()
-	_, err = b.talk("8", "shell:a")
+	_, err = b.sendCommands("8", "shell:a")
 	require.NoError(t, err)
 	require.NoError(t, device.Judge(b.lab.Log()), "the former one has left")
-	_, leave = b.console("9")
+	_, leave = b.openConsole("9")
 	defer leave()
-	_, err = b.talk("10", "shell:b")
+	_, err = b.sendCommands("10", "shell:b")
 	require.NoError(t, err)
 	require.ErrorContains(t, device.Judge(b.lab.Log()), "while the holder of epoch 9 was connected")
 }
@@ -123,10 +123,10 @@ func TestTheJudgeSeesTwoWritersAtOnce(t *testing.T) {
 func TestAHostWithoutPowerIsNobody(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
-	_, leave := b.console("7")
+	_, leave := b.openConsole("7")
 	defer leave()
 	b.lab.Unplug("127.0.0.1")
-	_, err := b.talk("8", "shell:a")
+	_, err := b.sendCommands("8", "shell:a")
 	require.NoError(t, err)
 	require.NoError(t, device.Judge(b.lab.Log()))
 }

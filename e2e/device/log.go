@@ -16,8 +16,11 @@ type Writer struct {
 	Reset bool
 }
 
-func (w Writer) before(other Writer) bool {
-	return w.Epoch < other.Epoch || w.Epoch == other.Epoch && !w.Reset && other.Reset
+func (w Writer) isBefore(other Writer) bool {
+	if w.Epoch != other.Epoch {
+		return w.Epoch < other.Epoch
+	}
+	return !w.Reset && other.Reset
 }
 
 // String says it in words.
@@ -53,7 +56,7 @@ func (l *Lab) Serve(listener net.Listener, name string) *Board {
 	l.mu.Lock()
 	l.boards = append(l.boards, b)
 	l.mu.Unlock()
-	go b.accept()
+	go b.acceptConnections()
 	return b
 }
 
@@ -67,7 +70,7 @@ func (l *Lab) Unplug(host string) {
 	}
 }
 
-func (l *Lab) add(e Entry) {
+func (l *Lab) addEntry(e Entry) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	e.At = time.Now()
@@ -80,11 +83,11 @@ func (l *Lab) add(e Entry) {
 
 // Log returns what every board saw, in order.
 func (l *Lab) Log() []Entry {
-	log, _ := l.read()
+	log, _ := l.readLog()
 	return log
 }
 
-func (l *Lab) read() ([]Entry, <-chan struct{}) {
+func (l *Lab) readLog() ([]Entry, <-chan struct{}) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.more == nil {
@@ -96,7 +99,7 @@ func (l *Lab) read() ([]Entry, <-chan struct{}) {
 // Await returns the first entry that is wanted, as soon as it is there.
 func (l *Lab) Await(ctx context.Context, wanted func(Entry) bool) (Entry, error) {
 	for {
-		log, more := l.read()
+		log, more := l.readLog()
 		if i := slices.IndexFunc(log, wanted); i >= 0 {
 			return log[i], nil
 		}
@@ -116,7 +119,7 @@ func Judge(log []Entry) error {
 		if e.Left {
 			continue
 		}
-		if e.Writer.before(last[e.Board]) {
+		if e.Writer.isBefore(last[e.Board]) {
 			return fmt.Errorf("entry %d: %s got %q from %s after %s", i, e.Board, e.Text, e.Writer, last[e.Board])
 		}
 		if len(e.Beside) > 0 {

@@ -43,14 +43,14 @@ func Talk(ctx context.Context, address, epoch string, commands []string, in io.R
 
 // sendCommand sends a command and waits for its answer.
 func sendCommand(c io.ReadWriter, text string) (string, error) {
-	if err := send(c, "", text); err != nil {
+	if err := sendText(c, "", text); err != nil {
 		return "", err
 	}
 	var status [4]byte
 	if _, err := io.ReadFull(c, status[:]); err != nil {
 		return "", err
 	}
-	answer, err := receive(c)
+	answer, err := receiveText(c)
 	if err == nil && string(status[:]) != okay {
 		err = fmt.Errorf("the board says: %s", answer)
 	}
@@ -63,22 +63,22 @@ const (
 	fail = "FAIL"
 )
 
-// reply answers a text with what do makes of it.
-func reply(w io.Writer, text string, do func(string) (string, error)) error {
+// sendReply answers a text with what do makes of it.
+func sendReply(w io.Writer, text string, do func(string) (string, error)) error {
 	answer, err := do(text)
 	if err != nil {
-		return send(w, fail, err.Error())
+		return sendText(w, fail, err.Error())
 	}
-	return send(w, okay, answer)
+	return sendText(w, okay, answer)
 }
 
-func send(w io.Writer, status, text string) error {
+func sendText(w io.Writer, status, text string) error {
 	_, err := fmt.Fprintf(w, "%s%04x%s", status, len(text), text)
 	return err
 }
 
-// receive reads a text with its length before it.
-func receive(r io.Reader) (string, error) {
+// receiveText reads a text with its length before it.
+func receiveText(r io.Reader) (string, error) {
 	var length [4]byte
 	if _, err := io.ReadFull(r, length[:]); err != nil {
 		return "", err
@@ -92,8 +92,8 @@ func receive(r io.Reader) (string, error) {
 	return string(text), err
 }
 
-// established asks the kernel whether neither end of a connection has ended it.
-func established(c *conn) bool {
+// isEstablished asks the kernel whether neither end of a connection has ended it.
+func isEstablished(c *conn) bool {
 	const tcpEstablished = 1 // TCP_ESTABLISHED of the kernel's tcp_states.h
 	raw, err := c.SyscallConn()
 	if err != nil {

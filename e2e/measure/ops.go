@@ -14,7 +14,7 @@ import (
 // Metric returns the sum of the series that a program serves at its ops address under a name, and
 // whose labels contain the given text.
 func Metric(ctx context.Context, ops, name, label string) (sum float64, err error) {
-	text, err := get(ctx, ops, "/metrics")
+	text, err := getFromOps(ctx, ops, "/metrics")
 	if err != nil {
 		return 0, err
 	}
@@ -34,7 +34,7 @@ func Metric(ctx context.Context, ops, name, label string) (sum float64, err erro
 // Profile writes a CPU profile of a program that has the key profiling set. It blocks for the whole
 // seconds of length.
 func Profile(ctx context.Context, ops string, length time.Duration, path string) error {
-	profile, err := get(ctx, ops, fmt.Sprintf("/debug/pprof/profile?seconds=%d", length/time.Second))
+	profile, err := getFromOps(ctx, ops, fmt.Sprintf("/debug/pprof/profile?seconds=%d", length/time.Second))
 	if err != nil {
 		return err
 	}
@@ -45,7 +45,8 @@ func Profile(ctx context.Context, ops string, length time.Duration, path string)
 // heap and stacks that remain, and the profile of that heap.
 func LiveMemory(ctx context.Context, ops string) (bytes float64, profile []byte, err error) {
 	for range 3 { // pools are emptied in two collections, and each one halves a stack that is too large
-		if profile, err = get(ctx, ops, "/debug/pprof/heap?gc=1"); err != nil {
+		profile, err = getFromOps(ctx, ops, "/debug/pprof/heap?gc=1")
+		if err != nil {
 			return 0, nil, err
 		}
 	}
@@ -57,7 +58,7 @@ func LiveMemory(ctx context.Context, ops string) (bytes float64, profile []byte,
 	return heap + stacks, profile, err
 }
 
-func get(ctx context.Context, ops, path string) ([]byte, error) {
+func getFromOps(ctx context.Context, ops, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+ops+path, nil)
 	if err != nil {
 		return nil, err

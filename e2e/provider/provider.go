@@ -50,8 +50,8 @@ func (p *Provider) Mute(path string) (speak func()) {
 	})
 }
 
-// answer waits until the provider may speak.
-func (p *Provider) answer(r *http.Request) {
+// waitBeforeResponse waits until the provider may speak.
+func (p *Provider) waitBeforeResponse(r *http.Request) {
 	p.mu.Lock()
 	wait := p.mute[r.URL.Path]
 	p.mu.Unlock()
@@ -71,11 +71,11 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "read body: "+err.Error(), http.StatusBadRequest)
 		return
 	}
-	status, problem := p.take(r, string(body))
+	status, problem := p.applyRequest(r, string(body))
 	if r.URL.Query().Get("answer") == "lost" {
 		panic(http.ErrAbortHandler) // ends the connection, and says nothing
 	}
-	p.answer(r)
+	p.waitBeforeResponse(r)
 	switch {
 	case problem != "":
 		http.Error(w, problem, status)
@@ -86,8 +86,8 @@ func (p *Provider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// take does what is asked, if the guard lets it.
-func (p *Provider) take(r *http.Request, body string) (status int, problem string) {
+// applyRequest does what is asked, if the guard lets it.
+func (p *Provider) applyRequest(r *http.Request, body string) (status int, problem string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if r.Method == http.MethodGet {

@@ -11,7 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/provider"
 )
 
-func send(p *provider.Provider, method, token, body string) int {
+func sendRequest(p *provider.Provider, method, token, body string) int {
 	r := httptest.NewRequest(method, "/plans/prod", strings.NewReader(body))
 	r.Header.Set("Fencing-Scope", "acme/environment:prod")
 	r.Header.Set("Fencing-Token", token)
@@ -24,10 +24,10 @@ func send(p *provider.Provider, method, token, body string) int {
 func TestFC61_ALowerTokenIsRefusedForEveryMutation(t *testing.T) {
 	t.Parallel()
 	p := provider.New()
-	require.Equal(t, http.StatusNoContent, send(p, http.MethodPut, "7", "plan 2"))
+	require.Equal(t, http.StatusNoContent, sendRequest(p, http.MethodPut, "7", "plan 2"))
 	for _, token := range []string{"6", "", "x", "-1"} {
-		require.Equal(t, http.StatusConflict, send(p, http.MethodPut, token, "plan 1"))
-		require.Equal(t, http.StatusConflict, send(p, http.MethodDelete, token, ""))
+		require.Equal(t, http.StatusConflict, sendRequest(p, http.MethodPut, token, "plan 1"))
+		require.Equal(t, http.StatusConflict, sendRequest(p, http.MethodDelete, token, ""))
 	}
 	require.Equal(t, "plan 2", p.Plan("/plans/prod"))
 	require.NoError(t, provider.Judge(p.Log(), false))

@@ -48,7 +48,7 @@ func New(target string) (*Relay, error) {
 	}
 	r := &Relay{Addr: ln.Addr().String(), ln: ln, target: target, changed: make(chan struct{}), conns: map[*pipe]struct{}{}}
 	r.done.Add(1)
-	go r.accept()
+	go r.acceptConnections()
 	return r, nil
 }
 
@@ -63,21 +63,21 @@ func (r *Relay) Close() {
 }
 
 // Target sends later connections elsewhere.
-func (r *Relay) Target(addr string) { r.change(func() { r.target = addr }) }
+func (r *Relay) Target(addr string) { r.updateState(func() { r.target = addr }) }
 
 // Delay holds every byte up for d, both ways.
-func (r *Relay) Delay(d time.Duration) { r.change(func() { r.delay = d }) }
+func (r *Relay) Delay(d time.Duration) { r.updateState(func() { r.delay = d }) }
 
 // Silence stops or lets through what goes that way.
-func (r *Relay) Silence(d Direction, silent bool) { r.change(func() { r.silent[d] = silent }) }
+func (r *Relay) Silence(d Direction, silent bool) { r.updateState(func() { r.silent[d] = silent }) }
 
 // Forget drops from now on what the open connections carry, and closes none of them.
 // New ones work. So does a firewall that has lost its state.
-func (r *Relay) Forget() { r.change(func() { r.age++ }) }
+func (r *Relay) Forget() { r.updateState(func() { r.age++ }) }
 
 // LoseAnswer loses the next bytes that the server answers, and cuts that
 // connection: what was asked has been done, and nobody learns it.
-func (r *Relay) LoseAnswer() { r.change(func() { r.losing = true }) }
+func (r *Relay) LoseAnswer() { r.updateState(func() { r.losing = true }) }
 
 // Lost is how many answers were lost.
 func (r *Relay) Lost() int {
@@ -88,7 +88,7 @@ func (r *Relay) Lost() int {
 
 // Refuse ends the open connections, and from now on each new one at once.
 func (r *Relay) Refuse() {
-	r.change(func() { r.refuses = true })
+	r.updateState(func() { r.refuses = true })
 	r.Cut()
 }
 
@@ -102,7 +102,12 @@ func (r *Relay) Spoiled() int {
 
 // Heal takes back every fault but the target.
 func (r *Relay) Heal() {
-	r.change(func() { r.delay, r.silent, r.losing, r.refuses = 0, [2]bool{}, false, false })
+	r.updateState(func() {
+		r.delay = 0
+		r.silent = [2]bool{}
+		r.losing = false
+		r.refuses = false
+	})
 }
 
 // Cut ends the connections that are open.
@@ -114,7 +119,7 @@ func (r *Relay) Cut() {
 	}
 }
 
-func (r *Relay) change(f func()) {
+func (r *Relay) updateState(f func()) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	f()
@@ -122,7 +127,7 @@ func (r *Relay) change(f func()) {
 	r.changed = make(chan struct{})
 }
 
-func (r *Relay) accept() {
+func (r *Relay) acceptConnections() {
 	defer r.done.Done()
 	for {
 		c, err := r.ln.Accept()
@@ -130,7 +135,7 @@ func (r *Relay) accept() {
 			return
 		}
 		r.done.Add(1)
-		go r.carry(c)
+		go r.relayConnection(c)
 	}
 }
 
@@ -148,7 +153,7 @@ func (p *pipe) close() {
 	p.server.Close()
 }
 
-func (r *Relay) carry(client net.Conn) {
+func (r *Relay) relayConnection(client net.Conn) {
 	defer r.done.Done()
 	r.mu.Lock()
 	target := r.target
@@ -179,17 +184,17 @@ func (r *Relay) carry(client net.Conn) {
 	go func() {
 		defer r.done.Done()
 		defer p.close()
-		r.copy(p, p.server, p.client, ToServer)
+		r.copyBytes(p, p.server, p.client, ToServer)
 	}()
-	r.copy(p, p.client, p.server, ToClient)
+	r.copyBytes(p, p.client, p.server, ToClient)
 }
 
-func (r *Relay) copy(p *pipe, to io.Writer, from io.Reader, d Direction) {
+func (r *Relay) copyBytes(p *pipe, to io.Writer, from io.Reader, d Direction) {
 	buffer := make([]byte, 32<<10)
 	for {
 		n, err := from.Read(buffer)
-		if n > 0 && !r.forgot(p) {
-			if !r.pass(p.ctx, d) {
+		if n > 0 && !r.isForgotten(p) {
+			if !r.waitToForward(p.ctx, d) {
 				return
 			}
 			if _, err := to.Write(buffer[:n]); err != nil {
@@ -202,7 +207,7 @@ func (r *Relay) copy(p *pipe, to io.Writer, from io.Reader, d Direction) {
 	}
 }
 
-func (r *Relay) forgot(p *pipe) bool {
+func (r *Relay) isForgotten(p *pipe) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return p.age != r.age
@@ -211,10 +216,10 @@ func (r *Relay) forgot(p *pipe) bool {
 // errCut ends a connection whose answer is lost.
 var errCut = errors.New("relay: answer lost")
 
-// pass waits until bytes may go that way; false ends the connection.
-func (r *Relay) pass(ctx context.Context, d Direction) bool {
+// waitToForward waits until bytes may go that way; false ends the connection.
+func (r *Relay) waitToForward(ctx context.Context, d Direction) bool {
 	for {
-		wait, changed, err := r.fate(d)
+		wait, changed, err := r.forwardingDelay(d)
 		if err != nil {
 			return false
 		}
@@ -239,8 +244,8 @@ func (r *Relay) pass(ctx context.Context, d Direction) bool {
 	}
 }
 
-// fate is 0 to go on, a delay, or -1 while that way is silent.
-func (r *Relay) fate(d Direction) (time.Duration, <-chan struct{}, error) {
+// forwardingDelay returns 0 to go on, a delay, or -1 while that way is silent.
+func (r *Relay) forwardingDelay(d Direction) (time.Duration, <-chan struct{}, error) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if d == ToClient && r.losing {

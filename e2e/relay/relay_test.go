@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/relay"
 )
 
-// echo answers every line with its name and the line.
-func echo(t *testing.T, name string) (addr string, heard chan string) {
+// startEchoServer answers every line with its name and the line.
+func startEchoServer(t *testing.T, name string) (addr string, heard chan string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -40,8 +40,8 @@ func echo(t *testing.T, name string) (addr string, heard chan string) {
 
 func TestRelayMisbehavesOnlyAsTold(t *testing.T) {
 	t.Parallel()
-	one, heard := echo(t, "one")
-	two, _ := echo(t, "two")
+	one, heard := startEchoServer(t, "one")
+	two, _ := startEchoServer(t, "two")
 	r, err := relay.New(one)
 	require.NoError(t, err)
 	t.Cleanup(r.Close)

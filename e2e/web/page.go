@@ -21,25 +21,25 @@ type Page struct {
 	client *Client
 }
 
-func (p *Page) root() *html.Node {
+func (p *Page) parseHTML() *html.Node {
 	root, _ := html.Parse(strings.NewReader(p.HTML)) // a reader of a string never fails
 	return root
 }
 
 // Text returns the words of the page's main part, with single spaces.
 func (p *Page) Text() string {
-	for _, main := range elements(p.root(), "main") {
-		return text(main)
+	for _, main := range findElements(p.parseHTML(), "main") {
+		return textContent(main)
 	}
 	return p.HTML
 }
 
 // Click follows the first link whose text contains label. Links of the main part go first.
 func (p *Page) Click(ctx context.Context, label string) (*Page, error) {
-	root := p.root()
-	for _, part := range append(elements(root, "main"), root) {
-		for _, a := range elements(part, "a") {
-			if href, _ := attribute(a, "href"); strings.Contains(text(a), label) {
+	root := p.parseHTML()
+	for _, part := range append(findElements(root, "main"), root) {
+		for _, a := range findElements(part, "a") {
+			if href, _ := findAttribute(a, "href"); strings.Contains(textContent(a), label) {
 				return p.client.Get(ctx, href)
 			}
 		}
@@ -49,11 +49,11 @@ func (p *Page) Click(ctx context.Context, label string) (*Page, error) {
 
 // Form returns the action and the preset fields of the form whose button contains label.
 func (p *Page) Form(label string) (action string, fields url.Values, err error) {
-	for _, form := range elements(p.root(), "form") {
-		for _, button := range elements(form, "button") {
-			if strings.Contains(text(button), label) {
-				action, _ = attribute(form, "action")
-				return action, preset(append(elements(form, "input"), button)), nil
+	for _, form := range findElements(p.parseHTML(), "form") {
+		for _, button := range findElements(form, "button") {
+			if strings.Contains(textContent(button), label) {
+				action, _ = findAttribute(form, "action")
+				return action, defaultFields(append(findElements(form, "input"), button)), nil
 			}
 		}
 	}
@@ -72,29 +72,31 @@ func (p *Page) Press(ctx context.Context, label string, values url.Values) (*Pag
 
 // Value returns the value of the first input with a name, also of a box that is not ticked.
 func (p *Page) Value(name string) string {
-	for _, input := range elements(p.root(), "input") {
-		if own, _ := attribute(input, "name"); own == name {
-			value, _ := attribute(input, "value")
+	for _, input := range findElements(p.parseHTML(), "input") {
+		if own, _ := findAttribute(input, "name"); own == name {
+			value, _ := findAttribute(input, "value")
 			return value
 		}
 	}
 	return ""
 }
 
-func preset(controls []*html.Node) url.Values {
+func defaultFields(controls []*html.Node) url.Values {
 	fields := url.Values{}
 	for _, c := range controls {
-		name, _ := attribute(c, "name")
-		value, _ := attribute(c, "value")
-		kind, _ := attribute(c, "type")
-		if _, checked := attribute(c, "checked"); name != "" && (checked || kind != "checkbox" && kind != "radio") {
+		name, _ := findAttribute(c, "name")
+		value, _ := findAttribute(c, "value")
+		kind, _ := findAttribute(c, "type")
+		_, checked := findAttribute(c, "checked")
+		needsCheck := kind == "checkbox" || kind == "radio"
+		if name != "" && (checked || !needsCheck) {
 			fields.Add(name, value)
 		}
 	}
 	return fields
 }
 
-func elements(in *html.Node, name string) (out []*html.Node) {
+func findElements(in *html.Node, name string) (out []*html.Node) {
 	for n := range in.Descendants() {
 		if n.Type == html.ElementNode && n.Data == name {
 			out = append(out, n)
@@ -103,7 +105,7 @@ func elements(in *html.Node, name string) (out []*html.Node) {
 	return out
 }
 
-func attribute(n *html.Node, name string) (string, bool) {
+func findAttribute(n *html.Node, name string) (string, bool) {
 	for _, a := range n.Attr {
 		if a.Key == name {
 			return a.Val, true
@@ -112,7 +114,7 @@ func attribute(n *html.Node, name string) (string, bool) {
 	return "", false
 }
 
-func text(in *html.Node) string {
+func textContent(in *html.Node) string {
 	var b strings.Builder
 	for n := range in.Descendants() {
 		if n.Type == html.TextNode {

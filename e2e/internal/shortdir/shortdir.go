@@ -10,16 +10,16 @@ import (
 // New returns a directory that is removed when the test ends.
 func New(t testing.TB) string {
 	t.Helper()
-	return create(t, false)
+	return createDir(t, false)
 }
 
 // NewForLogs is like New, but the directory stays if the test fails.
 func NewForLogs(t testing.TB) string {
 	t.Helper()
-	return create(t, true)
+	return createDir(t, true)
 }
 
-func create(t testing.TB, keepOnFailure bool) string {
+func createDir(t testing.TB, keepOnFailure bool) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "fy-")
 	require.NoError(t, err)
