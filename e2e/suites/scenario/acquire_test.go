@@ -15,11 +15,11 @@ import (
 // Each job has several steps under one lease, and the scope is kept between the two machines.
 func TestStepsOfTwoJobsHaveAScopeFromPlanToApply(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	lasting := cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: 3 * time.Second, Margin: 12 * time.Second}
 	job := func(node, flags string) string {
-		s := b.sidecar(cluster.SidecarConfig{Node: node, Session: lasting})
-		cmd := exec.CommandContext(within(t, 3*time.Minute), "sh", "-ec", `
+		s := b.startSidecar(cluster.SidecarConfig{Node: node, Session: lasting})
+		cmd := exec.CommandContext(timeoutContext(t, 3*time.Minute), "sh", "-ec", `
 			forgeyard sidecar status --wait 1m
 			eval "$(forgeyard acquire --scope acme/environment:prod --scope acme/migration:shop --lineage pipeline-77 --for 1h --wait 1m `+flags+`)"
 			for step in 1 2; do forgeyard run --scope acme/environment:prod -- sh -c 'test $FORGEYARD_EPOCH = '$FORGEYARD_EPOCH; done
@@ -31,5 +31,5 @@ func TestStepsOfTwoJobsHaveAScopeFromPlanToApply(t *testing.T) {
 	}
 	require.Equal(t, 2, strings.Count(job("node-a", "--keep-for 10m"), "is kept for the next job of pipeline-77"))
 	require.Equal(t, 2, strings.Count(job("node-b", "--if-kept"), "is released"))
-	require.NotContains(t, b.operate("concurrency", "leases"), "acme/")
+	require.NotContains(t, b.runAsOperator("concurrency", "leases"), "acme/")
 }

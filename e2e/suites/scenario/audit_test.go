@@ -15,10 +15,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-// types runs a command line that must end with a code, and returns what it printed.
-func (q *queue) types(code int, line string) string {
+// runLine runs a command line that must end with a code, and returns what it printed.
+func (q *queue) runLine(code int, line string) string {
 	q.t.Helper()
-	got, said := q.b.forgeyard(q.nodes[0], strings.Fields(line)...)
+	got, said := q.b.runForgeyard(q.nodes[0], strings.Fields(line)...)
 	require.Equal(q.t, code, got, "%s: %s", line, said)
 	return said
 }
@@ -39,25 +39,25 @@ func TestVerifyFindsARowThatWasChangedWithSQL(t *testing.T) {
 			db, err := sql.Open(driver, source)
 			require.NoError(t, err)
 			defer db.Close()
-			q.nodes[0] = q.b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
-			tampers(q, db)
+			q.nodes[0] = q.b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+			checkTampering(q, db)
 		})
 	}
 }
 
-func tampers(q *queue, db *sql.DB) {
+func checkTampering(q *queue, db *sql.DB) {
 	t := q.t
-	q.types(0, "run --scope acme/environment:prod -- true")
-	q.types(0, "concurrency freeze acme/environment:eu-* --until 1h --reason holidays")
-	q.types(0, "run --scope acme/environment:prod -- true")
-	require.Regexp(t, `^forgeyard: lines from .* until now\nAT .* SCOPE +REASON\n.* person:admin +freeze-made .* acme/environment:eu-\* .*holidays\n$`, q.types(0, "concurrency audit --people --since 1h"))
-	require.Contains(t, q.types(0, "concurrency audit acme/* --until yesterday"), "no line of the audit log matches")
+	q.runLine(0, "run --scope acme/environment:prod -- true")
+	q.runLine(0, "concurrency freeze acme/environment:eu-* --until 1h --reason holidays")
+	q.runLine(0, "run --scope acme/environment:prod -- true")
+	require.Regexp(t, `^forgeyard: lines from .* until now\nAT .* SCOPE +REASON\n.* person:admin +freeze-made .* acme/environment:eu-\* .*holidays\n$`, q.runLine(0, "concurrency audit --people --since 1h"))
+	require.Contains(t, q.runLine(0, "concurrency audit acme/* --until yesterday"), "no line of the audit log matches")
 
 	var line string
 	require.Eventually(t, func() bool { // nobody has asked for it
 		return db.QueryRow(`SELECT seq FROM audit WHERE action = 'freeze-made' AND seq <= (SELECT max(through) FROM audit_link)`).Scan(&line) == nil
 	}, waitTimeout, waitTimeout/1000)
-	intact := q.types(0, "concurrency audit verify")
+	intact := q.runLine(0, "concurrency audit verify")
 	head := regexp.MustCompile(`head +(\S+)`).FindStringSubmatch(intact)[1]
 	for _, step := range []struct {
 		statement string
@@ -71,7 +71,7 @@ func tampers(q *queue, db *sql.DB) {
 	} {
 		_, err := db.Exec(step.statement)
 		require.NoError(t, err)
-		require.Regexp(t, step.says, q.types(step.code, "concurrency audit verify --head "+head))
+		require.Regexp(t, step.says, q.runLine(step.code, "concurrency audit verify --head "+head))
 	}
 }
 
@@ -81,25 +81,25 @@ func TestARefusedRunNamesTheCommandThatExplainsIt(t *testing.T) {
 		explained := func(lastLine string) string {
 			command := regexp.MustCompile("`forgeyard (explain [0-9A-Z]{26})`").FindStringSubmatch(lastLine)
 			require.NotNil(q.t, command, lastLine)
-			return q.types(0, command[1])
+			return q.runLine(0, command[1])
 		}
-		web, migrate := q.runs(0, "", "--scope", prod, "--holder", "run:web", "--by", "team-web"), q.runs(1, "", "--scope", db, "--holder", "run:migrate")
-		ofWeb, ofMigrate := web.started(), migrate.started()
-		inner := q.runs(0, ofWeb, "--scope", db, "--wait", "1h")
-		inner.request()
+		web, migrate := q.startRun(0, "", "--scope", prod, "--holder", "run:web", "--by", "team-web"), q.startRun(1, "", "--scope", db, "--holder", "run:migrate")
+		ofWeb, ofMigrate := web.waitUntilStarted(), migrate.waitUntilStarted()
+		inner := q.startRun(0, ofWeb, "--scope", db, "--wait", "1h")
+		inner.waitUntilQueued()
 
 		require.Regexp(q.t, `(?s)refused at .*: busy\n.*\n└─ run:web on node-a \(started by team-web\), holder of `+prod+` .*\n   └─ run:migrate on node-b, holder of `+db,
-			explained(q.runs(1, "", "--scope", prod).ends(113)))
-		require.Regexp(q.t, `(?s)refused at .*: deadlock: .*└─ run:migrate .*: a deadlock\n`, explained(q.runs(1, ofMigrate, "--scope", prod, "--wait", "1h").ends(117)))
+			explained(q.startRun(1, "", "--scope", prod).requireExit(113)))
+		require.Regexp(q.t, `(?s)refused at .*: deadlock: .*└─ run:migrate .*: a deadlock\n`, explained(q.startRun(1, ofMigrate, "--scope", prod, "--wait", "1h").requireExit(117)))
 
-		hotfix := q.runs(1, "", "--scope", db, "--wait", "1h")
-		require.Contains(q.t, q.types(0, "concurrency explain "+hotfix.request()), "position 2 with priority 0")
-		require.Contains(q.t, q.types(0, "concurrency prioritize "+hotfix.request()+" --priority 63 --reason urgent"), "position 1 with priority 63")
-		migrate.ends(0)
-		hotfix.started()
-		hotfix.ends(0)
-		inner.started()
-		inner.ends(0)
-		web.ends(0)
+		hotfix := q.startRun(1, "", "--scope", db, "--wait", "1h")
+		require.Contains(q.t, q.runLine(0, "concurrency explain "+hotfix.waitUntilQueued()), "position 2 with priority 0")
+		require.Contains(q.t, q.runLine(0, "concurrency prioritize "+hotfix.waitUntilQueued()+" --priority 63 --reason urgent"), "position 1 with priority 63")
+		migrate.requireExit(0)
+		hotfix.waitUntilStarted()
+		hotfix.requireExit(0)
+		inner.waitUntilStarted()
+		inner.requireExit(0)
+		web.requireExit(0)
 	})
 }

@@ -22,21 +22,21 @@ func checkAllowed() map[string]any {
 
 // killMigration kills the command of a run, which blocks its scope with one unknown effect. It returns the
 // id of that effect.
-func (w *tenure) killMigration(j *freezable) (id string) {
+func (w *holderAndWaiter) killMigration(j *freezableRun) (id string) {
 	w.t.Helper()
 	require.NoError(w.t, syscall.Kill(j.command, syscall.SIGKILL))
-	j.ends()
+	j.waitForExit()
 	return w.findUnknownEffect()
 }
 
 // findUnknownEffect waits until the scope is blocked by an effect, and returns its id.
-func (w *tenure) findUnknownEffect() (id string) {
+func (w *holderAndWaiter) findUnknownEffect() (id string) {
 	w.t.Helper()
-	w.left("its outcome is not unknown", func(e client.Evidence) bool {
+	w.waitForEvidence("its outcome is not unknown", func(e client.Evidence) bool {
 		if len(e.Effects) > 0 {
 			id = e.Effects[0].Effect.ID
 		}
-		return id != "" && unknown(e)
+		return id != "" && hasOneUnknownEffect(e)
 	})
 	return id
 }
@@ -44,28 +44,28 @@ func (w *tenure) findUnknownEffect() (id string) {
 func TestI6_ACheckReopensAScopeOnlyIfItPasses(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, checkAllowed())
-	id := w.killMigration(w.freezable(w.worker, orders, "sleep 1000; true"))
+	id := w.killMigration(w.startFreezableRun(w.worker, orders, "sleep 1000; true"))
 	evidence := filepath.Join(t.TempDir(), "evidence.json")
 
-	said := w.runs(w.other, "", "", "--scope", orders, "--check", "cat > "+evidence+"; echo half done; exit 3").ends(118)
+	said := w.startRun(w.other, "", "", "--scope", orders, "--check", "cat > "+evidence+"; echo half done; exit 3").requireExit(118)
 	require.Contains(t, said, "half done")
 	require.Contains(t, said, "exit code 3")
-	w.left("it is not blocked as before", unknown)
+	w.waitForEvidence("it is not blocked as before", hasOneUnknownEffect)
 	text, err := os.ReadFile(evidence)
 	require.NoError(t, err)
 	require.Regexp(t, `"id": ?"`+id+`"`, string(text))
 
-	require.Contains(t, w.runs(w.other, "", "", "--scope", orders, "--check", "echo succeeded "+id[1:]).ends(118), "ambiguous line")
-	w.left("an ambiguous line has resolved the effect", unknown)
+	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "echo succeeded "+id[1:]).requireExit(118), "ambiguous line")
+	w.waitForEvidence("an ambiguous line has resolved the effect", hasOneUnknownEffect)
 
-	job := w.runs(w.other, "", "", "--scope", orders, "--check", `echo "schema 42, key $FORGEYARD_HOLD_KEY"; echo succeeded `+id)
-	require.Empty(t, job.started()[len("started"):], "standard output belongs to the job")
-	job.ends(0)
-	log := w.operate("concurrency", "audit", orders, "--output", "json")
+	job := w.startRun(w.other, "", "", "--scope", orders, "--check", `echo "schema 42, key $FORGEYARD_HOLD_KEY"; echo succeeded `+id)
+	require.Empty(t, job.waitUntilStarted()[len("started"):], "standard output belongs to the job")
+	job.requireExit(0)
+	log := w.runAsOperator("concurrency", "audit", orders, "--output", "json")
 	require.Contains(t, log, "the check has passed: schema 42, key ***")
 	require.Contains(t, log, "effect "+id+" succeeded")
 
-	w.runs(w.other, "", "", "--scope", orders, "--check", "exit 1").ends(0) // an open scope needs no check
+	w.startRun(w.other, "", "", "--scope", orders, "--check", "exit 1").requireExit(0) // an open scope needs no check
 }
 
 func TestI7_ACheckFreesOnlyTheKeyThatItNamesAsFailed(t *testing.T) {
@@ -90,19 +90,19 @@ func TestI7_ACheckFreesOnlyTheKeyThatItNamesAsFailed(t *testing.T) {
 func TestCheck_APatientRunChecksWhenAFreezeIsLifted(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, checkAllowed())
-	w.killMigration(w.freezable(w.worker, orders, "sleep 1000; true"))
-	w.operate("freeze", orders, "--until", "1h", "--reason", "incident")
+	w.killMigration(w.startFreezableRun(w.worker, orders, "sleep 1000; true"))
+	w.runAsOperator("freeze", orders, "--until", "1h", "--reason", "incident")
 	ran := filepath.Join(t.TempDir(), "ran")
-	require.Contains(t, w.runs(w.other, "", "", "--scope", orders, "--check", "touch "+ran).ends(118), "frozen by")
-	job := w.runs(w.other, "", "$(grep SigIgn /proc/$$/status)", "--scope", orders, "--patient", "--wait", "5m", "--check", "touch "+ran)
-	job.request()
+	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "touch "+ran).requireExit(118), "frozen by")
+	job := w.startRun(w.other, "", "$(grep SigIgn /proc/$$/status)", "--scope", orders, "--patient", "--wait", "5m", "--check", "touch "+ran)
+	job.waitUntilQueued()
 	require.NoFileExists(t, ran)
 
-	w.operate("unfreeze", orders, "--reason", "over")
-	ignored, err := strconv.ParseUint(strings.Fields(job.started())[1], 16, 64)
+	w.runAsOperator("unfreeze", orders, "--reason", "over")
+	ignored, err := strconv.ParseUint(strings.Fields(job.waitUntilStarted())[1], 16, 64)
 	require.NoError(t, err)
 	require.Zero(t, ignored&(1<<(syscall.SIGTTIN-1)|1<<(syscall.SIGTTOU-1)), "the command ignores what the run did for its check")
-	job.ends(0)
+	job.requireExit(0)
 	require.FileExists(t, ran)
 }
 
@@ -112,18 +112,18 @@ func TestI6_RunsThatWaitCheckWhatTheirPredecessorLeaves(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newTenure(t, checkAllowed())
-			first := w.freezable(w.worker, orders, "sleep 1000; true")
+			first := w.startFreezableRun(w.worker, orders, "sleep 1000; true")
 			checks := filepath.Join(t.TempDir(), "checks")
 			var jobs []*command
 			for range 2 {
-				job := w.runs(w.other, "", "", append([]string{"--scope", orders, "--wait", "5m", "--check", "echo once >> " + checks}, flags...)...)
-				job.request()
+				job := w.startRun(w.other, "", "", append([]string{"--scope", orders, "--wait", "5m", "--check", "echo once >> " + checks}, flags...)...)
+				job.waitUntilQueued()
 				require.NoError(t, job.in.Close())
 				jobs = append(jobs, job)
 			}
 			require.NoError(t, syscall.Kill(first.command, syscall.SIGKILL))
 			for _, job := range jobs {
-				job.started()
+				job.waitUntilStarted()
 				require.NoError(t, job.cmd.Wait(), job.errs.String())
 			}
 			text, err := os.ReadFile(checks)
@@ -137,11 +137,11 @@ func TestI6_ACheckDoesNotRunUnlessThePolicyAllowsItAndTheNodeHasReported(t *test
 	t.Parallel()
 	ran := filepath.Join(t.TempDir(), "ran")
 	w := newTenure(t)
-	w.killMigration(w.freezable(w.worker, orders, "sleep 1000; true"))
-	require.Contains(t, w.runs(w.other, "", "", "--scope", orders, "--check", "touch "+ran).ends(118), "check: allowed")
+	w.killMigration(w.startFreezableRun(w.worker, orders, "sleep 1000; true"))
+	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "touch "+ran).requireExit(118), "check: allowed")
 
 	w = newTenure(t, checkAllowed())
-	node := w.sidecar(cluster.SidecarConfig{Node: "node-c", Session: quick()})
+	node := w.startSidecar(cluster.SidecarConfig{Node: "node-c", Session: shortSession()})
 	c, err := client.Dial(node.Socket)
 	require.NoError(t, err)
 	defer c.Close()
@@ -150,7 +150,7 @@ func TestI6_ACheckDoesNotRunUnlessThePolicyAllowsItAndTheNodeHasReported(t *test
 	_, err = c.Acquire(t.Context(), s)
 	require.NoError(t, err)
 	require.NoError(t, node.Kill())
-	w.left("it was not blocked", blocked)
-	require.Contains(t, w.runs(w.other, "", "", "--scope", orders, "--check", "touch "+ran).ends(118), "node node-c has not reported")
+	w.waitForEvidence("it was not blocked", isBlocked)
+	require.Contains(t, w.startRun(w.other, "", "", "--scope", orders, "--check", "touch "+ran).requireExit(118), "node node-c has not reported")
 	require.NoFileExists(t, ran)
 }

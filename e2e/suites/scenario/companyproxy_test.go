@@ -123,7 +123,7 @@ func TestASidecarReachesTheAuthorityThroughACompanyProxy(t *testing.T) {
 }
 
 func (m isolatedMachine) startInBackground(line string) {
-	cmd := m.command(line)
+	cmd := m.newCommand(line)
 	cmd.Stderr = m.t.Output()
 	require.NoError(m.t, cmd.Start())
 	m.t.Cleanup(func() { _ = cmd.Wait() }) // the context of the test has killed it

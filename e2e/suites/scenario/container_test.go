@@ -27,17 +27,17 @@ func TestI5_AFrozenContainerIsSilentBeforeTheNextGrant(t *testing.T) {
 		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
 		t.Skip("PID namespaces need root")
 	}
-	b, rounds := start(t, "sqlite"), 1
+	b, rounds := startBench(t, "sqlite"), 1
 	if os.Getenv("LONG") != "" {
 		rounds = 20
 	}
-	other := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()})
+	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
 	for n := range rounds {
-		address, begun, ended := slowly(t)
-		box := container{t: t, sidecar: b.sidecar(cluster.SidecarConfig{
-			Node: fmt.Sprintf("container-%d", n), Session: quick(), Contained: true, Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}},
+		address, begun, ended := startSlowReader(t)
+		box := container{t: t, sidecar: b.startSidecar(cluster.SidecarConfig{
+			Node: fmt.Sprintf("container-%d", n), Session: shortSession(), Contained: true, Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}},
 		})}
-		url := box.job(b.opts.Bin)
+		url := box.startJob(b.opts.Bin)
 		body := make([]byte, 4<<20)
 		go func() {
 			req, err := http.NewRequest(http.MethodPut, url+"/image", bytes.NewReader(body))
@@ -50,14 +50,14 @@ func TestI5_AFrozenContainerIsSilentBeforeTheNextGrant(t *testing.T) {
 		}()
 		<-begun
 		box.freeze()
-		successor := acquire(t, other, "successor")
+		successor := acquireMergeTarget(t, other, "successor")
 		select {
 		case n := <-ended:
 			t.Logf("%d of %d bytes had left when the kernel ended the sidecar", n, len(body))
 		default:
 			require.FailNow(t, "bytes of the former holder still leave")
 		}
-		box.wake()
+		box.thaw()
 		<-box.sidecar.Gone()
 		require.ErrorContains(t, box.sidecar.Err(), "exit status 137")
 		_, err := other.Local().Release(t.Context(), successor.GetHoldKey())
@@ -73,10 +73,10 @@ type container struct {
 	frozen  []int
 }
 
-// job starts a `forgeyard run` in the container, and returns the base URL that its command gets.
-func (c *container) job(bin string) string {
+// startJob starts a `forgeyard run` in the container, and returns the base URL that its command gets.
+func (c *container) startJob(bin string) string {
 	c.t.Helper()
-	first := tree(c.sidecar.PID())[1]
+	first := processTree(c.sidecar.PID())[1]
 	run := exec.Command("nsenter", "--target", strconv.Itoa(first), "--pid", "--mount", "--",
 		filepath.Join(bin, "forgeyard"), "run", "--socket", c.sidecar.Socket, "--scope", mergeTarget, "--wait", "1m", "--", "sh", "-c", "echo $FORGEYARD_URL_STORE; cat")
 	run.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
@@ -100,7 +100,7 @@ func (c *container) job(bin string) string {
 // freeze stops every process of the container.
 func (c *container) freeze() {
 	c.t.Helper()
-	space, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", tree(c.sidecar.PID())[1]))
+	space, err := os.Readlink(fmt.Sprintf("/proc/%d/ns/pid", processTree(c.sidecar.PID())[1]))
 	require.NoError(c.t, err)
 	files, err := filepath.Glob("/proc/[0-9]*/ns/pid")
 	require.NoError(c.t, err)
@@ -119,8 +119,8 @@ func (c *container) freeze() {
 	}
 }
 
-// wake continues what still lives of the container.
-func (c *container) wake() {
+// thaw continues what still lives of the container.
+func (c *container) thaw() {
 	for _, pid := range append(c.frozen, c.entered.Process.Pid) {
 		_ = syscall.Kill(pid, syscall.SIGCONT) // it may have ended
 	}

@@ -30,28 +30,28 @@ func TestACARotationUnderLoadLosesNoHold(t *testing.T) {
 	u := &upgrade{t: t, provider: provider.New()}
 	srv := httptest.NewServer(u.provider)
 	t.Cleanup(srv.Close)
-	u.sidecar = b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
+	u.sidecar = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
 	require.NoError(t, u.sidecar.Stop())
-	b.age(u.sidecar, 2*time.Hour) // one of this minute is not asked to renew
+	b.backdateCertificate(u.sidecar, 2*time.Hour) // one of this minute is not asked to renew
 	require.NoError(t, u.sidecar.Restart(t.Context()))
-	u.load()
+	u.startWriters()
 
-	former := b.issuer("node-a")
-	b.whileStopped(func() { b.ca("rotate") })
-	for ctx := within(t, time.Minute); b.issuer("node-a") == former; {
+	former := b.issuerOf("node-a")
+	b.whileStopped(func() { b.runCACommand("rotate") })
+	for ctx := timeoutContext(t, time.Minute); b.issuerOf("node-a") == former; {
 		require.NoError(t, ctx.Err(), "the node does not renew")
 	}
 	u.goesOn()
-	b.whileStopped(func() { b.ca("retire") })
+	b.whileStopped(func() { b.runCACommand("retire") })
 	u.goesOn()
-	u.judge()
+	u.checkWrites()
 }
 
-// deciders are the ways in which a decision about a node can reach it.
-func deciders() map[string]func(*testing.T) (b *bench, decides *cluster.Authority) {
+// decisionSetups are the ways in which a decision about a node can reach it.
+func decisionSetups() map[string]func(*testing.T) (b *bench, decides *cluster.Authority) {
 	alone := func(store string) func(*testing.T) (*bench, *cluster.Authority) {
 		return func(t *testing.T) (*bench, *cluster.Authority) {
-			b := start(t, store)
+			b := startBench(t, store)
 			return b, b.authority
 		}
 	}
@@ -60,7 +60,7 @@ func deciders() map[string]func(*testing.T) (b *bench, decides *cluster.Authorit
 		"postgres, by a replica that it is not connected to": func(t *testing.T) (*bench, *cluster.Authority) {
 			url := pgtest.Database(t)
 			b := serveOn(t, url)
-			another, err := cluster.ServeAuthority(t.Context(), b.opts, cluster.Serving{PostgresURL: url, Policy: free(), Replica: 1, Of: b.authority})
+			another, err := cluster.ServeAuthority(t.Context(), b.opts, cluster.Serving{PostgresURL: url, Policy: noInspectionPolicy(), Replica: 1, Of: b.authority})
 			require.NoError(t, err)
 			t.Cleanup(func() { another.Stop() })
 			return b, another
@@ -73,7 +73,7 @@ func deciders() map[string]func(*testing.T) (b *bench, decides *cluster.Authorit
 // works again.
 func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 	t.Parallel()
-	for name, serve := range deciders() {
+	for name, serve := range decisionSetups() {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			b, decides := serve(t)
@@ -85,12 +85,12 @@ func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 			}))
 			t.Cleanup(stuck.Close)
 			// A node that would notice by its heartbeats only after much longer.
-			session := patient()
+			session := longSession()
 			session.Interval = 6 * time.Second
-			first := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Settle: time.Second, Providers: []cluster.Provider{{Name: "console", URL: stuck.URL}}})
-			second := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()})
-			held := acquire(t, first, "merge-controller")
-			go call(held.GetBaseUrls()["console"] + "/session")
+			first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Settle: time.Second, Providers: []cluster.Provider{{Name: "console", URL: stuck.URL}}})
+			second := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+			held := acquireMergeTarget(t, first, "merge-controller")
+			go sendHangingRequest(held.GetBaseUrls()["console"] + "/session")
 			<-arrived
 			b.operateOn(decides, "concurrency", "nodes", "revoke", "node-a", "--reason", "stolen in the night")
 			decided := time.Now()
@@ -98,16 +98,16 @@ func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 			case at := <-over:
 				t.Logf("cut %s after the decision", at.Sub(decided).Round(time.Millisecond))
 				require.Less(t, at.Sub(decided), session.Interval/2, "a second on a machine that has time; no heartbeat said it")
-			case <-within(t, 20*time.Second).Done():
+			case <-timeoutContext(t, 20*time.Second).Done():
 				require.FailNow(t, "it runs on")
 			}
 			b.partsWith(first)
-			next := acquire(t, second, "merge-controller-2")
+			next := acquireMergeTarget(t, second, "merge-controller-2")
 			require.Greater(t, next.GetEpoch(), held.GetEpoch())
-			require.Contains(t, b.operate("concurrency", "nodes"), "stolen in the night")
+			require.Contains(t, b.runAsOperator("concurrency", "nodes"), "stolen in the night")
 
-			b.operate("concurrency", "nodes", "restore", "node-a", "--reason", "found in the morning")
-			_, err := first.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{
+			b.runAsOperator("concurrency", "nodes", "restore", "node-a", "--reason", "found in the morning")
+			_, err := first.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
 				Scope: "acme/merge-target:other", Wait: durationpb.New(30 * time.Second), Pid: int32(os.Getpid()),
 			})
 			require.NoError(t, err)
@@ -115,8 +115,8 @@ func TestFC81_ARevokedNodeIsCutWithinASecondAndAnotherWorksOn(t *testing.T) {
 	}
 }
 
-// call waits for an answer that does not come.
-func call(url string) {
+// sendHangingRequest waits for an answer that does not come.
+func sendHangingRequest(url string) {
 	req, err := http.NewRequest(http.MethodPost, url, nil)
 	if err != nil {
 		return // the test waits in vain, and says so
@@ -136,7 +136,7 @@ func (b *bench) partsWith(s *cluster.Sidecar) {
 	require.Equal(t, "lost", status.GetHolds()[0].GetState())
 	require.Equal(t, "revoked", status.GetHolds()[0].GetReason())
 	require.Contains(t, status.GetHolds()[0].GetDetail(), "by person:admin")
-	_, err = s.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{Scope: "acme/merge-target:other", Wait: durationpb.New(time.Second)})
+	_, err = s.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{Scope: "acme/merge-target:other", Wait: durationpb.New(time.Second)})
 	require.Error(t, err, "a scope that is free, but not for a node that is revoked")
 }
 
@@ -145,9 +145,9 @@ func (b *bench) partsWith(s *cluster.Sidecar) {
 func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 	t.Parallel()
 	b := startDev(t)
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	require.NoError(t, s.Stop())
-	b.age(s, 31*24*time.Hour)
+	b.backdateCertificate(s, 31*24*time.Hour)
 	token, err := os.ReadFile(b.authority.JoinTokenFile)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(b.authority.JoinTokenFile, []byte("spent"), 0o600))
@@ -158,8 +158,8 @@ func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(b.authority.JoinTokenFile, token, 0o600))
 	require.NoError(t, s.Restart(t.Context()))
-	acquire(t, s, "merge-controller")
-	require.Contains(t, b.operate("concurrency", "audit"), "node-enrolled")
+	acquireMergeTarget(t, s, "merge-controller")
+	require.Contains(t, b.runAsOperator("concurrency", "audit"), "node-enrolled")
 }
 
 // A sidecar that stops with nothing in its hands leaves its name free at once:
@@ -167,9 +167,9 @@ func TestAnExpiredNodeEnrolsAgainOrSaysWhy(t *testing.T) {
 // from.
 func TestANodeThatStoppedIdleComesBackAtOnceFromAnotherDirectory(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	first := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
-	held := acquire(t, first, "merge-controller")
+	b := startBench(t, "sqlite")
+	first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	held := acquireMergeTarget(t, first, "merge-controller")
 	_, err := first.Local().Release(t.Context(), held.GetHoldKey())
 	require.NoError(t, err)
 	second, err := first.Clone("elsewhere")
@@ -179,14 +179,14 @@ func TestANodeThatStoppedIdleComesBackAtOnceFromAnotherDirectory(t *testing.T) {
 	require.NoError(t, second.Restart(t.Context()))
 	t.Cleanup(func() { second.Kill() })
 	began := time.Now()
-	acquire(t, second, "merge-controller")
-	require.Less(t, time.Since(began), patient().TTL, "it waited for its own former session")
+	acquireMergeTarget(t, second, "merge-controller")
+	require.Less(t, time.Since(began), longSession().TTL, "it waited for its own former session")
 }
 
 // startDev serves an authority that makes its own CA, so that nodes enrol.
 func startDev(t *testing.T) *bench {
 	t.Helper()
-	return startDevWith(t, free())
+	return startDevWith(t, noInspectionPolicy())
 }
 
 func startDevWith(t *testing.T, rules map[string]any) *bench {
@@ -211,15 +211,15 @@ func (b *bench) whileStopped(do func()) {
 	require.NoError(b.t, b.authority.Restart(b.t.Context()))
 }
 
-func (b *bench) ca(verb string) {
+func (b *bench) runCACommand(verb string) {
 	b.t.Helper()
 	cmd := exec.Command(filepath.Join(b.opts.Bin, "forgeyard-authority"), "ca", verb, "--data-dir", filepath.Join(b.opts.Dir, "authority"))
 	out, err := cmd.CombinedOutput()
 	require.NoError(b.t, err, "%s", out)
 }
 
-// operate runs a command of an operator.
-func (b *bench) operate(args ...string) string {
+// runAsOperator runs a command of an operator.
+func (b *bench) runAsOperator(args ...string) string {
 	b.t.Helper()
 	return b.operateOn(b.authority, args...)
 }
@@ -232,11 +232,11 @@ func (b *bench) operateOn(a *cluster.Authority, args ...string) string {
 	return string(out)
 }
 
-// issuer is the key that signed the certificate with which a node came last.
-func (b *bench) issuer(node string) string {
+// issuerOf is the key that signed the certificate with which a node came last.
+func (b *bench) issuerOf(node string) string {
 	b.t.Helper()
 	list := &pb.ListNodesResponse{}
-	require.NoError(b.t, protojson.Unmarshal([]byte(b.operate("concurrency", "nodes", "-o", "json")), list))
+	require.NoError(b.t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "nodes", "-o", "json")), list))
 	for _, n := range list.GetNodes() {
 		if n.GetName() == node {
 			return n.GetCertificateIssuer()
@@ -246,8 +246,8 @@ func (b *bench) issuer(node string) string {
 	return ""
 }
 
-// age replaces a stopped node's certificate by one that was issued earlier.
-func (b *bench) age(s *cluster.Sidecar, by time.Duration) {
+// backdateCertificate replaces a stopped node's certificate by one that was issued earlier.
+func (b *bench) backdateCertificate(s *cluster.Sidecar, by time.Duration) {
 	b.t.Helper()
 	ca, err := identity.LoadCA(filepath.Dir(b.authority.CA), identity.DefaultTrustDomain)
 	require.NoError(b.t, err)

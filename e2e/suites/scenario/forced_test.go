@@ -18,7 +18,7 @@ func TestFC90_AForcedReleaseWaitsForTheCommandOfAFrozenRun(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
 	const prod = "acme/environment:prod"
-	frozen := q.b.freezable(q.nodes[0], prod, "cat")
+	frozen := q.b.startFreezableRun(q.nodes[0], prod, "cat")
 	next := exec.CommandContext(t.Context(), filepath.Join(q.b.opts.Bin, "forgeyard"), "run", "--socket", q.nodes[1].Socket, "--scope", prod, "--wait", "5m",
 		"--status-file", filepath.Join(t.TempDir(), "status"), "--", "sh", "-c", "kill -0 $FORMER && echo beside it; echo ended")
 	next.Env = append(os.Environ(), fmt.Sprint("FORMER=", frozen.command))

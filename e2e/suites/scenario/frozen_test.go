@@ -18,9 +18,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// freezable is a `forgeyard run` that can stand still together with its sidecar, as
+// freezableRun is a `forgeyard run` that can stand still together with its sidecar, as
 // on a suspended machine. Its command can wake up before what would end it.
-type freezable struct {
+type freezableRun struct {
 	t       *testing.T
 	node    *cluster.Sidecar
 	run     *exec.Cmd
@@ -30,8 +30,8 @@ type freezable struct {
 	out     *bufio.Scanner
 }
 
-// freezable runs a script of the shell under a scope and returns when it has begun.
-func (b *bench) freezable(node *cluster.Sidecar, scope, script string, env ...string) *freezable {
+// startFreezableRun runs a script of the shell under a scope and returns when it has begun.
+func (b *bench) startFreezableRun(node *cluster.Sidecar, scope, script string, env ...string) *freezableRun {
 	b.t.Helper()
 	run := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"),
 		"run", "--socket", node.Socket, "--scope", scope, "--wait", "1m", "--", "sh", "-c", "echo pid $$; "+script)
@@ -41,7 +41,7 @@ func (b *bench) freezable(node *cluster.Sidecar, scope, script string, env ...st
 
 // startOutside runs a script with the variables of a job, and not as its descendant, as a container
 // engine does. Neither the run nor the sidecar can kill it.
-func (b *bench) startOutside(of *freezable, script string) *freezable {
+func (b *bench) startOutside(of *freezableRun, script string) *freezableRun {
 	b.t.Helper()
 	env, err := os.ReadFile(fmt.Sprintf("/proc/%d/environ", of.command))
 	require.NoError(b.t, err)
@@ -50,9 +50,9 @@ func (b *bench) startOutside(of *freezable, script string) *freezable {
 	return b.startFreezable(of.node, shell)
 }
 
-func (b *bench) startFreezable(node *cluster.Sidecar, run *exec.Cmd) *freezable {
+func (b *bench) startFreezable(node *cluster.Sidecar, run *exec.Cmd) *freezableRun {
 	b.t.Helper()
-	j := &freezable{t: b.t, node: node, run: run}
+	j := &freezableRun{t: b.t, node: node, run: run}
 	in, err := j.run.StdinPipe()
 	require.NoError(b.t, err)
 	out, theirs, err := os.Pipe()
@@ -62,7 +62,7 @@ func (b *bench) startFreezable(node *cluster.Sidecar, run *exec.Cmd) *freezable 
 	j.in, j.out, j.run.Stdout, j.run.Stderr = in, bufio.NewScanner(out), theirs, theirs
 	require.NoError(b.t, j.run.Start())
 	b.t.Cleanup(func() { // what is paused ends nothing, nor itself
-		j.wake(j.run.Process.Pid)
+		j.thawProcess(j.run.Process.Pid)
 		for _, pid := range j.frozen { // whose parent may have ended first
 			_ = syscall.Kill(pid, syscall.SIGCONT)
 		}
@@ -70,14 +70,14 @@ func (b *bench) startFreezable(node *cluster.Sidecar, run *exec.Cmd) *freezable 
 		_ = j.run.Wait()
 	})
 	require.NoError(b.t, theirs.Close())
-	_, pid, _ := strings.Cut(j.says("pid "), "pid ")
+	_, pid, _ := strings.Cut(j.waitForLine("pid "), "pid ")
 	j.command, err = strconv.Atoi(pid)
 	require.NoError(b.t, err)
 	return j
 }
 
-// says waits for a line that has the text in it.
-func (j *freezable) says(text string) string {
+// waitForLine waits for a line that has the text in it.
+func (j *freezableRun) waitForLine(text string) string {
 	j.t.Helper()
 	var heard []string
 	for j.out.Scan() {
@@ -90,8 +90,8 @@ func (j *freezable) says(text string) string {
 	return ""
 }
 
-// ends waits for the end of the run, and returns its exit code and what it said.
-func (j *freezable) ends() (int, string) {
+// waitForExit waits for the end of the run, and returns its exit code and what it said.
+func (j *freezableRun) waitForExit() (int, string) {
 	j.t.Helper()
 	require.NoError(j.t, j.in.Close())
 	var heard []string
@@ -105,10 +105,10 @@ func (j *freezable) ends() (int, string) {
 
 // freeze stops the sidecar, the run and its command, from the top down: who watches
 // somebody is paused before him.
-func (j *freezable) freeze() {
+func (j *freezableRun) freeze() {
 	j.t.Helper()
 	require.NoError(j.t, j.node.Pause())
-	j.frozen = tree(j.run.Process.Pid)
+	j.frozen = processTree(j.run.Process.Pid)
 	for _, pid := range j.frozen {
 		require.NoError(j.t, syscall.Kill(pid, syscall.SIGSTOP))
 		require.Eventually(j.t, func() bool {
@@ -118,15 +118,15 @@ func (j *freezable) freeze() {
 	}
 }
 
-// wake continues a process and what it has started.
-func (j *freezable) wake(pid int) {
-	for _, pid := range tree(pid) {
+// thawProcess continues a process and what it has started.
+func (j *freezableRun) thawProcess(pid int) {
+	for _, pid := range processTree(pid) {
 		_ = syscall.Kill(pid, syscall.SIGCONT) // it may have ended
 	}
 }
 
-// tree is a process, its children, and theirs.
-func tree(pid int) []int {
+// processTree is a process, its children, and theirs.
+func processTree(pid int) []int {
 	all := []int{pid}
 	files, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/children", pid)) // the pattern is well formed
 	for _, file := range files {
@@ -136,7 +136,7 @@ func tree(pid int) []int {
 		}
 		for _, field := range strings.Fields(string(text)) {
 			if child, err := strconv.Atoi(field); err == nil {
-				all = append(all, tree(child)...)
+				all = append(all, processTree(child)...)
 			}
 		}
 	}

@@ -27,26 +27,26 @@ func TestFC23_GitPushOfAPausedMergeControllerIsRefused(t *testing.T) {
 	for _, store := range []string{"sqlite", "postgres"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			b := start(t, store)
+			b := startBench(t, store)
 			g := serveGit(t)
 			providers := []cluster.Provider{{Name: "git", URL: g.url}}
-			a := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: quick(), Providers: providers})
-			c := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient(), Providers: providers})
+			a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: providers})
+			c := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
 
-			stale := acquire(t, a, "merge-controller-1")
+			stale := acquireMergeTarget(t, a, "merge-controller-1")
 			mine, theirs := g.clone(t, "stale"), g.clone(t, "fresh")
 			require.NoError(t, a.Pause())
-			fresh := acquire(t, c, "merge-controller-2")
+			fresh := acquireMergeTarget(t, c, "merge-controller-2")
 			require.Greater(t, fresh.GetEpoch(), stale.GetEpoch())
 			require.NoError(t, a.Resume())
 
-			out, err := push(mine, stale.GetBaseUrls()["git"])
+			out, err := gitPush(mine, stale.GetBaseUrls()["git"])
 			require.Error(t, err, "the stale controller pushed")
 			require.Contains(t, out, "412", "git shows the status")
-			out, err = push(theirs, fresh.GetBaseUrls()["git"])
+			out, err = gitPush(theirs, fresh.GetBaseUrls()["git"])
 			require.NoError(t, err, out)
 
-			require.Equal(t, []string{"commit of fresh", "first"}, g.log(t))
+			require.Equal(t, []string{"commit of fresh", "first"}, g.commitSubjects(t))
 			effects, err := a.Local().Effects(t.Context())
 			require.NoError(t, err)
 			refused := ""
@@ -58,10 +58,10 @@ func TestFC23_GitPushOfAPausedMergeControllerIsRefused(t *testing.T) {
 	}
 }
 
-func acquire(t *testing.T, s *cluster.Sidecar, name string) *pb.HoldEvent {
+func acquireMergeTarget(t *testing.T, s *cluster.Sidecar, name string) *pb.HoldEvent {
 	t.Helper()
 	// A former holder gets its time anew whenever the authority was paused.
-	hold, err := s.Local().Acquire(within(t, 6*time.Minute), &pb.HoldRequest{
+	hold, err := s.Local().Acquire(timeoutContext(t, 6*time.Minute), &pb.HoldRequest{
 		Scope: mergeTarget, Holder: &pb.Holder{Kind: "controller", Id: name}, Wait: durationpb.New(5 * time.Minute), Pid: int32(os.Getpid()),
 	})
 	require.NoError(t, err)
@@ -75,13 +75,13 @@ type gitServer struct{ root, url string }
 func serveGit(t *testing.T) gitServer {
 	t.Helper()
 	root := t.TempDir()
-	git(t, root, "init", "-q", "--bare", "-b", "main", "repo.git")
-	git(t, filepath.Join(root, "repo.git"), "config", "http.receivepack", "true")
+	runGit(t, root, "init", "-q", "--bare", "-b", "main", "repo.git")
+	runGit(t, filepath.Join(root, "repo.git"), "config", "http.receivepack", "true")
 	seed := filepath.Join(root, "seed")
-	git(t, root, "clone", "-q", filepath.Join(root, "repo.git"), seed)
-	git(t, seed, "commit", "-q", "--allow-empty", "-m", "first")
-	git(t, seed, "push", "-q", "origin", "HEAD:main")
-	path := strings.TrimSpace(git(t, root, "--exec-path"))
+	runGit(t, root, "clone", "-q", filepath.Join(root, "repo.git"), seed)
+	runGit(t, seed, "commit", "-q", "--allow-empty", "-m", "first")
+	runGit(t, seed, "push", "-q", "origin", "HEAD:main")
+	path := strings.TrimSpace(runGit(t, root, "--exec-path"))
 	srv := httptest.NewServer(&cgi.Handler{
 		Path: filepath.Join(path, "git-http-backend"), Root: "/", Dir: root,
 		Env: []string{"GIT_PROJECT_ROOT=" + root, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=controller"},
@@ -94,24 +94,24 @@ func serveGit(t *testing.T) gitServer {
 func (g gitServer) clone(t *testing.T, name string) string {
 	t.Helper()
 	dir := filepath.Join(t.TempDir(), name)
-	git(t, g.root, "clone", "-q", g.url+"/repo.git", dir)
-	git(t, dir, "commit", "-q", "--allow-empty", "-m", "commit of "+name)
+	runGit(t, g.root, "clone", "-q", g.url+"/repo.git", dir)
+	runGit(t, dir, "commit", "-q", "--allow-empty", "-m", "commit of "+name)
 	return dir
 }
 
-func (g gitServer) log(t *testing.T) []string {
+func (g gitServer) commitSubjects(t *testing.T) []string {
 	t.Helper()
-	return strings.Split(strings.TrimSpace(git(t, filepath.Join(g.root, "repo.git"), "log", "--format=%s", "main")), "\n")
+	return strings.Split(strings.TrimSpace(runGit(t, filepath.Join(g.root, "repo.git"), "log", "--format=%s", "main")), "\n")
 }
 
-func push(dir, base string) (string, error) {
+func gitPush(dir, base string) (string, error) {
 	cmd := exec.Command("git", "-C", dir, "push", base+"/repo.git", "HEAD:main")
 	cmd.Env = gitEnv()
 	out, err := cmd.CombinedOutput()
 	return string(out), err
 }
 
-func git(t *testing.T, dir string, args ...string) string {
+func runGit(t *testing.T, dir string, args ...string) string {
 	t.Helper()
 	cmd := exec.Command("git", append([]string{"-C", dir}, args...)...)
 	cmd.Env = gitEnv()

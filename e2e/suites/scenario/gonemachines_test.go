@@ -81,12 +81,12 @@ func startMachinePool(t *testing.T, store string, gone int) *machinePool {
 	}
 	// A busy machine then begins no expiry pause, during which nothing is deleted.
 	timing := map[string]any{"interval": "10m"}
-	p.bench = serve(t, cluster.Serving{Policy: free(), PostgresURL: source, Timing: timing})
+	p.bench = startBenchWith(t, cluster.Serving{Policy: noInspectionPolicy(), PostgresURL: source, Timing: timing})
 	if !p.isPostgres {
 		driver, source = "sqlite", filepath.Join(p.authority.StoreDir(), "authority.db")+"?_pragma=busy_timeout(30000)"
 	}
-	model := p.sidecar(cluster.SidecarConfig{Node: "model", Session: patient()})
-	code, out := p.forgeyard(model, "run", "--scope", "acme/custom:model", "--wait", "1m", "--", "true")
+	model := p.startSidecar(cluster.SidecarConfig{Node: "model", Session: longSession()})
+	code, out := p.runForgeyard(model, "run", "--scope", "acme/custom:model", "--wait", "1m", "--", "true")
 	require.Zero(t, code, out)
 	require.NoError(t, model.Stop())
 	require.NoError(t, p.authority.Stop())
@@ -155,7 +155,7 @@ func (p *machinePool) countNodes() (n int) {
 	return n
 }
 
-func (p *machinePool) listNodes() { require.Contains(p.t, p.operate("nodes"), "present-99") }
+func (p *machinePool) listNodes() { require.Contains(p.t, p.runAsOperator("nodes"), "present-99") }
 
 func (p *machinePool) loadFirstPage() {
 	page, err := p.browser.Get(p.t.Context(), "/")
@@ -168,13 +168,13 @@ func TestNodes_CommandsTakePatterns(t *testing.T) {
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
 	nodes := map[string]*cluster.Sidecar{}
 	for _, name := range []string{"pool-1", "pool-2", "pool-3", "pool-4", "lab-1"} {
-		nodes[name] = b.sidecar(cluster.SidecarConfig{Node: name, Session: patient()})
-		code, out := b.forgeyard(nodes[name], "run", "--scope", "acme/environment:prod", "--wait", "1m", "--", "true")
+		nodes[name] = b.startSidecar(cluster.SidecarConfig{Node: name, Session: longSession()})
+		code, out := b.runForgeyard(nodes[name], "run", "--scope", "acme/environment:prod", "--wait", "1m", "--", "true")
 		require.Zero(t, code, out)
 	}
 	run := func(wantCode int, want string, args ...string) {
 		t.Helper()
-		code, out := b.forgeyard(nodes["lab-1"], args...)
+		code, out := b.runForgeyard(nodes["lab-1"], args...)
 		require.Equal(t, wantCode, code, out)
 		require.Regexp(t, want, out)
 	}
@@ -196,7 +196,7 @@ func TestNodes_CommandsTakePatterns(t *testing.T) {
 	require.NoError(t, b.authority.Resurrect(t.Context()))
 	run(1, `"poll-\*" matches no node whose report is missing`, "reopen", "acme/*", "--without", "poll-*", "--seen", "nothing ran")
 	reopens := func() bool {
-		code, _ := b.forgeyard(nodes["lab-1"], "reopen", "acme/*", "--without", "pool-*", "--seen", "nothing ran")
+		code, _ := b.runForgeyard(nodes["lab-1"], "reopen", "acme/*", "--without", "pool-*", "--seen", "nothing ran")
 		return code == 0
 	}
 	require.True(t, poll.Until(3*time.Minute, time.Second, reopens))

@@ -99,14 +99,14 @@ func (s *service) start(kind string, args ...string) *cluster.Process {
 // token is what a run has given its command.
 type token struct{ epoch, lease string }
 
-// during calls work while a run holds the scope, with the value of one of its variables.
-func (b *bench) during(on *cluster.Sidecar, variable string, work func(value string)) token {
+// whileHolding calls work while a run holds the scope, with the value of one of its variables.
+func (b *bench) whileHolding(on *cluster.Sidecar, variable string, work func(value string)) token {
 	b.t.Helper()
-	run := b.runs(on, "", "$FORGEYARD_EPOCH $FORGEYARD_LEASE $"+variable, "--scope", guardedScope, "--wait", "10m")
-	said := strings.Fields(run.started())
+	run := b.startRun(on, "", "$FORGEYARD_EPOCH $FORGEYARD_LEASE $"+variable, "--scope", guardedScope, "--wait", "10m")
+	said := strings.Fields(run.waitUntilStarted())
 	require.Len(b.t, said, 3)
 	work(said[2])
-	run.ends(0)
+	run.requireExit(0)
 	return token{said[0], said[1]}
 }
 
@@ -119,13 +119,13 @@ func TestOnARunningStackAGRPCServiceRefusesAFormerHolder(t *testing.T) {
 		conn, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 		require.NoError(t, err)
 		defer conn.Close()
-		ctx := metadata.AppendToOutgoingContext(within(t, waitTimeout), pairs...)
+		ctx := metadata.AppendToOutgoingContext(timeoutContext(t, waitTimeout), pairs...)
 		_, err = testpb.NewTestServiceClient(conn).EmptyCall(ctx, &testpb.Empty{}, grpc.WaitForReady(true))
 		return status.Convert(err)
 	}
 	accepted := func(address string) { require.NoError(t, call(address).Err()) }
-	former := b.during(one, "FORGEYARD_ADDR_ROLLOUT", accepted)
-	next := b.during(other, "FORGEYARD_ADDR_ROLLOUT", accepted)
+	former := b.whileHolding(one, "FORGEYARD_ADDR_ROLLOUT", accepted)
+	next := b.whileHolding(other, "FORGEYARD_ADDR_ROLLOUT", accepted)
 
 	require.NoError(t, process.Kill())
 	s.start("grpc")
@@ -142,7 +142,7 @@ func TestOnARunningStackAServiceChecksSignedTokens(t *testing.T) {
 	b, one, other := twoNodes(t, nil, map[string]any{"name": "plans", "url": "http://" + s.address, "fencing_signature": true})
 	s.start("signed", b.authority.People, b.authority.CA)
 	send := func(base string, header http.Header, want int) string {
-		r, err := http.NewRequestWithContext(within(t, waitTimeout), http.MethodPut, base+"/plans/prod", nil)
+		r, err := http.NewRequestWithContext(timeoutContext(t, waitTimeout), http.MethodPut, base+"/plans/prod", nil)
 		require.NoError(t, err)
 		r.Header = header
 		resp, err := http.DefaultClient.Do(r)
@@ -161,8 +161,8 @@ func TestOnARunningStackAServiceChecksSignedTokens(t *testing.T) {
 		return send("http://"+s.address, header, want)
 	}
 	var signature string
-	former := b.during(one, "FORGEYARD_URL_PLANS", func(base string) { signature = send(base, http.Header{}, http.StatusOK) })
-	next := b.during(other, "FORGEYARD_URL_PLANS", func(base string) { send(base, http.Header{}, http.StatusOK) })
+	former := b.whileHolding(one, "FORGEYARD_URL_PLANS", func(base string) { signature = send(base, http.Header{}, http.StatusOK) })
+	next := b.whileHolding(other, "FORGEYARD_URL_PLANS", func(base string) { send(base, http.Header{}, http.StatusOK) })
 
 	require.Contains(t, direct(next, "", http.StatusForbidden), "untrusted-token")
 	require.Contains(t, direct(next, signature, http.StatusForbidden), "untrusted-token")

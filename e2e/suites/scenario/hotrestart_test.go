@@ -17,13 +17,13 @@ import (
 // A deployment makes calls while no sidecar runs, because the next one is just being started.
 func TestACallWaitsWhileTheSidecarIsReplaced(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	t.Cleanup(srv.Close)
-	a := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: []cluster.Provider{
-		{Name: "plans", URL: srv.URL}, {Name: "console", URL: "tcp://" + greeter(t)},
+	a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
+		{Name: "plans", URL: srv.URL}, {Name: "console", URL: "tcp://" + startGreetingServer(t)},
 	}})
-	held := acquire(t, a, "deployer")
+	held := acquireMergeTarget(t, a, "deployer")
 	for range 3 {
 		require.NoError(t, a.Stop())
 		call, err := net.Dial("tcp", a.Proxy)
@@ -46,8 +46,8 @@ func TestACallWaitsWhileTheSidecarIsReplaced(t *testing.T) {
 	}
 }
 
-// greeter says a word to each connection, and ends it.
-func greeter(t *testing.T) (address string) {
+// startGreetingServer says a word to each connection, and ends it.
+func startGreetingServer(t *testing.T) (address string) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

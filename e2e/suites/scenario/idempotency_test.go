@@ -66,8 +66,8 @@ func (a *rawSession) roundTrip(f *pb.UpFrame) *pb.DownFrame {
 	return m.GetFrames()[0]
 }
 
-// begin asks to execute one request, the same for every node.
-func (a *rawSession) begin() *pb.IdempotencyAnswer {
+// beginRequest asks to execute one request, the same for every node.
+func (a *rawSession) beginRequest() *pb.IdempotencyAnswer {
 	a.t.Helper()
 	got := a.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Idempotency{Idempotency: &pb.IdempotencyRequest{
 		Session: a.session, Nonce: a.nonce,
@@ -86,16 +86,16 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 	for _, store := range []string{"sqlite", "postgres"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			b := start(t, store)
+			b := startBench(t, store)
 			list := func(state string) []*pb.IdempotencyRecord {
 				out := &pb.ListIdempotencyResponse{}
-				require.NoError(t, protojson.Unmarshal([]byte(b.operate("concurrency", "idempotency", "--state", state, "-o", "json")), out))
+				require.NoError(t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "idempotency", "--state", state, "-o", "json")), out))
 				return out.GetRecords()
 			}
 			lost := b.newRawSession("node-a")
-			began := lost.begin()
+			began := lost.beginRequest()
 			require.Equal(t, "begun", began.GetCode(), began.GetDetail())
-			require.Equal(t, "running", b.newRawSession("node-b").begin().GetCode())
+			require.Equal(t, "running", b.newRawSession("node-b").beginRequest().GetCode())
 			running := list("in-progress")
 			require.Len(t, running, 1)
 			require.Equal(t, began.GetRecord().GetAttempt(), running[0].GetAttempt())
@@ -105,12 +105,12 @@ func TestFC66_AKeyGoesFromTheNodeToThePersonAndBack(t *testing.T) {
 			said := "running"
 			for n := 1; said == "running"; n++ { // an authority that was paused gives the lost node its time anew
 				require.Eventually(t, func() bool { return len(list("unknown")) == 1 }, time.Minute, 200*time.Millisecond)
-				said = b.newRawSession(fmt.Sprint("node-c", n)).begin().GetCode()
+				said = b.newRawSession(fmt.Sprint("node-c", n)).beginRequest().GetCode()
 			}
 			require.Equal(t, "unknown", said)
-			b.operate("concurrency", "idempotency", "resolve", began.GetRecord().GetAttempt(), "--outcome", "not-executed", "--seen", "nothing was deployed")
-			require.Equal(t, "begun", b.newRawSession("node-d").begin().GetCode())
-			require.Contains(t, b.operate("concurrency", "idempotency"), "in-progress")
+			b.runAsOperator("concurrency", "idempotency", "resolve", began.GetRecord().GetAttempt(), "--outcome", "not-executed", "--seen", "nothing was deployed")
+			require.Equal(t, "begun", b.newRawSession("node-d").beginRequest().GetCode())
+			require.Contains(t, b.runAsOperator("concurrency", "idempotency"), "in-progress")
 		})
 	}
 }

@@ -17,10 +17,10 @@ import (
 	"github.com/forgeyard/concurrency/e2e/provider"
 )
 
-// inbox is a stack like that of `make up`, and somebody who types what the manual
+// manualSession is a stack like that of `make up`, and somebody who types what the manual
 // says into a shell of his own.
-type inbox struct {
-	*tale
+type manualSession struct {
+	*transcript
 	b        *bench
 	plans    *provider.Provider
 	home     string // where .run is
@@ -33,36 +33,36 @@ type inbox struct {
 func TestFC62_I6_TheInboxOfUnknownEffects(t *testing.T) {
 	t.Parallel()
 	in := openInbox(t)
-	in.scene("The provider takes a plan, and its answer is lost.")
-	in.types(`forgeyard run --scope acme/environment:billing -- sh -c 'curl -sS -X PUT -H "Idempotency-Key: plan-7" -d "plan 7" "$FORGEYARD_URL_PLANS/plans/billing?answer=lost"'`)
-	in.scene("Nobody gets the scope before a person has checked the provider.")
-	in.types(`forgeyard run --scope acme/environment:billing -- true; echo "the next run exited with $?"`)
-	in.types(`forgeyard effects --state unknown`)
-	in.scene("Was it applied? The provider has what was sent.")
-	in.types(`printf 'plan 7' | sha256sum; curl -sS "http://$(jq -r .plans .run/providers.json)/plans/billing" | sha256sum`)
-	in.types(`forgeyard reconcile acme/environment:billing --reason "the answer to plan 7 was lost"`)
-	in.sets("ID", `forgeyard evidence acme/environment:billing -o json | jq -r '.evidence.effects[].effect | select(.state == "unknown") | .id'`)
-	in.types(`forgeyard resolve acme/environment:billing --effect "$ID" --outcome succeeded --seen "applied, same digest" --reopen "plan 7 is in force"`)
-	in.scene("The scope is free. A repeat of the plan with its key gets the outcome, and the provider receives no second request.")
-	in.learned("reconciled")
-	in.types(`forgeyard run --scope acme/environment:billing -- sh -c 'curl -sS -X PUT -H "Idempotency-Key: plan-7" -d "plan 7" "$FORGEYARD_URL_PLANS/plans/billing?answer=lost"'`)
-	in.got("/plans/billing", 1)
-	in.documented()
+	in.addHeading("The provider takes a plan, and its answer is lost.")
+	in.runAndRecord(`forgeyard run --scope acme/environment:billing -- sh -c 'curl -sS -X PUT -H "Idempotency-Key: plan-7" -d "plan 7" "$FORGEYARD_URL_PLANS/plans/billing?answer=lost"'`)
+	in.addHeading("Nobody gets the scope before a person has checked the provider.")
+	in.runAndRecord(`forgeyard run --scope acme/environment:billing -- true; echo "the next run exited with $?"`)
+	in.runAndRecord(`forgeyard effects --state unknown`)
+	in.addHeading("Was it applied? The provider has what was sent.")
+	in.runAndRecord(`printf 'plan 7' | sha256sum; curl -sS "http://$(jq -r .plans .run/providers.json)/plans/billing" | sha256sum`)
+	in.runAndRecord(`forgeyard reconcile acme/environment:billing --reason "the answer to plan 7 was lost"`)
+	in.setVariable("ID", `forgeyard evidence acme/environment:billing -o json | jq -r '.evidence.effects[].effect | select(.state == "unknown") | .id'`)
+	in.runAndRecord(`forgeyard resolve acme/environment:billing --effect "$ID" --outcome succeeded --seen "applied, same digest" --reopen "plan 7 is in force"`)
+	in.addHeading("The scope is free. A repeat of the plan with its key gets the outcome, and the provider receives no second request.")
+	in.waitForEffectState("reconciled")
+	in.runAndRecord(`forgeyard run --scope acme/environment:billing -- sh -c 'curl -sS -X PUT -H "Idempotency-Key: plan-7" -d "plan 7" "$FORGEYARD_URL_PLANS/plans/billing?answer=lost"'`)
+	in.requireReceived("/plans/billing", 1)
+	in.requireDocumented()
 
-	in.scene("Where the provider's routes say how to look, the sidecar does it, and nobody has to.")
-	in.types(`forgeyard run --scope acme/environment:prod -- sh -c 'curl -sS -X PUT -d "plan 8" "$FORGEYARD_URL_PROBED/plans/prod?answer=lost"' 2>/dev/null`) // it may be found out before the run ends, or not
-	in.types(`forgeyard run --scope acme/environment:prod --wait 1m --patient -- echo free 2>/dev/null`)
-	in.got("/plans/prod", 1)
-	in.matches("testdata/inbox.txt")
+	in.addHeading("Where the provider's routes say how to look, the sidecar does it, and nobody has to.")
+	in.runAndRecord(`forgeyard run --scope acme/environment:prod -- sh -c 'curl -sS -X PUT -d "plan 8" "$FORGEYARD_URL_PROBED/plans/prod?answer=lost"' 2>/dev/null`) // it may be found out before the run ends, or not
+	in.runAndRecord(`forgeyard run --scope acme/environment:prod --wait 1m --patient -- echo free 2>/dev/null`)
+	in.requireReceived("/plans/prod", 1)
+	in.requireMatchesFile("testdata/inbox.txt")
 }
 
-func openInbox(t *testing.T) *inbox {
+func openInbox(t *testing.T) *manualSession {
 	t.Helper()
-	b := reconciling(t)
-	in := &inbox{tale: &tale{t: t}, b: b, plans: provider.New(), home: t.TempDir()}
+	b := startReconcilingBench(t)
+	in := &manualSession{transcript: &transcript{t: t}, b: b, plans: provider.New(), home: t.TempDir()}
 	srv := httptest.NewServer(in.plans)
 	t.Cleanup(srv.Close)
-	node := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: []cluster.Provider{
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
 		{Name: "plans", URL: srv.URL},
 		{Name: "probed", URL: srv.URL, Routes: []map[string]any{{
 			"name": "put-plan", "methods": []string{"PUT"}, "path": "/plans/{name}", "kind": "mutation", "retry_safety": "inspect-before-retry",
@@ -79,22 +79,22 @@ func openInbox(t *testing.T) *inbox {
 	return in
 }
 
-// types runs a line and tells what its person reads.
-func (in *inbox) types(line string) {
+// runAndRecord runs a line and tells what its person reads.
+func (in *manualSession) runAndRecord(line string) {
 	in.t.Helper()
 	in.commands = append(in.commands, line)
-	in.tell("$ %s\n%s", line, strings.TrimRight(in.shell(line), "\n"))
+	in.addLine("$ %s\n%s", line, strings.TrimRight(in.runShell(line), "\n"))
 }
 
-// sets keeps the output of a line as a variable of the shell.
-func (in *inbox) sets(name, line string) {
+// setVariable keeps the output of a line as a variable of the shell.
+func (in *manualSession) setVariable(name, line string) {
 	in.t.Helper()
 	in.commands = append(in.commands, name+"=$("+line+")")
-	in.tell("$ %s=$(%s)", name, line)
-	in.env = append(in.env, name+"="+strings.TrimSpace(in.shell(line)))
+	in.addLine("$ %s=$(%s)", name, line)
+	in.env = append(in.env, name+"="+strings.TrimSpace(in.runShell(line)))
 }
 
-func (in *inbox) shell(line string) string {
+func (in *manualSession) runShell(line string) string {
 	in.t.Helper()
 	cmd := exec.CommandContext(in.t.Context(), "sh", "-c", line)
 	cmd.Dir, cmd.Env = in.home, in.env
@@ -103,8 +103,8 @@ func (in *inbox) shell(line string) string {
 	return string(out)
 }
 
-// documented demands that the manual says to type what was typed so far.
-func (in *inbox) documented() {
+// requireDocumented demands that the manual says to type what was typed so far.
+func (in *manualSession) requireDocumented() {
 	in.t.Helper()
 	page, err := os.ReadFile("../../../docs/guides/blocked-scopes.md")
 	require.NoError(in.t, err)
@@ -116,16 +116,16 @@ func (in *inbox) documented() {
 	}
 }
 
-// learned waits until the node knows what somebody has resolved.
-func (in *inbox) learned(state string) {
+// waitForEffectState waits until the node knows what somebody has resolved.
+func (in *manualSession) waitForEffectState(state string) {
 	in.t.Helper()
 	require.Eventually(in.t, func() bool {
-		return strings.Contains(in.b.operate("concurrency", "effects", "--state", state), state)
+		return strings.Contains(in.b.runAsOperator("concurrency", "effects", "--state", state), state)
 	}, time.Minute, 50*time.Millisecond)
 }
 
-// got counts what the provider got.
-func (in *inbox) got(path string, want int) {
+// requireReceived counts what the provider got.
+func (in *manualSession) requireReceived(path string, want int) {
 	in.t.Helper()
 	n := 0
 	for _, e := range in.plans.Log() {
@@ -133,6 +133,6 @@ func (in *inbox) got(path string, want int) {
 			n++
 		}
 	}
-	in.tell("    requests that the provider received: %d", n)
+	in.addLine("    requests that the provider received: %d", n)
 	require.Equal(in.t, want, n)
 }

@@ -24,12 +24,12 @@ import (
 // provider sees nothing of it.
 func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	p := provider.New()
 	srv := httptest.NewServer(p)
 	t.Cleanup(srv.Close)
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
-	hold := acquire(t, s, "controller")
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}}})
+	hold := acquireMergeTarget(t, s, "controller")
 
 	forgeyard := func(args ...string) string {
 		args = append(args, "--config", b.authority.OperatorConfig)
@@ -50,7 +50,7 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 		"a header of 1 MiB":  {"PUT " + base + "/plans/x HTTP/1.1\r\nHost: " + s.Proxy + "\r\nX: " + strings.Repeat("x", 1<<20) + "\r\nContent-Length: 0\r\n\r\n", "431", ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			answer := raw(t, s.Proxy, tc.request)
+			answer := sendRawRequest(t, s.Proxy, tc.request)
 			require.Regexp(t, "^HTTP/1.1 "+tc.status, answer)
 			require.Contains(t, answer, tc.refusal)
 			require.NotContains(t, answer, hold.GetHoldKey(), "the key is a secret")
@@ -62,8 +62,8 @@ func TestBadInputIsNamedAndChangesNothing(t *testing.T) {
 // What a caller of the local API gets wrong is named, and changes nothing.
 func TestBadRequestsToTheSidecarAreNamed(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+	b := startBench(t, "sqlite")
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	for name, tc := range map[string]struct {
 		request *pb.HoldRequest
 		want    []string
@@ -77,7 +77,7 @@ func TestBadRequestsToTheSidecarAreNamed(t *testing.T) {
 		"dead process":    {&pb.HoldRequest{Scope: mergeTarget, Pid: 1 << 30}, []string{"pid", "no such process"}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := s.Local().Acquire(within(t, 20*time.Second), tc.request)
+			_, err := s.Local().Acquire(timeoutContext(t, 20*time.Second), tc.request)
 			require.Error(t, err)
 			for _, want := range tc.want {
 				require.ErrorContains(t, err, want)
@@ -122,8 +122,8 @@ func TestBadConfigurationIsNamed(t *testing.T) {
 	}
 }
 
-// raw sends bytes as they are and returns head and body of the answer.
-func raw(t *testing.T, addr, request string) string {
+// sendRawRequest sends bytes as they are and returns head and body of the answer.
+func sendRawRequest(t *testing.T, addr, request string) string {
 	t.Helper()
 	conn, err := net.Dial("tcp", addr)
 	require.NoError(t, err)

@@ -59,7 +59,7 @@ func (i *tokenIssuer) newKeyAndToken(t *testing.T) (*jose.JSONWebKey, string) {
 func serveWithIssuer(t *testing.T, issuer *tokenIssuer) (*pod, *identity.CA) {
 	issuerCA := filepath.Join(t.TempDir(), "issuer.pem")
 	require.NoError(t, identity.WriteRoots(issuerCA, [][]byte{issuer.Certificate().Raw}))
-	b := serve(t, cluster.Serving{Policy: map[string]any{"version": 1}})
+	b := startBenchWith(t, cluster.Serving{Policy: map[string]any{"version": 1}})
 	keys := filepath.Dir(b.authority.CA)
 	require.NoError(t, b.authority.Reconfigure("tls", map[string]any{
 		"certificate": keys + "/server.pem", "key": keys + "/server-key.pem", "ca": keys + "/ca.pem", "node_ca_key": keys + "/ca-key.pem",
@@ -71,7 +71,7 @@ func serveWithIssuer(t *testing.T, issuer *tokenIssuer) (*pod, *identity.CA) {
 	b.whileStopped(func() {})
 	ca, err := identity.LoadCA(keys, identity.DefaultTrustDomain)
 	require.NoError(t, err)
-	return b.pod(t, "job.yaml", "deploy-1", writesAndWaits+"; "+putPlan), ca
+	return b.newPod(t, "job.yaml", "deploy-1", writesAndWaits+"; "+putPlan), ca
 }
 
 // ageCertificate gives the stopped sidecar a certificate whose renewal is due.
@@ -94,22 +94,22 @@ func TestJoin_ANewKeyOfTheIssuerEndsNoJob(t *testing.T) {
 	oldKey, oldToken := issuer.newKeyAndToken(t)
 	issuer.published.Store(oldKey)
 	replaceToken(oldToken)
-	sidecar := p.start("forgeyard-sidecar")
-	p.ready()
+	sidecar := p.startContainer("forgeyard-sidecar")
+	p.waitUntilReady()
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
-	p.succeeds(sidecar)
+	p.requireSuccess(sidecar)
 	p.ageCertificate(ca)
 	newKey, newToken := issuer.newKeyAndToken(t)
 	replaceToken(newToken)
 	sidecar, job := p.startAtWork()
-	p.says(sidecar, "node certificate not renewed")
+	p.waitForLog(sidecar, "node certificate not renewed")
 
 	issuer.published.Store(newKey)
 
-	p.says(sidecar, "node certificate renewed")
-	p.ready()
-	p.write("go-on", "")
-	p.succeeds(job)
+	p.waitForLog(sidecar, "node certificate renewed")
+	p.waitUntilReady()
+	p.writeFile("go-on", "")
+	p.requireSuccess(job)
 	require.Len(t, p.plans.Log(), 2)
 	p.requireNothingBlocked()
 }

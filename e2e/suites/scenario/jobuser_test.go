@@ -21,7 +21,7 @@ func (b *bench) runAsJob(s *cluster.Sidecar, code int, script string) string {
 	if places.Of(nil).OperatorConfig() != "" {
 		b.t.Skip("this machine has an operator's file, which is found first")
 	}
-	cmd := exec.CommandContext(within(b.t, waitTimeout), "sh", "-ec", script)
+	cmd := exec.CommandContext(timeoutContext(b.t, waitTimeout), "sh", "-ec", script)
 	cmd.Env = []string{"PATH=" + b.opts.Bin + string(filepath.ListSeparator) + os.Getenv("PATH"), places.SocketVariable + "=" + s.Socket}
 	out, _ := cmd.CombinedOutput() // the exit code is compared
 	require.Equal(b.t, code, cmd.ProcessState.ExitCode(), "%s\n%s", script, out)
@@ -39,10 +39,10 @@ func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
 	onBoth(t, func(q *queue) {
 		const prod, explain = "acme/environment:prod", "forgeyard concurrency explain "
 		own, other := q.nodes[0], q.nodes[1]
-		q.runs(1, "", "--scope", prod, "--holder", "run:web").started()
+		q.startRun(1, "", "--scope", prod, "--holder", "run:web").waitUntilStarted()
 		refused := findRequestID(q.t, q.b.runAsJob(own, 113, "forgeyard run --scope "+prod+" true"))
 		require.Regexp(q.t, `(?s)refused at .*: busy\n.*└─ run:web on node-b, holder of `+prod, q.b.runAsJob(own, 0, explain+refused))
-		waiting := q.runs(0, "", "--scope", prod, "--wait", "1h").request()
+		waiting := q.startRun(0, "", "--scope", prod, "--wait", "1h").waitUntilQueued()
 		require.Contains(q.t, q.b.runAsJob(own, 0, explain+waiting), "position 1")
 		require.Contains(q.t, q.b.runAsJob(own, 0, `forgeyard run --scope acme/custom:x sh -c '`+explain+`$FORGEYARD_LEASE'`), "was granted acme/custom:x")
 
@@ -58,18 +58,18 @@ func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
 func TestAJobLearnsNothingOfScopesThatItsNodeCannotAcquire(t *testing.T) {
 	t.Parallel()
 	const prod, foreign, denied, explain = "acme/environment:prod", "globex/environment:secret", "acme/migration:secret", "forgeyard concurrency explain "
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	require.NoError(t, b.authority.Reconfigure("nodes", []any{map[string]any{"match": "runner", "acquire": []string{"acme/environment:*"}}}))
-	b.shows(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
-	runner := b.sidecar(cluster.SidecarConfig{Node: "runner", Session: patient()})
-	shared := b.sidecar(cluster.SidecarConfig{Node: "shared", Session: patient(), Tenants: []string{"acme", "globex"}})
-	outer := b.runs(shared, "", "$FORGEYARD_LINEAGE", "--scope", prod, "--holder", "run:web").started()
+	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
+	runner := b.startSidecar(cluster.SidecarConfig{Node: "runner", Session: longSession()})
+	shared := b.startSidecar(cluster.SidecarConfig{Node: "shared", Session: longSession(), Tenants: []string{"acme", "globex"}})
+	outer := b.startRun(shared, "", "$FORGEYARD_LINEAGE", "--scope", prod, "--holder", "run:web").waitUntilStarted()
 	for _, s := range []string{foreign, denied} {
-		b.runs(shared, "", "", "--scope", s, "--holder", "run:secret").started()
-		b.runs(shared, outer, "", "--scope", s, "--wait", "1h").request()
+		b.startRun(shared, "", "", "--scope", s, "--holder", "run:secret").waitUntilStarted()
+		b.startRun(shared, outer, "", "--scope", s, "--wait", "1h").waitUntilQueued()
 	}
-	id := b.runs(runner, "", "", "--scope", prod, "--wait", "1h").request()
-	all := b.operate("concurrency", "explain", id)
+	id := b.startRun(runner, "", "", "--scope", prod, "--wait", "1h").waitUntilQueued()
+	all := b.runAsOperator("concurrency", "explain", id)
 	require.Contains(t, all, foreign)
 	require.Contains(t, all, denied)
 
@@ -92,7 +92,7 @@ func TestTheAuthorityRecordsThatNoRequestOfARunWasFenced(t *testing.T) {
 	} {
 		s := "acme/environment:" + name
 		require.Regexp(t, c.prints, q.b.runAsJob(q.nodes[0], 0, "S="+s+"; "+c.script))
-		if explained := q.b.operate("concurrency", "explain", s); c.recorded {
+		if explained := q.b.runAsOperator("concurrency", "explain", s); c.recorded {
 			require.Contains(t, explained, "released: "+unfenced)
 		} else {
 			require.NotContains(t, explained, unfenced)
@@ -104,45 +104,45 @@ func TestATenantListsItsScopes(t *testing.T) {
 	t.Parallel()
 	const prod, held, kept, blocked = "acme/environment:prod", "acme/environment:held", "acme/environment:kept", "acme/environment:blocked"
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Tenants: []string{"acme", "globex"}})
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Tenants: []string{"acme", "globex"}})
 	run := func(code int, args string) string { return b.runAsJob(s, code, "forgeyard run "+args) }
-	holder := b.runs(s, "", "", "--scope", held)
-	holder.started()
-	waiter := b.runs(s, "", "", "--scope", held, "--wait", "1h")
-	waiter.request()
+	holder := b.startRun(s, "", "", "--scope", held)
+	holder.waitUntilStarted()
+	waiter := b.startRun(s, "", "", "--scope", held, "--wait", "1h")
+	waiter.waitUntilQueued()
 	run(0, "--scope "+kept+" --lineage p --keep-for 1h true")
 	run(137, "--scope "+blocked+" sh -c 'kill -9 $$'")
 	explained := b.runAsJob(s, 0, "forgeyard concurrency explain "+findRequestID(t, run(118, "--scope "+blocked+" true")))
 	require.Contains(t, explained, "\n  forgeyard blocked --scope "+blocked+"\n")
 
 	require.NoError(t, b.authority.Reconfigure("policy", map[string]any{"version": 2, "scopes": []string{prod, "acme/environment:preview-*"}}))
-	b.shows("forgeyard_policy_version 2")
+	b.waitForMetric("forgeyard_policy_version 2")
 	run(0, "--scope "+prod+" --scope acme/environment:preview-7 --scope globex/environment:any true")
 	for _, scopes := range []string{"acme/environment:prdo", "acme/environment:preview-7 --scope acme/environment:prdo"} {
 		require.Contains(t, run(117, "--wait 1h --scope "+scopes+" true"), `"acme/environment:prdo": is not listed in policy.scopes; did you mean `+prod+"?")
 	}
 	for _, command := range []string{"preview acme/environment:prdo", "freeze acme/environment:prd* --until 1h --reason typo", "drain acme/environment:prdo --cause other --reason typo"} {
-		code, said := b.forgeyard(s, strings.Fields("concurrency "+command)...)
+		code, said := b.runForgeyard(s, strings.Fields("concurrency "+command)...)
 		require.Equal(t, 1, code, said)
 		require.Contains(t, said, "did you mean "+prod)
 	}
-	b.operate("freeze", "acme/environment:*-7", "--until", "1h", "--reason", "it overlaps an entry")
+	b.runAsOperator("freeze", "acme/environment:*-7", "--until", "1h", "--reason", "it overlaps an entry")
 
-	holder.ends(0)
-	waiter.started()
-	waiter.ends(0)
+	holder.requireExit(0)
+	waiter.waitUntilStarted()
+	waiter.requireExit(0)
 	run(0, "--scope "+kept+" --lineage p --if-kept true")
 	require.Contains(t, run(117, "--scope acme/environment:prdo --lineage p --if-kept true"), "not-kept")
-	require.Contains(t, b.operate("concurrency", "blocked"), "the command `sh` was killed; its outcome is unknown")
-	b.operate("concurrency", "reconcile", blocked, "--reason", "it is no longer used")
+	require.Contains(t, b.runAsOperator("concurrency", "blocked"), "the command `sh` was killed; its outcome is unknown")
+	b.runAsOperator("concurrency", "reconcile", blocked, "--reason", "it is no longer used")
 	for _, unlisted := range []string{held, kept} {
 		require.Contains(t, run(117, "--scope "+unlisted+" true"), "is not listed")
 	}
 
 	require.NoError(t, b.authority.Reconfigure("devices", []any{map[string]any{"scope": "acme/device:rack-1", "labels": map[string]any{"model": "a"}}}))
-	b.shows(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
+	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
 	require.Contains(t, run(117, "--scope acme/device:rack-2 true"), "is not listed")
 	run(0, "--scope acme/device:rack-1 true")
-	tenantOnly := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()}) // --any needs a node of one tenant
+	tenantOnly := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()}) // --any needs a node of one tenant
 	b.runAsJob(tenantOnly, 0, "forgeyard run --any model=a true")
 }

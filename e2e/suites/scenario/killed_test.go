@@ -15,33 +15,33 @@ import (
 
 const orders = "acme/migration:orders"
 
-// left waits until the authority has what want describes of that scope.
-func (w *tenure) left(problem string, want func(client.Evidence) bool) {
+// waitForEvidence waits until the authority has what want describes of that scope.
+func (w *holderAndWaiter) waitForEvidence(problem string, want func(client.Evidence) bool) {
 	w.t.Helper()
 	s, err := scope.Parse(orders)
 	require.NoError(w.t, err)
-	w.until(problem, func() bool {
+	w.waitUntil(problem, func() bool {
 		e, err := w.client.Evidence(w.t.Context(), s)
 		require.NoError(w.t, err)
 		return want(e)
 	})
 }
 
-func unknown(e client.Evidence) bool {
-	return blocked(e) && len(e.Unsettled) == 1 && e.Unsettled[0].Accounted && e.Unsettled[0].Unknown == 1
+func hasOneUnknownEffect(e client.Evidence) bool {
+	return isBlocked(e) && len(e.Unsettled) == 1 && e.Unsettled[0].Accounted && e.Unsettled[0].Unknown == 1
 }
 
 // TestFC12_AMigrationThatAForcedReleaseKillsKeepsTheScopeClosed: the database may go on with it.
 func TestFC12_AMigrationThatAForcedReleaseKillsKeepsTheScopeClosed(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
-	j := w.freezable(w.other, orders, "trap '' TERM; sleep 1000")
+	j := w.startFreezableRun(w.other, orders, "trap '' TERM; sleep 1000")
 	status, err := w.other.Local().Status(t.Context())
 	require.NoError(t, err)
-	w.operate("concurrency", "force-release", orders, "--epoch", strconv.FormatUint(status.GetHolds()[0].GetEpoch(), 10), "--reason", "it hangs")
-	code, said := j.ends()
+	w.runAsOperator("concurrency", "force-release", orders, "--epoch", strconv.FormatUint(status.GetHolds()[0].GetEpoch(), 10), "--reason", "it hangs")
+	code, said := j.waitForExit()
 	require.Equal(t, 115, code, said)
-	w.left("its outcome is not unknown", unknown)
+	w.waitForEvidence("its outcome is not unknown", hasOneUnknownEffect)
 }
 
 // TestFC12_ACommandThatEndedBesideAFrozenSidecarKeepsNothingClosed: the sidecar finds the release when
@@ -52,21 +52,21 @@ func TestFC12_ACommandThatEndedBesideAFrozenSidecarKeepsNothingClosed(t *testing
 		script string
 		left   func(client.Evidence) bool
 	}{
-		"ended": {"sleep 1000", open}, "killed": {"trap '' TERM; while :; do sleep 1000; done", unknown},
+		"ended": {"sleep 1000", isOpen}, "killed": {"trap '' TERM; while :; do sleep 1000; done", hasOneUnknownEffect},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := newTenure(t)
-			session := quick()
+			session := shortSession()
 			session.TTL, session.KillGrace = 12*time.Second, 7*time.Second // TERM is obeyed in time, also on a busy machine
-			node := w.sidecar(cluster.SidecarConfig{Node: "node-c", Session: session})
-			j := w.freezable(node, orders, c.script)
+			node := w.startSidecar(cluster.SidecarConfig{Node: "node-c", Session: session})
+			j := w.startFreezableRun(node, orders, c.script)
 			require.NoError(t, node.Pause())
-			code, said := j.ends()
+			code, said := j.waitForExit()
 			require.Equal(t, 115, code, said)
-			w.left("it was not blocked", blocked)
+			w.waitForEvidence("it was not blocked", isBlocked)
 			require.NoError(t, node.Wake(t.Context()))
-			w.left("its node did not say what it leaves", c.left)
+			w.waitForEvidence("its node did not say what it leaves", c.left)
 		})
 	}
 }
@@ -76,9 +76,9 @@ func TestFC12_ACommandThatEndedBesideAFrozenSidecarKeepsNothingClosed(t *testing
 func TestFC12_AMigrationThatIsKilledFromOutsideKeepsTheScopeClosed(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
-	j := w.freezable(w.other, orders, "sleep 1000; true")
+	j := w.startFreezableRun(w.other, orders, "sleep 1000; true")
 	require.NoError(t, syscall.Kill(j.command, syscall.SIGKILL))
-	code, said := j.ends()
+	code, said := j.waitForExit()
 	require.Equal(t, 137, code, said)
-	w.left("its outcome is not unknown", unknown)
+	w.waitForEvidence("its outcome is not unknown", hasOneUnknownEffect)
 }

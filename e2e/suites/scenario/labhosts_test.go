@@ -48,7 +48,7 @@ mount --bind "$1" /etc/hosts
 
 // lab is an authority, five boards, and three hosts whose sidecars lead to them.
 type lab struct {
-	*tale
+	*transcript
 	b      *bench
 	boards map[string]*device.Board
 	seen   device.Lab
@@ -67,14 +67,14 @@ func startLab(t *testing.T) *lab {
 	t.Helper()
 	out, err := exec.Command("sh", "-euc", wiring, "wiring", filepath.Join(t.TempDir(), "hosts")).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	l := &lab{tale: &tale{t: t}, boards: map[string]*device.Board{}, hosts: map[string]*labHost{}}
+	l := &lab{transcript: &transcript{t: t}, boards: map[string]*device.Board{}, hosts: map[string]*labHost{}}
 	for i, name := range []string{"board-1", "board-2", "board-3", "board-4", "usb-1"} {
 		listener, err := net.Listen("tcp", fmt.Sprintf("10.77.1.%d:5555", 1+i))
 		require.NoError(t, err)
 		l.boards[name] = l.seen.Serve(listener, name)
 		t.Cleanup(l.boards[name].Close)
 	}
-	l.b = serve(t, cluster.Serving{
+	l.b = startBenchWith(t, cluster.Serving{
 		Address: net.IPv4(10, 77, 0, 1),
 		Policy:  map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/device:*", "why": "short waits for the test", "lock_delay": "1s"}}},
 		Timing:  map[string]any{"lock_delay": "1s", "sweep": "200ms"},
@@ -82,7 +82,7 @@ func startLab(t *testing.T) *lab {
 	_, port, err := net.SplitHostPort(l.b.authority.Nodes)
 	require.NoError(t, err)
 	for i, name := range []string{"host-a", "host-b", "host-c"} {
-		l.hosts[name] = &labHost{lab: l, name: name, address: fmt.Sprintf("10.77.0.%d", 11+i), Sidecar: l.b.sidecar(cluster.SidecarConfig{
+		l.hosts[name] = &labHost{lab: l, name: name, address: fmt.Sprintf("10.77.0.%d", 11+i), Sidecar: l.b.startSidecar(cluster.SidecarConfig{
 			Node: name, Session: sessionOf(name), Network: "/run/netns/" + name, Via: "10.77.0.1:" + port,
 			Providers: []cluster.Provider{{Name: "console", URL: "tcp://{name}.lab:5555", Scopes: []string{"acme/device:*"}}},
 			Cleaning:  []cluster.Cleaning{{Match: cleanedBy(name), Timeout: 20 * time.Second, Command: []string{"sh", "-c", `exec "$0" -board "${FORGEYARD_SCOPE#*:}.lab:5555" device reset:`, l.b.opts.Bin + "/demo"}}},
@@ -124,13 +124,13 @@ func (h *labHost) powerOn() {
 	require.NoError(h.lab.t, h.Restart(h.lab.t.Context()))
 }
 
-// sees waits for what a board sees.
-func (l *lab) sees(board string, wanted func(device.Entry) bool) device.Entry {
+// waitForEntry waits for what a board sees.
+func (l *lab) waitForEntry(board string, wanted func(device.Entry) bool) device.Entry {
 	l.t.Helper()
 	ctx, cancel := context.WithTimeout(l.t.Context(), waitTimeout)
 	defer cancel()
 	e, err := l.seen.Await(ctx, func(e device.Entry) bool { return e.Board == board && wanted(e) })
-	require.NoError(l.t, err, "%s, and this was said: %s", board, l.said())
+	require.NoError(l.t, err, "%s, and this was said: %s", board, l.allOutput())
 	return e
 }
 
@@ -138,38 +138,38 @@ func (l *lab) sees(board string, wanted func(device.Entry) bool) device.Entry {
 func (l *lab) runForJSON(answer proto.Message, args ...string) {
 	l.t.Helper()
 	l.recordCommand("desk", append([]string{"concurrency"}, args...))
-	l.operator(answer, args...)
+	l.runAsOperator(answer, args...)
 }
 
-func (l *lab) operator(answer proto.Message, args ...string) {
+func (l *lab) runAsOperator(answer proto.Message, args ...string) {
 	l.t.Helper()
-	out := l.b.operate(append(append([]string{"concurrency"}, args...), "-o", "json")...)
+	out := l.b.runAsOperator(append(append([]string{"concurrency"}, args...), "-o", "json")...)
 	require.NoError(l.t, protojson.Unmarshal([]byte(out), answer), "%s", out)
 }
 
-// gets waits until a board gets a command.
-func (l *lab) gets(board, text string) device.Entry {
+// waitForCommand waits until a board gets a command.
+func (l *lab) waitForCommand(board, text string) device.Entry {
 	l.t.Helper()
-	return l.sees(board, func(e device.Entry) bool { return e.Text == text })
+	return l.waitForEntry(board, func(e device.Entry) bool { return e.Text == text })
 }
 
-// until asks the authority again and again.
-func (l *lab) until(done func() bool) {
+// waitUntil asks the authority again and again.
+func (l *lab) waitUntil(done func() bool) {
 	l.t.Helper()
 	require.Eventually(l.t, done, waitTimeout, 50*time.Millisecond)
 }
 
-func (l *lab) explained(board string) *pb.ExplainScopeResponse {
+func (l *lab) explainBoard(board string) *pb.ExplainScopeResponse {
 	l.t.Helper()
 	r := &pb.ExplainScopeResponse{}
-	l.operator(r, "explain", "acme/device:"+board)
+	l.runAsOperator(r, "explain", "acme/device:"+board)
 	return r
 }
 
-// decided is when the authority last did something to a board.
-func (l *lab) decided(board, action string) time.Time {
+// lastDecisionTime is when the authority last did something to a board.
+func (l *lab) lastDecisionTime(board, action string) time.Time {
 	l.t.Helper()
-	for _, e := range l.explained(board).GetAudit() {
+	for _, e := range l.explainBoard(board).GetAudit() {
 		if e.GetAction() == action {
 			return e.GetAt().AsTime()
 		}

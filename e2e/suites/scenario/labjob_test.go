@@ -27,15 +27,15 @@ type job struct {
 	more chan struct{} // closed at the next one
 }
 
-// run is `forgeyard run` as a person types it there.
-func (h *labHost) run(who, board string, flags []string, command ...string) *job {
+// startJob starts `forgeyard run` as a user types it there.
+func (h *labHost) startJob(who, board string, flags []string, command ...string) *job {
 	t := h.lab.t
 	t.Helper()
 	args := append(append([]string{"run", "--scope", "acme/device:" + board}, flags...), "--")
 	args = append(args, command...)
 	h.lab.recordCommand(who+"@"+h.name, args)
 	j := &job{lab: h.lab, who: who, ended: make(chan struct{}), more: make(chan struct{})}
-	j.cmd = h.command(filepath.Join(h.lab.b.opts.Bin, "forgeyard"), args...)
+	j.cmd = h.newCommand(filepath.Join(h.lab.b.opts.Bin, "forgeyard"), args...)
 	var err error
 	j.stdin, err = j.cmd.StdinPipe()
 	require.NoError(t, err)
@@ -46,18 +46,18 @@ func (h *labHost) run(who, board string, flags []string, command ...string) *job
 	require.NoError(t, w.Close())
 	t.Cleanup(func() { _ = j.cmd.Process.Kill(); <-j.ended }) // it may have ended
 	h.lab.jobs = append(h.lab.jobs, j)
-	go j.listen(r)
+	go j.collectOutput(r)
 	return j
 }
 
-// command runs in the host's network, with its sidecar at hand.
-func (h *labHost) command(program string, args ...string) *exec.Cmd {
+// newCommand runs in the host's network, with its sidecar at hand.
+func (h *labHost) newCommand(program string, args ...string) *exec.Cmd {
 	c := exec.Command("nsenter", append([]string{"--net=/run/netns/" + h.name, "--", program}, args...)...)
 	c.Env = append(os.Environ(), "FORGEYARD_SOCKET="+h.Socket, "PATH="+h.lab.b.opts.Bin+":"+os.Getenv("PATH"))
 	return c
 }
 
-func (j *job) listen(out io.ReadCloser) {
+func (j *job) collectOutput(out io.ReadCloser) {
 	defer out.Close()
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		j.mu.Lock()
@@ -70,22 +70,22 @@ func (j *job) listen(out io.ReadCloser) {
 	close(j.ended)
 }
 
-// waits until he is told whom he waits for.
-func (j *job) waits() {
+// waitUntilQueued blocks until the job prints whom it waits for.
+func (j *job) waitUntilQueued() {
 	j.lab.t.Helper()
-	line, _, _ := strings.Cut(j.hears("waiting up to"), " with epoch ")
-	j.lab.tell("    %s reads: %s", j.who, line)
+	line, _, _ := strings.Cut(j.waitForLine("waiting up to"), " with epoch ")
+	j.lab.addLine("    %s reads: %s", j.who, line)
 }
 
-// reads waits for a line with these words.
-func (j *job) reads(words string) string {
+// expectLine waits for a line with these words.
+func (j *job) expectLine(words string) string {
 	j.lab.t.Helper()
-	line := j.hears(words)
-	j.lab.tell("    %s reads: %s", j.who, line)
+	line := j.waitForLine(words)
+	j.lab.addLine("    %s reads: %s", j.who, line)
 	return line
 }
 
-func (j *job) hears(words string) string {
+func (j *job) waitForLine(words string) string {
 	t := j.lab.t
 	t.Helper()
 	for limit := time.After(waitTimeout); ; {
@@ -105,8 +105,8 @@ func (j *job) hears(words string) string {
 	}
 }
 
-// ends waits until nothing of the job is left.
-func (j *job) ends(code int) {
+// requireExit waits until nothing of the job is left.
+func (j *job) requireExit(code int) {
 	t := j.lab.t
 	t.Helper()
 	select {
@@ -118,26 +118,26 @@ func (j *job) ends(code int) {
 	if code != 0 && len(j.said) > 0 {
 		why = ": " + j.said[len(j.said)-1]
 	}
-	j.lab.tell("    %s's command ends with %d%s", j.who, j.cmd.ProcessState.ExitCode(), why)
+	j.lab.addLine("    %s's command ends with %d%s", j.who, j.cmd.ProcessState.ExitCode(), why)
 	require.Equal(t, code, j.cmd.ProcessState.ExitCode(), strings.Join(j.said, "\n"))
 }
 
-// types is a line at the board's console, or whatever the job reads.
-func (j *job) types(line string) {
+// sendLine types a line at the board's console, or whatever the job reads.
+func (j *job) sendLine(line string) {
 	j.lab.t.Helper()
-	j.lab.tell("    %s types: %s", j.who, line)
+	j.lab.addLine("    %s types: %s", j.who, line)
 	_, err := io.WriteString(j.stdin, line+"\n")
 	require.NoError(j.lab.t, err)
 }
 
-// leaves is Ctrl-D.
-func (j *job) leaves() { require.NoError(j.lab.t, j.stdin.Close()) }
+// closeInput presses Ctrl-D.
+func (j *job) closeInput() { require.NoError(j.lab.t, j.stdin.Close()) }
 
-// interrupts is Ctrl-C.
-func (j *job) interrupts() { require.NoError(j.lab.t, j.cmd.Process.Signal(syscall.SIGINT)) }
+// interrupt presses Ctrl-C.
+func (j *job) interrupt() { require.NoError(j.lab.t, j.cmd.Process.Signal(syscall.SIGINT)) }
 
-// said is everything that anybody has read.
-func (l *lab) said() (all []string) {
+// allOutput is everything that anybody has read.
+func (l *lab) allOutput() (all []string) {
 	for _, j := range l.jobs {
 		j.mu.Lock()
 		all = append(all, j.said...)

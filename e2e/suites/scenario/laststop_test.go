@@ -25,20 +25,20 @@ const (
 func newLonePod(t *testing.T, file string, changes ...string) *pod {
 	t.Helper()
 	b := startDevWith(t, map[string]any{"version": 1})
-	token := b.operate("token", "create", "--tenant", "acme")
+	token := b.runAsOperator("token", "create", "--tenant", "acme")
 	require.NoError(t, os.WriteFile(filepath.Join(b.opts.Dir, "pods.token"), []byte(token), 0o600))
-	p := b.pod(t, file, "lone", writesAndWaits)
+	p := b.newPod(t, file, "lone", writesAndWaits)
 	config, err := os.ReadFile(filepath.Join(p.dir, "config/sidecar.yaml"))
 	require.NoError(t, err)
-	p.write("config/sidecar.yaml", strings.NewReplacer(changes...).Replace(string(config)))
+	p.writeFile("config/sidecar.yaml", strings.NewReplacer(changes...).Replace(string(config)))
 	return p
 }
 
 // startAtWork returns when the job has written under its lease.
 func (p *pod) startAtWork() (sidecar, job *cluster.Process) {
 	p.t.Helper()
-	sidecar, job = p.start("forgeyard-sidecar"), p.start("job")
-	p.says(job, "at work")
+	sidecar, job = p.startContainer("forgeyard-sidecar"), p.startContainer("job")
+	p.waitForLog(job, "at work")
 	return sidecar, job
 }
 
@@ -48,14 +48,14 @@ func (p *pod) restartAuthorityAfterExpiry(sidecar *cluster.Process) {
 	select {
 	case <-sidecar.Gone():
 		require.FailNow(p.t, "the sidecar has ended during the outage", sidecar.Tail())
-	case <-within(p.t, outageBeyondTTL).Done():
+	case <-timeoutContext(p.t, outageBeyondTTL).Done():
 	}
 	require.NoError(p.t, p.authority.Restart(p.t.Context()))
 }
 
 func (p *pod) requireNothingBlocked() {
 	p.t.Helper()
-	require.NotContains(p.t, p.operate("concurrency", "blocked"), "acme/environment:prod")
+	require.NotContains(p.t, p.runAsOperator("concurrency", "blocked"), "acme/environment:prod")
 }
 
 func TestLastStop_APodThatEndsInAnOutageFreesItsScope(t *testing.T) {
@@ -64,10 +64,10 @@ func TestLastStop_APodThatEndsInAnOutageFreesItsScope(t *testing.T) {
 	sidecar, job := p.startAtWork()
 	require.NoError(t, p.authority.Stop())
 
-	p.write("go-on", "")
+	p.writeFile("go-on", "")
 	p.restartAuthorityAfterExpiry(sidecar)
 
-	p.succeeds(job)
+	p.requireSuccess(job)
 	p.leavesNothing(sidecar)
 	p.requireNothingBlocked()
 }
@@ -75,16 +75,16 @@ func TestLastStop_APodThatEndsInAnOutageFreesItsScope(t *testing.T) {
 func TestLastStop_ReleaseOnStopWaitsForTheAuthority(t *testing.T) {
 	t.Parallel()
 	p := newLonePod(t, "job.yaml", "enabled: true", "enabled: false", "local:", "release_on_stop: true\nlocal:")
-	sidecar := p.start("forgeyard-sidecar")
-	p.succeeds(p.start("job", "forgeyard", "acquire", "--scope", "acme/environment:prod", "--wait", "2m", "--for", "1h"))
+	sidecar := p.startContainer("forgeyard-sidecar")
+	p.requireSuccess(p.startContainer("job", "forgeyard", "acquire", "--scope", "acme/environment:prod", "--wait", "2m", "--for", "1h"))
 	require.NoError(t, p.authority.Stop())
 
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
-	p.says(sidecar, staysForReport)
+	p.waitForLog(sidecar, staysForReport)
 	p.restartAuthorityAfterExpiry(sidecar)
 
-	p.succeeds(sidecar)
-	require.NotContains(t, p.operate("concurrency", "leases"), p.name)
+	p.requireSuccess(sidecar)
+	require.NotContains(t, p.runAsOperator("concurrency", "leases"), p.name)
 	p.requireNothingBlocked()
 }
 
@@ -94,10 +94,10 @@ func TestLastStop_EndsWithTheGrace(t *testing.T) {
 	sidecar, _ := p.startAtWork()
 	require.NoError(t, p.authority.Stop())
 
-	p.write("go-on", "")
+	p.writeFile("go-on", "")
 
-	p.succeeds(sidecar)
-	p.says(sidecar, "has not responded within session.ttl and session.grace")
+	p.requireSuccess(sidecar)
+	p.waitForLog(sidecar, "has not responded within session.ttl and session.grace")
 }
 
 // With a grace of an hour, a sidecar that waited for the authority would fail the following tests.
@@ -106,13 +106,13 @@ func TestLastStop_DoesNotWaitWithNothingToReport(t *testing.T) {
 	t.Parallel()
 	p := newLonePod(t, "job.yaml", "grace: 2m", "grace: 1h")
 	sidecar, job := p.startAtWork()
-	p.write("go-on", "")
-	p.succeeds(job)
+	p.writeFile("go-on", "")
+	p.requireSuccess(job)
 	require.NoError(t, p.authority.Stop())
 
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
 
-	p.succeeds(sidecar)
+	p.requireSuccess(sidecar)
 }
 
 func TestLastStop_DoesNotWaitAfterARevocation(t *testing.T) {
@@ -120,10 +120,10 @@ func TestLastStop_DoesNotWaitAfterARevocation(t *testing.T) {
 	p := newLonePod(t, "job-plain.yaml", "grace: 2m", "grace: 1h")
 	sidecar, _ := p.startAtWork()
 
-	p.operate("nodes", "revoke", p.name, "--reason", "its token has leaked")
+	p.runAsOperator("nodes", "revoke", p.name, "--reason", "its token has leaked")
 
-	p.succeeds(sidecar)
-	p.says(sidecar, "this node is revoked")
+	p.requireSuccess(sidecar)
+	p.waitForLog(sidecar, "this node is revoked")
 }
 
 func TestStop_OfAMachineDoesNotWaitForTheAuthority(t *testing.T) {
@@ -134,5 +134,5 @@ func TestStop_OfAMachineDoesNotWaitForTheAuthority(t *testing.T) {
 
 	require.NoError(t, sidecar.Signal(syscall.SIGTERM))
 
-	p.succeeds(sidecar)
+	p.requireSuccess(sidecar)
 }

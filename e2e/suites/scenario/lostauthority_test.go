@@ -120,8 +120,8 @@ func readDrillCommands(t *testing.T) (commands []string) {
 	return commands
 }
 
-// next takes the next command of the runbook, which must contain want. So the test keeps the order of the page.
-func (d *lostStore) next(want string) string {
+// nextRunbookCommand takes the next command of the runbook, which must contain want. So the test keeps the order of the page.
+func (d *lostStore) nextRunbookCommand(want string) string {
 	d.t.Helper()
 	require.NotEmpty(d.t, d.commands)
 	line := d.commands[0]
@@ -130,8 +130,8 @@ func (d *lostStore) next(want string) string {
 	return line
 }
 
-// shell runs a command with the folders and the user of this test.
-func (d *lostStore) shell(line string) (string, error) {
+// runShell runs a command with the folders and the user of this test.
+func (d *lostStore) runShell(line string) (string, error) {
 	line = strings.NewReplacer(
 		"-C / ", "-C "+d.opts.Dir+" ", "/var/backups", d.opts.Dir, "/etc/forgeyard", d.path("authority"), " etc/forgeyard", " authority",
 		"/var/lib/forgeyard-authority", d.path("state"), "forgeyard-authority:", strconv.Itoa(os.Getuid()),
@@ -145,33 +145,33 @@ func (d *lostStore) shell(line string) (string, error) {
 
 func (d *lostStore) mustRun(line string) string {
 	d.t.Helper()
-	out, err := d.shell(line)
+	out, err := d.runShell(line)
 	require.NoError(d.t, err, "%s:\n%s", line, out)
 	return out
 }
 
 func (d *lostStore) followRunbook(want string) string {
 	d.t.Helper()
-	return d.mustRun(d.next(want))
+	return d.mustRun(d.nextRunbookCommand(want))
 }
 
-// retry runs a command until it succeeds.
-func (d *lostStore) retry(line string) {
+// retryCommand runs a command until it succeeds.
+func (d *lostStore) retryCommand(line string) {
 	d.t.Helper()
 	var out string
 	succeeds := func() bool {
 		var err error
-		out, err = d.shell(line)
+		out, err = d.runShell(line)
 		return err == nil
 	}
 	hasSucceeded := poll.Until(3*time.Minute, time.Second, succeeds)
 	require.True(d.t, hasSucceeded, "%s:\n%s", line, out)
 }
 
-func (d *lostStore) node(name, via string, grace time.Duration) *cluster.Sidecar {
+func (d *lostStore) startNode(name, via string, grace time.Duration) *cluster.Sidecar {
 	session := d.session
 	session.Grace = grace
-	return d.sidecar(cluster.SidecarConfig{Node: name, Via: via, Session: session, Providers: []cluster.Provider{{Name: "plans", URL: d.plansURL}}})
+	return d.startSidecar(cluster.SidecarConfig{Node: name, Via: via, Session: session, Providers: []cluster.Provider{{Name: "plans", URL: d.plansURL}}})
 }
 
 // writeScript notes its holder and token in a file that no gate protects, and then writes to the provider.
@@ -195,7 +195,7 @@ func (d *lostStore) startFormerJob(on *cluster.Sidecar, scope string) {
 	})
 	require.NoError(d.t, err)
 	d.t.Cleanup(func() { job.Kill() })
-	d.retry("test -s " + d.writesFile(scope))
+	d.retryCommand("test -s " + d.writesFile(scope))
 	d.formerJobs = append(d.formerJobs, job)
 }
 
@@ -218,15 +218,15 @@ func (d *lostStore) startFleet(fate markerFate) {
 		require.NoError(d.t, d.authority.Resurrect(d.t.Context()))
 	}
 	d.link, d.lateLink = d.newLink(), d.newLink()
-	d.stolen = d.node("node-7", "", 0)
+	d.stolen = d.startNode("node-7", "", 0)
 	d.mustRun(d.runLine(d.stolen, "acme/custom:stolen", "2m"))
 	d.mustRun("forgeyard nodes revoke node-7 --reason stolen")
-	cutOff := d.node("cut-off", d.link.Addr, 0)
-	d.runner, d.deadHolder = d.node("runner", "", 0), d.node("dead", "", 0)
+	cutOff := d.startNode("cut-off", d.link.Addr, 0)
+	d.runner, d.deadHolder = d.startNode("runner", "", 0), d.startNode("dead", "", 0)
 	d.startFormerJob(cutOff, hotfixScope)
 	d.startFormerJob(cutOff, cutOffScope)
-	d.startFormerJob(d.node("paused", "", 10*time.Minute), pausedScope)
-	d.startFormerJob(d.node("killed", d.lateLink.Addr, 10*time.Minute), killedScope)
+	d.startFormerJob(d.startNode("paused", "", 10*time.Minute), pausedScope)
+	d.startFormerJob(d.startNode("killed", d.lateLink.Addr, 10*time.Minute), killedScope)
 	d.startFormerJob(d.deadHolder, deadScope)
 }
 
@@ -253,11 +253,11 @@ func (d *lostStore) loseStore(fate markerFate) {
 }
 
 func (d *lostStore) recoverByRunbook(fate markerFate) {
-	d.next("systemctl stop")
+	d.nextRunbookCommand("systemctl stop")
 	d.followRunbook("tar -C / -xzf")
 	d.followRunbook("migrate")
-	out, err := d.shell(d.next("recover"))
-	withRevocations := d.next("--revoked")
+	out, err := d.runShell(d.nextRunbookCommand("recover"))
+	withRevocations := d.nextRunbookCommand("--revoked")
 	if fate == markerKept {
 		require.NoError(d.t, err, out)
 	} else {
@@ -266,22 +266,22 @@ func (d *lostStore) recoverByRunbook(fate markerFate) {
 		d.mustRun(withRevocations)
 	}
 	d.followRunbook("chown")
-	d.next("systemctl start")
+	d.nextRunbookCommand("systemctl start")
 	require.NoError(d.t, d.authority.Resurrect(d.t.Context()))
 	require.Contains(d.t, d.followRunbook("status"), "expiry pause")
 	d.followRunbook("reservations")
-	d.retry("grep -q 'the command is paused' " + d.path("job-"+url.PathEscape(killedScope)+".log"))
+	d.retryCommand("grep -q 'the command is paused' " + d.path("job-"+url.PathEscape(killedScope)+".log"))
 	d.lateLink.Heal()
 }
 
 func (d *lostStore) checkGrants(fate markerFate, began time.Time) {
-	d.retry(d.runLine(d.runner, cutOffScope, "4m"))
+	d.retryCommand(d.runLine(d.runner, cutOffScope, "4m"))
 	firstGrant := time.Since(began)
-	reopen, listBlocked, endRecovery := d.next("reopen "+hotfixScope), d.next("blocked"), d.next("--end-recovery")
+	reopen, listBlocked, endRecovery := d.nextRunbookCommand("reopen "+hotfixScope), d.nextRunbookCommand("blocked"), d.nextRunbookCommand("--end-recovery")
 	require.Empty(d.t, d.commands)
 	if fate != markerKept {
 		d.requireBlocked(hotfixScope)
-		d.retry(reopen)
+		d.retryCommand(reopen)
 	}
 	d.mustRun(d.runLine(d.runner, hotfixScope, "1m"))
 	hotfix := time.Since(began)
@@ -291,17 +291,17 @@ func (d *lostStore) checkGrants(fate markerFate, began time.Time) {
 	d.reopenAsAdvised(listBlocked, killedScope)
 
 	require.Regexp(d.t, `node-7 +revoked`, d.mustRun("forgeyard nodes"))
-	out, err := d.shell(d.runLine(d.stolen, "acme/custom:stolen", "2s"))
+	out, err := d.runShell(d.runLine(d.stolen, "acme/custom:stolen", "2s"))
 	require.Error(d.t, err, out)
 	if fate != markerKept {
 		d.requireBlocked(deadScope)
 		d.requireBlocked(untouchedScope)
-		doctor, _ := d.shell("forgeyard doctor")
+		doctor, _ := d.runShell("forgeyard doctor")
 		require.Contains(d.t, doctor, "--end-recovery")
 		d.mustRun(endRecovery)
 	}
-	d.retry(d.runLine(d.runner, untouchedScope, "1m"))
-	d.retry(d.runLine(d.runner, deadScope, "1m"))
+	d.retryCommand(d.runLine(d.runner, untouchedScope, "1m"))
+	d.retryCommand(d.runLine(d.runner, deadScope, "1m"))
 }
 
 // reopenAsAdvised runs the command that the list of blocked scopes prints for an unknown outcome.
@@ -311,7 +311,7 @@ func (d *lostStore) reopenAsAdvised(listBlocked, scope string) {
 	reopens := func() bool {
 		out = d.mustRun(listBlocked)
 		line := strings.ReplaceAll(advised.FindString(out), "succeeded|failed", "failed")
-		_, err := d.shell(line)
+		_, err := d.runShell(line)
 		return line != "" && err == nil
 	}
 	hasReopened := poll.Until(time.Minute, time.Second, reopens)
@@ -322,7 +322,7 @@ func (d *lostStore) reopenAsAdvised(listBlocked, scope string) {
 // requireBlocked fails if the scope opens by itself: a request would wait for that.
 func (d *lostStore) requireBlocked(scope string) {
 	d.t.Helper()
-	out, err := d.shell(d.runLine(d.runner, scope, "1m"))
+	out, err := d.runShell(d.runLine(d.runner, scope, "1m"))
 	require.EqualError(d.t, err, "exit status 118", out)
 	require.Contains(d.t, out, "an operator must check this scope")
 }
@@ -334,7 +334,7 @@ func (d *lostStore) checkWrites() {
 		select {
 		case <-job.Gone():
 			require.Error(d.t, job.Err())
-		case <-within(d.t, 2*time.Minute).Done():
+		case <-timeoutContext(d.t, 2*time.Minute).Done():
 			d.t.Fatalf("%s still runs:\n%s", job.Name, job.Tail())
 		}
 	}

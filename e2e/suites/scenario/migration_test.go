@@ -26,8 +26,8 @@ import (
 // as services do that have goose built in.
 const asMigrator = "FORGEYARD_TEST_MIGRATE"
 
-// migrate is a whole `goose up`. It returns what Postgres called the refusal.
-func migrate(url string) error {
+// runMigrations runs a whole `goose up`. It returns what Postgres called the refusal.
+func runMigrations(url string) error {
 	db, err := sql.Open("pgx", url)
 	if err != nil {
 		return err
@@ -63,35 +63,35 @@ func (p pager) Fatalf(format string, v ...any) { panic(fmt.Sprintf(format, v...)
 // before its own sidecar does, with a list of what it still has to do.
 func TestFC60_APausedMigrationIsRefusedByItsDatabase(t *testing.T) {
 	t.Parallel()
-	b, url := start(t, "sqlite"), pgtest.Database(t)
+	b, url := startBench(t, "sqlite"), pgtest.Database(t)
 	installGuard(t, b, url)
 	self, err := os.Executable()
 	require.NoError(t, err)
-	migrates := func(node string, session cluster.Session) *freezable {
+	migrates := func(node string, session cluster.Session) *freezableRun {
 		const script = `export PGOPTIONS="-c forgeyard.fence=$FORGEYARD_SCOPE,$FORGEYARD_EPOCH,$FORGEYARD_LEASE"; echo epoch $FORGEYARD_EPOCH; exec "$MIGRATOR"`
-		return b.freezable(b.sidecar(cluster.SidecarConfig{Node: node, Session: session}), "acme/migration:orders", script, "MIGRATOR="+self, asMigrator+"="+url)
+		return b.startFreezableRun(b.startSidecar(cluster.SidecarConfig{Node: node, Session: session}), "acme/migration:orders", script, "MIGRATOR="+self, asMigrator+"="+url)
 	}
 
-	stale := migrates("node-a", quick())
-	older := stale.says("epoch ")
-	stale.says("up 00001_orders.sql")
+	stale := migrates("node-a", shortSession())
+	older := stale.waitForLine("epoch ")
+	stale.waitForLine("up 00001_orders.sql")
 	stale.freeze()
-	fresh := migrates("node-b", patient())
-	newer := fresh.says("epoch ")
+	fresh := migrates("node-b", longSession())
+	newer := fresh.waitForLine("epoch ")
 	require.Greater(t, newer, older, "both have 18 digits")
-	code, said := fresh.ends()
+	code, said := fresh.waitForExit()
 	require.Zero(t, code, said)
 	require.NotContains(t, said, "00001_orders.sql")
 
-	stale.wake(stale.command)
+	stale.thawProcess(stale.command)
 	_, err = fmt.Fprintln(stale.in)
 	require.NoError(t, err)
-	refusal := stale.says("SQLSTATE ")
+	refusal := stale.waitForLine("SQLSTATE ")
 	t.Log(refusal)
 	require.Contains(t, refusal, "SQLSTATE "+postgres.StateStale)
-	stale.wake(stale.run.Process.Pid)
+	stale.thawProcess(stale.run.Process.Pid)
 	require.NoError(t, stale.node.Resume())
-	code, said = stale.ends()
+	code, said = stale.waitForExit()
 	require.NotZero(t, code, said)
 
 	db, err := sql.Open("pgx", url)

@@ -28,7 +28,7 @@ type release struct {
 	errs bytes.Buffer
 }
 
-func (b *bench) publishes(on *cluster.Sidecar, key string, flags ...string) *release {
+func (b *bench) startPublish(on *cluster.Sidecar, key string, flags ...string) *release {
 	b.t.Helper()
 	r := &release{t: b.t}
 	args := append([]string{"once", "--socket", on.Socket, "--operation", "acme/release.publish", "--subject", "shop-1.4", "--key", key}, flags...)
@@ -43,14 +43,14 @@ func (b *bench) publishes(on *cluster.Sidecar, key string, flags ...string) *rel
 	return r
 }
 
-// next is the next line on standard output; none when it has ended.
-func (r *release) next() string {
+// nextLine is the next line on standard output; none when it has ended.
+func (r *release) nextLine() string {
 	r.out.Scan()
 	return r.out.Text()
 }
 
-// ends waits for the end with this exit code, and returns what was said.
-func (r *release) ends(code int) string {
+// requireExit waits for the end with this exit code, and returns what was said.
+func (r *release) requireExit(code int) string {
 	r.t.Helper()
 	require.NoError(r.t, r.in.Close())
 	for r.out.Scan() {
@@ -60,13 +60,13 @@ func (r *release) ends(code int) string {
 	return r.errs.String()
 }
 
-// unknown are the requests that wait for a person.
-func (b *bench) unknown() []*pb.IdempotencyRecord { return b.requests("unknown") }
+// listUnknownRequests returns the requests that wait for an operator.
+func (b *bench) listUnknownRequests() []*pb.IdempotencyRecord { return b.listRequests("unknown") }
 
-func (b *bench) requests(state string) []*pb.IdempotencyRecord {
+func (b *bench) listRequests(state string) []*pb.IdempotencyRecord {
 	b.t.Helper()
 	out := &pb.ListIdempotencyResponse{}
-	require.NoError(b.t, protojson.Unmarshal([]byte(b.operate("concurrency", "idempotency", "--state", state, "-o", "json")), out))
+	require.NoError(b.t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "idempotency", "--state", state, "-o", "json")), out))
 	return out.GetRecords()
 }
 
@@ -75,29 +75,29 @@ func (b *bench) requests(state string) []*pb.IdempotencyRecord {
 // looks, and the key answers.
 func TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	nodes := []*cluster.Sidecar{b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()}), b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()})}
-	both := []*release{b.publishes(nodes[0], "build-7"), b.publishes(nodes[1], "build-7")}
+	b := startBench(t, "sqlite")
+	nodes := []*cluster.Sidecar{b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})}
+	both := []*release{b.startPublish(nodes[0], "build-7"), b.startPublish(nodes[1], "build-7")}
 	winner := 0
-	if both[0].next() != "started" {
+	if both[0].nextLine() != "started" {
 		winner = 1
-		require.Equal(t, "started", both[1].next())
+		require.Equal(t, "started", both[1].nextLine())
 	}
 	loser := 1 - winner
-	require.Contains(t, both[loser].ends(113), "node "+nodes[winner].Node+" has been executing it since ")
+	require.Contains(t, both[loser].requireExit(113), "node "+nodes[winner].Node+" has been executing it since ")
 
-	waits := b.publishes(nodes[loser], "build-7", "--wait", "5m")
+	waits := b.startPublish(nodes[loser], "build-7", "--wait", "5m")
 	require.NoError(t, both[winner].cmd.Process.Kill())
-	require.Contains(t, waits.ends(118), "the outcome of attempt ")
-	lost := b.unknown()
+	require.Contains(t, waits.requireExit(118), "the outcome of attempt ")
+	lost := b.listUnknownRequests()
 	require.Len(t, lost, 1)
 	require.Equal(t, nodes[winner].Node, lost[0].GetNode())
 
-	b.operate("concurrency", "idempotency", "resolve", lost[0].GetAttempt(), "--outcome", "succeeded", "--ref", "registry/shop:1.4", "--seen", "the image is there")
+	b.runAsOperator("concurrency", "idempotency", "resolve", lost[0].GetAttempt(), "--outcome", "succeeded", "--ref", "registry/shop:1.4", "--seen", "the image is there")
 	for _, on := range nodes {
-		again := b.publishes(on, "build-7")
-		require.Equal(t, "registry/shop:1.4", again.next())
-		require.Contains(t, again.ends(0), "it has succeeded; the command was not started")
+		again := b.startPublish(on, "build-7")
+		require.Equal(t, "registry/shop:1.4", again.nextLine())
+		require.Contains(t, again.requireExit(0), "it has succeeded; the command was not started")
 	}
 }
 
@@ -105,18 +105,18 @@ func TestFC66_TwoNodesPublishOneReleaseAndOneIsKilled(t *testing.T) {
 // of what was killed meanwhile.
 func TestI11_ARestartedSidecarKnowsWhatRuns(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+	b := startBench(t, "sqlite")
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	for key, end := range map[string]func() error{"stopped": func() error { return s.Stop() }, "killed": func() error { return s.Kill() }} {
-		lives, dies := b.publishes(s, key), b.publishes(s, key+", and the job too")
-		require.Equal(t, []string{"started", "started"}, []string{lives.next(), dies.next()})
+		lives, dies := b.startPublish(s, key), b.startPublish(s, key+", and the job too")
+		require.Equal(t, []string{"started", "started"}, []string{lives.nextLine(), dies.nextLine()})
 		_ = end() // it says how it ended
 		require.NoError(t, dies.cmd.Process.Kill())
 		_ = dies.cmd.Wait() // killed
-		require.NoError(t, s.Restart(within(t, time.Minute)))
-		require.Empty(t, lives.ends(0))
-		require.Contains(t, b.publishes(s, key).ends(0), "it has succeeded")
-		require.Contains(t, b.publishes(s, key+", and the job too", "--wait", "1m").ends(118), "its process ended and did not say how it went")
+		require.NoError(t, s.Restart(timeoutContext(t, time.Minute)))
+		require.Empty(t, lives.requireExit(0))
+		require.Contains(t, b.startPublish(s, key).requireExit(0), "it has succeeded")
+		require.Contains(t, b.startPublish(s, key+", and the job too", "--wait", "1m").requireExit(118), "its process ended and did not say how it went")
 	}
 }
 
@@ -127,24 +127,24 @@ func TestFC66_AKeyWhoseCallerWasNeverToldIsFreeInTheNextSession(t *testing.T) {
 	for _, store := range []string{"sqlite", "postgres"} {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
-			b := start(t, store)
+			b := startBench(t, store)
 			way, err := relay.New(b.authority.Nodes)
 			require.NoError(t, err)
 			defer way.Close()
-			s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: quick(), Via: way.Addr})
-			b.publishes(s, "build-8").ends(0) // the sidecar is connected
+			s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Via: way.Addr})
+			b.startPublish(s, "build-8").requireExit(0) // the sidecar is connected
 			way.Silence(relay.ToClient, true)
-			never := b.publishes(s, "build-9")
-			require.Eventually(t, func() bool { return len(b.requests("in-progress")) == 1 }, time.Minute, 100*time.Millisecond)
+			never := b.startPublish(s, "build-9")
+			require.Eventually(t, func() bool { return len(b.listRequests("in-progress")) == 1 }, time.Minute, 100*time.Millisecond)
 			_ = s.Kill() // it says how it ended
-			require.Eventually(t, func() bool { return len(b.unknown()) == 1 }, time.Minute, 200*time.Millisecond)
-			require.NotContains(t, never.ends(116), "unknown")
+			require.Eventually(t, func() bool { return len(b.listUnknownRequests()) == 1 }, time.Minute, 200*time.Millisecond)
+			require.NotContains(t, never.requireExit(116), "unknown")
 			way.Silence(relay.ToClient, false)
-			require.NoError(t, s.Restart(within(t, time.Minute)))
-			again := b.publishes(s, "build-9")
-			require.Equal(t, "started", again.next(), again.errs.String())
-			again.ends(0)
-			require.Empty(t, b.unknown())
+			require.NoError(t, s.Restart(timeoutContext(t, time.Minute)))
+			again := b.startPublish(s, "build-9")
+			require.Equal(t, "started", again.nextLine(), again.errs.String())
+			again.requireExit(0)
+			require.Empty(t, b.listUnknownRequests())
 		})
 	}
 }
@@ -153,43 +153,43 @@ func TestFC66_AKeyWhoseCallerWasNeverToldIsFreeInTheNextSession(t *testing.T) {
 // that has ended since nor the one that runs.
 func TestFC51_ARestoredAuthorityPublishesNothingAgain(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	nodes := []*cluster.Sidecar{b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()}), b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()})}
-	b.publishes(nodes[0], "build-6").ends(0)
+	b := startBench(t, "sqlite")
+	nodes := []*cluster.Sidecar{b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}), b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})}
+	b.startPublish(nodes[0], "build-6").requireExit(0)
 	store, backup := filepath.Join(b.opts.Dir, "authority", "store"), filepath.Join(b.opts.Dir, "backup")
 	require.NoError(t, b.authority.Stop())
 	require.NoError(t, os.CopyFS(backup, os.DirFS(store)))
-	require.NoError(t, b.authority.Restart(within(t, time.Minute)))
-	b.publishes(nodes[0], "build-7").ends(0)
-	runs := b.publishes(nodes[0], "build-8")
-	require.Equal(t, "started", runs.next())
+	require.NoError(t, b.authority.Restart(timeoutContext(t, time.Minute)))
+	b.startPublish(nodes[0], "build-7").requireExit(0)
+	runs := b.startPublish(nodes[0], "build-8")
+	require.Equal(t, "started", runs.nextLine())
 
 	require.NoError(t, b.authority.Stop())
 	require.NoError(t, os.RemoveAll(store))
 	require.NoError(t, os.CopyFS(store, os.DirFS(backup)))
-	require.NoError(t, b.authority.Restart(within(t, time.Minute)))
-	waits := b.publishes(nodes[1], "build-8", "--wait", "5m")
+	require.NoError(t, b.authority.Restart(timeoutContext(t, time.Minute)))
+	waits := b.startPublish(nodes[1], "build-8", "--wait", "5m")
 	for _, on := range nodes {
-		require.Contains(t, b.publishes(on, "build-7", "--wait", "5m").ends(0), "it has succeeded; the command was not started")
+		require.Contains(t, b.startPublish(on, "build-7", "--wait", "5m").requireExit(0), "it has succeeded; the command was not started")
 	}
-	runs.ends(0)
-	require.Contains(t, waits.ends(0), "it has succeeded; the command was not started")
+	runs.requireExit(0)
+	require.Contains(t, waits.requireExit(0), "it has succeeded; the command was not started")
 }
 
 // TestFC51_AFailoverPublishesNothingAgain: the authority runs on while its Postgres is replaced by
 // an older copy.
 func TestFC51_AFailoverPublishesNothingAgain(t *testing.T) {
 	t.Parallel()
-	d := &drill{movable: onMovableDatabase(t, quick(), time.Minute)}
-	t.Cleanup(d.remove)
-	d.publishes(d.a, "build-6").ends(0)
-	restore := d.files(d.db.Snapshot, false)
-	d.publishes(d.a, "build-7").ends(0)
-	runs := d.publishes(d.a, "build-8")
-	require.Equal(t, "started", runs.next())
+	d := &restoreDrill{failoverBench: onMovableDatabase(t, shortSession(), time.Minute)}
+	t.Cleanup(d.removeCopies)
+	d.startPublish(d.a, "build-6").requireExit(0)
+	restore := d.backUpFiles(d.db.Snapshot, false)
+	d.startPublish(d.a, "build-7").requireExit(0)
+	runs := d.startPublish(d.a, "build-8")
+	require.Equal(t, "started", runs.nextLine())
 	restore()
-	waits := d.publishes(d.b, "build-8", "--wait", "5m")
-	require.Contains(t, d.publishes(d.b, "build-7", "--wait", "5m").ends(0), "it has succeeded; the command was not started")
-	runs.ends(0)
-	require.Contains(t, waits.ends(0), "it has succeeded; the command was not started")
+	waits := d.startPublish(d.b, "build-8", "--wait", "5m")
+	require.Contains(t, d.startPublish(d.b, "build-7", "--wait", "5m").requireExit(0), "it has succeeded; the command was not started")
+	runs.requireExit(0)
+	require.Contains(t, waits.requireExit(0), "it has succeeded; the command was not started")
 }

@@ -69,8 +69,8 @@ func (b *bench) restAPI() *restAPI {
 	return a
 }
 
-// request puts each field where the document wants it, and leaves out those that it does not name.
-func (a *restAPI) request(route *routers.Route, f fields) *http.Request {
+// newRequest puts each field where the document wants it, and leaves out those that it does not name.
+func (a *restAPI) newRequest(route *routers.Route, f fields) *http.Request {
 	path, query, header, body := route.Path, url.Values{}, http.Header{"Authorization": {"Bearer " + a.token}}, fields{}
 	for _, p := range route.Operation.Parameters {
 		switch value, given := f[p.Value.Name]; {
@@ -97,12 +97,12 @@ func (a *restAPI) request(route *routers.Route, f fields) *http.Request {
 	return req
 }
 
-// try returns the answer, which may be a problem.
-func (a *restAPI) try(operation string, f fields) (*http.Response, []byte) {
+// tryCall returns the answer, which may be a problem.
+func (a *restAPI) tryCall(operation string, f fields) (*http.Response, []byte) {
 	a.t.Helper()
 	route := a.routes[operation]
 	require.NotNil(a.t, route, operation)
-	resp, err := a.client.Do(a.request(route, f))
+	resp, err := a.client.Do(a.newRequest(route, f))
 	require.NoError(a.t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
@@ -117,10 +117,10 @@ func (a *restAPI) try(operation string, f fields) (*http.Response, []byte) {
 	return resp, text
 }
 
-// call must succeed. It returns the value at a path in the answer; a list stands for its first item.
-func (a *restAPI) call(operation string, f fields, path ...string) (value any) {
+// mustCall must succeed. It returns the value at a path in the answer; a list stands for its first item.
+func (a *restAPI) mustCall(operation string, f fields, path ...string) (value any) {
 	a.t.Helper()
-	resp, text := a.try(operation, f)
+	resp, text := a.tryCall(operation, f)
 	require.Equal(a.t, http.StatusOK, resp.StatusCode, "%s: %s", operation, text)
 	require.NoError(a.t, json.Unmarshal(text, &value))
 	for _, name := range path {
@@ -133,18 +133,18 @@ func (a *restAPI) call(operation string, f fields, path ...string) (value any) {
 	return value
 }
 
-// effects returns the ids of the effects that the holders of a scope left behind.
-func (a *restAPI) effects(scope string) (ids []string) {
+// listEffectIDs returns the ids of the effects that the holders of a scope left behind.
+func (a *restAPI) listEffectIDs(scope string) (ids []string) {
 	a.t.Helper()
-	for _, reported := range a.call("GetEvidence", fields{"scope": scope}, "evidence", "effects").([]any) {
+	for _, reported := range a.mustCall("GetEvidence", fields{"scope": scope}, "evidence", "effects").([]any) {
 		ids = append(ids, reported.(fields)["effect"].(fields)["id"].(string))
 	}
 	require.NotEmpty(a.t, ids)
 	return ids
 }
 
-// forgeyard runs the command against the authority and a sidecar: its exit code, and all that it printed.
-func (b *bench) forgeyard(on *cluster.Sidecar, args ...string) (int, string) {
+// runForgeyard runs the command against the authority and a sidecar: its exit code, and all that it printed.
+func (b *bench) runForgeyard(on *cluster.Sidecar, args ...string) (int, string) {
 	b.t.Helper()
 	cmd := exec.CommandContext(b.t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), args...)
 	cmd.Env = []string{"PATH=" + b.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + b.authority.OperatorConfig, "FORGEYARD_SOCKET=" + on.Socket}
@@ -152,14 +152,14 @@ func (b *bench) forgeyard(on *cluster.Sidecar, args ...string) (int, string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// dies is a command whose outcome nobody knows.
-func dies() []string { return []string{"--", "sh", "-c", "kill -9 $$"} }
+// selfKillingCommand is a command whose outcome nobody knows.
+func selfKillingCommand() []string { return []string{"--", "sh", "-c", "kill -9 $$"} }
 
 // startBlocking serves the default policy, under which an unknown outcome blocks its scope.
 func startBlocking(t *testing.T) *queue {
 	t.Helper()
 	q := &queue{t: t, b: startWith(t, "sqlite", map[string]any{"version": 1})}
-	q.nodes[0] = q.b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+	q.nodes[0] = q.b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	return q
 }
 
@@ -170,46 +170,46 @@ func TestEveryRouteAnswersAsOpenAPISays(t *testing.T) {
 	const prod, lost = "acme/environment:prod", "acme/environment:lost"
 	q := startBlocking(t)
 	api, node := q.b.restAPI(), q.nodes[0]
-	holder := q.runs(0, "", "--scope", prod, "--link", "https://ci.example/runs/1", "--by", "team-shop")
-	holder.started()
-	waiter := q.runs(0, "", "--scope", prod, "--wait", "5m")
-	request := waiter.request()
-	q.b.forgeyard(node, append([]string{"run", "--scope", lost, "--", "forgeyard", "effect", "--provider", "git", "--operation", "push"}, dies()...)...)
-	q.b.forgeyard(node, append([]string{"once", "--operation", "acme/publish", "--subject", "shop", "--key", "1.4"}, dies()...)...)
-	q.b.forgeyard(node, "run", "--scope", "acme/environment:test", "--ordinal", "9", "--", "true")
-	reservation := api.call("CreateReservation", fields{"on": "acme/device:board", "last": "600s"}, "reservation", "id")
-	token := api.call("CreateJoinToken", fields{"tenants": []string{"acme"}, "uses": 1, "valid_for": "600s"}, "fingerprint")
+	holder := q.startRun(0, "", "--scope", prod, "--link", "https://ci.example/runs/1", "--by", "team-shop")
+	holder.waitUntilStarted()
+	waiter := q.startRun(0, "", "--scope", prod, "--wait", "5m")
+	request := waiter.waitUntilQueued()
+	q.b.runForgeyard(node, append([]string{"run", "--scope", lost, "--", "forgeyard", "effect", "--provider", "git", "--operation", "push"}, selfKillingCommand()...)...)
+	q.b.runForgeyard(node, append([]string{"once", "--operation", "acme/publish", "--subject", "shop", "--key", "1.4"}, selfKillingCommand()...)...)
+	q.b.runForgeyard(node, "run", "--scope", "acme/environment:test", "--ordinal", "9", "--", "true")
+	reservation := api.mustCall("CreateReservation", fields{"on": "acme/device:board", "last": "600s"}, "reservation", "id")
+	token := api.mustCall("CreateJoinToken", fields{"tenants": []string{"acme"}, "uses": 1, "valid_for": "600s"}, "fingerprint")
 
 	for name, route := range api.routes { // each one, also those that the story below does not know
 		for _, scope := range []string{prod, lost, "no scope"} {
 			if route.Method == http.MethodGet {
-				api.try(name, fields{"id": scope, "scope": scope, "scopes": scope})
+				api.tryCall(name, fields{"id": scope, "scope": scope, "scopes": scope})
 			}
 		}
-		api.try(name, nil)
+		api.tryCall(name, nil)
 	}
 
-	api.call("Explain", fields{"id": request})
-	api.call("Prioritize", fields{"id": request, "priority": 1, "reason": "urgent"})
-	api.call("RenewReservation", fields{"reservation": reservation, "extend": "60s"})
-	api.call("ReleaseReservation", fields{"reservation": reservation, "why": "done"})
-	api.call("RevokeJoinToken", fields{"fingerprint": token})
-	api.call("LowerOrdinal", fields{"scope": "acme/environment:test", "from": "9", "to": "1", "reason": "mistyped"})
-	api.call("ResolveIdempotency", fields{"attempt": api.call("ListIdempotency", nil, "records", "attempt"), "state": "succeeded", "seen": "it is there"})
-	api.call("ReconcileScope", fields{"scope": lost, "reason": "looking"})
-	for _, effect := range api.effects(lost) {
-		api.call("ResolveScope", fields{"scope": lost, "resolutions": []fields{{"effect": effect, "outcome": "failed", "seen": "no commit"}}})
+	api.mustCall("Explain", fields{"id": request})
+	api.mustCall("Prioritize", fields{"id": request, "priority": 1, "reason": "urgent"})
+	api.mustCall("RenewReservation", fields{"reservation": reservation, "extend": "60s"})
+	api.mustCall("ReleaseReservation", fields{"reservation": reservation, "why": "done"})
+	api.mustCall("RevokeJoinToken", fields{"fingerprint": token})
+	api.mustCall("LowerOrdinal", fields{"scope": "acme/environment:test", "from": "9", "to": "1", "reason": "mistyped"})
+	api.mustCall("ResolveIdempotency", fields{"attempt": api.mustCall("ListIdempotency", nil, "records", "attempt"), "state": "succeeded", "seen": "it is there"})
+	api.mustCall("ReconcileScope", fields{"scope": lost, "reason": "looking"})
+	for _, effect := range api.listEffectIDs(lost) {
+		api.mustCall("ResolveScope", fields{"scope": lost, "resolutions": []fields{{"effect": effect, "outcome": "failed", "seen": "no commit"}}})
 	}
-	api.call("ResolveScope", fields{"scope": lost, "reopen": true, "seen": "clean"})
-	api.call("ReopenScopes", fields{"scopes": []fields{{"scope": lost, "epoch": api.call("GetScope", fields{"id": lost}, "epoch")}}, "seen": "clean"})
-	resp, _ := api.try("ForceRelease", fields{"scope": prod, "epoch": "1", "reason": "hangs"})
+	api.mustCall("ResolveScope", fields{"scope": lost, "reopen": true, "seen": "clean"})
+	api.mustCall("ReopenScopes", fields{"scopes": []fields{{"scope": lost, "epoch": api.mustCall("GetScope", fields{"id": lost}, "epoch")}}, "seen": "clean"})
+	resp, _ := api.tryCall("ForceRelease", fields{"scope": prod, "epoch": "1", "reason": "hangs"})
 	require.Equal(t, http.StatusConflict, resp.StatusCode)
-	api.call("ForceReleaseScope", fields{"id": prod, "epoch": api.call("GetScope", fields{"id": prod}, "holder", "epoch"), "reason": "hangs"})
-	api.call("ForceRelease", fields{"scope": lost, "epoch": api.call("GetScope", fields{"id": lost}, "epoch"), "reason": "nobody holds it"})
+	api.mustCall("ForceReleaseScope", fields{"id": prod, "epoch": api.mustCall("GetScope", fields{"id": prod}, "holder", "epoch"), "reason": "hangs"})
+	api.mustCall("ForceRelease", fields{"scope": lost, "epoch": api.mustCall("GetScope", fields{"id": lost}, "epoch"), "reason": "nobody holds it"})
 	for _, decision := range []string{"RevokeNode", "RestoreNode", "RemoveNode"} {
-		api.call(decision, fields{"node": "node-a", "reason": "tried"})
+		api.mustCall(decision, fields{"node": "node-a", "reason": "tried"})
 	}
-	_, decided := q.b.forgeyard(node, "concurrency", "audit", "--people")
+	_, decided := q.b.runForgeyard(node, "concurrency", "audit", "--people")
 	for _, action := range strings.Fields(`priority-changed units-made units-prolonged units-released join-token-made join-token-revoked ordinal-lowered
 		idempotency-resolved reconcile-claimed effect-resolved scope-reopened force-released node-revoked node-admitted node-removed`) {
 		require.Contains(t, decided, " "+action+" ", "each decision has a line in the audit log")
@@ -224,7 +224,7 @@ func TestEveryRouteAnswersAsOpenAPISays(t *testing.T) {
 // The client is generated from what the running authority serves, as a user would do it.
 func TestAGeneratedClientReads3000LeasesAndReleasesOne(t *testing.T) {
 	t.Parallel()
-	b, dir := start(t, "sqlite"), t.TempDir()
+	b, dir := startBench(t, "sqlite"), t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/restclient")))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "openapi.json"), b.restAPI().document, 0o600))
 	require.NoError(t, os.Mkdir(filepath.Join(dir, "api"), 0o700))
@@ -238,7 +238,7 @@ func TestAGeneratedClientReads3000LeasesAndReleasesOne(t *testing.T) {
 	run("go", "tool", "oapi-codegen", "-generate", "types,client", "-response-type-suffix", "Reply", "-package", "api", "-o", "api/api.go", "openapi.json")
 	run("go", "build", "-o", "client", ".")
 
-	local := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()}).Local()
+	local := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()}).Local()
 	for set := range 50 {
 		r := &pb.HoldRequest{Scope: fmt.Sprintf("acme/environment:eu/web-%d", set), Holder: &pb.Holder{Kind: "deployment", Id: "web"}}
 		for i := range 59 {
@@ -258,29 +258,29 @@ func TestWithoutPostgresCallersDoNotLearnWhereItIs(t *testing.T) {
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	address, err := url.Parse(db.Database(lasting{t}))
+	address, err := url.Parse(db.Database(noCleanupT{t}))
 	require.NoError(t, err)
 	b := serveOn(t, address.String())
-	api, node := b.restAPI(), b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+	api, node := b.restAPI(), b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	db.Kill()
 
 	database := strings.TrimPrefix(address.Path, "/")
 	secrets := fmt.Sprintf(`user=|%s|:%d\b`, database, db.Port)
 	require.Eventually(t, func() bool { // the first errors are of connections that were open
-		resp, text := api.try("ListLeases", nil)
+		resp, text := api.tryCall("ListLeases", nil)
 		require.Equal(t, http.StatusServiceUnavailable, resp.StatusCode)
 		require.Equal(t, "1", resp.Header.Get("Retry-After"))
 		require.NotRegexp(t, secrets, string(text))
 		log, err := os.ReadFile(b.authority.Log)
 		return err == nil && regexp.MustCompile(`a request failed.*/v1/concurrency/leases.*database=`+database).Match(log)
 	}, waitTimeout, waitTimeout/1000)
-	_, checks := api.try("RunChecks", nil)
+	_, checks := api.tryCall("RunChecks", nil)
 	require.NotRegexp(t, secrets, string(checks))
 	for _, args := range [][]string{{"concurrency", "leases"}, {"run", "--scope", "acme/environment:prod", "--", "true"}} {
-		code, said := b.forgeyard(node, args...)
+		code, said := b.runForgeyard(node, args...)
 		require.NotZero(t, code, said)
 		require.NotRegexp(t, secrets, said)
 	}
-	_, said := b.forgeyard(node, "sidecar", "status", "-o", "json")
+	_, said := b.runForgeyard(node, "sidecar", "status", "-o", "json")
 	require.NotRegexp(t, secrets, said)
 }

@@ -23,9 +23,9 @@ type outageJob struct {
 
 // startOutageJob returns when the script has printed "began". It can call await_outage.
 func (b *bench) startOutageJob(script string) *outageJob {
-	session := patient()
+	session := longSession()
 	session.TTL, session.UncertainAfter, session.Margin, session.Grace = 10*time.Second, 3*time.Second, time.Second, 10*time.Minute
-	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: session})}
+	j := &outageJob{t: b.t, dir: b.t.TempDir(), sidecar: b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})}
 	script = `cd "$1"; export PATH="$2:$PATH" FORGEYARD_SOCKET="$3" S=acme/environment:prod
 		await_outage() { echo began; until [ -e outage ]; do sleep 0.1; done; }
 		` + script
@@ -72,7 +72,7 @@ func TestAcquire_StepsOutlastAnOutageAndAKilledSidecar(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b := start(t, "sqlite")
+			b := startBench(t, "sqlite")
 			j := b.startOutageJob(`eval "$(forgeyard acquire --scope $S --for 1h --wait 1m)"; await_outage; ` + step + `; forgeyard release --succeeded`)
 			b.killAuthorityUntilSuspended(j)
 			j.awaitOutput("waits for the authority")
@@ -86,7 +86,7 @@ func TestAcquire_StepsOutlastAnOutageAndAKilledSidecar(t *testing.T) {
 
 func TestEffect_InAStepOutlastsAnOutage(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	j := b.startOutageJob(`eval "$(forgeyard acquire --scope $S --for 1h --wait 1m)"
 		forgeyard run --scope $S -- forgeyard effect --provider helm --operation upgrade -- sh -c 'echo began; until [ -e outage ]; do sleep 0.1; done'
 		forgeyard release --succeeded`)
@@ -115,7 +115,7 @@ for name, c in ("proxy", proxy), ("local API", local):
 func TestRun_KeepsTheConnectionsThatItOpenedBeforeItsPause(t *testing.T) {
 	t.Parallel()
 	const headerTimeout = 10 * time.Second // of the sidecar, without a grace
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	j := b.startOutageJob(`forgeyard run --scope $S --wait 1m -- python3 -c '` + connectThenAsk + `'`)
 	timeout := time.NewTimer(headerTimeout + time.Second)
 	b.killAuthorityUntilSuspended(j)

@@ -28,7 +28,7 @@ func TestI5_FC20_FC65_TimeToSilenceUnderADropPartition(t *testing.T) {
 	if !ownnet.Enter(t, programs) {
 		return
 	}
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	slow := &slowProvider{}
 	srv := httptest.NewUnstartedServer(slow)
 	srv.Config.ConnContext = provider.ConnContext
@@ -37,26 +37,26 @@ func TestI5_FC20_FC65_TimeToSilenceUnderADropPartition(t *testing.T) {
 	providers := []cluster.Provider{{Name: "store", URL: srv.URL}}
 	_, port, err := net.SplitHostPort(b.authority.Nodes)
 	require.NoError(t, err)
-	a := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: quick(), Providers: providers, Via: "127.0.0.2:" + port, Settle: time.Second})
-	c := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient(), Providers: providers, Settle: time.Second})
+	a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: providers, Via: "127.0.0.2:" + port, Settle: time.Second})
+	c := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers, Settle: time.Second})
 	runs := 3
 	if os.Getenv("LONG") != "" {
 		runs = 50
 	}
 	var gaps []time.Duration
 	for range runs {
-		gaps = append(gaps, silence(t, b, a, c, slow))
+		gaps = append(gaps, measureSilence(t, b, a, c, slow))
 	}
 	slices.Sort(gaps)
 	t.Logf("%d runs: from the last byte to the next grant: min %s, median %s, max %s", runs, gaps[0], gaps[runs/2], gaps[runs-1])
 	require.Positive(t, gaps[0])
 }
 
-// silence is one run; it returns how long before the grant the last byte came.
-func silence(t *testing.T, b *bench, a, c *cluster.Sidecar, slow *slowProvider) time.Duration {
+// measureSilence does one run. It returns how long before the grant the last byte came.
+func measureSilence(t *testing.T, b *bench, a, c *cluster.Sidecar, slow *slowProvider) time.Duration {
 	t.Helper()
 	slow.reset()
-	old := acquire(t, a, "uploader")
+	old := acquireMergeTarget(t, a, "uploader")
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
@@ -73,11 +73,11 @@ func silence(t *testing.T, b *bench, a, c *cluster.Sidecar, slow *slowProvider) 
 	case <-ended:
 		require.FailNow(t, "the upload did not begin")
 	}
-	nft(t, "add table ip cut")
-	nft(t, "add chain ip cut in { type filter hook input priority 0 ; }")
-	nft(t, "add rule ip cut in ip daddr 127.0.0.2 drop")
-	nft(t, "add rule ip cut in ip saddr 127.0.0.2 drop")
-	fresh := acquire(t, c, "successor")
+	runNft(t, "add table ip cut")
+	runNft(t, "add chain ip cut in { type filter hook input priority 0 ; }")
+	runNft(t, "add rule ip cut in ip daddr 127.0.0.2 drop")
+	runNft(t, "add rule ip cut in ip saddr 127.0.0.2 drop")
+	fresh := acquireMergeTarget(t, c, "successor")
 	require.Greater(t, fresh.GetEpoch(), old.GetEpoch())
 	granted := acquiredAt(t, b, fresh.GetLease())
 	<-ended
@@ -85,7 +85,7 @@ func silence(t *testing.T, b *bench, a, c *cluster.Sidecar, slow *slowProvider) 
 	require.NoError(t, slow.err)
 	require.Positive(t, slow.bytes.Load())
 	require.Less(t, slow.bytes.Load(), int64(64<<20), "the upload ended by itself: nothing was cut")
-	nft(t, "delete table ip cut")
+	runNft(t, "delete table ip cut")
 	_, err := c.Local().Release(t.Context(), fresh.GetHoldKey())
 	require.NoError(t, err)
 	return granted.Sub(slow.last)
@@ -146,7 +146,7 @@ type zeros struct{}
 // Read implements io.Reader.
 func (zeros) Read(p []byte) (int, error) { clear(p); return len(p), nil }
 
-func nft(t *testing.T, rule string) {
+func runNft(t *testing.T, rule string) {
 	t.Helper()
 	out, err := exec.Command("nft", rule).CombinedOutput()
 	require.NoError(t, err, "nft %s: %s", rule, out)

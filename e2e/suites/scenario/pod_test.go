@@ -58,8 +58,8 @@ type pod struct {
 	settings   *strings.Replacer // what an operator fills in
 }
 
-// pod prepares a pod whose job runs script as ./deploy. All pods of a bench share one join token.
-func (b *bench) pod(t *testing.T, file, name, script string) *pod {
+// newPod prepares a pod whose job runs script as ./deploy. All pods of a bench share one join token.
+func (b *bench) newPod(t *testing.T, file, name, script string) *pod {
 	t.Helper()
 	spec := readManifest(t, file).Spec.Template.Spec
 	p := &pod{
@@ -75,42 +75,42 @@ func (b *bench) pod(t *testing.T, file, name, script string) *pod {
 	}
 	require.NoError(t, os.Symlink(b.authority.CA, filepath.Join(p.dir, "join/ca.pem")))
 	require.NoError(t, os.Symlink(filepath.Join(b.opts.Dir, "pods.token"), filepath.Join(p.dir, "join/join.token")))
-	p.write("config/sidecar.yaml", p.inside("forgeyard-sidecar", readManifest(t, "config.yaml").Data["sidecar.yaml"]))
-	p.write("deploy.sh", script)
+	p.writeFile("config/sidecar.yaml", p.mapMountPaths("forgeyard-sidecar", readManifest(t, "config.yaml").Data["sidecar.yaml"]))
+	p.writeFile("deploy.sh", script)
 	require.NoError(t, os.Symlink("/bin/sh", filepath.Join(p.dir, "deploy"))) // a file that was just written can be busy
 	return p
 }
 
-func (p *pod) write(name, text string) {
+func (p *pod) writeFile(name, text string) {
 	require.NoError(p.t, os.WriteFile(filepath.Join(p.dir, name), []byte(text), 0o600))
 }
 
-func (p *pod) container(name string) podContainer {
+func (p *pod) findContainer(name string) podContainer {
 	return p.containers[slices.IndexFunc(p.containers, func(c podContainer) bool { return c.Name == name })]
 }
 
-// inside turns the paths of a container's mounts into those of the folders.
-func (p *pod) inside(name, text string) string {
-	for _, m := range p.container(name).Mounts {
+// mapMountPaths turns the paths of a container's mounts into those of the folders.
+func (p *pod) mapMountPaths(name, text string) string {
+	for _, m := range p.findContainer(name).Mounts {
 		text = strings.ReplaceAll(text, m.Path+"/", filepath.Join(p.dir, m.Name)+"/")
 	}
 	return p.settings.Replace(text)
 }
 
-// start starts a container, with its own command unless one is given. Kubernetes reduces $$ to $
+// startContainer starts a container, with its own command unless one is given. Kubernetes reduces $$ to $
 // (Container.command in the reference of its API).
-func (p *pod) start(name string, command ...string) *cluster.Process {
+func (p *pod) startContainer(name string, command ...string) *cluster.Process {
 	p.t.Helper()
-	c := p.container(name)
+	c := p.findContainer(name)
 	if len(command) == 0 {
 		command = c.Command
 	}
 	args := []string{"PATH=" + p.opts.Bin + ":" + os.Getenv("PATH")}
 	for _, v := range c.Env { // the only variable without a value is the name of the pod
-		args = append(args, v.Name+"="+p.inside(name, cmp.Or(v.Value, p.name)))
+		args = append(args, v.Name+"="+p.mapMountPaths(name, cmp.Or(v.Value, p.name)))
 	}
 	for _, word := range command {
-		args = append(args, p.inside(name, strings.ReplaceAll(word, "$$", "$")))
+		args = append(args, p.mapMountPaths(name, strings.ReplaceAll(word, "$$", "$")))
 	}
 	script, err := os.Open(filepath.Join(p.dir, "deploy.sh"))
 	require.NoError(p.t, err)
@@ -122,14 +122,14 @@ func (p *pod) start(name string, command ...string) *cluster.Process {
 	return process
 }
 
-// ready is the startup probe.
-func (p *pod) ready() {
+// waitUntilReady acts as the startup probe.
+func (p *pod) waitUntilReady() {
 	p.t.Helper()
-	p.succeeds(p.start("job", "forgeyard", "sidecar", "status", "--wait", "2m"))
+	p.requireSuccess(p.startContainer("job", "forgeyard", "sidecar", "status", "--wait", "2m"))
 }
 
-// says waits for a line in the log of a container.
-func (p *pod) says(c *cluster.Process, text string) {
+// waitForLog waits for a line in the log of a container.
+func (p *pod) waitForLog(c *cluster.Process, text string) {
 	p.t.Helper()
 	require.Eventually(p.t, func() bool {
 		log, err := os.ReadFile(c.Log)
@@ -137,12 +137,12 @@ func (p *pod) says(c *cluster.Process, text string) {
 	}, 2*time.Minute, 20*time.Millisecond, "%s does not say %q", c.Name, text)
 }
 
-func (p *pod) succeeds(c *cluster.Process) {
+func (p *pod) requireSuccess(c *cluster.Process) {
 	p.t.Helper()
 	select {
 	case <-c.Gone():
 		require.NoError(p.t, c.Err(), c.Tail())
-	case <-within(p.t, 2*time.Minute).Done():
+	case <-timeoutContext(p.t, 2*time.Minute).Done():
 		require.FailNow(p.t, c.Name+" does not end", c.Tail())
 	}
 }
@@ -150,7 +150,7 @@ func (p *pod) succeeds(c *cluster.Process) {
 // leavesNothing waits for the end of the sidecar. A node is listed for as long as its session is open.
 func (p *pod) leavesNothing(sidecar *cluster.Process) {
 	p.t.Helper()
-	p.succeeds(sidecar)
-	require.NotContains(p.t, p.operate("concurrency", "leases"), p.name)
-	require.NotContains(p.t, p.operate("concurrency", "nodes"), p.name, sidecar.Tail())
+	p.requireSuccess(sidecar)
+	require.NotContains(p.t, p.runAsOperator("concurrency", "leases"), p.name)
+	require.NotContains(p.t, p.runAsOperator("concurrency", "nodes"), p.name, sidecar.Tail())
 }

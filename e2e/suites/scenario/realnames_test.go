@@ -61,7 +61,7 @@ func (m isolatedMachine) replaceInEtc(name, text string) {
 	require.NoError(m.t, unix.Mount(file, "/etc/"+name, "", unix.MS_BIND, ""))
 }
 
-func (m isolatedMachine) command(line string) *exec.Cmd {
+func (m isolatedMachine) newCommand(line string) *exec.Cmd {
 	cmd := exec.CommandContext(m.t.Context(), "sh", "-c", "exec "+line)
 	cmd.Dir = "/mnt"
 	cmd.Env = []string{
@@ -74,7 +74,7 @@ func (m isolatedMachine) command(line string) *exec.Cmd {
 
 // startDaemon returns when the daemon has printed something, as the dev commands do once they serve.
 func (m isolatedMachine) startDaemon(line string) {
-	cmd := m.command(line)
+	cmd := m.newCommand(line)
 	cmd.Stderr = m.t.Output()
 	out, err := cmd.StdoutPipe()
 	require.NoError(m.t, err)
@@ -86,7 +86,7 @@ func (m isolatedMachine) startDaemon(line string) {
 
 func (m isolatedMachine) run(line string) (stdout, stderr string) {
 	var said strings.Builder
-	cmd := m.command(line)
+	cmd := m.newCommand(line)
 	cmd.Stderr = &said
 	out, err := cmd.Output()
 	require.NoError(m.t, err, "%s\n%s%s", line, out, &said)

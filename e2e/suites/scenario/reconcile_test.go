@@ -22,31 +22,31 @@ import (
 
 const guarded = "acme/merge-target:main" // what acquire asks for
 
-// reconciling is the policy of the kind: an unclean end blocks the scope.
-func reconciling(t *testing.T, rules ...any) *bench {
+// startReconcilingBench starts a bench in which an unclean end blocks the scope.
+func startReconcilingBench(t *testing.T, rules ...any) *bench {
 	t.Helper()
-	return serve(t, cluster.Serving{
+	return startBenchWith(t, cluster.Serving{
 		Policy: map[string]any{"version": 1, "rules": rules}, Timing: map[string]any{"sweep": "200ms", "sweep_grace": "500ms"},
 	})
 }
 
-// mute answers nothing on /hang, and everything else at once.
-type mute struct {
+// hangingProvider answers nothing on /hang, and everything else at once.
+type hangingProvider struct {
 	hung   chan struct{}
 	answer chan struct{} // closed: it answers after all
 	over   chan struct{}
 }
 
-func serveMute(t *testing.T) (*mute, string) {
+func serveMute(t *testing.T) (*hangingProvider, string) {
 	t.Helper()
-	m := &mute{hung: make(chan struct{}, 16), answer: make(chan struct{}), over: make(chan struct{})}
+	m := &hangingProvider{hung: make(chan struct{}, 16), answer: make(chan struct{}), over: make(chan struct{})}
 	srv := httptest.NewServer(m)
 	t.Cleanup(func() { close(m.over); srv.Close() })
 	return m, srv.URL
 }
 
 // ServeHTTP implements http.Handler.
-func (m *mute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (m *hangingProvider) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if strings.HasSuffix(r.URL.Path, "/hang") {
 		m.hung <- struct{}{}
 		select {
@@ -60,33 +60,33 @@ func (m *mute) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	w.WriteHeader(http.StatusCreated)
 }
 
-// tenure is a node that works on the scope, and one that waits for it.
-type tenure struct {
+// holderAndWaiter is a node that works on the scope, and one that waits for it.
+type holderAndWaiter struct {
 	*bench
 	worker, other *cluster.Sidecar
-	provider      *mute
+	provider      *hangingProvider
 	held          *pb.HoldEvent
 	client        *client.Client // of the other node
 }
 
-func newTenure(t *testing.T, rules ...any) *tenure {
+func newTenure(t *testing.T, rules ...any) *holderAndWaiter {
 	t.Helper()
-	b := reconciling(t, rules...)
+	b := startReconcilingBench(t, rules...)
 	m, url := serveMute(t)
 	providers := []cluster.Provider{{Name: "store", URL: url}}
-	w := &tenure{bench: b, provider: m}
-	w.worker = b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: providers})
-	w.other = b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient(), Providers: providers})
+	w := &holderAndWaiter{bench: b, provider: m}
+	w.worker = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
+	w.other = b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
 	var err error
 	w.client, err = client.Dial(w.other.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { w.client.Close() })
-	w.held = acquire(t, w.worker, "deployer")
+	w.held = acquireMergeTarget(t, w.worker, "deployer")
 	return w
 }
 
-// call sends one mutation under the worker's hold and returns the status, or 0.
-func (w *tenure) call(path string) int {
+// sendWrite sends one mutation under the worker's hold and returns the status, or 0.
+func (w *holderAndWaiter) sendWrite(path string) int {
 	w.t.Helper()
 	req, err := http.NewRequestWithContext(w.t.Context(), http.MethodPut, w.held.GetBaseUrls()["store"]+path, strings.NewReader("plan"))
 	require.NoError(w.t, err)
@@ -100,27 +100,27 @@ func (w *tenure) call(path string) int {
 
 // outcomesOnDisk waits until the worker's journal has written how its only call went.
 // An outcome rides along with the next intent, so another scope makes one.
-func (w *tenure) outcomesOnDisk() {
+func (w *holderAndWaiter) outcomesOnDisk() {
 	w.t.Helper()
 	local := w.worker.Local()
-	w.until("the call has no outcome", func() bool {
+	w.waitUntil("the call has no outcome", func() bool {
 		known, err := local.Effects(w.t.Context())
 		require.NoError(w.t, err)
 		return len(known.GetEffects()) == 1 && known.GetEffects()[0].GetState() == string(effect.Succeeded)
 	})
-	other, err := local.Acquire(within(w.t, waitTimeout), &pb.HoldRequest{Scope: "acme/merge-target:other", Pid: int32(os.Getpid())})
+	other, err := local.Acquire(timeoutContext(w.t, waitTimeout), &pb.HoldRequest{Scope: "acme/merge-target:other", Pid: int32(os.Getpid())})
 	require.NoError(w.t, err)
-	require.Equal(w.t, http.StatusCreated, put(w.t, other.GetBaseUrls()["store"]+"/plans/other"))
+	require.Equal(w.t, http.StatusCreated, sendPlan(w.t, other.GetBaseUrls()["store"]+"/plans/other"))
 }
 
-// until polls.
-func (w *tenure) until(problem string, cond func() bool) {
+// waitUntil polls until cond is true.
+func (w *holderAndWaiter) waitUntil(problem string, cond func() bool) {
 	w.t.Helper()
 	require.True(w.t, poll.Until(time.Minute, 100*time.Millisecond, cond), problem)
 }
 
-// evidence asks the other node's sidecar.
-func (w *tenure) evidence() client.Evidence {
+// readEvidence asks the other node's sidecar.
+func (w *holderAndWaiter) readEvidence() client.Evidence {
 	w.t.Helper()
 	s, err := scope.Parse(guarded)
 	require.NoError(w.t, err)
@@ -130,15 +130,15 @@ func (w *tenure) evidence() client.Evidence {
 }
 
 // untilEvidence waits until the authority has what want describes.
-func (w *tenure) untilEvidence(problem string, want func(client.Evidence) bool) client.Evidence {
+func (w *holderAndWaiter) untilEvidence(problem string, want func(client.Evidence) bool) client.Evidence {
 	w.t.Helper()
 	var last client.Evidence
-	w.until(problem, func() bool { last = w.evidence(); return want(last) })
+	w.waitUntil(problem, func() bool { last = w.readEvidence(); return want(last) })
 	return last
 }
 
-func blocked(e client.Evidence) bool { return e.Record.State == lease.Blocked }
-func open(e client.Evidence) bool    { return e.Record.State == lease.Open }
+func isBlocked(e client.Evidence) bool { return e.Record.State == lease.Blocked }
+func isOpen(e client.Evidence) bool    { return e.Record.State == lease.Open }
 
 // TestI6_AKilledNodeThatReturnsSettlesByItself: the end of the lease blocks the
 // scope; the node comes back, knows of every call that it was answered, and the
@@ -146,15 +146,15 @@ func open(e client.Evidence) bool    { return e.Record.State == lease.Open }
 func TestI6_AKilledNodeThatReturnsSettlesByItself(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
-	require.Equal(t, http.StatusCreated, w.call("/plans/prod"))
+	require.Equal(t, http.StatusCreated, w.sendWrite("/plans/prod"))
 	w.outcomesOnDisk()
 	require.NoError(t, w.worker.Kill())
-	left := w.untilEvidence("it was not blocked", blocked)
+	left := w.untilEvidence("it was not blocked", isBlocked)
 	require.Len(t, left.Unsettled, 1)
 	require.False(t, left.Complete)
 	require.NoError(t, w.worker.Restart(t.Context()))
-	w.untilEvidence("it did not reopen", open)
-	next := acquire(t, w.other, "successor")
+	w.untilEvidence("it did not reopen", isOpen)
+	next := acquireMergeTarget(t, w.other, "successor")
 	require.Greater(t, next.GetEpoch(), w.held.GetEpoch())
 }
 
@@ -164,14 +164,14 @@ func TestI6_AKilledNodeThatReturnsSettlesByItself(t *testing.T) {
 func TestI6_AnUnknownEffectKeepsTheScopeBlockedUntilItIsResolved(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
-	go w.call("/plans/hang")
+	go w.sendWrite("/plans/hang")
 	<-w.provider.hung
 	w.untilEvidence("the open effect was not reported", func(e client.Evidence) bool { return len(e.Effects) == 1 })
 	require.NoError(t, w.worker.Kill())
-	w.untilEvidence("it was not blocked", blocked)
+	w.untilEvidence("it was not blocked", isBlocked)
 	require.NoError(t, w.worker.Restart(t.Context()))
 	left := w.untilEvidence("the node did not account for it", func(e client.Evidence) bool { return e.Complete })
-	require.True(t, blocked(left))
+	require.True(t, isBlocked(left))
 	require.Equal(t, 1, left.Unsettled[0].Unknown)
 	require.Len(t, left.Effects, 1)
 	require.EqualValues(t, "unknown", left.Effects[0].Effect.State)
@@ -190,10 +190,10 @@ func TestI6_AnUnknownEffectKeepsTheScopeBlockedUntilItIsResolved(t *testing.T) {
 	require.NoError(t, h.Reopen(t.Context(), "nothing of the plan is there"))
 	_, err = h.Release(t.Context())
 	require.NoError(t, err)
-	require.True(t, open(w.evidence()))
-	acquire(t, w.other, "successor")
+	require.True(t, isOpen(w.readEvidence()))
+	acquireMergeTarget(t, w.other, "successor")
 	local := cluster.NewLocal(w.worker.Socket)
-	w.until("its node did not learn of it", func() bool {
+	w.waitUntil("its node did not learn of it", func() bool {
 		known, err := local.Effects(t.Context())
 		return err == nil && len(known.GetEffects()) > 0 && known.GetEffects()[0].GetState() == "reconciled"
 	})
@@ -204,21 +204,21 @@ func TestI6_AnUnknownEffectKeepsTheScopeBlockedUntilItIsResolved(t *testing.T) {
 func TestI6_ANodeWithAnotherJournalAccountsForNothing(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
-	require.Equal(t, http.StatusCreated, w.call("/plans/prod"))
+	require.Equal(t, http.StatusCreated, w.sendWrite("/plans/prod"))
 	w.outcomesOnDisk()
 	require.NoError(t, w.worker.Kill())
-	w.untilEvidence("it was not blocked", blocked)
+	w.untilEvidence("it was not blocked", isBlocked)
 	require.NoError(t, os.Remove(filepath.Join(w.opts.Dir, "node-a", "journal.db")))
 	require.NoError(t, w.worker.Restart(t.Context()))
 	local := cluster.NewLocal(w.worker.Socket)
-	w.until("the node did not come back", func() bool {
+	w.waitUntil("the node did not come back", func() bool {
 		st, err := local.Status(t.Context())
 		return err == nil && st.GetState() == "confirmed"
 	})
 	polled := time.Now().Add(2 * time.Second) // several polls of the returned node
-	w.until("time goes on", func() bool {
-		left := w.evidence()
-		require.True(t, blocked(left))
+	w.waitUntil("time goes on", func() bool {
+		left := w.readEvidence()
+		require.True(t, isBlocked(left))
 		require.False(t, left.Complete)
 		return time.Now().After(polled)
 	})
@@ -235,19 +235,19 @@ func perEffect() map[string]any {
 func TestI6_AConfirmedEffectIsEvidenceBeforeTheProviderSeesIt(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, perEffect())
-	require.Equal(t, http.StatusCreated, w.call("/plans/prod"))
-	go w.call("/plans/hang")
+	require.Equal(t, http.StatusCreated, w.sendWrite("/plans/prod"))
+	go w.sendWrite("/plans/hang")
 	<-w.provider.hung
-	left := w.evidence() // no heartbeat is waited for
+	left := w.readEvidence() // no heartbeat is waited for
 	require.Equal(t, "PUT /plans/hang", left.Effects[0].Effect.Operation)
 	require.EqualValues(t, "started", left.Effects[0].Effect.State)
 	require.NoError(t, w.worker.Pause())
-	left = w.untilEvidence("it was not blocked", blocked)
+	left = w.untilEvidence("it was not blocked", isBlocked)
 	require.True(t, left.Complete, "nothing can have left that is not here")
 	require.NoError(t, w.worker.Wake(t.Context()))
 	left = w.untilEvidence("the node did not account for it", func(e client.Evidence) bool { return len(e.Unsettled) == 1 && e.Unsettled[0].Accounted })
 	require.Equal(t, 1, left.Unsettled[0].Unknown)
-	require.True(t, blocked(left))
+	require.True(t, isBlocked(left))
 }
 
 // TestI4_WithoutTheAuthorityAConfirmedScopeSendsNothing, although its lease
@@ -255,9 +255,9 @@ func TestI6_AConfirmedEffectIsEvidenceBeforeTheProviderSeesIt(t *testing.T) {
 func TestI4_WithoutTheAuthorityAConfirmedScopeSendsNothing(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t, perEffect())
-	require.Equal(t, http.StatusCreated, w.call("/plans/prod"))
+	require.Equal(t, http.StatusCreated, w.sendWrite("/plans/prod"))
 	require.NoError(t, w.authority.Pause())
-	require.Equal(t, http.StatusLocked, w.call("/plans/prod"))
+	require.Equal(t, http.StatusLocked, w.sendWrite("/plans/prod"))
 	require.NoError(t, w.authority.Resume())
 }
 
@@ -267,14 +267,14 @@ func TestFC11_NobodyIsGrantedWhileGuardedWorkRuns(t *testing.T) {
 	t.Parallel()
 	w := newTenure(t)
 	answered := make(chan int, 1)
-	go func() { answered <- w.call("/plans/hang") }()
+	go func() { answered <- w.sendWrite("/plans/hang") }()
 	<-w.provider.hung
 	released := make(chan error, 1)
 	go func() {
 		_, err := cluster.NewLocal(w.worker.Socket).Release(t.Context(), w.held.GetHoldKey())
 		released <- err
 	}()
-	w.until("it does not settle", func() bool { return w.call("/plans/prod") == http.StatusPreconditionFailed })
+	w.waitUntil("it does not settle", func() bool { return w.sendWrite("/plans/prod") == http.StatusPreconditionFailed })
 	s, err := scope.Parse(guarded)
 	require.NoError(t, err)
 	var busy *client.BusyError

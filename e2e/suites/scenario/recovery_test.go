@@ -32,8 +32,8 @@ const (
 	shortDelay = 600 * time.Millisecond
 )
 
-// movable is an authority whose database can be replaced under it.
-type movable struct {
+// failoverBench is an authority whose database can be replaced under it.
+type failoverBench struct {
 	*bench
 	db       *pgtest.Server
 	name     string // of the database
@@ -45,13 +45,13 @@ type movable struct {
 	tokens   map[string]map[uint64]bool // every epoch seen, by scope
 }
 
-func onMovableDatabase(t *testing.T, session cluster.Session, longest time.Duration) *movable {
+func onMovableDatabase(t *testing.T, session cluster.Session, longest time.Duration) *failoverBench {
 	t.Helper()
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
-	m := &movable{db: db, tokens: map[string]map[uint64]bool{}, provider: provider.New()}
+	m := &failoverBench{db: db, tokens: map[string]map[uint64]bool{}, provider: provider.New()}
 	t.Cleanup(func() { m.db.Stop() })
-	name, err := url.Parse(db.Database(lasting{t}))
+	name, err := url.Parse(db.Database(noCleanupT{t}))
 	require.NoError(t, err)
 	m.name = strings.TrimPrefix(name.Path, "/")
 	m.way, err = relay.New(net.JoinHostPort("127.0.0.1", strconv.Itoa(db.Port)))
@@ -60,36 +60,36 @@ func onMovableDatabase(t *testing.T, session cluster.Session, longest time.Durat
 	srv := httptest.NewServer(m.provider)
 	t.Cleanup(srv.Close)
 	m.target = srv.URL
-	m.bench = serve(t, cluster.Serving{
+	m.bench = startBenchWith(t, cluster.Serving{
 		PostgresURL: "postgres://postgres@" + m.way.Addr + "/" + m.name + "?sslmode=disable",
 		Policy:      map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/environment:free-*", "on_unclean_end": "free"}}},
 		Timing:      map[string]any{"max_ttl": longest.String(), "lock_delay": shortDelay.String(), "interval": "1s", "sweep": "200ms", "sweep_grace": "500ms"},
 	})
 	providers := []cluster.Provider{{Name: "plans", URL: srv.URL}}
-	m.a = m.sidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers, Settle: time.Second})
-	m.b = m.sidecar(cluster.SidecarConfig{Node: "node-b", Session: session, Providers: providers, Settle: time.Second})
+	m.a = m.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: providers, Settle: time.Second})
+	m.b = m.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: session, Providers: providers, Settle: time.Second})
 	return m
 }
 
-// lasting keeps a database from being dropped with the test: its server may be
+// noCleanupT keeps a database from being dropped with the test: its server may be
 // gone by then.
-type lasting struct{ *testing.T }
+type noCleanupT struct{ *testing.T }
 
 // Cleanup implements testing.TB.
-func (lasting) Cleanup(func()) {}
+func (noCleanupT) Cleanup(func()) {}
 
 // moveTo makes another server the database; the former one must be gone.
-func (m *movable) moveTo(next *pgtest.Server) {
+func (m *failoverBench) moveTo(next *pgtest.Server) {
 	m.db.Stop()
 	m.db, m.cut = next, time.Now()
 	m.way.Target(net.JoinHostPort("127.0.0.1", strconv.Itoa(next.Port)))
 	m.way.Cut()
 }
 
-// take acquires a scope, writes under it, and demands a token that nobody had.
-func (m *movable) take(s *cluster.Sidecar, scope string) *pb.HoldEvent {
+// acquireAndWrite acquires a scope, writes under it, and demands a token that nobody had.
+func (m *failoverBench) acquireAndWrite(s *cluster.Sidecar, scope string) *pb.HoldEvent {
 	m.t.Helper()
-	h, err := s.Local().Acquire(within(m.t, time.Minute), &pb.HoldRequest{Scope: scope, Detach: durationpb.New(time.Hour), Wait: durationpb.New(50 * time.Second)})
+	h, err := s.Local().Acquire(timeoutContext(m.t, time.Minute), &pb.HoldRequest{Scope: scope, Detach: durationpb.New(time.Hour), Wait: durationpb.New(50 * time.Second)})
 	require.NoError(m.t, err)
 	if m.tokens[scope] == nil {
 		m.tokens[scope] = map[uint64]bool{}
@@ -99,11 +99,11 @@ func (m *movable) take(s *cluster.Sidecar, scope string) *pb.HoldEvent {
 		require.Greater(m.t, h.GetEpoch(), e)
 	}
 	m.tokens[scope][h.GetEpoch()] = true
-	require.Equal(m.t, http.StatusNoContent, m.write(h))
+	require.Equal(m.t, http.StatusNoContent, m.sendWrite(h))
 	return h
 }
 
-func (m *movable) write(h *pb.HoldEvent) int {
+func (m *failoverBench) sendWrite(h *pb.HoldEvent) int {
 	m.t.Helper()
 	req, err := http.NewRequestWithContext(m.t.Context(), http.MethodPut, h.GetBaseUrls()["plans"]+"/plans/x", strings.NewReader(h.GetLease()))
 	require.NoError(m.t, err)
@@ -113,8 +113,8 @@ func (m *movable) write(h *pb.HoldEvent) int {
 	return resp.StatusCode
 }
 
-// leak sends a request with an old token past every sidecar.
-func (m *movable) leak(h *pb.HoldEvent) int {
+// sendStaleWrite sends a request with an old token past every sidecar.
+func (m *failoverBench) sendStaleWrite(h *pb.HoldEvent) int {
 	m.t.Helper()
 	req, err := http.NewRequestWithContext(m.t.Context(), http.MethodPut, m.target+"/plans/x", strings.NewReader("stale"))
 	require.NoError(m.t, err)
@@ -127,29 +127,29 @@ func (m *movable) leak(h *pb.HoldEvent) int {
 	return resp.StatusCode
 }
 
-func (m *movable) release(s *cluster.Sidecar, h *pb.HoldEvent) {
+func (m *failoverBench) release(s *cluster.Sidecar, h *pb.HoldEvent) {
 	m.t.Helper()
 	_, err := s.Local().Release(m.t.Context(), h.GetHoldKey())
 	require.NoError(m.t, err)
 }
 
-func (m *movable) forgeyard(args ...string) ([]byte, error) {
+func (m *failoverBench) runForgeyard(args ...string) ([]byte, error) {
 	return exec.CommandContext(context.WithoutCancel(m.t.Context()), m.opts.Bin+"/forgeyard", append(args, "-c", m.authority.OperatorConfig)...).CombinedOutput()
 }
 
-func (m *movable) generation() uint32 {
+func (m *failoverBench) readGeneration() uint32 {
 	m.t.Helper()
-	out, err := m.forgeyard("concurrency", "status", "-o", "json")
+	out, err := m.runForgeyard("concurrency", "status", "-o", "json")
 	require.NoError(m.t, err, "%s", out)
 	st := &pb.GetStatusResponse{}
 	require.NoError(m.t, protojson.Unmarshal(out, st))
 	return st.GetGeneration()
 }
 
-// blocked lists the scopes that are closed.
-func (m *movable) blocked() map[string]bool {
+// listClosedScopes lists the scopes that are closed.
+func (m *failoverBench) listClosedScopes() map[string]bool {
 	m.t.Helper()
-	out, err := m.forgeyard("concurrency", "blocked", "-o", "json")
+	out, err := m.runForgeyard("concurrency", "blocked", "-o", "json")
 	require.NoError(m.t, err, "%s", out)
 	list := &pb.ListBlockedResponse{}
 	require.NoError(m.t, protojson.Unmarshal(out, list))
@@ -160,12 +160,12 @@ func (m *movable) blocked() map[string]bool {
 	return closed
 }
 
-// reopens waits until a scope that the cut has closed is open again: every node has said
+// waitUntilOpen waits until a scope that the cut has closed is open again: every node has said
 // what it left.
-func (m *movable) reopens(scope string) {
+func (m *failoverBench) waitUntilOpen(scope string) {
 	m.t.Helper()
-	require.Eventually(m.t, func() bool { return !m.blocked()[scope] }, 30*time.Second, 200*time.Millisecond)
-	out, err := m.forgeyard("concurrency", "audit", scope)
+	require.Eventually(m.t, func() bool { return !m.listClosedScopes()[scope] }, 30*time.Second, 200*time.Millisecond)
+	out, err := m.runForgeyard("concurrency", "audit", scope)
 	require.NoError(m.t, err, "%s", out)
 	require.Contains(m.t, string(out), "scope-reopened")
 }
@@ -173,22 +173,22 @@ func (m *movable) reopens(scope string) {
 // cutHistory runs what makes the store forget, and proves what must hold after
 // it: nobody acts for the longest ttl, every old token is refused, reconciling
 // scopes are closed and reopen when their nodes have accounted for them.
-func (m *movable) cutHistory(known, forgotten *pb.HoldEvent, free string, replace func()) {
+func (m *failoverBench) cutHistory(known, forgotten *pb.HoldEvent, free string, replace func()) {
 	t := m.t
-	before := m.generation()
+	before := m.readGeneration()
 	replace()
-	next := m.take(m.a, free)
+	next := m.acquireAndWrite(m.a, free)
 	require.Greater(t, time.Since(m.cut), longestTTL, "granted inside the ttl of a holder that was forgotten")
-	t.Logf("generation %d -> %d without anybody's doing; first grant %s after the cut (nobody before %s)", before, m.generation(), time.Since(m.cut).Round(time.Millisecond), longestTTL+shortDelay)
-	require.Greater(t, m.generation(), before)
-	require.Equal(t, uint64(m.generation()), next.GetEpoch()>>40)
+	t.Logf("generation %d -> %d without anybody's doing; first grant %s after the cut (nobody before %s)", before, m.readGeneration(), time.Since(m.cut).Round(time.Millisecond), longestTTL+shortDelay)
+	require.Greater(t, m.readGeneration(), before)
+	require.Equal(t, uint64(m.readGeneration()), next.GetEpoch()>>40)
 	for _, old := range []*pb.HoldEvent{known, forgotten} {
-		require.Equal(t, http.StatusPreconditionFailed, m.write(old), "the gate of the old holder")
-		out, err := m.forgeyard("concurrency", "force-release", old.GetScope(), "--epoch", strconv.FormatUint(old.GetEpoch(), 10), "--reason", "stale")
+		require.Equal(t, http.StatusPreconditionFailed, m.sendWrite(old), "the gate of the old holder")
+		out, err := m.runForgeyard("concurrency", "force-release", old.GetScope(), "--epoch", strconv.FormatUint(old.GetEpoch(), 10), "--reason", "stale")
 		require.False(t, err == nil && strings.Contains(string(out), "draining"), "the authority took an old epoch: %s", out)
-		m.reopens(old.GetScope())
-		fresh := m.take(m.b, old.GetScope())
-		require.Equal(t, http.StatusConflict, m.leak(old), "the guard refuses the old token")
+		m.waitUntilOpen(old.GetScope())
+		fresh := m.acquireAndWrite(m.b, old.GetScope())
+		require.Equal(t, http.StatusConflict, m.sendStaleWrite(old), "the guard refuses the old token")
 		m.release(m.b, fresh)
 	}
 	m.release(m.a, next)
@@ -196,21 +196,21 @@ func (m *movable) cutHistory(known, forgotten *pb.HoldEvent, free string, replac
 }
 
 func TestFC51_LaggingStandbyIsPromoted(t *testing.T) {
-	m := onMovableDatabase(t, quick(), longestTTL)
-	known := m.take(m.a, "acme/environment:known")
+	m := onMovableDatabase(t, shortSession(), longestTTL)
+	known := m.acquireAndWrite(m.a, "acme/environment:known")
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: m.db})
 	require.NoError(t, err)
 	standby.Kill() // it follows no more
-	forgotten := m.take(m.b, "acme/environment:forgotten")
-	lost := m.take(m.b, "acme/environment:free-1")
+	forgotten := m.acquireAndWrite(m.b, "acme/environment:forgotten")
+	lost := m.acquireAndWrite(m.b, "acme/environment:free-1")
 	require.NotEmpty(t, lost)
 	m.cutHistory(known, forgotten, "acme/environment:free-1", func() {
 		m.promoteWithoutReplica(standby)
 	})
 }
 
-// promote kills the primary, and promotes a standby that has stopped to follow it.
-func (m *movable) promote(standby *pgtest.Server) {
+// promoteStandby kills the primary, and promotes a standby that has stopped to follow it.
+func (m *failoverBench) promoteStandby(standby *pgtest.Server) {
 	m.db.Kill()
 	require.NoError(m.t, standby.Start(m.t.Context()))
 	require.NoError(m.t, standby.Promote(m.t.Context()))
@@ -218,9 +218,9 @@ func (m *movable) promote(standby *pgtest.Server) {
 }
 
 // promoteWithoutReplica also kills the only replica, which knew what the standby lacks.
-func (m *movable) promoteWithoutReplica(standby *pgtest.Server) {
+func (m *failoverBench) promoteWithoutReplica(standby *pgtest.Server) {
 	require.NoError(m.t, m.authority.Kill())
-	m.promote(standby)
+	m.promoteStandby(standby)
 	require.NoError(m.t, m.authority.Restart(m.t.Context()))
 }
 
@@ -228,37 +228,37 @@ func TestFC51_TheReplicaWritesAgainWhatALaggingStandbyLacks(t *testing.T) {
 	// A lease outlives what a promotion takes, on a busy machine too.
 	session := cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 40 * time.Second, KillGrace: time.Second, Margin: 12 * time.Second}
 	m := onMovableDatabase(t, session, session.TTL)
-	ended := m.take(m.a, "acme/environment:ended")
+	ended := m.acquireAndWrite(m.a, "acme/environment:ended")
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: m.db})
 	require.NoError(t, err)
 	standby.Kill() // it follows no more
 	m.release(m.a, ended)
-	lost := m.take(m.b, "acme/environment:lost")
-	out, err := m.forgeyard("concurrency", "freeze", "acme/environment:frozen", "--until", "1h", "--reason", "audit")
+	lost := m.acquireAndWrite(m.b, "acme/environment:lost")
+	out, err := m.runForgeyard("concurrency", "freeze", "acme/environment:frozen", "--until", "1h", "--reason", "audit")
 	require.NoError(t, err, "%s", out)
-	before := m.generation()
+	before := m.readGeneration()
 
-	m.promote(standby)
-	m.release(m.b, m.take(m.b, ended.GetScope()))
-	require.Greater(t, m.generation(), before)
-	require.Equal(t, http.StatusNoContent, m.write(lost), "the lease goes on")
-	_, err = m.b.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:frozen", Detach: durationpb.New(time.Hour)})
+	m.promoteStandby(standby)
+	m.release(m.b, m.acquireAndWrite(m.b, ended.GetScope()))
+	require.Greater(t, m.readGeneration(), before)
+	require.Equal(t, http.StatusNoContent, m.sendWrite(lost), "the lease goes on")
+	_, err = m.b.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:frozen", Detach: durationpb.New(time.Hour)})
 	require.ErrorContains(t, err, "audit")
-	require.Empty(t, m.blocked())
+	require.Empty(t, m.listClosedScopes())
 	m.release(m.b, lost)
-	m.release(m.a, m.take(m.a, lost.GetScope()))
+	m.release(m.a, m.acquireAndWrite(m.a, lost.GetScope()))
 	promise.Kept(t, provider.Judge(m.provider.Log(), false))
 }
 
 // TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed: only the node knows of the request
 // and of its lease.
 func TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed(t *testing.T) {
-	m := onMovableDatabase(t, quick(), longestTTL)
+	m := onMovableDatabase(t, shortSession(), longestTTL)
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: m.db})
 	require.NoError(t, err)
 	standby.Kill() // it follows no more
 	const scope = "acme/environment:forgotten"
-	h := m.take(m.b, scope)
+	h := m.acquireAndWrite(m.b, scope)
 	sent := len(m.provider.Log())
 	speak := m.provider.Mute("/plans/x")
 	defer speak()
@@ -280,7 +280,7 @@ func TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed(t *testing.T) {
 
 	left := &pb.GetEvidenceResponse{}
 	require.Eventually(t, func() bool {
-		out, err := m.forgeyard("concurrency", "evidence", scope, "-o", "json")
+		out, err := m.runForgeyard("concurrency", "evidence", scope, "-o", "json")
 		if err != nil || protojson.Unmarshal(out, left) != nil || !left.GetEvidence().GetComplete() {
 			return false
 		}
@@ -291,26 +291,26 @@ func TestFC51_ARequestInFlightAtTheFailoverKeepsItsScopeClosed(t *testing.T) {
 	require.Equal(t, "unknown", effect.GetState())
 	require.Equal(t, "node-b", effect.GetNode())
 	require.Eventually(t, func() bool { // while nobody is granted anything, a person is not either
-		_, err := m.forgeyard("concurrency", "reconcile", scope, "--reason", "failover")
+		_, err := m.runForgeyard("concurrency", "reconcile", scope, "--reason", "failover")
 		return err == nil
 	}, time.Minute, 200*time.Millisecond)
-	out, err := m.forgeyard("concurrency", "resolve", scope, "--reopen", "x")
+	out, err := m.runForgeyard("concurrency", "resolve", scope, "--reopen", "x")
 	require.Error(t, err)
 	require.Contains(t, string(out), effect.GetId())
-	out, err = m.forgeyard("concurrency", "resolve", scope, "--effect", effect.GetId(), "--outcome", "failed", "--seen", "no plan", "--reopen", "looked")
+	out, err = m.runForgeyard("concurrency", "resolve", scope, "--effect", effect.GetId(), "--outcome", "failed", "--seen", "no plan", "--reopen", "looked")
 	require.NoError(t, err, "%s", out)
-	m.release(m.a, m.take(m.a, scope))
+	m.release(m.a, m.acquireAndWrite(m.a, scope))
 }
 
 func TestFC52_FC97_OldDumpIsRestoredTwice(t *testing.T) {
-	m := onMovableDatabase(t, quick(), longestTTL)
-	m.release(m.a, m.take(m.a, "acme/environment:known")) // used before the dump
+	m := onMovableDatabase(t, shortSession(), longestTTL)
+	m.release(m.a, m.acquireAndWrite(m.a, "acme/environment:known")) // used before the dump
 	dump, err := m.db.Dump(t.Context(), m.name)
 	require.NoError(t, err)
 	for range 2 { // the same dump
-		known := m.take(m.a, "acme/environment:known")
-		forgotten := m.take(m.b, "acme/environment:forgotten")
-		lost := m.take(m.b, "acme/environment:free-1")
+		known := m.acquireAndWrite(m.a, "acme/environment:known")
+		forgotten := m.acquireAndWrite(m.b, "acme/environment:forgotten")
+		lost := m.acquireAndWrite(m.b, "acme/environment:free-1")
 		require.NotEmpty(t, lost)
 		m.cutHistory(known, forgotten, "acme/environment:free-1", func() {
 			next, err := pgtest.New(t.Context(), pgtest.Options{})
@@ -327,16 +327,16 @@ func TestPlannedSwitchoverKeepsTheLeases(t *testing.T) {
 	// A lease outlives what a promotion takes, on a busy machine too.
 	session := cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 10 * time.Second, KillGrace: time.Second, Margin: 3 * time.Second}
 	m := onMovableDatabase(t, session, session.TTL)
-	held := m.take(m.a, "acme/environment:known")
+	held := m.acquireAndWrite(m.a, "acme/environment:known")
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: m.db})
 	require.NoError(t, err)
-	before := m.generation()
+	before := m.readGeneration()
 	config := m.opts.Dir + "/authority/authority.yaml"
 	out, err := exec.CommandContext(t.Context(), m.opts.Bin+"/forgeyard-authority", "prepare-switchover", "-c", config).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	refused, err := m.forgeyard("concurrency", "status")
+	refused, err := m.runForgeyard("concurrency", "status")
 	require.NoError(t, err, "%s", refused)
-	_, err = m.b.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:free-2", Detach: durationpb.New(time.Hour)})
+	_, err = m.b.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:free-2", Detach: durationpb.New(time.Hour)})
 	require.ErrorContains(t, err, "no lease is granted", "nothing is granted while it is prepared")
 	require.NoError(t, standby.CaughtUp(t.Context(), m.db))
 	stopped := time.Now()
@@ -346,10 +346,10 @@ func TestPlannedSwitchoverKeepsTheLeases(t *testing.T) {
 	away := time.Since(stopped)
 	t.Logf("no database for %s; a lease lasts %s", away.Round(time.Millisecond), session.TTL-session.Margin)
 	require.Less(t, away, session.TTL-session.Margin-2*session.Interval, "this promotion took longer than any lease may live without a database")
-	next := m.take(m.b, "acme/environment:free-2")
-	require.Greater(t, m.generation(), before)
-	require.Equal(t, http.StatusNoContent, m.write(held), "the lease of before goes on")
-	require.Empty(t, m.blocked())
+	next := m.acquireAndWrite(m.b, "acme/environment:free-2")
+	require.Greater(t, m.readGeneration(), before)
+	require.Equal(t, http.StatusNoContent, m.sendWrite(held), "the lease of before goes on")
+	require.Empty(t, m.listClosedScopes())
 	m.release(m.b, next)
 	m.release(m.a, held)
 }

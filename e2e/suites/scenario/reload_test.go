@@ -17,28 +17,28 @@ import (
 // nothing, and log and metric say which field it is.
 func TestFC16_AReloadChangesPoliciesAndNoLease(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
-	held := acquire(t, s, "merge-controller")
+	b := startBench(t, "sqlite")
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	held := acquireMergeTarget(t, s, "merge-controller")
 	rules := func(version int, rule map[string]any) map[string]any {
 		rule["match"] = "acme/*"
 		return map[string]any{"version": version, "rules": []any{rule}}
 	}
 
 	require.NoError(t, b.authority.Reconfigure("policy", rules(2, map[string]any{"on_unclean_end": "reconcile", "max_hold": "2h"})))
-	b.shows("forgeyard_policy_version 2")
-	require.Contains(t, b.operate("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile (policy.rules[0])")
+	b.waitForMetric("forgeyard_policy_version 2")
+	require.Contains(t, b.runAsOperator("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile (policy.rules[0])")
 
 	require.NoError(t, b.authority.Reconfigure("policy", rules(3, map[string]any{"on_unclean_end": "free", "min_ttl": "1s"})))
-	b.shows(`forgeyard_policy_refused{field="policy.rules[0].min_ttl",problem="1s: must be at least 2s"} 1`)
+	b.waitForMetric(`forgeyard_policy_refused{field="policy.rules[0].min_ttl",problem="1s: must be at least 2s"} 1`)
 	require.Contains(t, b.authority.Tail(), `"field": "policy.rules[0].min_ttl", "problem": "1s: must be at least 2s"`)
-	require.Contains(t, b.operate("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile")
+	require.Contains(t, b.runAsOperator("concurrency", "explain", held.GetScope()), "after an unclean end: reconcile")
 
 	require.NoError(t, b.authority.Reconfigure("policy", rules(4, map[string]any{"on_unclean_end": "free"})))
-	b.shows("forgeyard_policy_version 4")
-	require.NotContains(t, b.metrics(), "forgeyard_policy_refused{")
+	b.waitForMetric("forgeyard_policy_version 4")
+	require.NotContains(t, b.readMetrics(), "forgeyard_policy_refused{")
 	require.NoError(t, b.authority.Reconfigure("retention", map[string]any{"ended": "48h"}))
-	b.shows(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
+	b.waitForMetric(`forgeyard_policy_reloads_total{result="unchanged"} 1`)
 	require.Contains(t, b.authority.Tail(), `need a restart	{"fields": ["retention.ended"]}`)
 
 	status, err := s.Local().Status(t.Context())
@@ -48,14 +48,14 @@ func TestFC16_AReloadChangesPoliciesAndNoLease(t *testing.T) {
 	require.Equal(t, held.GetEpoch(), status.GetHolds()[0].GetEpoch())
 }
 
-// shows waits until the authority's metrics have the line.
-func (b *bench) shows(line string) {
+// waitForMetric waits until the authority's metrics have the line.
+func (b *bench) waitForMetric(line string) {
 	b.t.Helper()
-	shown := poll.Until(20*time.Second, 20*time.Millisecond, func() bool { return strings.Contains(b.metrics(), line+"\n") })
+	shown := poll.Until(20*time.Second, 20*time.Millisecond, func() bool { return strings.Contains(b.readMetrics(), line+"\n") })
 	require.True(b.t, shown, "%s\n%s", line, b.authority.Tail())
 }
 
-func (b *bench) metrics() string {
+func (b *bench) readMetrics() string {
 	b.t.Helper()
 	resp, err := http.Get("http://" + b.authority.Ops + "/metrics")
 	require.NoError(b.t, err)

@@ -18,20 +18,20 @@ func twoNodes(t *testing.T, rules []any, providers ...any) (b *bench, one, other
 	t.Helper()
 	b = startWith(t, "sqlite", map[string]any{"version": 1, "rules": rules})
 	more := map[string]any{"providers": providers}
-	return b, b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), More: more}),
-		b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient(), More: more})
+	return b, b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), More: more}),
+		b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), More: more})
 }
 
-// holds starts a run whose command says its epoch.
-func (b *bench) holds(on *cluster.Sidecar, scope string, flags ...string) *command {
+// startHolder starts a run whose command says its epoch.
+func (b *bench) startHolder(on *cluster.Sidecar, scope string, flags ...string) *command {
 	b.t.Helper()
-	return b.runs(on, "", "$FORGEYARD_EPOCH", append([]string{"--scope", scope}, flags...)...)
+	return b.startRun(on, "", "$FORGEYARD_EPOCH", append([]string{"--scope", scope}, flags...)...)
 }
 
-// epoch waits for the command of holds.
-func (c *command) epoch() uint64 {
+// waitForEpoch waits for the command of startHolder.
+func (c *command) waitForEpoch() uint64 {
 	c.t.Helper()
-	epoch, err := strconv.ParseUint(c.started(), 10, 64)
+	epoch, err := strconv.ParseUint(c.waitUntilStarted(), 10, 64)
 	require.NoError(c.t, err)
 	return epoch
 }
@@ -47,17 +47,17 @@ func TestOnARunningStackAScopeIsHandedToTheNextJob(t *testing.T) {
 	const prod = "acme/environment:prod"
 	b, one, other := twoNodes(t, nil)
 	next := filepath.Join(t.TempDir(), "next-request")
-	build := b.holds(one, prod, "--lineage", "release-8", "--hand-on-to", "@"+next)
-	built := build.epoch()
-	stranger := b.holds(one, prod, "--wait", "10m")
-	stranger.request()
-	heir := b.holds(other, prod, "--lineage", "release-8", "--heir", "--wait", "10m")
-	require.NoError(t, os.WriteFile(next, []byte(heir.request()), 0o600))
-	build.ends(0)
-	handed := heir.epoch()
-	heir.ends(0)
-	last := stranger.epoch()
-	stranger.ends(0)
+	build := b.startHolder(one, prod, "--lineage", "release-8", "--hand-on-to", "@"+next)
+	built := build.waitForEpoch()
+	stranger := b.startHolder(one, prod, "--wait", "10m")
+	stranger.waitUntilQueued()
+	heir := b.startHolder(other, prod, "--lineage", "release-8", "--heir", "--wait", "10m")
+	require.NoError(t, os.WriteFile(next, []byte(heir.waitUntilQueued()), 0o600))
+	build.requireExit(0)
+	handed := heir.waitForEpoch()
+	heir.requireExit(0)
+	last := stranger.waitForEpoch()
+	stranger.requireExit(0)
 	require.Equal(t, []uint64{built + 1, built + 2}, []uint64{handed, last})
 	t.Logf("handoff: node-a had epoch %d, its heir on node-b got %d, and the run that had waited longer got %d", built, handed, last)
 }
@@ -71,45 +71,45 @@ func TestOnARunningStackEachRequirementAdmitsItsHolders(t *testing.T) {
 		map[string]any{"match": "acme/custom:none", "why": "everybody", "requirement": "none"},
 	})
 
-	holder := b.holds(one, "acme/custom:exclusive")
-	holder.started()
-	refusal := lastLine(b.holds(other, "acme/custom:exclusive").ends(113))
+	holder := b.startHolder(one, "acme/custom:exclusive")
+	holder.waitUntilStarted()
+	refusal := lastLine(b.startHolder(other, "acme/custom:exclusive").requireExit(113))
 	require.Contains(t, refusal, "is held by")
-	holder.ends(0)
+	holder.requireExit(0)
 	t.Logf("exclusive: one run holds, the second exits with 113: %s", refusal)
 
 	unit := func(on *cluster.Sidecar) *command {
-		return b.runs(on, "", "$FORGEYARD_SLOTS", "--scope", "acme/custom:capacity")
+		return b.startRun(on, "", "$FORGEYARD_SLOTS", "--scope", "acme/custom:capacity")
 	}
 	first := unit(one)
-	require.Equal(t, "0", first.started())
+	require.Equal(t, "0", first.waitUntilStarted())
 	second := unit(other)
-	require.Equal(t, "1", second.started())
-	refusal = lastLine(unit(other).ends(113))
-	first.ends(0)
-	second.ends(0)
+	require.Equal(t, "1", second.waitUntilStarted())
+	refusal = lastLine(unit(other).requireExit(113))
+	first.requireExit(0)
+	second.requireExit(0)
 	t.Logf("capacity 2: two runs hold the slots 0 and 1, the third exits with 113: %s", refusal)
 
-	first = b.holds(one, "acme/custom:optimistic", "--expected-version", "0")
-	first.started()
-	refusal = lastLine(b.holds(other, "acme/custom:optimistic", "--expected-version", "0").ends(117))
+	first = b.startHolder(one, "acme/custom:optimistic", "--expected-version", "0")
+	first.waitUntilStarted()
+	refusal = lastLine(b.startHolder(other, "acme/custom:optimistic", "--expected-version", "0").requireExit(117))
 	var read struct{ Epoch string }
-	require.NoError(t, json.Unmarshal([]byte(b.operate("concurrency", "explain", "acme/custom:optimistic", "-o", "json")), &read))
+	require.NoError(t, json.Unmarshal([]byte(b.runAsOperator("concurrency", "explain", "acme/custom:optimistic", "-o", "json")), &read))
 	require.Contains(t, refusal, read.Epoch)
-	second = b.holds(other, "acme/custom:optimistic", "--expected-version", read.Epoch)
-	second.started()
-	first.ends(0)
-	second.ends(0)
+	second = b.startHolder(other, "acme/custom:optimistic", "--expected-version", read.Epoch)
+	second.waitUntilStarted()
+	first.requireExit(0)
+	second.requireExit(0)
 	t.Logf("optimistic: a run with the present epoch starts beside the holder, one with an older epoch exits with 117: %s", refusal)
 
-	runs := []*command{b.holds(one, "acme/custom:none"), b.holds(other, "acme/custom:none"), b.holds(one, "acme/custom:none")}
+	runs := []*command{b.startHolder(one, "acme/custom:none"), b.startHolder(other, "acme/custom:none"), b.startHolder(one, "acme/custom:none")}
 	epochs := map[uint64]bool{}
 	for _, r := range runs {
-		epochs[r.epoch()] = true
+		epochs[r.waitForEpoch()] = true
 	}
 	require.Len(t, epochs, len(runs))
 	for _, r := range runs {
-		r.ends(0)
+		r.requireExit(0)
 	}
 	t.Logf("none: %d runs hold at once, each with an epoch of its own", len(epochs))
 }
@@ -117,11 +117,11 @@ func TestOnARunningStackEachRequirementAdmitsItsHolders(t *testing.T) {
 func TestOnARunningStackTwoKeysOfOneRequestHaveOneSemanticID(t *testing.T) {
 	t.Parallel()
 	b, one, other := twoNodes(t, nil)
-	b.publishes(one, "build-7", "--request", "shop 1.4").ends(0)
-	b.publishes(other, "build-8", "--request", "shop 1.4").ends(0)
-	b.publishes(other, "build-9", "--request", "shop 1.4 with a patch").ends(0)
+	b.startPublish(one, "build-7", "--request", "shop 1.4").requireExit(0)
+	b.startPublish(other, "build-8", "--request", "shop 1.4").requireExit(0)
+	b.startPublish(other, "build-9", "--request", "shop 1.4 with a patch").requireExit(0)
 	ids := map[string]string{}
-	for _, r := range b.requests("succeeded") {
+	for _, r := range b.listRequests("succeeded") {
 		ids[r.GetName().GetKey()] = r.GetSemanticOperationId()
 	}
 	require.Len(t, ids, 3)

@@ -19,17 +19,17 @@ import (
 func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	t.Parallel()
 	const account = "acme/test-account:qa"
-	b := serve(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{
+	b := startBenchWith(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/*", "on_unclean_end": "free", "reservations": "hard"},
 	}}})
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 	run := func(args ...string) (int, string) {
 		cmd := exec.CommandContext(t.Context(), filepath.Join(b.opts.Bin, "forgeyard"), append([]string{"run", "--socket", s.Socket, "--scope", account}, args...)...)
 		out, _ := cmd.CombinedOutput()
 		return cmd.ProcessState.ExitCode(), string(out)
 	}
 	made := &pb.CreateReservationResponse{}
-	require.NoError(t, protojson.Unmarshal([]byte(b.operate("concurrency", "reserve", account, "--from", "10s", "--for", "1h", "--owner", "nightly run", "-o", "json")), made))
+	require.NoError(t, protojson.Unmarshal([]byte(b.runAsOperator("concurrency", "reserve", account, "--from", "10s", "--for", "1h", "--owner", "nightly run", "-o", "json")), made))
 	require.True(t, made.GetReservation().GetHard())
 
 	code, out := run("--", "sleep", "600")
@@ -44,11 +44,11 @@ func TestAHardReservationIsKeptAndAFreezeKeepsOthersOut(t *testing.T) {
 	code, out = run("--reservation", made.GetReservation().GetId(), "--wait", "30s", "--", "true")
 	require.Zero(t, code, out)
 
-	b.operate("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "release week")
+	b.runAsOperator("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "release week")
 	code, out = run("--", "true")
 	require.Equal(t, 117, code, out)
 	require.Contains(t, out, "release week")
 	code, out = run("--override-freeze", "the login is broken", "--", "true")
 	require.Zero(t, code, out)
-	require.Contains(t, b.operate("concurrency", "audit", account), "the login is broken; frozen by person:")
+	require.Contains(t, b.runAsOperator("concurrency", "audit", account), "the login is broken; frozen by person:")
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// patient is a session that outlives a restart of its sidecar.
-func patient() cluster.Session {
+// longSession is a session that outlives a restart of its sidecar.
+func longSession() cluster.Session {
 	return cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second}
 }
 
@@ -27,8 +27,8 @@ func TestFC104_RunGoesOnOverARestartOfItsSidecar(t *testing.T) {
 		"stopped": func(s *cluster.Sidecar) error { return s.Stop() }, "killed": func(s *cluster.Sidecar) error { return s.Kill() },
 	} {
 		t.Run(name, func(t *testing.T) {
-			b := start(t, "sqlite")
-			s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient()})
+			b := startBench(t, "sqlite")
+			s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
 			gate := filepath.Join(t.TempDir(), "gate")
 			require.NoError(t, syscall.Mkfifo(gate, 0o600))
 			cmd := exec.Command(filepath.Join(b.opts.Bin, "forgeyard"), "run", "--socket", s.Socket, "--scope", "acme/environment:prod", "--wait", "10s",

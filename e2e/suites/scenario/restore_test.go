@@ -30,26 +30,26 @@ func restoreInEveryWay(t *testing.T, marker bool) {
 	if os.Getenv("LONG") != "" {
 		rounds = 20
 	}
-	d := &drill{movable: onMovableDatabase(t, quick(), quick().TTL), losesMarker: !marker}
-	t.Cleanup(d.remove)
-	d.release(d.a, d.take(d.a, restoredScope)) // every copy knows the scope
+	d := &restoreDrill{failoverBench: onMovableDatabase(t, shortSession(), shortSession().TTL), losesMarker: !marker}
+	t.Cleanup(d.removeCopies)
+	d.release(d.a, d.acquireAndWrite(d.a, restoredScope)) // every copy knows the scope
 	ways := []struct {
 		name  string
 		copy  func() (restore func())
 		times int // how often one copy is restored
 	}{
-		{"a dump", d.dump, 1},
-		{"a base backup without recovery.signal", func() func() { return d.files(d.db.Backup, false) }, 1},
-		{"a base backup with recovery.signal, the authority is stopped", func() func() { return d.whileStopped(d.files(d.db.Backup, true)) }, 1},
-		{"a copied data directory, the authority runs", func() func() { return d.files(d.db.Snapshot, false) }, 1},
-		{"a copied data directory, the authority is stopped", func() func() { return d.whileStopped(d.files(d.db.Snapshot, false)) }, 1},
-		{"one base backup twice", func() func() { return d.files(d.db.Backup, false) }, 2},
+		{"a dump", d.backUpByDump, 1},
+		{"a base backup without recovery.signal", func() func() { return d.backUpFiles(d.db.Backup, false) }, 1},
+		{"a base backup with recovery.signal, the authority is stopped", func() func() { return d.whileStopped(d.backUpFiles(d.db.Backup, true)) }, 1},
+		{"a copied data directory, the authority runs", func() func() { return d.backUpFiles(d.db.Snapshot, false) }, 1},
+		{"a copied data directory, the authority is stopped", func() func() { return d.whileStopped(d.backUpFiles(d.db.Snapshot, false)) }, 1},
+		{"one base backup twice", func() func() { return d.backUpFiles(d.db.Backup, false) }, 2},
 	}
 	for round := range rounds {
 		for _, way := range ways {
 			began := time.Now()
-			d.round(way.copy(), way.times)
-			d.remove()
+			d.runRound(way.copy(), way.times)
+			d.removeCopies()
 			require.NoError(t, oneHolderAtATime(d.provider.Log()), "round %d, %s", round+1, way.name)
 			t.Logf("round %d, %s: %s", round+1, way.name, time.Since(began).Round(time.Millisecond))
 		}
@@ -59,28 +59,28 @@ func restoreInEveryWay(t *testing.T, marker bool) {
 
 const restoredScope = "acme/environment:free-restored"
 
-type drill struct {
-	*movable
+type restoreDrill struct {
+	*failoverBench
 	copies      []pgtest.Copy
 	losesMarker bool // whenever the authority is stopped
 }
 
-// remove deletes the copies of a round.
-func (d *drill) remove() {
+// removeCopies deletes the copies of a round.
+func (d *restoreDrill) removeCopies() {
 	for _, c := range d.copies {
 		c.Remove()
 	}
 	d.copies = nil
 }
 
-// round grants the scope after the copy was made, restores the copy, and lets the other
+// runRound grants the scope after the copy was made, restores the copy, and lets the other
 // node acquire the scope.
-func (d *drill) round(restore func(), times int) {
+func (d *restoreDrill) runRound(restore func(), times int) {
 	nodes := []*cluster.Sidecar{d.a, d.b}
-	old := d.work(nodes[0])
+	old := d.startWorker(nodes[0])
 	for i := range times {
 		restore()
-		next := d.work(nodes[(i+1)%2])
+		next := d.startWorker(nodes[(i+1)%2])
 		old.stop()
 		old = next
 	}
@@ -88,8 +88,8 @@ func (d *drill) round(restore func(), times int) {
 	d.release(nodes[times%2], old.hold)
 }
 
-// dump restores a dump into the same server, whose identity does not change.
-func (d *drill) dump() func() {
+// backUpByDump restores a dump into the same server, whose identity does not change.
+func (d *restoreDrill) backUpByDump() func() {
 	text, err := d.db.Dump(d.t.Context(), d.name)
 	require.NoError(d.t, err)
 	return func() {
@@ -98,7 +98,7 @@ func (d *drill) dump() func() {
 	}
 }
 
-func (d *drill) files(take func(context.Context) (pgtest.Copy, error), archive bool) func() {
+func (d *restoreDrill) backUpFiles(take func(context.Context) (pgtest.Copy, error), archive bool) func() {
 	files, err := take(d.t.Context())
 	require.NoError(d.t, err)
 	d.copies = append(d.copies, files)
@@ -106,7 +106,7 @@ func (d *drill) files(take func(context.Context) (pgtest.Copy, error), archive b
 }
 
 // whileStopped restores without a replica that could write again what a new timeline lacks.
-func (d *drill) whileStopped(restore func()) func() {
+func (d *restoreDrill) whileStopped(restore func()) func() {
 	return func() {
 		require.NoError(d.t, d.authority.Stop())
 		restore()
@@ -123,8 +123,8 @@ type worker struct {
 	stop func()
 }
 
-func (d *drill) work(node *cluster.Sidecar) worker {
-	hold := d.take(node, restoredScope)
+func (d *restoreDrill) startWorker(node *cluster.Sidecar) worker {
+	hold := d.acquireAndWrite(node, restoredScope)
 	ctx, cancel := context.WithCancel(d.t.Context())
 	done := make(chan struct{})
 	go func() {

@@ -26,14 +26,14 @@ type command struct {
 	status string
 }
 
-func (q *queue) runs(node int, outer string, flags ...string) *command {
+func (q *queue) startRun(node int, outer string, flags ...string) *command {
 	q.t.Helper()
-	return q.b.runs(q.nodes[node], outer, "$FORGEYARD_LINEAGE", flags...)
+	return q.b.startRun(q.nodes[node], outer, "$FORGEYARD_LINEAGE", flags...)
 }
 
-// runs starts a command that says "started" and these variables. outer is the lineage of the run around
+// startRun starts a command that says "started" and these variables. outer is the lineage of the run around
 // it, and after a space its hold key.
-func (b *bench) runs(on *cluster.Sidecar, outer, variables string, flags ...string) *command {
+func (b *bench) startRun(on *cluster.Sidecar, outer, variables string, flags ...string) *command {
 	b.t.Helper()
 	c := &command{t: b.t, status: filepath.Join(b.t.TempDir(), "status.json")}
 	args := append([]string{"run", "--socket", on.Socket, "--status-file", c.status}, flags...)
@@ -49,15 +49,15 @@ func (b *bench) runs(on *cluster.Sidecar, outer, variables string, flags ...stri
 	return c
 }
 
-// started waits for the command, and returns the operation that it belongs to.
-func (c *command) started() string {
+// waitUntilStarted waits for the command, and returns the operation that it belongs to.
+func (c *command) waitUntilStarted() string {
 	c.t.Helper()
 	require.True(c.t, c.out.Scan(), "never started")
 	return strings.TrimPrefix(c.out.Text(), "started ")
 }
 
-// ends lets the command end, or waits for the end of a run that has none.
-func (c *command) ends(code int) string {
+// requireExit lets the command end, or waits for the end of a run that has none.
+func (c *command) requireExit(code int) string {
 	c.t.Helper()
 	require.NoError(c.t, c.in.Close())
 	for c.out.Scan() {
@@ -67,8 +67,8 @@ func (c *command) ends(code int) string {
 	return c.errs.String()
 }
 
-// request waits until the run is in the queue: its name there.
-func (c *command) request() string {
+// waitUntilQueued waits until the run is in the queue: its name there.
+func (c *command) waitUntilQueued() string {
 	c.t.Helper()
 	var s struct{ Request string }
 	require.Eventually(c.t, func() bool {
@@ -83,15 +83,15 @@ func (c *command) request() string {
 func TestFC33_RunsInsideARun(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
-	outer := q.b.runs(q.nodes[0], "", "$FORGEYARD_LINEAGE $FORGEYARD_HOLD_KEY", "--scope", "acme/environment:prod")
-	variables := outer.started()
+	outer := q.b.startRun(q.nodes[0], "", "$FORGEYARD_LINEAGE $FORGEYARD_HOLD_KEY", "--scope", "acme/environment:prod")
+	variables := outer.waitUntilStarted()
 	operation, _, _ := strings.Cut(variables, " ")
-	inner := q.runs(0, variables, "--scope", "acme/environment:prod", "--scope", "acme/test-account:qa")
-	require.Regexp(t, "^"+operation+"/", inner.started())
-	require.Contains(t, q.runs(1, operation, "--scope", "acme/environment:prod", "--wait", "1h").ends(117), "self-deadlock")
-	require.Contains(t, q.runs(0, operation, "--scope", "acme/test-account:qa").ends(113), "acme/test-account:qa is held by run:sh-")
-	inner.ends(0)
-	outer.ends(0)
+	inner := q.startRun(0, variables, "--scope", "acme/environment:prod", "--scope", "acme/test-account:qa")
+	require.Regexp(t, "^"+operation+"/", inner.waitUntilStarted())
+	require.Contains(t, q.startRun(1, operation, "--scope", "acme/environment:prod", "--wait", "1h").requireExit(117), "self-deadlock")
+	require.Contains(t, q.startRun(0, operation, "--scope", "acme/test-account:qa").requireExit(113), "acme/test-account:qa is held by run:sh-")
+	inner.requireExit(0)
+	outer.requireExit(0)
 }
 
 // TestRunsWaitAndMakeWay as their flags say.
@@ -99,22 +99,22 @@ func TestRunsWaitAndMakeWay(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
 	group, prod := "acme/workflow-group:shop", "acme/environment:prod"
-	older := q.runs(0, "", "--scope", group, "--ordinal", "7")
-	older.started()
-	newer := q.runs(1, "", "--scope", group, "--scope", prod, "--mode", "cancel-previous", "--wait", "1m", "--ordinal", "8", "--hand-on-to", "@"+older.status+".next")
-	newer.started()
-	require.Contains(t, older.ends(114), "was superseded by run:sh-")
+	older := q.startRun(0, "", "--scope", group, "--ordinal", "7")
+	older.waitUntilStarted()
+	newer := q.startRun(1, "", "--scope", group, "--scope", prod, "--mode", "cancel-previous", "--wait", "1m", "--ordinal", "8", "--hand-on-to", "@"+older.status+".next")
+	newer.waitUntilStarted()
+	require.Contains(t, older.requireExit(114), "was superseded by run:sh-")
 
-	stranger := q.runs(0, "", "--scope", group, "--wait", "1m")
-	stranger.request()
-	next := q.runs(0, "", "--scope", group, "--wait", "1m")
-	require.NoError(t, os.WriteFile(older.status+".next", []byte(next.request()), 0o600))
-	newer.ends(0)
-	next.started()
-	require.Contains(t, q.runs(1, "", "--scope", group, "--ordinal", "7", "--wait", "1m").ends(117), "outdated")
-	next.ends(0)
-	stranger.started()
-	stranger.ends(0)
+	stranger := q.startRun(0, "", "--scope", group, "--wait", "1m")
+	stranger.waitUntilQueued()
+	next := q.startRun(0, "", "--scope", group, "--wait", "1m")
+	require.NoError(t, os.WriteFile(older.status+".next", []byte(next.waitUntilQueued()), 0o600))
+	newer.requireExit(0)
+	next.waitUntilStarted()
+	require.Contains(t, q.startRun(1, "", "--scope", group, "--ordinal", "7", "--wait", "1m").requireExit(117), "outdated")
+	next.requireExit(0)
+	stranger.waitUntilStarted()
+	stranger.requireExit(0)
 }
 
 // TestFC107_RunsInsideTwoRunsThatWantWhatTheOtherHolds: the second is refused at
@@ -122,14 +122,14 @@ func TestRunsWaitAndMakeWay(t *testing.T) {
 func TestFC107_RunsInsideTwoRunsThatWantWhatTheOtherHolds(t *testing.T) {
 	t.Parallel()
 	q := startQueue(t, "sqlite")
-	one := q.runs(0, "", "--scope", "acme/environment:prod")
-	two := q.runs(1, "", "--scope", "acme/environment:staging")
-	inOne, inTwo := one.started(), two.started()
-	waits := q.runs(0, inOne, "--scope", "acme/environment:staging", "--wait", "1h")
-	waits.request()
-	require.Contains(t, q.runs(1, inTwo, "--scope", "acme/environment:prod", "--wait", "1h").ends(117), "each of these would wait for the next: ")
-	two.ends(0)
-	waits.started()
-	waits.ends(0)
-	one.ends(0)
+	one := q.startRun(0, "", "--scope", "acme/environment:prod")
+	two := q.startRun(1, "", "--scope", "acme/environment:staging")
+	inOne, inTwo := one.waitUntilStarted(), two.waitUntilStarted()
+	waits := q.startRun(0, inOne, "--scope", "acme/environment:staging", "--wait", "1h")
+	waits.waitUntilQueued()
+	require.Contains(t, q.startRun(1, inTwo, "--scope", "acme/environment:prod", "--wait", "1h").requireExit(117), "each of these would wait for the next: ")
+	two.requireExit(0)
+	waits.waitUntilStarted()
+	waits.requireExit(0)
+	one.requireExit(0)
 }

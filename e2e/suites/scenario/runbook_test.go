@@ -60,7 +60,8 @@ func requireUsage(t *testing.T, line, help string) {
 	}
 	want := slices.DeleteFunc(strings.Fields(usage), func(w string) bool { return w == "[flags]" })
 	if last := len(want) - 1; want[last] == "[pattern]" || want[last] == "[scope]" { // no subcommand has a slash
-		if want = want[:last]; strings.Contains(words[len(words)-1], "/") {
+		want = want[:last]
+		if strings.Contains(words[len(words)-1], "/") {
 			want = append(want, "<argument>")
 		}
 	}

@@ -38,7 +38,7 @@ func TestMain(m *testing.M) {
 		os.Exit(1)
 	}
 	if url := os.Getenv(asMigrator); url != "" {
-		if err := migrate(url); err != nil {
+		if err := runMigrations(url); err != nil {
 			fmt.Println(err)
 			os.Exit(1)
 		}
@@ -57,11 +57,11 @@ func takeAndStay(text string) error {
 	if err := json.Unmarshal([]byte(text), &sites); err != nil {
 		return err
 	}
-	domains, err := reach(sites)
+	domains, err := connectSites(sites)
 	if err != nil {
 		return err
 	}
-	held, err := domains.Acquire(context.Background(), saga.Request{Places: everywhere(), Within: callersWithin})
+	held, err := domains.Acquire(context.Background(), saga.Request{Places: placesAtBothSites(), Within: callersWithin})
 	if err != nil {
 		return err
 	}
@@ -69,8 +69,8 @@ func takeAndStay(text string) error {
 	return context.Cause(held.Context())
 }
 
-// everywhere is the same environment of both sites.
-func everywhere() []saga.Place {
+// placesAtBothSites is the same environment of both sites.
+func placesAtBothSites() []saga.Place {
 	s, err := scope.New("acme", scope.Environment, "prod")
 	if err != nil {
 		panic(err)
@@ -78,7 +78,7 @@ func everywhere() []saga.Place {
 	return []saga.Place{{Domain: "east", Scope: s}, {Domain: "west", Scope: s}}
 }
 
-func reach(sites map[string]site) (saga.Domains, error) {
+func connectSites(sites map[string]site) (saga.Domains, error) {
 	domains := saga.Domains{}
 	for name, s := range sites {
 		authority, err := operator.Connect(s.Operator)
@@ -107,14 +107,14 @@ func twoSites(t *testing.T) sites {
 	s := sites{t: t, how: map[string]site{}}
 	session := cluster.Session{TTL: 6 * time.Second, Interval: 500 * time.Millisecond, UncertainAfter: 3 * time.Second, KillGrace: 500 * time.Millisecond, Margin: time.Second}
 	for _, name := range []string{"east", "west"} {
-		b := serve(t, cluster.Serving{Policy: free(), Timing: map[string]any{
+		b := startBenchWith(t, cluster.Serving{Policy: noInspectionPolicy(), Timing: map[string]any{
 			"max_ttl": session.TTL.String(), "lock_delay": "1.2s", "interval": "1s", "sweep": "200ms", "sweep_grace": "500ms",
 		}})
-		s.how[name] = site{b.authority.OperatorConfig, b.sidecar(cluster.SidecarConfig{Node: "node-" + name, Session: session}).Socket}
+		s.how[name] = site{b.authority.OperatorConfig, b.startSidecar(cluster.SidecarConfig{Node: "node-" + name, Session: session}).Socket}
 		s.logs = b.opts.Dir
 	}
 	var err error
-	s.Domains, err = reach(s.how)
+	s.Domains, err = connectSites(s.how)
 	require.NoError(t, err)
 	t.Cleanup(func() {
 		for _, d := range s.Domains {
@@ -125,8 +125,8 @@ func twoSites(t *testing.T) sites {
 	return s
 }
 
-// caller starts a process that takes everything.
-func (s sites) caller() *cluster.Process {
+// startCaller starts a process that takes everything.
+func (s sites) startCaller() *cluster.Process {
 	s.t.Helper()
 	how, err := json.Marshal(s.how)
 	require.NoError(s.t, err)
@@ -136,8 +136,8 @@ func (s sites) caller() *cluster.Process {
 	return p
 }
 
-// count returns the number of reservations and of leases at both sites.
-func (s sites) count() (reserved, held int) {
+// countReservedAndHeld returns the number of reservations and of leases at both sites.
+func (s sites) countReservedAndHeld() (reserved, held int) {
 	s.t.Helper()
 	for _, d := range s.Domains {
 		reservations, err := d.Authority.ListReservations(s.t.Context(), &pb.ListReservationsRequest{})
@@ -149,12 +149,12 @@ func (s sites) count() (reserved, held int) {
 	return reserved, held
 }
 
-// until waits for a state of both sites.
-func (s sites) until(reserved, held int) {
+// waitForCounts waits for a state of both sites.
+func (s sites) waitForCounts(reserved, held int) {
 	s.t.Helper()
 	var p, h int
 	reached := poll.Until(40*time.Second, 20*time.Millisecond, func() bool {
-		p, h = s.count()
+		p, h = s.countReservedAndHeld()
 		return p == reserved && h == held
 	})
 	require.True(s.t, reached, "%d promised, %d held", p, h)
@@ -167,23 +167,23 @@ func TestFC35_TwoAuthoritiesGiveAllOrNothing(t *testing.T) {
 	s := twoSites(t)
 	t.Run("opposite orders", s.neverDeadlock)
 
-	west := everywhere()[1]
-	other, err := s.Domains["west"].Sidecar.Acquire(within(t, 20*time.Second), west.Scope)
+	west := placesAtBothSites()[1]
+	other, err := s.Domains["west"].Sidecar.Acquire(timeoutContext(t, 20*time.Second), west.Scope)
 	require.NoError(t, err)
-	caller := s.caller()
-	s.until(2, 1) // it waits for the other one
+	caller := s.startCaller()
+	s.waitForCounts(2, 1) // it waits for the other one
 	require.NoError(t, caller.Kill())
 	died := time.Now()
 	_, err = other.Release(t.Context())
 	require.NoError(t, err)
-	s.until(0, 0)
+	s.waitForCounts(0, 0)
 	require.Less(t, time.Since(died), callersWithin+5*time.Second)
 
-	caller = s.caller()
-	s.until(0, 2)
+	caller = s.startCaller()
+	s.waitForCounts(0, 2)
 	require.NoError(t, caller.Kill())
-	s.until(0, 0)
-	held, err := s.Acquire(within(t, time.Minute), saga.Request{Places: everywhere()})
+	s.waitForCounts(0, 0)
+	held, err := s.Acquire(timeoutContext(t, time.Minute), saga.Request{Places: placesAtBothSites()})
 	require.NoError(t, err)
 	_, err = held.Release(t.Context())
 	require.NoError(t, err)
@@ -194,7 +194,7 @@ func (s sites) neverDeadlock(t *testing.T) {
 	var owner atomic.Int32
 	var all sync.WaitGroup
 	for i := range int32(3) {
-		targets := everywhere()
+		targets := placesAtBothSites()
 		if i%2 == 1 {
 			slices.Reverse(targets)
 		}
@@ -216,5 +216,5 @@ func (s sites) neverDeadlock(t *testing.T) {
 		})
 	}
 	all.Wait()
-	s.until(0, 0)
+	s.waitForCounts(0, 0)
 }

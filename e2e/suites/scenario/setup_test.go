@@ -25,7 +25,8 @@ var programs = sync.OnceValues(func() (string, error) {
 	dir := ""
 	if os.Getenv(cluster.EnvBin) == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+		dir, err = os.MkdirTemp("", "forgeyard-bin-")
+		if err != nil {
 			return "", err
 		}
 		if err := os.Chmod(dir, 0o755); err != nil { // some scenarios run as another user
@@ -35,16 +36,16 @@ var programs = sync.OnceValues(func() (string, error) {
 	return cluster.Programs(dir)
 })
 
-// free is the policy of the scenarios: what an interrupted holder left behind
+// noInspectionPolicy is the policy of the scenarios: what an interrupted holder left behind
 // needs no inspection, so that the next one need not wait for a person.
-func free() map[string]any {
+func noInspectionPolicy() map[string]any {
 	return map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}}}
 }
 
-// quick is a session whose end a test can wait for. It outlives what a busy
+// shortSession is a session whose end a test can wait for. It outlives what a busy
 // machine keeps a process waiting; who has to own for longer than a moment is
 // patient.
-func quick() cluster.Session {
+func shortSession() cluster.Session {
 	return cluster.Session{
 		TTL: 4 * time.Second, Interval: 300 * time.Millisecond, UncertainAfter: 2 * time.Second,
 		KillGrace: 300 * time.Millisecond, Margin: 800 * time.Millisecond,
@@ -57,10 +58,10 @@ type bench struct {
 	authority *cluster.Authority
 }
 
-// start serves an authority on the store named sqlite or postgres.
-func start(t *testing.T, store string) *bench {
+// startBench serves an authority on the store named sqlite or postgres.
+func startBench(t *testing.T, store string) *bench {
 	t.Helper()
-	return startWith(t, store, free())
+	return startWith(t, store, noInspectionPolicy())
 }
 
 func startWith(t *testing.T, store string, policy map[string]any) *bench {
@@ -69,17 +70,17 @@ func startWith(t *testing.T, store string, policy map[string]any) *bench {
 	if store == "postgres" {
 		url = pgtest.Database(t)
 	}
-	return serve(t, cluster.Serving{Policy: policy, PostgresURL: url})
+	return startBenchWith(t, cluster.Serving{Policy: policy, PostgresURL: url})
 }
 
 // serveOn serves an authority on a Postgres database, or, without one, on the
 // embedded store.
 func serveOn(t *testing.T, postgresURL string) *bench {
 	t.Helper()
-	return serve(t, cluster.Serving{Policy: free(), PostgresURL: postgresURL})
+	return startBenchWith(t, cluster.Serving{Policy: noInspectionPolicy(), PostgresURL: postgresURL})
 }
 
-func serve(t *testing.T, serving cluster.Serving) *bench {
+func startBenchWith(t *testing.T, serving cluster.Serving) *bench {
 	t.Helper()
 	bin, err := programs()
 	require.NoError(t, err)
@@ -91,7 +92,7 @@ func serve(t *testing.T, serving cluster.Serving) *bench {
 	return b
 }
 
-func (b *bench) sidecar(c cluster.SidecarConfig) *cluster.Sidecar {
+func (b *bench) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	b.t.Helper()
 	s, err := cluster.StartSidecar(b.t.Context(), b.opts, b.authority, c)
 	require.NoError(b.t, err)
@@ -99,8 +100,8 @@ func (b *bench) sidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	return s
 }
 
-// within bounds a wait.
-func within(t *testing.T, d time.Duration) context.Context {
+// timeoutContext bounds a wait.
+func timeoutContext(t *testing.T, d time.Duration) context.Context {
 	t.Helper()
 	ctx, cancel := context.WithTimeoutCause(t.Context(), d, fmt.Errorf("not within %s", d))
 	t.Cleanup(cancel)

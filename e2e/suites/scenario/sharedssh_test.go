@@ -44,7 +44,7 @@ func (m isolatedMachine) startMaster(options string) string {
 	port, _ := m.run("ssh " + options + ` web1.shop.test 'echo $SSH_CONNECTION | cut -d" " -f2' 2>/dev/null`)
 	m.t.Cleanup(func() {
 		stop := exec.Command("sh", "-c", "ssh "+options+" -O exit web1.shop.test")
-		stop.SysProcAttr = m.command("").SysProcAttr
+		stop.SysProcAttr = m.newCommand("").SysProcAttr
 		require.NoError(m.t, stop.Run(), "the master from outside must outlive the run")
 	})
 	return strings.TrimSpace(port)

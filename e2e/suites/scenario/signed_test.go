@@ -45,7 +45,7 @@ func publishedKeys(authority, caFile string) (signed.Keys, error) {
 // sidecar is signed on the way; whoever goes around it gets in with no token.
 func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
+	b := startBench(t, "sqlite")
 	keys, err := publishedKeys(b.authority.People, b.authority.CA)
 	require.NoError(t, err)
 	trusted := signed.Verifier{Keys: func() signed.Keys { return keys }, Clock: clock.System()}
@@ -54,9 +54,9 @@ func TestI3_AStateBackendBelievesTheAuthorityAlone(t *testing.T) {
 	t.Cleanup(func() { states.Close() })
 	backend := httptest.NewServer(states)
 	t.Cleanup(backend.Close)
-	s := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: []cluster.Provider{{Name: "states", URL: backend.URL, FencingSignature: true}}})
+	s := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: backend.URL, FencingSignature: true}}})
 	const path = "/acme/infra-env:prod"
-	hold, err := s.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{
+	hold, err := s.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
 		Scope: path[1:], Holder: &pb.Holder{Kind: "infrastructure-apply", Id: "plan-7"}, Wait: durationpb.New(30 * time.Second), Pid: int32(os.Getpid()),
 	})
 	require.NoError(t, err)

@@ -47,8 +47,8 @@ func TestI11_EachProcessKilledAtEachStepOfAPush(t *testing.T) {
 	}
 }
 
-// stepped is one run of the story.
-type stepped struct {
+// killRun is one run of the story.
+type killRun struct {
 	t          *testing.T
 	b          *bench
 	victim     string
@@ -59,9 +59,9 @@ type stepped struct {
 	controller *exec.Cmd
 }
 
-func newStepped(t *testing.T, store, victim string) *stepped {
+func newStepped(t *testing.T, store, victim string) *killRun {
 	t.Helper()
-	s := &stepped{t: t, victim: victim, git: serveGit(t)}
+	s := &killRun{t: t, victim: victim, git: serveGit(t)}
 	if store == "postgres" {
 		var err error
 		s.postgres, err = pgtest.New(t.Context(), pgtest.Options{}) // its own: it may be killed
@@ -69,53 +69,53 @@ func newStepped(t *testing.T, store, victim string) *stepped {
 		t.Cleanup(s.postgres.Stop)
 		s.b = serveOn(t, s.postgres.Database(t))
 	} else {
-		s.b = start(t, store)
+		s.b = startBench(t, store)
 	}
 	providers := []cluster.Provider{{Name: "git", URL: s.git.url}}
-	s.first = s.b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: providers, Settle: time.Second})
-	s.second = s.b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient(), Providers: providers})
+	s.first = s.b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers, Settle: time.Second})
+	s.second = s.b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession(), Providers: providers})
 	s.controller = exec.Command("sleep", "600") // the process that the hold is bound to
 	require.NoError(t, s.controller.Start())
 	t.Cleanup(func() { s.controller.Process.Kill(); s.controller.Wait() })
 	return s
 }
 
-func (s *stepped) run(at step) {
+func (s *killRun) run(at step) {
 	t := s.t
 	mine := s.git.clone(t, "mine") // first: a hold is for the push
-	hold, err := s.first.Local().Acquire(within(t, 30*time.Second), &pb.HoldRequest{
+	hold, err := s.first.Local().Acquire(timeoutContext(t, 30*time.Second), &pb.HoldRequest{
 		Scope: mergeTarget, Pid: int32(s.controller.Process.Pid), Wait: durationpb.New(20 * time.Second),
 	})
 	require.NoError(t, err)
 	switch at {
 	case holding:
-		s.kill()
+		s.killVictim()
 	case pushing:
-		entered, leave := s.git.block(t)
+		entered, leave := s.git.blockNextPush(t)
 		said, done := "", make(chan struct{})
 		go func() {
 			defer close(done)
-			said, _ = push(mine, hold.GetBaseUrls()["git"]) // may end either way
+			said, _ = gitPush(mine, hold.GetBaseUrls()["git"]) // may end either way
 		}()
 		select {
 		case <-entered:
 		case <-done:
 			require.FailNow(t, "the push did not begin", said)
 		}
-		s.kill()
+		s.killVictim()
 		leave()
 		<-done
 	case pushed:
-		out, err := push(mine, hold.GetBaseUrls()["git"])
+		out, err := gitPush(mine, hold.GetBaseUrls()["git"])
 		require.NoError(t, err, out)
-		s.kill()
+		s.killVictim()
 	}
 	s.controller.Process.Kill() // its work is over in every case
-	next := acquire(t, s.second, "merge-controller-2")
+	next := acquireMergeTarget(t, s.second, "merge-controller-2")
 	require.Greater(t, next.GetEpoch(), hold.GetEpoch())
-	s.land(next.GetBaseUrls()["git"])
+	s.rebaseAndPush(next.GetBaseUrls()["git"])
 	count := map[string]int{}
-	for _, line := range s.git.log(t) {
+	for _, line := range s.git.commitSubjects(t) {
 		count[line]++
 	}
 	require.Equal(t, 1, count["commit of theirs"], "the second controller's commit: %v", count)
@@ -125,9 +125,9 @@ func (s *stepped) run(at step) {
 	}
 }
 
-// kill ends the victim with kill -9 and, unless it is the controller, starts it
+// killVictim ends the victim with kill -9 and, unless it is the controller, starts it
 // again.
-func (s *stepped) kill() {
+func (s *killRun) killVictim() {
 	t := s.t
 	switch s.victim {
 	case "authority":
@@ -144,17 +144,17 @@ func (s *stepped) kill() {
 	}
 }
 
-// land pushes as a merge controller does: on top of whatever is there.
-func (s *stepped) land(base string) {
+// rebaseAndPush pushes as a merge controller does: on top of whatever is there.
+func (s *killRun) rebaseAndPush(base string) {
 	t := s.t
 	theirs := s.git.clone(t, "theirs")
-	out, err := push(theirs, base)
+	out, err := gitPush(theirs, base)
 	require.NoError(t, err, out)
 }
 
-// block makes the next push wait inside the server: entered is closed when it
+// blockNextPush makes the next push wait inside the server: entered is closed when it
 // is there, leave lets it go on.
-func (g gitServer) block(t *testing.T) (entered <-chan struct{}, leave func()) {
+func (g gitServer) blockNextPush(t *testing.T) (entered <-chan struct{}, leave func()) {
 	t.Helper()
 	in, out := filepath.Join(g.root, "in"), filepath.Join(g.root, "out")
 	require.NoError(t, syscall.Mkfifo(in, 0o600))

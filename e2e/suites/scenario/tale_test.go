@@ -11,42 +11,43 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// tale is a transcript that somebody who was not there can read.
-type tale struct {
+// transcript is a record of a test that somebody who was not there can read.
+type transcript struct {
 	t    *testing.T
 	text strings.Builder
 }
 
-func (a *tale) tell(format string, args ...any) { fmt.Fprintf(&a.text, format+"\n", args...) }
+func (a *transcript) addLine(format string, args ...any) { fmt.Fprintf(&a.text, format+"\n", args...) }
 
 // recordCommand records a command as its user would type it.
-func (a *tale) recordCommand(who string, args []string) {
+func (a *transcript) recordCommand(who string, args []string) {
 	quoted := make([]string, len(args))
 	for i, arg := range args {
-		if quoted[i] = arg; strings.ContainsAny(arg, " $;&") {
+		quoted[i] = arg
+		if strings.ContainsAny(arg, " $;&") {
 			quoted[i] = "'" + arg + "'"
 		}
 	}
-	a.tell("%s$ forgeyard %s", who, strings.Join(quoted, " "))
+	a.addLine("%s$ forgeyard %s", who, strings.Join(quoted, " "))
 }
 
-// scene begins a part.
-func (a *tale) scene(what string) { a.tell("\n%s\n", what) }
+// addHeading begins a part.
+func (a *transcript) addHeading(what string) { a.addLine("\n%s\n", what) }
 
-// took tells how long something took.
-func (a *tale) took(what string, d time.Duration) {
-	a.tell("    = %s: %s", what, d.Round(time.Millisecond))
+// addDuration tells how long something took.
+func (a *transcript) addDuration(what string, d time.Duration) {
+	a.addLine("    = %s: %s", what, d.Round(time.Millisecond))
 }
 
 // tookAtMost tells it, and how long it may take.
-func (a *tale) tookAtMost(limit time.Duration, what string, d time.Duration) {
+func (a *transcript) tookAtMost(limit time.Duration, what string, d time.Duration) {
 	a.t.Helper()
-	a.tell("    = %s: %s (at most %s)", what, d.Round(time.Millisecond), limit)
+	a.addLine("    = %s: %s (at most %s)", what, d.Round(time.Millisecond), limit)
 	require.Less(a.t, d, limit, what)
 }
 
-// stable replaces what is another in each run.
-func (a *tale) stable() string {
+// normalizedText replaces what is another in each run.
+func (a *transcript) normalizedText() string {
 	text := a.text.String()
 	for _, r := range []struct{ what, by string }{
 		{`\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d( UTC|Z)?`, "TIME"},
@@ -64,15 +65,15 @@ func (a *tale) stable() string {
 	return text
 }
 
-// matches compares the tale with the one that is stored; UPDATE=1 writes it anew.
-func (a *tale) matches(file string) {
+// requireMatchesFile compares the tale with the one that is stored; UPDATE=1 writes it anew.
+func (a *transcript) requireMatchesFile(file string) {
 	a.t.Helper()
 	a.t.Logf("\n%s", &a.text)
 	if os.Getenv("UPDATE") != "" {
-		require.NoError(a.t, os.WriteFile(file, []byte(a.stable()), 0o644))
+		require.NoError(a.t, os.WriteFile(file, []byte(a.normalizedText()), 0o644))
 		return
 	}
 	want, err := os.ReadFile(file)
 	require.NoError(a.t, err)
-	require.Equal(a.t, string(want), a.stable())
+	require.Equal(a.t, string(want), a.normalizedText())
 }

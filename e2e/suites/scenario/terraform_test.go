@@ -66,7 +66,7 @@ func serveStates(t *testing.T) *stateServer {
 	return s
 }
 
-func (s *stateServer) of(token string) []string {
+func (s *stateServer) receiptsOf(token string) []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.receipts[token]
@@ -78,16 +78,16 @@ func (s *stateServer) of(token string) []string {
 func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 	t.Parallel()
 	terraform := guardtest.Terraform(t)
-	b, states := start(t, "sqlite"), serveStates(t)
+	b, states := startBench(t, "sqlite"), serveStates(t)
 	const apply = `cd "$DIR"; echo "epoch $FORGEYARD_EPOCH"
 		export TF_HTTP_ADDRESS="$FORGEYARD_URL_STATES/$FORGEYARD_SCOPE"
 		export TF_HTTP_LOCK_ADDRESS="$TF_HTTP_ADDRESS" TF_HTTP_UNLOCK_ADDRESS="$TF_HTTP_ADDRESS"
 		"$TERRAFORM" init -no-color && "$TERRAFORM" apply -no-color -auto-approve || { echo "terraform failed"; exit 1; }`
-	runs := func(node, by, gate, script string) *freezable {
+	runs := func(node, by, gate, script string) *freezableRun {
 		dir := t.TempDir()
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "main.tf"), []byte(plan), 0o600))
-		s := b.sidecar(cluster.SidecarConfig{Node: node, Session: patient(), Providers: []cluster.Provider{{Name: "states", URL: states.url, Profile: "terraform"}}})
-		return b.freezable(s, "acme/infra-env:prod", script, "TERRAFORM="+terraform, "DIR="+dir, "TF_VAR_by="+by, "TF_VAR_gate="+gate,
+		s := b.startSidecar(cluster.SidecarConfig{Node: node, Session: longSession(), Providers: []cluster.Provider{{Name: "states", URL: states.url, Profile: "terraform"}}})
+		return b.startFreezableRun(s, "acme/infra-env:prod", script, "TERRAFORM="+terraform, "DIR="+dir, "TF_VAR_by="+by, "TF_VAR_gate="+gate,
 			"TF_IN_AUTOMATION=1", "CHECKPOINT_DISABLE=1", "TF_CLI_CONFIG_FILE="+os.DevNull)
 	}
 	require.NoError(t, syscall.Mkfifo(filepath.Join(b.opts.Dir, "gate"), 0o600))
@@ -97,39 +97,39 @@ func TestFC60_APausedTerraformApplyCannotWriteItsState(t *testing.T) {
 
 	stale := runs("node-a", "ann", gate.Name(), "read -r line")
 	outside := b.startOutside(stale, apply)
-	older := outside.says("epoch ")[len("epoch "):]
-	outside.says("(local-exec): applying")
+	older := outside.waitForLine("epoch ")[len("epoch "):]
+	outside.waitForLine("(local-exec): applying")
 	stale.freeze()
-	require.Equal(t, []string{"LOCK"}, states.of(older))
+	require.Equal(t, []string{"LOCK"}, states.receiptsOf(older))
 	fresh := runs("node-b", "op1", "", apply)
-	newer := fresh.says("epoch ")[len("epoch "):]
-	code, said := fresh.ends()
+	newer := fresh.waitForLine("epoch ")[len("epoch "):]
+	code, said := fresh.waitForExit()
 	require.Zero(t, code, said)
 
 	require.NoError(t, stale.node.Resume())
 	_, err = fmt.Fprintln(gate)
 	require.NoError(t, err)
-	t.Log(outside.says("412"))
-	outside.says("terraform failed")
-	refused := refusals(t, stale.node)
+	t.Log(outside.waitForLine("412"))
+	outside.waitForLine("terraform failed")
+	refused := countRejections(t, stale.node)
 	t.Log(refused)
 	// Once its node has given the lease back, the key of the hold is nobody's.
 	require.Equal(t, 2, refused["lost"]+refused["superseded"]+refused["no-hold"], "the state, and the lock that it would open: %v", refused)
-	stale.wake(stale.run.Process.Pid)
-	code, said = stale.ends()
+	stale.thawProcess(stale.run.Process.Pid)
+	code, said = stale.waitForExit()
 	require.NotZero(t, code, said)
-	require.Equal(t, []string{"LOCK"}, states.of(older), "nothing of the stale apply came through")
-	require.Equal(t, []string{"LOCK", "POST", "UNLOCK"}, states.of(newer))
-	state := get(t, states.url+"/acme/infra-env:prod")
+	require.Equal(t, []string{"LOCK"}, states.receiptsOf(older), "nothing of the stale apply came through")
+	require.Equal(t, []string{"LOCK", "POST", "UNLOCK"}, states.receiptsOf(newer))
+	state := httpGet(t, states.url+"/acme/infra-env:prod")
 	require.Regexp(t, `"value": ?"op1"`, state)
 	require.NotContains(t, state, "ann")
 }
 
-// refusals counts what a sidecar did not let out, by name.
-func refusals(t *testing.T, s *cluster.Sidecar) map[string]int {
+// countRejections counts what a sidecar did not let out, by name.
+func countRejections(t *testing.T, s *cluster.Sidecar) map[string]int {
 	t.Helper()
 	out := map[string]int{}
-	for _, m := range regexp.MustCompile(`refused_calls_total{code="(.*)"} (\d+)`).FindAllStringSubmatch(get(t, "http://"+s.Ops+"/metrics"), -1) {
+	for _, m := range regexp.MustCompile(`refused_calls_total{code="(.*)"} (\d+)`).FindAllStringSubmatch(httpGet(t, "http://"+s.Ops+"/metrics"), -1) {
 		n, err := strconv.Atoi(m[2])
 		require.NoError(t, err)
 		out[m[1]] = n
@@ -137,7 +137,7 @@ func refusals(t *testing.T, s *cluster.Sidecar) map[string]int {
 	return out
 }
 
-func get(t *testing.T, url string) string {
+func httpGet(t *testing.T, url string) string {
 	t.Helper()
 	resp, err := http.Get(url)
 	require.NoError(t, err)

@@ -27,34 +27,34 @@ const (
 	pipelineSpan  = "b7ad6b7169203331"
 )
 
-// traced is a stack whose programs send their spans to one address.
-type traced struct {
+// tracedStack is a stack whose programs send their spans to one address.
+type tracedStack struct {
 	*bench
 	endpoint string
 	node     *cluster.Sidecar
 	headers  chan http.Header // of the requests to the provider
 }
 
-func startTraced(t *testing.T, receiver http.Handler) *traced {
+func startTraced(t *testing.T, receiver http.Handler) *tracedStack {
 	t.Helper()
 	spans := httptest.NewServer(receiver)
 	t.Cleanup(spans.Close)
-	s := &traced{endpoint: spans.URL, headers: make(chan http.Header, 10)}
+	s := &tracedStack{endpoint: spans.URL, headers: make(chan http.Header, 10)}
 	plans := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { s.headers <- r.Header }))
 	t.Cleanup(plans.Close)
 	more := map[string]any{"tracing": map[string]any{"endpoint": spans.URL}}
 	policy := map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/*", "why": "the authority sees each effect", "on_unclean_end": "reconcile", "confirm": "per-effect"},
 	}}
-	s.bench = serve(t, cluster.Serving{Policy: policy, More: more})
-	session := patient()
+	s.bench = startBenchWith(t, cluster.Serving{Policy: policy, More: more})
+	session := longSession()
 	session.Interval = 200 * time.Millisecond
-	s.node = s.sidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}, More: more})
+	s.node = s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session, Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}, More: more})
 	return s
 }
 
-// job returns a shell script of a pipeline, with the command in its path.
-func (s *traced) job(script string) *exec.Cmd {
+// newJobCommand returns a shell script of a pipeline, with the command in its path.
+func (s *tracedStack) newJobCommand(script string) *exec.Cmd {
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-ec", script)
 	cmd.Env = []string{
 		"PATH=" + s.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + s.node.Socket, "FORGEYARD_CONFIG=" + s.authority.OperatorConfig,
@@ -74,10 +74,10 @@ func TestOneTraceLeadsFromTheJobToTheAuthority(t *testing.T) {
 	defer c.Close()
 	prod, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
-	former, err := c.Acquire(within(t, waitTimeout), prod, client.Wait(waitTimeout))
+	former, err := c.Acquire(timeoutContext(t, waitTimeout), prod, client.Wait(waitTimeout))
 	require.NoError(t, err)
 
-	job := s.job(`forgeyard concurrency reserve acme/environment:stage --for 1h --reason release
+	job := s.newJobCommand(`forgeyard concurrency reserve acme/environment:stage --for 1h --reason release
 		forgeyard run --scope acme/environment:prod --wait 1h --status-file status.json -- sh -ec '
 			echo $FORGEYARD_HOLD_KEY > key; echo $TRACEPARENT > parent
 			curl -fsS -X PUT "$FORGEYARD_URL_PLANS/hooks/path-s3cret"
@@ -89,8 +89,8 @@ func TestOneTraceLeadsFromTheJobToTheAuthority(t *testing.T) {
 	goOn, err := job.StdinPipe()
 	require.NoError(t, err)
 	require.NoError(t, job.Start())
-	(&command{t: t, status: filepath.Join(job.Dir, "status.json")}).request()
-	_, err = former.Release(within(t, waitTimeout))
+	(&command{t: t, status: filepath.Join(job.Dir, "status.json")}).waitUntilQueued()
+	_, err = former.Release(timeoutContext(t, waitTimeout))
 	require.NoError(t, err)
 	require.Eventually(t, func() bool {
 		return slices.ContainsFunc(spans.Spans(), func(s collector.Span) bool { return s.Trace == pipelineTrace && s.Name == "concurrency.renew" })
@@ -136,7 +136,7 @@ func TestACollectorThatHangsFailsNoJob(t *testing.T) {
 	over := make(chan struct{})
 	s := startTraced(t, http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-over }))
 	defer close(over)
-	output, err := s.job(`for n in 1 2; do forgeyard run --scope acme/environment:prod --wait 1m -- echo ran; done`).CombinedOutput()
+	output, err := s.newJobCommand(`for n in 1 2; do forgeyard run --scope acme/environment:prod --wait 1m -- echo ran; done`).CombinedOutput()
 	require.NoError(t, err, "%s", output)
 	require.Equal(t, strings.Repeat("ran\nforgeyard: traces were not exported: the collector did not accept them within 500ms\n", 2), string(output))
 }
@@ -145,7 +145,7 @@ func TestHeartbeatsThatFailDoNotFloodTheCollector(t *testing.T) {
 	t.Parallel()
 	spans := &collector.Collector{}
 	s := startTraced(t, spans)
-	s.prints([]string{"nodes", "--health"}, "right\n") // it has renewed
+	s.waitForOutput([]string{"nodes", "--health"}, "right\n") // it has renewed
 	require.NoError(t, s.authority.Kill())
 	require.Eventually(t, func() bool { return len(spans.Spans()) > 0 }, waitTimeout, 10*time.Millisecond)
 	require.NoError(t, s.node.Stop()) // about ten heartbeats have failed until the first export

@@ -40,16 +40,16 @@ func TestFC06_TwoSidecarsWithOneIdentity(t *testing.T) {
 // waits, grants nothing, and serves once the first is dead.
 func secondWaitsForFirst(t *testing.T, another func(first *cluster.Sidecar) *cluster.Sidecar) {
 	t.Helper()
-	b := start(t, "sqlite")
-	session := quick() // but the first is to own all the time
+	b := startBench(t, "sqlite")
+	session := shortSession() // but the first is to own all the time
 	session.TTL, session.UncertainAfter = 8*time.Second, 6*time.Second
-	first := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
-	hold := acquire(t, first, "merge-controller")
+	first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: session})
+	hold := acquireMergeTarget(t, first, "merge-controller")
 	second := another(first)
 	require.NoError(t, second.Restart(t.Context()))
 	t.Cleanup(func() { second.Kill() })
 
-	_, err := second.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{
+	_, err := second.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{
 		Scope: "acme/merge-target:other", Wait: durationpb.New(2 * session.TTL),
 	})
 	require.Error(t, err, "a scope that is free, but not for a node that is not registered")
@@ -68,6 +68,6 @@ func secondWaitsForFirst(t *testing.T, another func(first *cluster.Sidecar) *clu
 	require.Equal(t, hold.GetEpoch(), status.GetHolds()[0].GetEpoch())
 
 	require.NoError(t, first.Kill())
-	next := acquire(t, second, "merge-controller-2")
+	next := acquireMergeTarget(t, second, "merge-controller-2")
 	require.Greater(t, next.GetEpoch(), hold.GetEpoch())
 }

@@ -38,14 +38,14 @@ func TestFC104_ASidecarIsUpgradedUnderLoadAndNoHoldIsLost(t *testing.T) {
 			t.Parallel()
 			u := upgradeOn(t, store)
 			for i := range times {
-				u.hang() // a call that does not end holds no upgrade up
-				u.restart(u.sidecar.Stop)
-				u.hang()
-				u.restart(u.sidecar.Kill)
+				u.sendHangingWrite() // a call that does not end holds no upgrade up
+				u.restartSidecar(u.sidecar.Stop)
+				u.sendHangingWrite()
+				u.restartSidecar(u.sidecar.Kill)
 				require.False(t, t.Failed(), "round %d", i)
 			}
 			t.Logf("%d restarts", 2*times)
-			u.judge()
+			u.checkWrites()
 		})
 	}
 }
@@ -62,7 +62,7 @@ type upgrade struct {
 
 func upgradeOn(t *testing.T, store string) *upgrade {
 	t.Helper()
-	b := start(t, store)
+	b := startBench(t, store)
 	u := &upgrade{t: t, provider: provider.New(), stuck: make(chan struct{}, 1)}
 	srv := httptest.NewServer(u.provider)
 	t.Cleanup(srv.Close)
@@ -71,27 +71,27 @@ func upgradeOn(t *testing.T, store string) *upgrade {
 		<-r.Context().Done()
 	}))
 	t.Cleanup(stuck.Close)
-	u.sidecar = b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: patient(), Providers: []cluster.Provider{
+	u.sidecar = b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{
 		{Name: "plans", URL: srv.URL}, {Name: "stuck", URL: stuck.URL},
 	}})
-	u.load()
+	u.startWriters()
 	return u
 }
 
-// hang leaves a call of the first controller in flight.
-func (u *upgrade) hang() {
+// sendHangingWrite leaves a call of the first controller in flight.
+func (u *upgrade) sendHangingWrite() {
 	t := u.t
 	t.Helper()
-	go call(u.urls["stuck"] + "/jobs")
+	go sendHangingRequest(u.urls["stuck"] + "/jobs")
 	select {
 	case <-u.stuck:
-	case <-within(t, 20*time.Second).Done():
+	case <-timeoutContext(t, 20*time.Second).Done():
 		require.FailNow(t, "the call does not arrive")
 	}
 }
 
-// load lets a controller of each kind write from now on.
-func (u *upgrade) load() {
+// startWriters lets a controller of each kind write from now on.
+func (u *upgrade) startWriters() {
 	u.byPid()
 	u.byStream()
 	for _, w := range u.writers {
@@ -106,7 +106,7 @@ func (u *upgrade) byPid() {
 	controller := exec.Command("sleep", "600")
 	require.NoError(t, controller.Start())
 	t.Cleanup(func() { controller.Process.Kill(); controller.Wait() })
-	hold, err := u.sidecar.Local().Acquire(within(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:by-pid", Pid: int32(controller.Process.Pid)})
+	hold, err := u.sidecar.Local().Acquire(timeoutContext(t, time.Minute), &pb.HoldRequest{Scope: "acme/environment:by-pid", Pid: int32(controller.Process.Pid)})
 	require.NoError(t, err)
 	require.Equal(t, "owned", hold.GetState())
 	u.urls = hold.GetBaseUrls()
@@ -123,7 +123,7 @@ func (u *upgrade) byStream() {
 	t.Cleanup(func() { c.Close() })
 	s, err := scope.Parse("acme/environment:by-stream")
 	require.NoError(t, err)
-	hold, err := c.Acquire(within(t, time.Minute), s)
+	hold, err := c.Acquire(timeoutContext(t, time.Minute), s)
 	require.NoError(t, err)
 	u.writers = append(u.writers, &writer{
 		t: t, name: "stream hold", epoch: uint64(hold.Token()), base: func() string { return hold.BaseURLs()["plans"] }, lost: func() error { return context.Cause(hold.Context()) },
@@ -131,8 +131,8 @@ func (u *upgrade) byStream() {
 	})
 }
 
-// restart replaces the process and waits for every controller to write again.
-func (u *upgrade) restart(end func() error) {
+// restartSidecar replaces the process and waits for every controller to write again.
+func (u *upgrade) restartSidecar(end func() error) {
 	t := u.t
 	t.Helper()
 	require.NoError(t, end())
@@ -145,7 +145,7 @@ func (u *upgrade) goesOn() {
 	t := u.t
 	t.Helper()
 	for _, w := range u.writers {
-		w.progress()
+		w.waitForProgress()
 	}
 	status, err := u.sidecar.Local().Status(t.Context())
 	require.NoError(t, err)
@@ -155,15 +155,15 @@ func (u *upgrade) goesOn() {
 	}
 }
 
-// judge looks at what arrived: each scope under one epoch only, and without a
+// checkWrites looks at what arrived: each scope under one epoch only, and without a
 // long gap.
-func (u *upgrade) judge() {
+func (u *upgrade) checkWrites() {
 	t := u.t
 	t.Helper()
 	for _, w := range u.writers {
 		w.mu.Lock()
 		t.Logf("%s: %d writes, %d refused meanwhile, longest gap %s", w.name, w.written, w.refused, w.gap.Round(time.Millisecond))
-		require.Less(t, w.gap, patient().UncertainAfter)
+		require.Less(t, w.gap, longSession().UncertainAfter)
 		w.mu.Unlock()
 	}
 	log := u.provider.Log()
@@ -250,11 +250,11 @@ func (w *writer) count() int {
 	return w.written
 }
 
-// progress waits for three more writes, and for a controller that knows where he stands:
+// waitForProgress waits for three more writes, and for a controller that knows where he stands:
 // no service manager restarts a sidecar that was up for a moment, for a whole ttl.
-func (w *writer) progress() {
+func (w *writer) waitForProgress() {
 	w.t.Helper()
-	ctx, tick := within(w.t, 20*time.Second), time.NewTicker(5*time.Millisecond)
+	ctx, tick := timeoutContext(w.t, 20*time.Second), time.NewTicker(5*time.Millisecond)
 	defer tick.Stop()
 	for from := w.count(); w.count() < from+3 || !w.sure(); {
 		w.mu.Lock()

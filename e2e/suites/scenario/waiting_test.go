@@ -33,16 +33,16 @@ type queue struct {
 	provider *provider.Provider
 }
 
-// capacious has a fleet of three runners beside what the scenarios have.
-func capacious() map[string]any {
-	p := free()
+// fleetPolicy has a fleet of three runners beside what the scenarios have.
+func fleetPolicy() map[string]any {
+	p := noInspectionPolicy()
 	p["rules"] = append(p["rules"].([]any), map[string]any{"match": "acme/runner-fleet:*", "why": "three runners", "requirement": "capacity", "capacity": 3})
 	return p
 }
 
 // onBoth runs a test on each store, with nodes that own and wait on while an
 // authority is restarted.
-func onBoth(t *testing.T, test func(*queue)) { onBothWith(t, patient(), test) }
+func onBoth(t *testing.T, test func(*queue)) { onBothWith(t, longSession(), test) }
 
 // onBothWith has another session for the second node.
 func onBothWith(t *testing.T, second cluster.Session, test func(*queue)) {
@@ -57,16 +57,16 @@ func onBothWith(t *testing.T, second cluster.Session, test func(*queue)) {
 
 func startQueue(t *testing.T, store string) *queue {
 	t.Helper()
-	return startQueueWith(t, store, patient())
+	return startQueueWith(t, store, longSession())
 }
 
 func startQueueWith(t *testing.T, store string, second cluster.Session) *queue {
 	t.Helper()
-	q := &queue{t: t, b: startWith(t, store, capacious()), provider: provider.New()}
+	q := &queue{t: t, b: startWith(t, store, fleetPolicy()), provider: provider.New()}
 	srv := httptest.NewServer(q.provider)
 	t.Cleanup(srv.Close)
-	for i, session := range []cluster.Session{patient(), second} {
-		q.nodes[i] = q.b.sidecar(cluster.SidecarConfig{
+	for i, session := range []cluster.Session{longSession(), second} {
+		q.nodes[i] = q.b.startSidecar(cluster.SidecarConfig{
 			Node: fmt.Sprintf("node-%c", 'a'+i), Session: session, Providers: []cluster.Provider{{Name: "plans", URL: srv.URL}},
 		})
 		var err error
@@ -77,23 +77,23 @@ func startQueueWith(t *testing.T, store string, second cluster.Session) *queue {
 	return q
 }
 
-func (q *queue) scope(text string) scope.Scope {
+func (q *queue) parseScope(text string) scope.Scope {
 	s, err := scope.Parse(text)
 	require.NoError(q.t, err)
 	return s
 }
 
-// take holds a scope that is free.
-func (q *queue) take(node int, s scope.Scope, opts ...client.Option) *client.Hold {
+// acquire holds a scope that is free.
+func (q *queue) acquire(node int, s scope.Scope, opts ...client.Option) *client.Hold {
 	q.t.Helper()
-	h, err := q.clients[node].Acquire(within(q.t, waitTimeout), s, opts...)
+	h, err := q.clients[node].Acquire(timeoutContext(q.t, waitTimeout), s, opts...)
 	require.NoError(q.t, err)
 	return h
 }
 
 func (q *queue) release(h *client.Hold) {
 	q.t.Helper()
-	_, err := h.Release(within(q.t, waitTimeout))
+	_, err := h.Release(timeoutContext(q.t, waitTimeout))
 	require.NoError(q.t, err)
 }
 
@@ -104,8 +104,8 @@ type waiter struct {
 	got    chan *client.Hold
 }
 
-// wait puts somebody in the queue; at is his place there.
-func (q *queue) wait(node int, s scope.Scope, at int, opts ...client.Option) *waiter {
+// enqueue puts somebody in the queue; at is his place there.
+func (q *queue) enqueue(node int, s scope.Scope, at int, opts ...client.Option) *waiter {
 	q.t.Helper()
 	w := &waiter{q: q, events: make(chan client.Event, 1024), got: make(chan *client.Hold, 1)}
 	go func() {
@@ -115,11 +115,11 @@ func (q *queue) wait(node int, s scope.Scope, at int, opts ...client.Option) *wa
 		}
 		w.got <- h
 	}()
-	w.until(func(e client.Event) bool { return e.Place.Position == at })
+	w.waitForEvent(func(e client.Event) bool { return e.Place.Position == at })
 	return w
 }
 
-func (w *waiter) until(want func(client.Event) bool) client.Event {
+func (w *waiter) waitForEvent(want func(client.Event) bool) client.Event {
 	w.q.t.Helper()
 	for limit := time.After(waitTimeout); ; {
 		select {
@@ -133,7 +133,7 @@ func (w *waiter) until(want func(client.Event) bool) client.Event {
 	}
 }
 
-func (w *waiter) granted() *client.Hold {
+func (w *waiter) waitForGrant() *client.Hold {
 	w.q.t.Helper()
 	select {
 	case h := <-w.got:
@@ -149,17 +149,17 @@ func (w *waiter) granted() *client.Hold {
 // go, and whatever becomes of the authority meanwhile (I11).
 func TestWaitersOfTwoNodesAreServedInTheirOrder(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		prod := q.scope("acme/environment:prod")
-		held := q.take(0, prod)
+		prod := q.parseScope("acme/environment:prod")
+		held := q.acquire(0, prod)
 		var waiting []*waiter
 		for i := range 6 {
-			waiting = append(waiting, q.wait(i%2, prod, i+1))
+			waiting = append(waiting, q.enqueue(i%2, prod, i+1))
 		}
 		require.NoError(t, q.b.authority.Kill())
 		require.NoError(t, q.b.authority.Restart(t.Context()))
 		for _, w := range waiting {
 			q.release(held)
-			next := w.granted()
+			next := w.waitForGrant()
 			require.Greater(t, next.Token(), held.Token())
 			held = next
 		}
@@ -169,14 +169,14 @@ func TestWaitersOfTwoNodesAreServedInTheirOrder(t *testing.T) {
 // TestFC37_ANewerRunBeginsWhenTheFormerHasSettled, not when it was told to stop.
 func TestFC37_ANewerRunBeginsWhenTheFormerHasSettled(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		t, group := q.t, q.scope("acme/workflow-group:shop-main")
-		former := q.take(0, group, client.As(lease.HolderRun, "7"))
+		t, group := q.t, q.parseScope("acme/workflow-group:shop-main")
+		former := q.acquire(0, group, client.As(lease.HolderRun, "7"))
 		speak := q.provider.Mute("/plans/shop")
 		url, written := former.BaseURLs()["plans"]+"/plans/shop", make(chan int, 1)
-		go func() { written <- put(t, url) }()
+		go func() { written <- sendPlan(t, url) }()
 		require.Eventually(t, func() bool { return len(q.provider.Log()) == 1 }, waitTimeout, time.Millisecond)
 
-		newer := q.wait(1, group, 1, client.As(lease.HolderRun, "8"), client.Mode(lease.ModeCancelPrevious))
+		newer := q.enqueue(1, group, 1, client.As(lease.HolderRun, "8"), client.Mode(lease.ModeCancelPrevious))
 		select {
 		case <-former.Context().Done():
 		case <-time.After(waitTimeout):
@@ -185,7 +185,7 @@ func TestFC37_ANewerRunBeginsWhenTheFormerHasSettled(t *testing.T) {
 		var superseded *client.SupersededError
 		require.ErrorAs(t, context.Cause(former.Context()), &superseded)
 		require.Equal(t, "run 8", superseded.By)
-		require.Equal(t, http.StatusPreconditionFailed, put(t, url), "nothing new starts")
+		require.Equal(t, http.StatusPreconditionFailed, sendPlan(t, url), "nothing new starts")
 		released := make(chan error, 1)
 		go func() {
 			_, err := former.Release(t.Context())
@@ -195,19 +195,19 @@ func TestFC37_ANewerRunBeginsWhenTheFormerHasSettled(t *testing.T) {
 			status, err := q.nodes[0].Local().Status(t.Context())
 			return err == nil && status.GetHolds()[0].GetState() == string(ownership.Releasing)
 		}, waitTimeout, time.Millisecond)
-		q.release(q.take(1, q.scope("acme/environment:prod"))) // the newer one's node is served, and yet:
+		q.release(q.acquire(1, q.parseScope("acme/environment:prod"))) // the newer one's node is served, and yet:
 		require.Empty(t, newer.got)
 		require.Empty(t, released)
 		speak()
 		require.Equal(t, http.StatusNoContent, <-written)
 		require.NoError(t, <-released)
-		require.Greater(t, newer.granted().Token(), former.Token())
+		require.Greater(t, newer.waitForGrant().Token(), former.Token())
 		promise.Kept(t, provider.Judge(q.provider.Log(), true))
 	})
 }
 
-// put writes a plan and returns the status.
-func put(t *testing.T, url string) int {
+// sendPlan writes a plan and returns the status.
+func sendPlan(t *testing.T, url string) int {
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPut, url, strings.NewReader("plan"))
 	if err != nil {
 		t.Errorf("put: %v", err)
@@ -226,20 +226,20 @@ func put(t *testing.T, url string) int {
 // holds, from another one it is refused at once.
 func TestFC33_AnOperationNeverWaitsForItself(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		prod := q.scope("acme/environment:prod")
-		outer := q.take(0, prod, client.Lineage("flow-7"))
-		inner := q.take(0, prod, client.Lineage("flow-7/inner"))
+		prod := q.parseScope("acme/environment:prod")
+		outer := q.acquire(0, prod, client.Lineage("flow-7"))
+		inner := q.acquire(0, prod, client.Lineage("flow-7/inner"))
 		require.Equal(q.t, outer.Lease(), inner.Lease())
-		_, err := q.clients[1].Acquire(within(q.t, waitTimeout), prod, client.Lineage("flow-7"), client.Wait(time.Hour))
+		_, err := q.clients[1].Acquire(timeoutContext(q.t, waitTimeout), prod, client.Lineage("flow-7"), client.Wait(time.Hour))
 		var refused *client.RefusedError
 		require.ErrorAs(q.t, err, &refused)
 		require.Equal(q.t, string(ownership.SelfDeadlock), refused.Reason)
-		next := q.wait(1, prod, 1)
+		next := q.enqueue(1, prod, 1)
 		q.release(outer)
 		require.NoError(q.t, inner.Context().Err())
 		require.Empty(q.t, next.got)
 		q.release(inner)
-		next.granted()
+		next.waitForGrant()
 	})
 }
 
@@ -247,9 +247,9 @@ func TestFC33_AnOperationNeverWaitsForItself(t *testing.T) {
 // long before a grant that nobody claims would go back by itself.
 func TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		prod := q.scope("acme/environment:prod")
+		prod := q.parseScope("acme/environment:prod")
 		for range 20 {
-			held := q.take(0, prod, client.Wait(waitTimeout))
+			held := q.acquire(0, prod, client.Wait(waitTimeout))
 			ctx, leave := context.WithCancel(q.t.Context())
 			queued, left := make(chan struct{}, 1024), make(chan struct{})
 			go func() {
@@ -267,7 +267,7 @@ func TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease(t *testing.T) {
 			late := time.AfterFunc(rand.N(8*time.Millisecond), leave)
 			q.release(held)
 			began := time.Now()
-			q.release(q.take(0, prod, client.Wait(waitTimeout)))
+			q.release(q.acquire(0, prod, client.Wait(waitTimeout)))
 			require.Less(q.t, time.Since(began), 8*time.Second, "somebody who left had it") // a grant goes back by itself after ten
 			<-left
 			late.Stop()
@@ -279,22 +279,22 @@ func TestFC36_WhoLeavesInTheMomentOfTheGrantLeavesNoLease(t *testing.T) {
 // TestFC01_AWaiterWhoseNodeWasSilentIsNotToldGranted: others were served meanwhile,
 // and he waits again.
 func TestFC01_AWaiterWhoseNodeWasSilentIsNotToldGranted(t *testing.T) {
-	onBothWith(t, quick(), func(q *queue) {
-		prod := q.scope("acme/environment:prod")
-		held := q.take(0, prod)
-		silent := q.wait(1, prod, 1)
-		other := q.wait(0, prod, 2)
+	onBothWith(t, shortSession(), func(q *queue) {
+		prod := q.parseScope("acme/environment:prod")
+		held := q.acquire(0, prod)
+		silent := q.enqueue(1, prod, 1)
+		other := q.enqueue(0, prod, 2)
 		require.NoError(q.t, q.nodes[1].Pause())
 		q.release(held)
-		now := other.granted()
+		now := other.waitForGrant()
 		require.NoError(q.t, q.nodes[1].Resume())
-		silent.until(func(e client.Event) bool {
+		silent.waitForEvent(func(e client.Event) bool {
 			require.NotEqual(q.t, ownership.Owned, e.State)
 			return e.Successor != nil && e.Successor.Lease == now.Lease()
 		})
 		require.Empty(q.t, silent.got)
 		q.release(now)
-		require.Greater(q.t, silent.granted().Token(), now.Token())
+		require.Greater(q.t, silent.waitForGrant().Token(), now.Token())
 	})
 }
 
@@ -302,15 +302,15 @@ func TestFC01_AWaiterWhoseNodeWasSilentIsNotToldGranted(t *testing.T) {
 // nobody's way.
 func TestAWaitOutlivesTheSidecar(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		prod := q.scope("acme/environment:prod")
-		held := q.take(0, prod)
-		w := q.wait(1, prod, 1)
+		prod := q.parseScope("acme/environment:prod")
+		held := q.acquire(0, prod)
+		w := q.enqueue(1, prod, 1)
 		require.NoError(q.t, q.nodes[1].Kill())
-		w.until(func(e client.Event) bool { return e.Place.Request == "" })
+		w.waitForEvent(func(e client.Event) bool { return e.Place.Request == "" })
 		require.NoError(q.t, q.nodes[1].Restart(q.t.Context()))
-		w.until(func(e client.Event) bool { return e.Place.Request != "" })
+		w.waitForEvent(func(e client.Event) bool { return e.Place.Request != "" })
 		q.release(held)
-		q.release(w.granted())
+		q.release(w.waitForGrant())
 	})
 }
 
@@ -318,20 +318,20 @@ func TestAWaitOutlivesTheSidecar(t *testing.T) {
 // leases is no stale one, until its slot is given on.
 func TestFC105_UnitsOfAFleetAreGuardedInTheirSlots(t *testing.T) {
 	onBoth(t, func(q *queue) {
-		t, fleet, prod := q.t, q.scope("acme/runner-fleet:big"), q.scope("acme/environment:prod")
-		older := q.take(0, prod, client.With(fleet, 2))
+		t, fleet, prod := q.t, q.parseScope("acme/runner-fleet:big"), q.parseScope("acme/environment:prod")
+		older := q.acquire(0, prod, client.With(fleet, 2))
 		runners, err := older.Of(fleet)
 		require.NoError(t, err)
 		require.Equal(t, []int{0, 1}, runners.Slots())
-		newer := q.take(1, fleet)
+		newer := q.acquire(1, fleet)
 		require.Equal(t, []int{2}, newer.Slots())
 		for _, base := range []map[string]string{newer.BaseURLs(), runners.BaseURLs(), older.BaseURLs(), newer.BaseURLs()} {
-			require.Equal(t, http.StatusNoContent, put(t, base["plans"]+"/plans/x"))
+			require.Equal(t, http.StatusNoContent, sendPlan(t, base["plans"]+"/plans/x"))
 		}
-		set := q.wait(1, fleet, 1, client.Units(2))
+		set := q.enqueue(1, fleet, 1, client.Units(2))
 		q.release(newer)
 		require.Empty(t, set.got, "one runner is not two")
 		q.release(older)
-		require.Len(t, set.granted().Slots(), 2)
+		require.Len(t, set.waitForGrant().Slots(), 2)
 	})
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// slowly takes one connection and reads it at 100 kB/s. It says when it has begun, and
+// startSlowReader takes one connection and reads it at 100 kB/s. It says when it has begun, and
 // how many bytes came until an error.
-func slowly(t *testing.T) (address string, begun <-chan struct{}, ended <-chan int) {
+func startSlowReader(t *testing.T) (address string, begun <-chan struct{}, ended <-chan int) {
 	t.Helper()
 	small := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		var err error
@@ -37,7 +37,8 @@ func slowly(t *testing.T) (address string, begun <-chan struct{}, ended <-chan i
 		defer tick.Stop()
 		part, n := make([]byte, 5000), 0
 		for err == nil {
-			if _, err = io.ReadFull(c, part); n == 0 {
+			_, err = io.ReadFull(c, part)
+			if n == 0 {
 				close(first)
 			}
 			n += len(part)
@@ -52,11 +53,11 @@ func slowly(t *testing.T) (address string, begun <-chan struct{}, ended <-chan i
 // provider reads slowly, and the process that would cut them is paused.
 func TestI5_FC102_WhatAStoppedSidecarHadWrittenStopsToo(t *testing.T) {
 	t.Parallel()
-	b := start(t, "sqlite")
-	address, begun, ended := slowly(t)
-	a := b.sidecar(cluster.SidecarConfig{Node: "node-a", Session: quick(), Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}}})
-	other := b.sidecar(cluster.SidecarConfig{Node: "node-b", Session: patient()})
-	held, body := acquire(t, a, "deployer"), make([]byte, 4<<20)
+	b := startBench(t, "sqlite")
+	address, begun, ended := startSlowReader(t)
+	a := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession(), Providers: []cluster.Provider{{Name: "store", URL: "http://" + address}}})
+	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	held, body := acquireMergeTarget(t, a, "deployer"), make([]byte, 4<<20)
 	go func() {
 		req, err := http.NewRequest(http.MethodPut, held.GetBaseUrls()["store"]+"/image", bytes.NewReader(body))
 		if err == nil {
@@ -68,7 +69,7 @@ func TestI5_FC102_WhatAStoppedSidecarHadWrittenStopsToo(t *testing.T) {
 	}()
 	<-begun
 	require.NoError(t, a.Pause())
-	acquire(t, other, "successor")
+	acquireMergeTarget(t, other, "successor")
 	select {
 	case n := <-ended:
 		t.Logf("%d of %d bytes had left when the kernel ended the sidecar", n, len(body))

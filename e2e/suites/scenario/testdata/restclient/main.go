@@ -67,7 +67,8 @@ func readLeases(ctx context.Context, c *api.ClientWithResponses) (scope string, 
 			seen[*row.Lease.Id], scope = true, *row.Lease.Scope
 		}
 		fmt.Printf("page %d: %d of %d leases\n", page, len(seen), *got.JSON200.Total)
-		if query.PageToken = got.JSON200.NextPageToken; *query.PageToken == "" {
+		query.PageToken = got.JSON200.NextPageToken
+		if *query.PageToken == "" {
 			return scope, nil
 		}
 	}
