@@ -39,7 +39,7 @@ type balancer struct {
 type interceptor func(http.ResponseWriter, *http.Request) (handled bool)
 
 func startBalancer(s *site, namespace string, apiServer http.Handler) *balancer {
-	b := &balancer{site: s, address: loopback(), caFile: filepath.Join(s.dir, "ca.pem"), namespace: namespace, apiServer: apiServer}
+	b := &balancer{site: s, address: randomLoopbackAddress(), caFile: filepath.Join(s.dir, "ca.pem"), namespace: namespace, apiServer: apiServer}
 	ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)
 	require.NoError(s.t, err)
 	require.NoError(s.t, ca.Save(s.dir))
@@ -60,8 +60,8 @@ func (b *balancer) listen() {
 
 func (b *balancer) stop() { b.server.Close() }
 
-// silence makes the open connections drop all data. They stay open, and new ones work.
-func (b *balancer) silence() { b.generation.Add(1) }
+// silenceConnections makes the open connections drop all data. They stay open, and new ones work.
+func (b *balancer) silenceConnections() { b.generation.Add(1) }
 
 func (b *balancer) setInterceptor(f interceptor) { b.intercept.Store(&f) }
 

@@ -23,19 +23,19 @@ func newChartSite(t *testing.T) (s *site, render string) {
 
 func TestKubernetesAcceptsTheChart(t *testing.T) {
 	t.Parallel()
-	need(t, false, "helm", "kubectl", "kube-apiserver", "etcd")
+	requirePrograms(t, false, "helm", "kubectl", "kube-apiserver", "etcd")
 	s, render := newChartSite(t)
 	front := httptest.NewTLSServer(startAPIServer(s))
 	defer front.Close()
 	kubectl := "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy --warnings-as-errors "
-	s.sh(kubectl + "label namespace default pod-security.kubernetes.io/warn=restricted")
+	s.runShell(kubectl + "label namespace default pod-security.kubernetes.io/warn=restricted")
 	create := " | " + kubectl + "create --validate=strict --dry-run=server -f -"
 
-	embedded := s.sh(render + create)
+	embedded := s.runShell(render + create)
 	require.Contains(t, embedded, "statefulset.apps/forgeyard created")
 	require.NotContains(t, embedded, "poddisruptionbudget", "it would block the drain of a node for ever")
-	require.Contains(t, s.sh(render+"--set postgresSecret=db,replicas=3"+create), "poddisruptionbudget.policy/forgeyard created")
-	require.Contains(t, s.sh(render+adaptedValues(t)+create), "statefulset.apps/forgeyard created")
+	require.Contains(t, s.runShell(render+"--set postgresSecret=db,replicas=3"+create), "poddisruptionbudget.policy/forgeyard created")
+	require.Contains(t, s.runShell(render+adaptedValues(t)+create), "statefulset.apps/forgeyard created")
 }
 
 // adaptedValues returns the flags for the example under "Adapt the pods".
@@ -49,10 +49,10 @@ func adaptedValues(t *testing.T) string {
 
 func TestTheChartAdaptsEachPodAndContainer(t *testing.T) {
 	t.Parallel()
-	need(t, false, "helm")
+	requirePrograms(t, false, "helm")
 	s, render := newChartSite(t)
 
-	out := s.sh(render + adaptedValues(t))
+	out := s.runShell(render + adaptedValues(t))
 
 	const pods, containers = 2, 3
 	for text, want := range map[string]int{
@@ -66,15 +66,15 @@ func TestTheChartAdaptsEachPodAndContainer(t *testing.T) {
 
 func TestTheChartRendersTheAlerts(t *testing.T) {
 	t.Parallel()
-	need(t, false, "helm")
+	requirePrograms(t, false, "helm")
 	s, render := newChartSite(t)
-	out := s.sh(render + `--set monitoring.enabled=true --set-file "monitoring.alerts=$DEPLOY/prometheus/alerts.yaml" --show-only templates/monitoring.yaml`)
+	out := s.runShell(render + `--set monitoring.enabled=true --set-file "monitoring.alerts=$DEPLOY/prometheus/alerts.yaml" --show-only templates/monitoring.yaml`)
 	require.Regexp(t, `(?s)kind: PodMonitor.*kind: PrometheusRule.*\n  groups:\n.*alert: Forgeyard`, out)
 }
 
 func TestTheChartRejectsValuesThatCannotWork(t *testing.T) {
 	t.Parallel()
-	need(t, false, "helm")
+	requirePrograms(t, false, "helm")
 	s, render := newChartSite(t)
 	for values, want := range map[string]string{
 		"image=":                       "image: must name",
@@ -84,6 +84,6 @@ func TestTheChartRejectsValuesThatCannotWork(t *testing.T) {
 		"config.store.url=postgres://": "put it into the Secret",
 		"monitoring.alerts=text":       "needs monitoring.enabled",
 	} {
-		require.Contains(t, s.sh("! "+render+"--set "+values), want)
+		require.Contains(t, s.runShell("! "+render+"--set "+values), want)
 	}
 }

@@ -71,7 +71,7 @@ const (
 // reason is a part of the sidecar's own words.
 const reason = "was lost"
 
-func clients() []client {
+func allClients() []client {
 	return slices.Concat(kubernetesClients(), registryClients(), s3Clients(), gitClients(), npmClients(), terraformClients(), githubClients(), stripeClients())
 }
 
@@ -81,19 +81,19 @@ func tryAll(t *testing.T, clients []client) {
 	for _, c := range clients {
 		t.Run(c.name+" and "+c.server.name, func(t *testing.T) {
 			t.Parallel()
-			need(t, c.nightly, slices.Concat(c.needs, c.server.needs)...)
+			requirePrograms(t, c.nightly, slices.Concat(c.needs, c.server.needs)...)
 			tr := newTrial(t, c)
 			for _, command := range c.commands {
 				if command.prepare != "" {
-					tr.site.sh(command.prepare)
+					tr.site.runShell(command.prepare)
 				}
-				if !t.Run(command.name, func(t *testing.T) { tr.try(t, command) }) {
+				if !t.Run(command.name, func(t *testing.T) { tr.checkCommand(t, command) }) {
 					return
 				}
 			}
-			tr.begin(t, "true").release() // the last command has left the scope open too
+			tr.startJob(t, "true").release() // the last command has left the scope open too
 			if *update {
-				writeRow(t, c, tr.site.version(c.version), tr.site.version(c.server.version))
+				writeRow(t, c, tr.site.readVersion(c.version), tr.site.readVersion(c.server.version))
 			}
 		})
 	}
@@ -109,28 +109,28 @@ type trial struct {
 func newTrial(t *testing.T, c client) *trial {
 	t.Helper()
 	s := newSite(t)
-	rec := s.record(c.server.start(s), c.way == intercept)
+	rec := s.startRecorder(c.server.start(s), c.way == intercept)
 	s.setenv("SERVICE=" + rec.url)
 	provider := map[string]any{"name": "service", "url": rec.url, "profile": c.server.profile, "ca_file": rec.caFile}
 	if c.way != baseURL {
 		provider[string(c.way)] = true
 	}
-	s.sh(c.prepare)
+	s.runShell(c.prepare)
 	return &trial{stack: newStack(s, provider), client: c, recorder: rec}
 }
 
-// try runs a command for a former holder, and then for the next one.
-func (tr *trial) try(t *testing.T, c command) {
-	script := lines(tr.client.connect, c.script)
+// checkCommand runs a command for a former holder, and then for the next one.
+func (tr *trial) checkCommand(t *testing.T, c command) {
+	script := joinLines(tr.client.connect, c.script)
 	if c.kind != broken {
 		tr.afterLoss(t, c, script)
 	}
-	holder := tr.begin(t, script)
-	code, printed := holder.proceed()
+	holder := tr.startJob(t, script)
+	code, printed := holder.runScript()
 	holder.release()
 	require.Equal(t, c.kind == broken, code != 0, "the holder's command ended with %d:\n%s", code, printed)
 	require.Contains(t, printed, c.prints)
-	arrivals := tr.recorder.take()
+	arrivals := tr.recorder.takeArrivals()
 	if c.kind == fenced {
 		require.NotEmpty(t, arrivals, "the command changes nothing")
 		token := holder.epoch
@@ -144,11 +144,11 @@ func (tr *trial) try(t *testing.T, c command) {
 }
 
 func (tr *trial) afterLoss(t *testing.T, c command, script string) {
-	former := tr.begin(t, script)
-	former.lose()
-	code, printed := former.proceed()
+	former := tr.startJob(t, script)
+	former.revokeLease()
+	code, printed := former.runScript()
 	former.learnOfLoss()
-	arrivals := tr.recorder.take()
+	arrivals := tr.recorder.takeArrivals()
 	if c.kind == unfenced {
 		require.Zero(t, code, "the former holder's command failed:\n%s", printed)
 		require.Contains(t, printed, c.prints)
@@ -162,7 +162,7 @@ func (tr *trial) afterLoss(t *testing.T, c command, script string) {
 	require.Regexp(t, `\b`+cmp.Or(tr.client.refusal, reason)+`\b`, printed)
 }
 
-// library is a Go library, as the program in the folder libraries uses it.
-func library(name, module string) program {
+// libraryProgram is a Go library, as the program in the folder libraries uses it.
+func libraryProgram(name, module string) program {
 	return program{name, []string{"libraries"}, "libraries version " + module}
 }

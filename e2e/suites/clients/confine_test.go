@@ -34,7 +34,7 @@ func confinedCalls() []confinedCall {
 		direct:  `git -C shop push "http://$HOST:$GIT_PORT/shop.git" "main:$NAME-$HOST"`,
 	}, {
 		client: "kubectl", prints: "created",
-		through: lines(kubeconfig, `kubectl create configmap "$NAME"`),
+		through: joinLines(kubeconfig, `kubectl create configmap "$NAME"`),
 		direct:  `kubectl --server "https://$HOST:$CLUSTER_PORT" --insecure-skip-tls-verify --token dummy create configmap "$NAME-$HOST"`,
 	}}
 }
@@ -104,7 +104,7 @@ func (c *confinedStack) shellOf(t *testing.T, name string, uid uint32) func(scri
 
 func TestAConfinedJobReachesServicesOnlyThroughTheSidecar(t *testing.T) {
 	t.Parallel()
-	need(t, false, "curl", "git", "kubectl", "kube-apiserver", "etcd")
+	requirePrograms(t, false, "curl", "git", "kubectl", "kube-apiserver", "etcd")
 	exectest.NeedNamespaces(t)
 	c := newConfinedStack(t)
 	run := []string{c.forgeyard, "run", "--scope", scope, "--wait", waitTimeout.String()}
@@ -119,18 +119,18 @@ func TestAConfinedJobReachesServicesOnlyThroughTheSidecar(t *testing.T) {
 			require.Contains(t, out, "`forgeyard run --confine`")
 			t.Logf("without --confine: %v\n%s", err, out)
 			for _, call := range confinedCalls() {
-				out, err := sh(lines(`echo "uid $(id -u)"`, call.through), confined...)
+				out, err := sh(joinLines(`echo "uid $(id -u)"`, call.through), confined...)
 				require.NoError(t, err, out)
 				require.Contains(t, out, fmt.Sprintf("uid %d\n", uid))
 				require.Contains(t, out, call.prints)
 				t.Logf("%s through the sidecar: the services have logged %d requests\n%s", call.client, c.logged.Swap(0), out)
 
-				out, err = sh(lines("HOST=127.0.0.1", call.direct), append(confined, "-v")...)
+				out, err = sh(joinLines("HOST=127.0.0.1", call.direct), append(confined, "-v")...)
 				require.NoError(t, err, out)
 				require.Regexp(t, `fenced requests: [1-9]`, out, "under the name of its provider")
 				require.NotZero(t, c.logged.Swap(0))
 
-				unlisted := lines("HOST=localhost", call.direct)
+				unlisted := joinLines("HOST=localhost", call.direct)
 				out, err = sh(unlisted, confined...)
 				require.Error(t, err, out)
 				require.Zero(t, c.logged.Load(), "requests at the services")

@@ -32,8 +32,8 @@ var deploymentCount atomic.Int64
 func startDeployment(t *testing.T, apiServer string, times leaseTimes, isFenced bool) *deployment {
 	s, name := newSite(t), fmt.Sprintf("shop-%d", deploymentCount.Add(1))
 	b := startBalancer(s, name, passTo("https", apiServer))
-	k := &controlPlane{site: s, lease: name, tokenFile: s.write("token", "dummy"), front: &recorder{url: "https://" + b.address, caFile: b.caFile}}
-	k.kubeconfig = s.write("kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: c,
+	k := &controlPlane{site: s, lease: name, tokenFile: s.writeServerFile("token", "dummy"), front: &recorder{url: "https://" + b.address, caFile: b.caFile}}
+	k.kubeconfig = s.writeServerFile("kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: c,
   contexts: [{name: c, context: {cluster: c, user: c}}], users: [{name: c, user: {tokenFile: %q}}],
   clusters: [{name: c, cluster: {server: %q, certificate-authority: %q}}]}`, k.tokenFile, k.front.url, b.caFile))
 	d := &deployment{controlPlane: k, balancer: b, times: times, isFenced: isFenced}
@@ -84,8 +84,8 @@ func (d *deployment) sendDirectly(method, path, body string) string {
 
 func (d *deployment) awaitWithRestarts(problem string, done func() bool) {
 	d.site.t.Helper()
-	d.await(nil, problem, func() bool {
-		if closed(d.controller.Gone()) {
+	d.waitUntil(nil, problem, func() bool {
+		if isClosed(d.controller.Gone()) {
 			d.hasExited = true
 			d.runController()
 		}

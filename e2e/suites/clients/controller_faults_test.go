@@ -58,7 +58,7 @@ func TestController_RecoversFromFaultsAsWithoutASidecar(t *testing.T) {
 		t.Skip("runs with LONG=1")
 	}
 	t.Parallel()
-	need(t, false, "kube-apiserver", "kube-controller-manager", "etcd")
+	requirePrograms(t, false, "kube-apiserver", "kube-controller-manager", "etcd")
 	address, startServer := prepareAPIServer(newSite(t))
 	server := startServer()
 	rows := []*comparison{
@@ -79,8 +79,8 @@ func TestController_RecoversFromFaultsAsWithoutASidecar(t *testing.T) {
 	// These rows share one outage. It lasts until the controllers with the default Lease have exited.
 	outage := newOutage(4)
 	restarts := []*comparison{
-		{fault: "restart of the API server", lease: defaultLease, inject: outage.undergo},
-		{fault: "restart of the API server", lease: longLease, inject: outage.undergo, backoff: informerBackoff},
+		{fault: "restart of the API server", lease: defaultLease, inject: outage.applyTo},
+		{fault: "restart of the API server", lease: longLease, inject: outage.applyTo, backoff: informerBackoff},
 	}
 	compareAll(t, address, restarts, func() {
 		defer close(outage.over)
@@ -125,7 +125,7 @@ func checkComparisons(t *testing.T, rows []*comparison) {
 	t.Log("\n" + strings.Join(table, "\n"))
 }
 
-func silenceConnections(d *deployment) { d.balancer.silence() }
+func silenceConnections(d *deployment) { d.balancer.silenceConnections() }
 
 func silenceAtNextWrite(d *deployment) {
 	var done atomic.Bool
@@ -133,7 +133,7 @@ func silenceAtNextWrite(d *deployment) {
 		if !isPodCreation(r) || done.Swap(true) {
 			return false
 		}
-		d.balancer.silence()
+		d.balancer.silenceConnections()
 		return true
 	})
 }
@@ -166,7 +166,7 @@ func failWrites(status int) func(*deployment) {
 
 // rotateToken lets the old token expire after the minute for which client-go caches it.
 func rotateToken(d *deployment) {
-	require.NoError(d.site.t, os.Rename(d.site.write("token.new", "new"), d.tokenFile))
+	require.NoError(d.site.t, os.Rename(d.site.writeServerFile("token.new", "new"), d.tokenFile))
 	expiry := time.Now().Add(time.Minute)
 	d.awaitWithRestarts("the old token does not expire", func() bool { return time.Now().After(expiry) })
 	d.balancer.setInterceptor(func(w http.ResponseWriter, r *http.Request) bool {
@@ -200,13 +200,13 @@ func newOutage(deployments int) *outage {
 	return &outage{ready: make(chan struct{}, deployments), over: make(chan struct{})}
 }
 
-func (o *outage) undergo(d *deployment) {
+func (o *outage) applyTo(d *deployment) {
 	d.balancer.stop()
 	if d.times == defaultLease {
 		d.awaitWithRestarts("the controller does not exit", func() bool { return d.hasExited })
 	}
 	o.ready <- struct{}{}
-	d.awaitWithRestarts("the API server does not return", func() bool { return closed(o.over) })
+	d.awaitWithRestarts("the API server does not return", func() bool { return isClosed(o.over) })
 	d.balancer.listen()
 }
 

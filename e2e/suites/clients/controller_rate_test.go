@@ -37,14 +37,14 @@ func TestController_CreateRate(t *testing.T) {
 	if os.Getenv("LONG") != "1" {
 		t.Skip("runs with LONG=1")
 	}
-	need(t, false, "kube-apiserver", "etcd")
+	requirePrograms(t, false, "kube-apiserver", "etcd")
 	s := newSite(t)
 	server := &recorder{url: findBackendURL(startAPIServer(s)), caFile: filepath.Join(s.dir, "certificates", "apiserver.crt")}
 	k := &controlPlane{site: s, front: server}
-	_, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: patient}, s.write("token", "dummy"))
+	_, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: patient}, s.writeServerFile("token", "dummy"))
 	plain := newCreator(t, server.url, server.caFile)
 	fenced := newCreator(t, "https://"+k.listen, filepath.Join(dir, "ca.crt"))
-	require.NoError(t, fenced.create("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases",
+	require.NoError(t, fenced.createObject("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases",
 		`{"metadata": {"name": "shop"}, "spec": {"holderIdentity": "one", "leaseDurationSeconds": 3600}}`))
 
 	plain.measureRate(t, "warm-plain")
@@ -85,7 +85,7 @@ func newCreator(t *testing.T, url, caFile string) creator {
 	return creator{client: &http.Client{Transport: transport, Timeout: waitTimeout}, url: url}
 }
 
-func (c creator) create(path, object string) error {
+func (c creator) createObject(path, object string) error {
 	req, err := http.NewRequest(http.MethodPost, c.url+path, strings.NewReader(object))
 	if err != nil {
 		return err
@@ -112,7 +112,7 @@ func (c creator) measureRate(t *testing.T, prefix string) float64 {
 	for w := range rateWorkers {
 		workers.Go(func() {
 			for i := 0; i < createsPerWorker && errs[w] == nil; i++ {
-				errs[w] = c.create("/api/v1/namespaces/default/pods", fmt.Sprintf(pod, prefix, w, i))
+				errs[w] = c.createObject("/api/v1/namespaces/default/pods", fmt.Sprintf(pod, prefix, w, i))
 			}
 		})
 	}

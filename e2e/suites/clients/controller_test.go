@@ -31,7 +31,7 @@ var defaultSession = cluster.Session{TTL: 15 * time.Second, Interval: 3 * time.S
 // The leader is frozen in the middle of a batch of pods, and woken after its successor has deleted them.
 func TestAFormerLeaderCreatesNoPod(t *testing.T) {
 	t.Parallel()
-	need(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
+	requirePrograms(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
 	long, rounds := os.Getenv("LONG") == "1", 1
 	if long {
 		rounds = 5
@@ -80,21 +80,21 @@ func TestAFormerLeaderCreatesNoPod(t *testing.T) {
 // The controller gets no kubeconfig. It has a mount namespace with the volumes of docs/guides/controllers.md.
 func TestAControllerWithInClusterSettingsLeadsUntilTheAuthorityStops(t *testing.T) {
 	t.Parallel()
-	need(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd", "unshare")
+	requirePrograms(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd", "unshare")
 	needNamespaces(t)
 	k := newControlPlane(t)
 	k.checkManifest()
 	_, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: defaultSession}, "/var/run/secrets/account/token")
 	host, port, _ := strings.Cut(k.listen, ":")
 	k.site.setenv("KUBERNETES_SERVICE_HOST="+host, "KUBERNETES_SERVICE_PORT="+port, "FILES="+dir, "TOKEN="+k.tokenFile)
-	controller := k.site.start("unshare", append([]string{"--mount", "sh", "-ec", `
+	controller := k.site.startServer("unshare", append([]string{"--mount", "sh", "-ec", `
 		mount -t tmpfs tmpfs /var/run
 		mkdir -p /var/run/secrets/account /var/run/secrets/kubernetes.io/serviceaccount
 		cp "$TOKEN" /var/run/secrets/account/token
 		mount --bind "$FILES" /var/run/secrets/kubernetes.io/serviceaccount
 		exec kube-controller-manager "$@"`, "sh"}, controllerFlags()...)...)
 	k.createReplicaSet(3)
-	k.await(controller, "the pods are not created", func() bool { return k.created.Load() == 3 })
+	k.waitUntil(controller, "the pods are not created", func() bool { return k.created.Load() == 3 })
 	k.requireLeaderShown("node-1")
 
 	require.NoError(t, k.authority.Kill())
@@ -105,13 +105,13 @@ func TestAControllerWithInClusterSettingsLeadsUntilTheAuthorityStops(t *testing.
 
 func TestController_OutlastsAnOutageAndARestartOfItsSidecar(t *testing.T) {
 	t.Parallel()
-	need(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
+	requirePrograms(t, false, "kubectl", "kube-apiserver", "kube-controller-manager", "etcd")
 	k, session := newControlPlane(t), defaultSession
 	session.Grace = 10 * time.Minute
 	sidecar, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: session}, k.tokenFile)
 	controller := k.startController("leader", filepath.Join(dir, "kubeconfig"))
 	k.createReplicaSet(1)
-	k.await(controller, "the pod is not created", func() bool { return k.created.Load() == 1 })
+	k.waitUntil(controller, "the pod is not created", func() bool { return k.created.Load() == 1 })
 
 	// client-go renews every 2 s. Ten renewals outlast the hard deadline, and its own renew deadline.
 	require.NoError(t, k.authority.Kill())
@@ -126,16 +126,16 @@ func TestController_OutlastsAnOutageAndARestartOfItsSidecar(t *testing.T) {
 	}
 
 	require.NoError(t, k.authority.Restart(t.Context()))
-	k.await(controller, "the same process creates no pods", func() bool { return k.created.Load() >= 3 })
+	k.waitUntil(controller, "the same process creates no pods", func() bool { return k.created.Load() >= 3 })
 	k.requireLeaderShown("node-1")
 }
 
 // awaitRenewals waits until n more writes of the Lease have reached the API server.
 func (k *controlPlane) awaitRenewals(controller *cluster.Process, n int) {
 	k.site.t.Helper()
-	k.front.take()
-	k.await(controller, "the Lease is not renewed", func() bool {
-		for _, a := range k.front.take() {
+	k.front.takeArrivals()
+	k.waitUntil(controller, "the Lease is not renewed", func() bool {
+		for _, a := range k.front.takeArrivals() {
 			if strings.Contains(a.request, "/leases/shop") {
 				n--
 			}
@@ -147,16 +147,16 @@ func (k *controlPlane) awaitRenewals(controller *cluster.Process, n int) {
 // The sidecar has a PID namespace of its own, as in a pod without shareProcessNamespace.
 func TestAnInvisibleProcessOnlyReads(t *testing.T) {
 	t.Parallel()
-	need(t, false, "kubectl", "unshare")
+	requirePrograms(t, false, "kubectl", "unshare")
 	needNamespaces(t)
 	s := newSite(t)
-	k := &controlPlane{site: s, front: s.record(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "pods") }), true)}
-	_, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: patient, Contained: true}, s.write("token", "dummy"))
+	k := &controlPlane{site: s, front: s.startRecorder(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, "pods") }), true)}
+	_, dir := k.startSidecar(cluster.SidecarConfig{Node: "node-1", Session: patient, Contained: true}, s.writeServerFile("token", "dummy"))
 	k.kubeconfig = filepath.Join(dir, "kubeconfig")
 	require.Equal(t, "pods", k.kubectl("get --raw /api/v1/pods"))
-	lease := s.write("lease.json", `{"spec": {"holderIdentity": "a", "leaseDurationSeconds": 15}}`)
+	lease := s.writeServerFile("lease.json", `{"spec": {"holderIdentity": "a", "leaseDurationSeconds": 15}}`)
 	require.Contains(t, k.kubectl("replace --raw /apis/coordination.k8s.io/v1/namespaces/kube-system/leases/shop -f "+lease+" || true"), "set shareProcessNamespace: true")
-	require.Empty(t, k.front.take())
+	require.Empty(t, k.front.takeArrivals())
 }
 
 func needNamespaces(t *testing.T) {
@@ -176,7 +176,7 @@ func (k *controlPlane) checkManifest() {
 		"/etc/forgeyard-join/ca.pem", k.front.caFile, "/var/run/secrets/kubernetes.io/serviceaccount/ca.crt", k.front.caFile,
 		"/etc/forgeyard-join/join.token", k.tokenFile, "/var/lib/forgeyard-sidecar", k.site.dir,
 	).Replace(k.kubectl(`get configmap shop-sidecar -o 'jsonpath={.data.sidecar\.yaml}'`))
-	k.site.sh("FORGEYARD_SIDECAR_NODE=shop forgeyard-sidecar check-config -c " + k.site.write("example.yaml", config))
+	k.site.runShell("FORGEYARD_SIDECAR_NODE=shop forgeyard-sidecar check-config -c " + k.site.writeServerFile("example.yaml", config))
 }
 
 // controlPlane is an API server that counts the pods it creates.
@@ -192,7 +192,7 @@ type controlPlane struct {
 
 func newControlPlane(t *testing.T) *controlPlane {
 	s := newSite(t)
-	k := &controlPlane{site: s, tokenFile: s.write("token", "dummy")}
+	k := &controlPlane{site: s, tokenFile: s.writeServerFile("token", "dummy")}
 	server := startAPIServer(s).(*httputil.ReverseProxy)
 	server.ModifyResponse = func(r *http.Response) error {
 		if r.StatusCode == http.StatusCreated && strings.HasSuffix(r.Request.URL.Path, "/pods") {
@@ -200,8 +200,8 @@ func newControlPlane(t *testing.T) *controlPlane {
 		}
 		return nil
 	}
-	k.front = s.record(server, true)
-	k.kubeconfig = s.write("kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: c,
+	k.front = s.startRecorder(server, true)
+	k.kubeconfig = s.writeServerFile("kubeconfig", fmt.Sprintf(`{apiVersion: v1, kind: Config, current-context: c,
   contexts: [{name: c, context: {cluster: c, user: c, namespace: default}}], users: [{name: c, user: {token: dummy}}],
   clusters: [{name: c, cluster: {server: %q, certificate-authority: %q}}]}`, k.front.url, k.front.caFile))
 	return k
@@ -209,7 +209,7 @@ func newControlPlane(t *testing.T) *controlPlane {
 
 func (k *controlPlane) kubectl(args string) string {
 	k.site.t.Helper()
-	return k.site.sh("kubectl --kubeconfig " + k.kubeconfig + " " + args)
+	return k.site.runShell("kubectl --kubeconfig " + k.kubeconfig + " " + args)
 }
 
 // startSidecar returns the directory with the files for a controller.
@@ -222,7 +222,7 @@ func (k *controlPlane) startSidecar(c cluster.SidecarConfig, tokenFile string) (
 		t.Cleanup(func() { k.authority.Kill() })
 	}
 	dir := filepath.Join(k.site.dir, c.Node+"-files")
-	k.listen = loopback()
+	k.listen = randomLoopbackAddress()
 	c.More = map[string]any{
 		"providers": []any{map[string]any{
 			"name": "cluster", "url": k.front.url, "ca_file": k.front.caFile, "profile": "kubernetes",
@@ -252,7 +252,7 @@ func (k *controlPlane) startController(name, kubeconfig string, flags ...string)
 }
 
 func (k *controlPlane) createReplicaSet(replicas int) {
-	k.kubectl("create -f " + k.site.write("replicaset.yaml", fmt.Sprintf(`apiVersion: apps/v1
+	k.kubectl("create -f " + k.site.writeServerFile("replicaset.yaml", fmt.Sprintf(`apiVersion: apps/v1
 kind: ReplicaSet
 metadata: {name: web}
 spec: {replicas: %d, selector: {matchLabels: {app: web}}, template: {metadata: {labels: {app: web}}, spec: {containers: [{name: web, image: web}]}}}
@@ -266,15 +266,15 @@ func (k *controlPlane) runTakeover(round int, kubeconfigs []string, sidecar *clu
 	k.created.Store(0)
 	first := k.startController(fmt.Sprintf("first-%d", round), kubeconfigs[0])
 	k.createReplicaSet(500)
-	k.await(first, "the leader creates no pods", func() bool { return k.created.Load() >= 9 }) // batches have 1, 2, 4, 8... pods
+	k.waitUntil(first, "the leader creates no pods", func() bool { return k.created.Load() >= 9 }) // batches have 1, 2, 4, 8... pods
 	require.NoError(t, first.Pause())
 	if sidecar != nil {
 		require.NoError(t, sidecar.Pause())
 	}
 	k.kubectl("scale replicaset web --replicas 0")
 	second := k.startController(fmt.Sprintf("second-%d", round), kubeconfigs[1])
-	k.await(second, "no takeover", func() bool { return strings.Contains(k.readLog(second), "successfully acquired lease") })
-	k.await(second, "the successor deletes no pods", func() bool { return k.kubectl("get pods -o name") == "" })
+	k.waitUntil(second, "no takeover", func() bool { return strings.Contains(k.readLog(second), "successfully acquired lease") })
+	k.waitUntil(second, "the successor deletes no pods", func() bool { return k.kubectl("get pods -o name") == "" })
 	if k.authority != nil {
 		k.requireLeaderShown(strings.TrimSuffix(filepath.Base(filepath.Dir(kubeconfigs[1])), "-files"))
 	}
@@ -286,7 +286,7 @@ func (k *controlPlane) runTakeover(round int, kubeconfigs []string, sidecar *clu
 	require.NoError(t, first.Resume())
 	k.awaitLeadershipLost(first)
 	pods, refusals = int(k.created.Load()), len(refusedSync.FindAllString(k.readLog(first), -1))
-	require.False(t, closed(second.Gone()), "the former leader has ousted its successor:\n%s", second.Tail())
+	require.False(t, isClosed(second.Gone()), "the former leader has ousted its successor:\n%s", second.Tail())
 
 	require.NoError(t, second.Kill())
 	k.kubectl("delete replicaset/web")
@@ -300,22 +300,22 @@ var refusedSync = regexp.MustCompile(`default/web.* failed with forgeyard: `)
 // requireLeaderShown compares the holder of the scope with that of the Lease.
 func (k *controlPlane) requireLeaderShown(node string) {
 	identity := k.kubectl("get --namespace kube-system lease/shop -o 'jsonpath={.spec.holderIdentity}'")
-	shown := k.site.sh("forgeyard concurrency explain " + leaderScope + " -c " + k.authority.OperatorConfig)
+	shown := k.site.runShell("forgeyard concurrency explain " + leaderScope + " -c " + k.authority.OperatorConfig)
 	require.Regexp(k.site.t, "controller[: ]"+regexp.QuoteMeta(identity), shown)
 	require.Contains(k.site.t, shown, node)
 }
 
 func (k *controlPlane) awaitLeadershipLost(p *cluster.Process) {
-	k.await(nil, p.Name+" does not exit", func() bool { return closed(p.Gone()) })
+	k.waitUntil(nil, p.Name+" does not exit", func() bool { return isClosed(p.Gone()) })
 	require.Contains(k.site.t, k.readLog(p), "leaderelection lost")
 }
 
-// await fails at once if p has exited, unless it is nil.
-func (k *controlPlane) await(p *cluster.Process, problem string, done func() bool) {
+// waitUntil fails at once if p has exited, unless it is nil.
+func (k *controlPlane) waitUntil(p *cluster.Process, problem string, done func() bool) {
 	t := k.site.t
 	t.Helper()
 	require.True(t, poll.Until(waitTimeout, 100*time.Millisecond, func() bool {
-		if p != nil && closed(p.Gone()) {
+		if p != nil && isClosed(p.Gone()) {
 			t.Fatalf("%s: %s has exited:\n%s", problem, p.Name, p.Tail())
 		}
 		return done()

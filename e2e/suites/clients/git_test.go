@@ -16,7 +16,7 @@ func gitClients() []client {
 		program: program{"git", []string{"git"}, "git --version"},
 		server:  server{program: program{name: "git http-backend"}, profile: "git", start: startGitBackend},
 		connect: `repo="$FORGEYARD_URL_SERVICE/shop.git"; cd shop`,
-		prepare: lines("git config --global user.name ci", "git config --global user.email ci@example.com", "git init -q -b main shop", commit+"first"),
+		prepare: joinLines("git config --global user.name ci", "git config --global user.email ci@example.com", "git init -q -b main shop", commit+"first"),
 		commands: []command{
 			{kind: fenced, name: "push", script: `git push "$repo" main`, prints: "[new branch]"},
 			{kind: fenced, name: "push --atomic --tags", prepare: commit + "second; git tag v1", script: `git push --atomic --tags "$repo" main main:next`, prints: "[new tag]"},
@@ -37,9 +37,9 @@ func gitClients() []client {
 }
 
 func startGitBackend(s *site) http.Handler {
-	s.sh("git init -q --bare -b main ../shop.git")
+	s.runShell("git init -q --bare -b main ../shop.git")
 	return &cgi.Handler{
-		Path: filepath.Join(strings.TrimSpace(s.sh("git --exec-path")), "git-http-backend"), Root: "/", Dir: s.dir,
+		Path: filepath.Join(strings.TrimSpace(s.runShell("git --exec-path")), "git-http-backend"), Root: "/", Dir: s.dir,
 		Env: []string{"GIT_PROJECT_ROOT=" + s.dir, "GIT_HTTP_EXPORT_ALL=1", "REMOTE_USER=ci"},
 	}
 }

@@ -52,9 +52,9 @@ type httpOutage struct {
 // beginHTTPOutage returns when the calls wait for the authority.
 func beginHTTPOutage(t *testing.T) *httpOutage {
 	t.Parallel()
-	need(t, false, "curl", "jq")
+	requirePrograms(t, false, "curl", "jq")
 	o := &httpOutage{site: newSite(t)}
-	o.plans = o.record(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), false)
+	o.plans = o.startRecorder(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}), false)
 	opts, session := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: o.dir}, defaultSession
 	session.Grace = 10 * time.Minute
 	var err error
@@ -71,19 +71,19 @@ func beginHTTPOutage(t *testing.T) *httpOutage {
 	example := strings.Split(strings.TrimSpace(blocks[1]), "\n")
 	require.Len(t, example, 3)
 	o.setenv("FORGEYARD_SOCKET=" + o.sidecar.Socket)
-	o.script = o.start("sh", "-c", lines("cd work", apiFunction, example[0], "write() { "+example[1]+"; }", "release() { "+example[2]+"; }", callsInOutage))
+	o.script = o.startServer("sh", "-c", joinLines("cd work", apiFunction, example[0], "write() { "+example[1]+"; }", "release() { "+example[2]+"; }", callsInOutage))
 	o.awaitFile("acquired")
-	require.Equal(t, "600s", o.read("grace"))
+	require.Equal(t, "600s", o.readFile("grace"))
 	require.NoError(t, o.authority.Kill())
 	o.awaitFile("waiting")
-	require.Empty(t, o.read("early"), "a call has not waited")
-	require.Equal(t, "28", o.read("timeout"))
-	require.Empty(t, o.plans.take())
+	require.Empty(t, o.readFile("early"), "a call has not waited")
+	require.Equal(t, "28", o.readFile("timeout"))
+	require.Empty(t, o.plans.takeArrivals())
 	o.awaitEvent(`"ownership-uncertain".*"grace"`)
 	return o
 }
 
-func (o *httpOutage) read(name string) string {
+func (o *httpOutage) readFile(name string) string {
 	return strings.TrimSpace(readText(filepath.Join(o.work, name)))
 }
 
@@ -98,19 +98,19 @@ func (o *httpOutage) awaitFile(name string) {
 func (o *httpOutage) awaitEvent(pattern string) {
 	o.t.Helper()
 	event := regexp.MustCompile(pattern)
-	require.True(o.t, poll.Until(waitTimeout, 50*time.Millisecond, func() bool { return event.MatchString(o.read("watch")) }), "no event matches %s", pattern)
+	require.True(o.t, poll.Until(waitTimeout, 50*time.Millisecond, func() bool { return event.MatchString(o.readFile("watch")) }), "no event matches %s", pattern)
 }
 
 func TestHTTPGuide_CallsWaitForAConfirmation(t *testing.T) {
 	o := beginHTTPOutage(t)
 	require.NoError(t, o.authority.Restart(t.Context()))
 	o.awaitFile("finished")
-	require.Equal(t, "0", o.read("write"))
-	require.Equal(t, "0", o.read("verdict"))
-	require.Equal(t, "released\n", o.sh("jq -r .reason release"))
-	require.Equal(t, "started\n", o.sh("jq -r .effect.state effect"))
-	require.Equal(t, "owned\n", o.sh("jq -r .state shared"))
-	arrivals := o.plans.take()
+	require.Equal(t, "0", o.readFile("write"))
+	require.Equal(t, "0", o.readFile("verdict"))
+	require.Equal(t, "released\n", o.runShell("jq -r .reason release"))
+	require.Equal(t, "started\n", o.runShell("jq -r .effect.state effect"))
+	require.Equal(t, "owned\n", o.runShell("jq -r .state shared"))
+	arrivals := o.plans.takeArrivals()
 	require.Len(t, arrivals, 1, "the write that has timed out must not leave")
 	require.Equal(t, "PUT /plans/prod", arrivals[0].request)
 }
@@ -120,17 +120,17 @@ func TestHTTPGuide_CallsReportALoss(t *testing.T) {
 	require.NoError(t, o.sidecar.Pause())
 	require.NoError(t, o.authority.Restart(t.Context()))
 	o.setenv("FORGEYARD_CONFIG=" + o.authority.OperatorConfig)
-	epoch := strings.TrimSpace(o.sh("head -1 watch | jq -r .epoch")) // the first lease of each scope has the same
+	epoch := strings.TrimSpace(o.runShell("head -1 watch | jq -r .epoch")) // the first lease of each scope has the same
 	for _, name := range []string{"prod", "released", "effect", "parent"} {
-		o.sh("forgeyard concurrency force-release acme/environment:" + name + " --epoch " + epoch + " --reason test")
+		o.runShell("forgeyard concurrency force-release acme/environment:" + name + " --epoch " + epoch + " --reason test")
 	}
 	require.NoError(t, o.sidecar.Resume())
 	o.awaitFile("finished")
 	require.Contains(t, readText(o.script.Log), "returned error: 412")
-	require.Equal(t, "1", o.read("verdict"))
-	require.Equal(t, "lost\n", o.sh("jq -r .state release"))
-	o.sh("jq -e .code effect")
-	require.NotEqual(t, epoch+"\n", o.sh("jq -r .epoch shared"))
+	require.Equal(t, "1", o.readFile("verdict"))
+	require.Equal(t, "lost\n", o.runShell("jq -r .state release"))
+	o.runShell("jq -e .code effect")
+	require.NotEqual(t, epoch+"\n", o.runShell("jq -r .epoch shared"))
 	o.awaitEvent(`"lost"`)
-	require.Empty(t, o.plans.take())
+	require.Empty(t, o.plans.takeArrivals())
 }

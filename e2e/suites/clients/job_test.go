@@ -68,8 +68,8 @@ const (
 	twoPauses = `echo "$FORGEYARD_EPOCH"; read -r line; sh -ec "$1" </dev/null 2>&1; printf '\n` + exitMark + `%d\n' $?; read -r line; exit 0`
 )
 
-// begin returns when the job holds the scope.
-func (s *stack) begin(t *testing.T, script string) *job {
+// startJob returns when the job holds the scope.
+func (s *stack) startJob(t *testing.T, script string) *job {
 	t.Helper()
 	theirIn, in, err := os.Pipe()
 	require.NoError(t, err)
@@ -89,15 +89,15 @@ func (s *stack) begin(t *testing.T, script string) *job {
 	theirOut.Close()
 	require.NoError(t, err)
 	j := &job{t: t, stack: s, run: run, in: in, out: bufio.NewReader(out)}
-	t.Cleanup(j.abandon)
+	t.Cleanup(j.stop)
 	first, err := j.out.ReadString('\n')
 	require.NoError(t, err, "the job did not start: %s", run.Tail())
 	j.epoch = strings.TrimSpace(first)
 	return j
 }
 
-// lose takes the lease away. `forgeyard run` would end the script at once, so it is paused first.
-func (j *job) lose() {
+// revokeLease takes the lease away. `forgeyard run` would end the script at once, so it is paused first.
+func (j *job) revokeLease() {
 	j.t.Helper()
 	require.NoError(j.t, j.run.Pause())
 	out, err := exec.CommandContext(j.t.Context(), j.stack.forgeyard, "concurrency", "force-release", scope, "--epoch", j.epoch,
@@ -111,8 +111,8 @@ func (j *job) lose() {
 	}, waitTimeout, 5*time.Millisecond, "the sidecar does not learn of the loss")
 }
 
-// proceed runs the script, and returns its exit code and output.
-func (j *job) proceed() (int, string) {
+// runScript runs the script, and returns its exit code and output.
+func (j *job) runScript() (int, string) {
 	j.t.Helper()
 	_, err := io.WriteString(j.in, "\n")
 	require.NoError(j.t, err)
@@ -153,5 +153,5 @@ func (j *job) wait() error {
 	return j.run.Err()
 }
 
-// abandon ends a job that a failed test has left.
-func (j *job) abandon() { j.run.Stop() }
+// stop ends a job that a failed test has left.
+func (j *job) stop() { j.run.Stop() }

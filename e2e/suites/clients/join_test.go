@@ -39,10 +39,10 @@ func newJoinBench(t *testing.T) *joinBench {
 	front := httptest.NewTLSServer(startAPIServer(b.site))
 	t.Cleanup(front.Close)
 	b.kubectl = "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy "
-	b.sh(lines(b.kubectl+"create serviceaccount deployer", b.kubectl+"create serviceaccount guest",
+	b.runShell(joinLines(b.kubectl+"create serviceaccount deployer", b.kubectl+"create serviceaccount guest",
 		b.kubectl+"run "+longPodName+` --image job --labels app=deploy --overrides '{"spec": {"serviceAccountName": "deployer", "containers": [{"name": "job", "image": "job"}]}}'`))
 	b.rule = map[string]any{
-		"keys_file": b.write("cluster.jwks", b.sh(b.kubectl+"get --raw /openid/v1/jwks")), "audience": "forgeyard",
+		"keys_file": b.writeServerFile("cluster.jwks", b.runShell(b.kubectl+"get --raw /openid/v1/jwks")), "audience": "forgeyard",
 		"claims": map[string]any{"sub": deployerAccount}, "tenants": []string{"acme"},
 		"nodes": []string{"deploy-*"}, "node_from_claims": "{kubernetes.io/pod/name}",
 	}
@@ -59,12 +59,12 @@ func newJoinBench(t *testing.T) *joinBench {
 }
 
 func (b *joinBench) createToken(arguments string) string {
-	return strings.TrimSpace(b.sh(b.kubectl + "create token " + arguments))
+	return strings.TrimSpace(b.runShell(b.kubectl + "create token " + arguments))
 }
 
-// backdate signs a token again with the key of the API server, as if it were two hours old. The API
+// backdateToken signs a token again with the key of the API server, as if it were two hours old. The API
 // server issues no token for less than ten minutes.
-func (b *joinBench) backdate(text string) string {
+func (b *joinBench) backdateToken(text string) string {
 	token, err := jwt.ParseSigned(text, []jose.SignatureAlgorithm{jose.ES256})
 	require.NoError(b.t, err)
 	var claims map[string]any
@@ -91,14 +91,14 @@ func (b *joinBench) configureSidecar(node, token string) string {
 	dir, err := os.MkdirTemp(b.dir, "pod")
 	require.NoError(b.t, err)
 	name := filepath.Base(dir)
-	return b.write(name+".yaml", fmt.Sprintf(
+	return b.writeServerFile(name+".yaml", fmt.Sprintf(
 		"{node: %q, data_dir: %q, local: {socket: %q}, job: {enabled: true}, authority: {addresses: [%q], people_address: %q, ca_file: %q, join_token_file: %q}}",
-		node, dir, filepath.Join(b.dir, "sidecar.sock"), b.authority.Nodes, b.authority.People, b.authority.CA, b.write(name+".token", token)))
+		node, dir, filepath.Join(b.dir, "sidecar.sock"), b.authority.Nodes, b.authority.People, b.authority.CA, b.writeServerFile(name+".token", token)))
 }
 
 // runRefusedSidecar returns what a sidecar prints that cannot join.
 func (b *joinBench) runRefusedSidecar(node, token string) string {
-	return b.sh("forgeyard-sidecar run --log.level error -c " + b.configureSidecar(node, token) + " || [ $? = 1 ]")
+	return b.runShell("forgeyard-sidecar run --log.level error -c " + b.configureSidecar(node, token) + " || [ $? = 1 ]")
 }
 
 func (b *joinBench) requireRefusal(node, token, reason string) {
@@ -112,24 +112,24 @@ func (b *joinBench) requireRefusal(node, token, reason string) {
 
 func TestASidecarJoinsWithATokenOfKubernetes(t *testing.T) {
 	t.Parallel()
-	need(t, false, "kubectl", "kube-apiserver", "etcd")
+	requirePrograms(t, false, "kubectl", "kube-apiserver", "etcd")
 	b := newJoinBench(t)
 	token := b.createToken("deployer --audience forgeyard" + ofPod)
 
 	b.requireRefusal(longPodName, b.createToken("guest --audience forgeyard"), `its claim sub is "system:serviceaccount:default:guest"`)
 	b.requireRefusal(longPodName, b.createToken("deployer --audience vault"+ofPod), `its audience is "vault"`)
-	b.requireRefusal(longPodName, b.backdate(token), "it expired on")
+	b.requireRefusal(longPodName, b.backdateToken(token), "it expired on")
 	b.requireRefusal("runner-1", token, "allows the node names deploy-*, not runner-1")
 	b.requireRefusal("deploy-other", token, `allows it the node name "`+longPodName+`", not deploy-other`)
-	b.requireRefusal("deploy-1", strings.TrimSpace(b.sh("forgeyard token create --tenant acme")), "reserves the node name deploy-1")
-	b.requireRefusal("runner-1", strings.TrimSpace(b.sh("forgeyard token create --tenant acme --node 'lab-*'")), "allows the node names lab-*, not runner-1")
+	b.requireRefusal("deploy-1", strings.TrimSpace(b.runShell("forgeyard token create --tenant acme")), "reserves the node name deploy-1")
+	b.requireRefusal("runner-1", strings.TrimSpace(b.runShell("forgeyard token create --tenant acme --node 'lab-*'")), "allows the node names lab-*, not runner-1")
 
-	b.start("forgeyard-sidecar", "run", "-c", b.configureSidecar(longPodName, token))
+	b.startServer("forgeyard-sidecar", "run", "-c", b.configureSidecar(longPodName, token))
 	b.setenv("FORGEYARD_SOCKET=" + filepath.Join(b.dir, "sidecar.sock"))
-	leases := b.sh("forgeyard sidecar status --wait 4m >/dev/null; forgeyard run --scope acme/environment:prod -- forgeyard concurrency leases")
+	leases := b.runShell("forgeyard sidecar status --wait 4m >/dev/null; forgeyard run --scope acme/environment:prod -- forgeyard concurrency leases")
 	t.Log(leases)
 	require.Contains(t, leases, longPodName[:50]+"-")
-	audit := b.sh("forgeyard concurrency audit")
+	audit := b.runShell("forgeyard concurrency audit")
 	t.Log(audit)
 	require.Regexp(t, `issuer "https://127\.[0-9.:]+", subject "`+deployerAccount+`"`, audit)
 
@@ -148,14 +148,14 @@ func TestALeaseOutlastsTheFirstTokenAndCertificateOfItsPod(t *testing.T) {
 		t.Skip("takes eleven minutes: set LONG=1")
 	}
 	t.Parallel()
-	need(t, false, "kubectl", "kube-apiserver", "etcd")
+	requirePrograms(t, false, "kubectl", "kube-apiserver", "etcd")
 	b := newJoinBench(t)
 	b.rule["certificate_life"] = "10m"
 	b.reloadRules("new join rules are in force")
 	config := b.configureSidecar(longPodName, b.createToken("deployer --audience forgeyard --duration 10m"+ofPod))
-	b.start("forgeyard-sidecar", "run", "-c", config)
+	b.startServer("forgeyard-sidecar", "run", "-c", config)
 	b.setenv("FORGEYARD_SOCKET=" + filepath.Join(b.dir, "sidecar.sock"))
-	b.sh("forgeyard sidecar status --wait 4m; forgeyard acquire --scope acme/environment:prod --for 1h")
+	b.runShell("forgeyard sidecar status --wait 4m; forgeyard acquire --scope acme/environment:prod --for 1h")
 	witness := b.createToken("deployer --audience forgeyard --duration 11m" + ofPod) // it expires a minute after the first certificate
 	tokenFile := strings.TrimSuffix(config, ".yaml") + ".token"
 	require.NoError(t, os.WriteFile(tokenFile, []byte(b.createToken("deployer --audience forgeyard"+ofPod)), 0o600))
@@ -164,8 +164,8 @@ func TestALeaseOutlastsTheFirstTokenAndCertificateOfItsPod(t *testing.T) {
 		return strings.Contains(b.runRefusedSidecar("runner-1", witness), "it expired on")
 	}))
 	b.requireRefusal(longPodName, witness, "it expired on")
-	require.Equal(t, 2, strings.Count(b.sh("forgeyard concurrency audit"), "node-enrolled"))
-	leases := b.sh("forgeyard concurrency leases")
+	require.Equal(t, 2, strings.Count(b.runShell("forgeyard concurrency audit"), "node-enrolled"))
+	leases := b.runShell("forgeyard concurrency leases")
 	t.Log(leases)
 	require.Regexp(t, `acme/environment:prod .* live +yes`, leases)
 }

@@ -41,7 +41,7 @@ func kubernetesClients() []client {
 		server:  apiserver, way: intercept, connect: kubeconfig, commands: kubectlCommands(),
 		prepare: `echo '{"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": "plan"}, "data": {"step": "one"}}' >plan.json`,
 	}, {
-		program: library("client-go", "k8s.io/client-go"), nightly: true,
+		program: libraryProgram("client-go", "k8s.io/client-go"), nightly: true,
 		server: apiserver, way: intercept, connect: kubeconfig,
 		commands: []command{
 			{kind: fenced, name: "Create", script: "libraries kubernetes create", prints: "step one"},
@@ -94,22 +94,22 @@ func startAPIServer(s *site) http.Handler {
 
 // prepareAPIServer runs etcd. start runs kube-apiserver, also again after its end, and waits until it is ready.
 func prepareAPIServer(s *site) (address string, start func() *cluster.Process) {
-	store, peers, address := "http://"+loopback(), "http://"+loopback(), loopback()
-	etcd := s.start("etcd", "--data-dir", filepath.Join(s.dir, "etcd"), "--listen-client-urls", store, "--advertise-client-urls", store,
+	store, peers, address := "http://"+randomLoopbackAddress(), "http://"+randomLoopbackAddress(), randomLoopbackAddress()
+	etcd := s.startServer("etcd", "--data-dir", filepath.Join(s.dir, "etcd"), "--listen-client-urls", store, "--advertise-client-urls", store,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
-	s.await(etcd, store+"/health", nil)
+	s.waitUntilReady(etcd, store+"/health", nil)
 	host, port, err := net.SplitHostPort(address)
 	require.NoError(s.t, err)
-	key := s.write("accounts.pem", signingKey(s))
+	key := s.writeServerFile("accounts.pem", signingKey(s))
 	flags := []string{"--etcd-servers", store, "--bind-address", host, "--advertise-address", host, "--secure-port", port,
 		"--cert-dir", filepath.Join(s.dir, "certificates"), "--service-account-issuer", "https://" + address,
 		"--service-account-key-file", key, "--service-account-signing-key-file", key,
-		"--token-auth-file", s.write("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
+		"--token-auth-file", s.writeServerFile("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
 		"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none"}
 	return address, func() *cluster.Process {
-		apiserver := s.start("kube-apiserver", flags...)
+		apiserver := s.startServer("kube-apiserver", flags...)
 		for _, path := range []string{"/readyz", "/api/v1/namespaces/default"} {
-			s.await(apiserver, "https://"+address+path, http.Header{"Authorization": {"Bearer dummy"}})
+			s.waitUntilReady(apiserver, "https://"+address+path, http.Header{"Authorization": {"Bearer dummy"}})
 		}
 		return apiserver
 	}

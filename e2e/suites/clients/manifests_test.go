@@ -11,7 +11,7 @@ import (
 // A namespace with the strictest Pod Security Standard warns of a job that it would not run.
 func TestKubernetesAcceptsTheManifests(t *testing.T) {
 	t.Parallel()
-	need(t, false, "kubectl", "kube-apiserver", "etcd")
+	requirePrograms(t, false, "kubectl", "kube-apiserver", "etcd")
 	s := newSite(t)
 	front := httptest.NewTLSServer(startAPIServer(s))
 	defer front.Close()
@@ -19,7 +19,7 @@ func TestKubernetesAcceptsTheManifests(t *testing.T) {
 	require.NoError(t, err)
 	s.setenv("MANIFESTS=" + manifests)
 	kubectl := "kubectl --server " + front.URL + " --insecure-skip-tls-verify --token dummy --warnings-as-errors "
-	s.sh(kubectl + "label namespace default pod-security.kubernetes.io/warn=restricted")
+	s.runShell(kubectl + "label namespace default pod-security.kubernetes.io/warn=restricted")
 	require.Equal(t, "configmap/forgeyard-sidecar created\nserviceaccount/deployer created\njob.batch/deploy-plain created\njob.batch/deploy created\n",
-		s.sh(kubectl+`create --validate=strict -f "$MANIFESTS"`))
+		s.runShell(kubectl+`create --validate=strict -f "$MANIFESTS"`))
 }

@@ -32,12 +32,12 @@ func TestEverydayMistakesLeaveTheScopeFree(t *testing.T) {
 	for _, group := range groups {
 		t.Run(group.client.server.profile, func(t *testing.T) {
 			t.Parallel()
-			need(t, false, slices.Concat(group.client.needs, group.client.server.needs)...)
+			requirePrograms(t, false, slices.Concat(group.client.needs, group.client.server.needs)...)
 			tr := newTrial(t, group.client)
 			code, printed := group.runJob(t, tr, group.setUp)
 			require.Zero(t, code, printed)
 			for _, m := range group.mistakes {
-				passed := t.Run(m.name, func(t *testing.T) { group.try(t, tr, m) })
+				passed := t.Run(m.name, func(t *testing.T) { group.checkMistake(t, tr, m) })
 				if !passed {
 					return // the scope may be blocked
 				}
@@ -46,18 +46,18 @@ func TestEverydayMistakesLeaveTheScopeFree(t *testing.T) {
 	}
 }
 
-func (g mistakeGroup) try(t *testing.T, tr *trial, m mistake) {
+func (g mistakeGroup) checkMistake(t *testing.T, tr *trial, m mistake) {
 	code, printed := g.runJob(t, tr, m.script)
 	require.NotZero(t, code, "the command reports success:\n%s", printed)
 	require.Contains(t, printed, m.prints)
-	next := tr.begin(t, "true") // fails if the scope is blocked
+	next := tr.startJob(t, "true") // fails if the scope is blocked
 	next.release()
 }
 
 func (g mistakeGroup) runJob(t *testing.T, tr *trial, script string) (code int, printed string) {
 	t.Helper()
-	holder := tr.begin(t, lines(g.client.connect, g.define, script))
-	code, printed = holder.proceed()
+	holder := tr.startJob(t, joinLines(g.client.connect, g.define, script))
+	code, printed = holder.runScript()
 	holder.release()
 	return code, printed
 }
@@ -135,11 +135,11 @@ func kubernetesMistakes() mistakeGroup {
 
 func registryMistakes() mistakeGroup {
 	distribution := registryClients()[2].server
-	c := crane(distribution)
+	c := craneClient(distribution)
 	c.needs = []string{"crane", "curl"}
 	return mistakeGroup{
 		client: c,
-		define: lines(
+		define: joinLines(
 			`no_digest=sha256:$(printf %064d 0)`,
 			`put_manifest() { curl -sS --fail-with-body -T - -H 'Content-Type: application/vnd.oci.image.manifest.v1+json' "$1"; }`,
 			`api="http://$FORGEYARD_ADDR_SERVICE/v2"`,
@@ -173,7 +173,7 @@ func s3Mistakes() mistakeGroup {
 		{name: "a wrong checksum", script: "aws s3api put-object $key --body site/index.html --checksum-crc32 AAAAAA==", prints: "ChecksumMismatch"},
 		{
 			name: "the end of an aborted upload", prints: "NoSuchUpload",
-			script: lines(
+			script: joinLines(
 				"id=$(aws s3api create-multipart-upload $key --query UploadId --output text)",
 				`aws s3api abort-multipart-upload $key --upload-id="$id"`,
 				`aws s3api complete-multipart-upload $key --upload-id="$id" --multipart-upload 'Parts=[{ETag=a,PartNumber=1}]'`,
@@ -188,7 +188,7 @@ func gitMistakes() mistakeGroup {
 	return mistakeGroup{
 		client: gitClients()[0],
 		define: `remote="$HOME/../shop.git"`,
-		setUp: lines(
+		setUp: joinLines(
 			`git -C "$remote" config receive.denyNonFastForwards true`,
 			"git commit -q --allow-empty -m second",
 			`git push "$repo" main`,
@@ -240,7 +240,7 @@ func vaultMistakes() mistakeGroup {
 			server:  server{profile: "vault", start: startVault},
 			connect: `export VAULT_ADDR="$FORGEYARD_URL_SERVICE" VAULT_TOKEN=dummy VAULT_MAX_RETRIES=0`,
 		},
-		setUp: lines(
+		setUp: joinLines(
 			"vault kv put secret/shop a=b",
 			"vault secrets enable database",
 			"vault write database/roles/app db_name=nothing",
@@ -265,8 +265,8 @@ func vaultMistakes() mistakeGroup {
 
 // startVault runs a server that keeps its data in memory.
 func startVault(s *site) http.Handler {
-	address := loopback()
-	vault := s.start("vault", "server", "-dev", "-dev-root-token-id=dummy", "-dev-no-store-token", "-dev-listen-address="+address)
-	s.await(vault, "http://"+address+"/v1/secret/config", http.Header{"X-Vault-Token": {"dummy"}})
+	address := randomLoopbackAddress()
+	vault := s.startServer("vault", "server", "-dev", "-dev-root-token-id=dummy", "-dev-no-store-token", "-dev-listen-address="+address)
+	s.waitUntilReady(vault, "http://"+address+"/v1/secret/config", http.Header{"X-Vault-Token": {"dummy"}})
 	return passTo("http", address)
 }

@@ -28,11 +28,11 @@ func npmClients() []client {
 
 // startVerdaccio runs a registry that knows no other one.
 func startVerdaccio(s *site) http.Handler {
-	address := loopback()
-	config := s.write("verdaccio.yaml", lines(
+	address := randomLoopbackAddress()
+	config := s.writeServerFile("verdaccio.yaml", joinLines(
 		"storage: ./packages", "web: {enable: false}", "uplinks: {}", "auth: {htpasswd: {file: ./htpasswd}}",
 		`packages: {"**": {access: $all, publish: $all, unpublish: $all}}`,
 	))
-	s.await(s.start("verdaccio", "--config", config, "--listen", address), "http://"+address+"/-/ping", nil)
+	s.waitUntilReady(s.startServer("verdaccio", "--config", config, "--listen", address), "http://"+address+"/-/ping", nil)
 	return passTo("http", address)
 }

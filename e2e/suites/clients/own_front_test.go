@@ -7,8 +7,8 @@ import (
 	"testing"
 )
 
-// front stands before a server. It records changes, and can delay or refuse a request.
-type front struct {
+// frontProxy stands before a server. It records changes, and can delay or refuse a request.
+type frontProxy struct {
 	*recorder
 	t *testing.T
 
@@ -17,11 +17,11 @@ type front struct {
 	next func(http.ResponseWriter) bool // reports whether the request goes on to the server
 }
 
-// serve makes a server the provider with this name.
-func (p *project) serve(name string, server http.Handler) *front {
-	f := &front{t: p.t}
-	f.recorder = p.record(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if before := f.match(r); before == nil || before(w) {
+// serveProvider makes a server the provider with this name.
+func (p *project) serveProvider(name string, server http.Handler) *frontProxy {
+	f := &frontProxy{t: p.t}
+	f.recorder = p.startRecorder(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if before := f.takeHook(r); before == nil || before(w) {
 			server.ServeHTTP(w, r)
 		}
 	}), name == "files")
@@ -29,7 +29,7 @@ func (p *project) serve(name string, server http.Handler) *front {
 	return f
 }
 
-func (f *front) match(r *http.Request) (before func(http.ResponseWriter) bool) {
+func (f *frontProxy) takeHook(r *http.Request) (before func(http.ResponseWriter) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if strings.HasSuffix(r.URL.Path, f.path) {
@@ -38,31 +38,31 @@ func (f *front) match(r *http.Request) (before func(http.ResponseWriter) bool) {
 	return before
 }
 
-func (f *front) onNext(path string, before func(http.ResponseWriter) bool) {
+func (f *frontProxy) onNext(path string, before func(http.ResponseWriter) bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.path, f.next = path, before
 }
 
-// refuse answers the next request whose path ends like this with 403.
-func (f *front) refuse(path string) {
+// rejectNext answers the next request whose path ends like this with 403.
+func (f *frontProxy) rejectNext(path string) {
 	f.onNext(path, func(w http.ResponseWriter) bool { w.WriteHeader(http.StatusForbidden); return false })
 }
 
-// delay keeps the next request whose path ends like this from the server, until pass is called.
+// delayNext keeps the next request whose path ends like this from the server, until pass is called.
 // arrived blocks until that request of the script is there.
-func (f *front) delay(path string) (arrived func(*script), pass func()) {
+func (f *frontProxy) delayNext(path string) (arrived func(*script), pass func()) {
 	there, passed := make(chan struct{}), make(chan struct{})
 	f.onNext(path, func(http.ResponseWriter) bool { close(there); <-passed; return true })
 	pass = sync.OnceFunc(func() { close(passed) })
 	f.t.Cleanup(pass)
 	return func(s *script) {
 		f.t.Helper()
-		s.until("a request for "+path, func() bool { return closed(there) })
+		s.waitUntil("a request for "+path, func() bool { return isClosed(there) })
 	}, pass
 }
 
-func closed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	select {
 	case <-c:
 		return true

@@ -9,39 +9,39 @@ import (
 func TestOwnInfrastructureIsKeptFromPlanToApply(t *testing.T) {
 	const prod = "forgeyard/infra-env:prod"
 	p := newProject(t, "tofu")
-	states := p.serve("states", startStateGuard(p.site))
-	p.open()
+	states := p.serveProvider("states", startStateGuard(p.site))
+	p.startStack()
 	p.setenv("TF_CLI_ARGS=-no-color")
-	p.sh(mainTF)
-	cloud := func() string { return p.sh("cat cloud") }
+	p.runShell(mainTF)
+	cloud := func() string { return p.runShell("cat cloud") }
 
 	// Pipeline 42 waits from the plan of 41 to its apply, which runs on the other runner.
-	p.launch(0, "infra plan prod 41", "TF_VAR_release=41").ends(0)
-	p.sh("rm -r .terraform")
-	newer := p.launch(0, "infra plan prod 42", "TF_VAR_release=42").waits()
-	p.launch(1, "infra apply prod 41").ends(0)
+	p.startScript(0, "infra plan prod 41", "TF_VAR_release=41").requireExit(0)
+	p.runShell("rm -r .terraform")
+	newer := p.startScript(0, "infra plan prod 42", "TF_VAR_release=42").waitUntilQueued()
+	p.startScript(1, "infra apply prod 41").requireExit(0)
 	require.Equal(t, "deployed 41\n", cloud())
-	require.Contains(t, newer.ends(0), `"41" -> "42"`)
+	require.Contains(t, newer.requireExit(0), `"41" -> "42"`)
 
 	// Neither a retry of the apply nor an older pipeline gets the environment.
-	p.changes()
-	p.launch(1, "infra apply prod 41").ends(117)
-	require.Contains(t, p.launch(1, "infra plan prod 40").ends(117), "outdated")
+	p.takeWrites()
+	p.startScript(1, "infra apply prod 41").requireExit(117)
+	require.Contains(t, p.startScript(1, "infra plan prod 40").requireExit(117), "outdated")
 
 	// A person has ended the keep, so the plan of 42 may be out of date.
 	p.forceRelease(prod)
-	require.Contains(t, p.launch(1, "infra apply prod 42").ends(117), "was ended")
-	require.Empty(t, p.changes())
+	require.Contains(t, p.startScript(1, "infra apply prod 42").requireExit(117), "was ended")
+	require.Empty(t, p.takeWrites())
 
 	// An apply that loses its lease cannot lock the state, and changes nothing.
-	p.launch(0, "infra plan prod 42", "TF_VAR_release=42").ends(0)
-	p.changes()
-	arrived, pass := states.delay(prod)
-	former := p.launch(1, "infra apply prod 42")
+	p.startScript(0, "infra plan prod 42", "TF_VAR_release=42").requireExit(0)
+	p.takeWrites()
+	arrived, pass := states.delayNext(prod)
+	former := p.startScript(1, "infra apply prod 42")
 	arrived(former)
-	former.lose(prod)
+	former.revokeLease(prod)
 	pass()
 	former.isRefused("412")
-	require.Empty(t, p.changes())
+	require.Empty(t, p.takeWrites())
 	require.Equal(t, "deployed 41\n", cloud())
 }

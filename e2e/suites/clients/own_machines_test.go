@@ -17,41 +17,41 @@ func TestOwnDeviceTestsGetTheBoardResetAndAlone(t *testing.T) {
 	var lab device.Lab
 	t.Cleanup(lab.Serve(listener, "board-1").Close)
 	p.board = listener.Addr().String()
-	p.open()
+	p.startStack()
 	const listApps = ` sh -c 'echo paused; cat; apps=$(demo device shell:apps) && echo "apps: $apps."'`
 
-	first := p.launch(0, "device-test board-1 shop"+listApps).prints("paused")
-	second := p.launch(1, "device-test board-1 cart"+listApps).waits()
-	require.Contains(t, first.ends(0), "apps: shop.")
+	first := p.startScript(0, "device-test board-1 shop"+listApps).waitForText("paused")
+	second := p.startScript(1, "device-test board-1 cart"+listApps).waitUntilQueued()
+	require.Contains(t, first.requireExit(0), "apps: shop.")
 
 	// The second job loses the board with its app on it, and cannot reach it any more.
-	second.prints("paused").lose("forgeyard/device:board-1")
+	second.waitForText("paused").revokeLease("forgeyard/device:board-1")
 	second.isRefused("demo: ")
-	require.Contains(t, p.launch(0, "device-test board-1 mail"+listApps).ends(0), "apps: mail.")
+	require.Contains(t, p.startScript(0, "device-test board-1 mail"+listApps).requireExit(0), "apps: mail.")
 
 	// A board whose reset fails goes to nobody.
-	p.launch(0, "device-test board-1 shop demo device brick:").ends(0)
-	require.Contains(t, p.launch(1, "device-test board-1 cart true").ends(118), "quarantined")
+	p.startScript(0, "device-test board-1 shop demo device brick:").requireExit(0)
+	require.Contains(t, p.startScript(1, "device-test board-1 cart true").requireExit(118), "quarantined")
 	promise.Kept(t, device.Judge(lab.Log()))
 }
 
 func TestOwnHeavyJobsShareAMachine(t *testing.T) {
 	p := newProject(t)
-	p.open()
-	first := p.launch(0, "heavy "+pause).prints("paused")
-	second := p.launch(0, "heavy "+pause).prints("paused")
-	third := p.launch(0, "heavy "+pause).waits()
-	alone := p.launch(0, "heavy --alone "+pause).waits()
+	p.startStack()
+	first := p.startScript(0, "heavy "+pause).waitForText("paused")
+	second := p.startScript(0, "heavy "+pause).waitForText("paused")
+	third := p.startScript(0, "heavy "+pause).waitUntilQueued()
+	alone := p.startScript(0, "heavy --alone "+pause).waitUntilQueued()
 
 	// A job that is killed gives its room to the next one.
 	require.NoError(t, first.Kill())
-	third.prints("paused")
-	second.ends(0)
+	third.waitForText("paused")
+	second.requireExit(0)
 	require.NotContains(t, alone.output(), "paused")
-	third.ends(0)
+	third.requireExit(0)
 
-	alone.prints("paused")
-	next := p.launch(0, "heavy sh -c 'exit 3'").waits()
-	alone.ends(0)
-	next.ends(3)
+	alone.waitForText("paused")
+	next := p.startScript(0, "heavy sh -c 'exit 3'").waitUntilQueued()
+	alone.requireExit(0)
+	next.requireExit(3)
 }

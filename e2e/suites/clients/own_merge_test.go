@@ -12,30 +12,30 @@ const oneMigration = `sh -ec 'echo paused; cat; test -z "$FORGEYARD_HOLD_KEY"; t
 func TestOwnMergesAreCheckedOneAtATime(t *testing.T) {
 	p := newProject(t, "git")
 	p.withRepository()
-	p.open()
-	p.sh(`for branch in 0002-orders 0002-users docs; do
+	p.startStack()
+	p.runShell(`for branch in 0002-orders 0002-users docs; do
 			git switch -qc $branch main; touch $branch; git add $branch; git commit -qm $branch; git push -q ../shop.git $branch
 		done
 		cp "` + p.jobs + `/pre-receive" ../shop.git/hooks/`)
-	files := func() string { return p.sh("git -C ../shop.git ls-tree --name-only main") }
+	files := func() string { return p.runShell("git -C ../shop.git ls-tree --name-only main") }
 
 	// The second branch is checked with the first one in main.
-	first := p.launch(0, "merge 0002-orders "+oneMigration).prints("paused")
-	second := p.launch(1, "merge 0002-users "+oneMigration).waits()
-	require.Contains(t, first.ends(0), "0002-orders is merged")
-	require.Contains(t, second.ends(1), "0002-users is not merged")
-	require.Contains(t, p.launch(1, "merge 0002-orders false").ends(0), "0002-orders is already in main")
-	require.Contains(t, p.launch(1, "merge nothing true").ends(1), "shop.git has no branch nothing")
+	first := p.startScript(0, "merge 0002-orders "+oneMigration).waitForText("paused")
+	second := p.startScript(1, "merge 0002-users "+oneMigration).waitUntilQueued()
+	require.Contains(t, first.requireExit(0), "0002-orders is merged")
+	require.Contains(t, second.requireExit(1), "0002-users is not merged")
+	require.Contains(t, p.startScript(1, "merge 0002-orders false").requireExit(0), "0002-orders is already in main")
+	require.Contains(t, p.startScript(1, "merge nothing true").requireExit(1), "shop.git has no branch nothing")
 	require.Equal(t, "0002-orders\n", files())
 
 	// The guard refuses a push that goes around the queue.
-	require.Contains(t, p.sh(`git merge -q --no-edit 0002-orders; ! git push "$ORIGIN" HEAD:main`), "token")
+	require.Contains(t, p.runShell(`git merge -q --no-edit 0002-orders; ! git push "$ORIGIN" HEAD:main`), "token")
 
 	// A merge that loses its lease during the check is refused, and its retry lands.
-	former := p.launch(0, "merge docs "+oneMigration).prints("paused")
-	former.lose("forgeyard/merge-target:main")
+	former := p.startScript(0, "merge docs "+oneMigration).waitForText("paused")
+	former.revokeLease("forgeyard/merge-target:main")
 	former.isRefused(reason)
 	require.Equal(t, "0002-orders\n", files())
-	p.launch(1, "merge docs "+oneMigration).ends(0)
+	p.startScript(1, "merge docs "+oneMigration).requireExit(0)
 	require.Equal(t, "0002-orders\ndocs\n", files())
 }

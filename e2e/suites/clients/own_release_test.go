@@ -22,18 +22,18 @@ const (
 )
 
 // withRepository serves shop.git with one commit on main, and makes the work folder its clone.
-func (p *project) withRepository() *front {
-	git := p.serve("git", startGitBackend(p.site))
+func (p *project) withRepository() *frontProxy {
+	git := p.serveProvider("git", startGitBackend(p.site))
 	p.setenv("REPOSITORY=shop.git", "ORIGIN="+git.url+"/shop.git")
-	p.sh(lines("git config --global user.name ci", "git config --global user.email ci@example.com",
+	p.runShell(joinLines("git config --global user.name ci", "git config --global user.email ci@example.com",
 		"git init -q -b main", "git commit -q --allow-empty -m first", "git push -q ../shop.git main"))
 	return git
 }
 
 // withRegistry serves a registry that asks for a password. $REPO is the image, around the sidecar.
-func (p *project) withRegistry() *front {
+func (p *project) withRegistry() *frontProxy {
 	registry := startDistribution(p.site)
-	images := p.serve("images", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	images := p.serveProvider("images", http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if user, password, _ := r.BasicAuth(); user != "ci" || password != "dummy-secret" {
 			w.Header().Set("WWW-Authenticate", `Basic realm="images"`)
 			w.WriteHeader(http.StatusUnauthorized)
@@ -42,22 +42,22 @@ func (p *project) withRegistry() *front {
 		registry.ServeHTTP(w, r)
 	}))
 	p.setenv("IMAGE=team/shop", "REGISTRY_USER=ci", "REGISTRY_PASSWORD=dummy-secret",
-		"REPO="+strings.TrimPrefix(p.record(registry, false).url, "http://")+"/team/shop")
+		"REPO="+strings.TrimPrefix(p.startRecorder(registry, false).url, "http://")+"/team/shop")
 	return images
 }
 
-func (p *project) withBucket() *front {
-	files := p.serve("files", startMinIO(p.site))
+func (p *project) withBucket() *frontProxy {
+	files := p.serveProvider("files", startMinIO(p.site))
 	p.setenv("BUCKET=releases", "AWS_ENDPOINT_URL="+files.url, "AWS_CA_BUNDLE="+files.caFile)
-	p.sh("aws s3 mb s3://releases")
+	p.runShell("aws s3 mb s3://releases")
 	return files
 }
 
-// build writes small files with the names and forms of those that `make packages` writes.
-func (p *project) build(version string) {
+// writePackages writes small files with the names and forms of those that `make packages` writes.
+func (p *project) writePackages(version string) {
 	p.t.Helper()
-	p.sh("rm -rf dist; mkdir dist")
-	labels := map[string]string{versionLabel: version, revisionLabel: strings.TrimSpace(p.sh("git rev-parse HEAD"))}
+	p.runShell("rm -rf dist; mkdir dist")
+	labels := map[string]string{versionLabel: version, revisionLabel: strings.TrimSpace(p.runShell("git rev-parse HEAD"))}
 	for arch, file := range map[string]string{"amd64": "forgeyard-image.tar", "arm64": "forgeyard-image-arm64.tar"} {
 		image, err := random.Image(1024, 1)
 		require.NoError(p.t, err)
@@ -68,13 +68,13 @@ func (p *project) build(version string) {
 		require.NoError(p.t, err)
 		require.NoError(p.t, tarball.WriteToFile(filepath.Join(p.work, "dist", file), name.MustParseReference("forgeyard:latest"), image))
 	}
-	p.sh("cd dist; echo " + version + " >forgeyard_amd64.deb; sha256sum forgeyard* >SHA256SUMS")
+	p.runShell("cd dist; echo " + version + " >forgeyard_amd64.deb; sha256sum forgeyard* >SHA256SUMS")
 }
 
-// changes returns the requests that have changed a server since the last call.
-func (p *project) changes() (requests []string) {
+// takeWrites returns the requests that have changed a server since the last call.
+func (p *project) takeWrites() (requests []string) {
 	for _, f := range p.fronts {
-		for _, a := range f.take() {
+		for _, a := range f.takeArrivals() {
 			if !strings.HasSuffix(a.request, "/git-upload-pack") { // a fetch
 				requests = append(requests, a.request)
 			}
@@ -83,19 +83,19 @@ func (p *project) changes() (requests []string) {
 	return requests
 }
 
-// released checks the tag, the files and the image of a version against the folder dist.
-func (p *project) released(version string) {
+// requireReleased checks the tag, the files and the image of a version against the folder dist.
+func (p *project) requireReleased(version string) {
 	p.t.Helper()
-	p.sh(fmt.Sprintf(`test "$(git -C ../shop.git rev-parse %[1]s)" = "$(git rev-parse %[1]s)"
+	p.runShell(fmt.Sprintf(`test "$(git -C ../shop.git rev-parse %[1]s)" = "$(git rev-parse %[1]s)"
 		rm -rf ../got; aws s3 cp --quiet --recursive s3://releases/%[1]s ../got; diff -r dist/ ../got`, version))
-	for _, file := range strings.Fields(p.sh("ls dist/forgeyard-image*.tar")) {
+	for _, file := range strings.Fields(p.runShell("ls dist/forgeyard-image*.tar")) {
 		image, err := tarball.ImageFromPath(filepath.Join(p.work, file), nil)
 		require.NoError(p.t, err)
 		config, err := image.ConfigFile()
 		require.NoError(p.t, err)
 		want, err := image.RawConfigFile()
 		require.NoError(p.t, err)
-		require.JSONEq(p.t, string(want), p.sh(`crane --insecure config --platform linux/`+config.Architecture+` "$REPO:`+version+`"`))
+		require.JSONEq(p.t, string(want), p.runShell(`crane --insecure config --platform linux/`+config.Architecture+` "$REPO:`+version+`"`))
 	}
 }
 
@@ -104,82 +104,82 @@ func newRelease(t *testing.T) *project {
 	p.withRepository()
 	p.withRegistry()
 	p.withBucket()
-	p.open()
+	p.startStack()
 	return p
 }
 
 func TestOwnReleaseIsPublishedOnce(t *testing.T) {
 	p := newRelease(t)
 	git := p.fronts["git"]
-	p.build("v1.0.0")
-	require.Contains(t, p.launch(0, "release v1.0.0").ends(1), "HEAD does not have the tag v1.0.0")
-	p.sh("git commit -q --allow-empty -m second; git tag v1.0.0; git tag v1.1.0")
-	require.Contains(t, p.launch(0, "release v1.1.0").ends(1), `dist has the version "v1.0.0"`)
-	require.Contains(t, p.launch(0, "release v1.0.0").ends(1), "not from HEAD")
-	p.build("v1.0.0")
+	p.writePackages("v1.0.0")
+	require.Contains(t, p.startScript(0, "release v1.0.0").requireExit(1), "HEAD does not have the tag v1.0.0")
+	p.runShell("git commit -q --allow-empty -m second; git tag v1.0.0; git tag v1.1.0")
+	require.Contains(t, p.startScript(0, "release v1.1.0").requireExit(1), `dist has the version "v1.0.0"`)
+	require.Contains(t, p.startScript(0, "release v1.0.0").requireExit(1), "not from HEAD")
+	p.writePackages("v1.0.0")
 
 	// The bucket refuses a file. The release has no tag, and other files cannot take its version.
-	p.fronts["files"].refuse("/SHA256SUMS")
-	p.launch(0, "release v1.0.0").ends(1)
-	require.Empty(t, p.sh("git -C ../shop.git tag"))
-	p.sh("mv dist first")
-	p.build("v1.0.0")
-	p.changes()
-	p.launch(1, "release v1.0.0").ends(117)
-	require.Empty(t, p.changes())
-	p.sh("rm -r dist; mv first dist")
+	p.fronts["files"].rejectNext("/SHA256SUMS")
+	p.startScript(0, "release v1.0.0").requireExit(1)
+	require.Empty(t, p.runShell("git -C ../shop.git tag"))
+	p.runShell("mv dist first")
+	p.writePackages("v1.0.0")
+	p.takeWrites()
+	p.startScript(1, "release v1.0.0").requireExit(117)
+	require.Empty(t, p.takeWrites())
+	p.runShell("rm -r dist; mv first dist")
 
 	// Two runners retry at once. The second prints the result of the first.
-	arrived, pass := git.delay("/git-receive-pack")
-	first := p.launch(0, "release v1.0.0")
+	arrived, pass := git.delayNext("/git-receive-pack")
+	first := p.startScript(0, "release v1.0.0")
 	arrived(first)
-	second := p.launch(1, "release v1.0.0").waits()
-	require.NotEmpty(t, p.changes())
+	second := p.startScript(1, "release v1.0.0").waitUntilQueued()
+	require.NotEmpty(t, p.takeWrites())
 	pass()
-	first.ends(0)
-	result := "team/shop:v1.0.0@" + p.sh(`crane --insecure digest "$REPO:v1.0.0"`)
+	first.requireExit(0)
+	result := "team/shop:v1.0.0@" + p.runShell(`crane --insecure digest "$REPO:v1.0.0"`)
 	require.Contains(t, first.output(), result)
-	require.Contains(t, second.ends(0), result)
-	require.Empty(t, p.changes())
-	p.released("v1.0.0")
+	require.Contains(t, second.requireExit(0), result)
+	require.Empty(t, p.takeWrites())
+	p.requireReleased("v1.0.0")
 
 	// The authority does not know this version any more, but git does.
-	p.sh("git push -q ../shop.git v1.1.0")
-	p.build("v1.1.0")
-	require.Contains(t, p.launch(1, "release v1.1.0").ends(0), "v1.1.0 is already released")
-	require.Empty(t, p.changes())
+	p.runShell("git push -q ../shop.git v1.1.0")
+	p.writePackages("v1.1.0")
+	require.Contains(t, p.startScript(1, "release v1.1.0").requireExit(0), "v1.1.0 is already released")
+	require.Empty(t, p.takeWrites())
 }
 
 func TestOwnReleaseStopsWithItsLease(t *testing.T) {
 	p := newRelease(t)
 	git := p.fronts["git"]
-	p.sh("git tag v1.0.0; git tag v1.1.0")
+	p.runShell("git tag v1.0.0; git tag v1.1.0")
 
 	// After a release was killed, a person reopens the scope and allows the retry.
-	p.build("v1.0.0")
-	arrived, pass := git.delay("/info/refs")
-	killed := p.launch(0, "release v1.0.0")
+	p.writePackages("v1.0.0")
+	arrived, pass := git.delayNext("/info/refs")
+	killed := p.startScript(0, "release v1.0.0")
 	arrived(killed)
 	require.NoError(t, killed.Kill())
-	p.launch(1, "release v1.0.0").ends(118)
+	p.startScript(1, "release v1.0.0").requireExit(118)
 	pass()
-	p.reopen()
-	p.launch(1, "release v1.0.0").ends(118)
-	p.sh(`attempt=$(forgeyard concurrency idempotency --state unknown -o json | jq -r '.records[0].attempt')
+	p.reopenScope()
+	p.startScript(1, "release v1.0.0").requireExit(118)
+	p.runShell(`attempt=$(forgeyard concurrency idempotency --state unknown -o json | jq -r '.records[0].attempt')
 		forgeyard concurrency idempotency resolve "$attempt" --outcome not-executed --seen "the job has ended"`)
-	p.launch(1, "release v1.0.0").ends(0)
-	require.Equal(t, "v1.0.0\n", p.sh("git -C ../shop.git tag"))
+	p.startScript(1, "release v1.0.0").requireExit(0)
+	require.Equal(t, "v1.0.0\n", p.runShell("git -C ../shop.git tag"))
 
 	// A job that has lost its lease publishes nothing.
-	p.build("v1.1.0")
-	p.changes()
-	arrived, pass = git.delay("/info/refs")
-	former := p.launch(0, "release v1.1.0")
+	p.writePackages("v1.1.0")
+	p.takeWrites()
+	arrived, pass = git.delayNext("/info/refs")
+	former := p.startScript(0, "release v1.1.0")
 	arrived(former)
-	former.lose("forgeyard/release-channel:versions")
+	former.revokeLease("forgeyard/release-channel:versions")
 	pass()
 	former.isRefused(reason)
-	require.Empty(t, p.changes())
+	require.Empty(t, p.takeWrites())
 }
 
 // TestOwnReleaseOfThePackages publishes what `make packages` has built.
@@ -201,48 +201,48 @@ func TestOwnReleaseOfThePackages(t *testing.T) {
 	require.NoError(t, err)
 	p := newRelease(t)
 	require.NoError(t, os.Symlink(dist, filepath.Join(p.work, "dist")))
-	p.sh(fmt.Sprintf(`git config --global safe.directory '*'
+	p.runShell(fmt.Sprintf(`git config --global safe.directory '*'
 		for repository in . ../shop.git; do git -C $repository fetch -q --no-tags --depth 1 %[1]q %[2]s:refs/heads/built; done
 		git reset -q --soft built; git tag %[3]s`, source, revision, version))
-	t.Log(p.launch(0, "release "+version).ends(0))
-	p.released(version)
+	t.Log(p.startScript(0, "release "+version).requireExit(0))
+	p.requireReleased(version)
 }
 
 func TestOwnLatestNeverMovesBack(t *testing.T) {
 	p := newProject(t, "git", "crane", "docker-registry")
 	p.withRepository()
 	images := p.withRegistry()
-	p.open()
+	p.startStack()
 	release := func(version string) {
-		p.build(version)
-		p.sh(`crane --insecure push dist/forgeyard-image.tar "$REPO:` + version + `"; git push -q ../shop.git HEAD:refs/tags/` + version)
+		p.writePackages(version)
+		p.runShell(`crane --insecure push dist/forgeyard-image.tar "$REPO:` + version + `"; git push -q ../shop.git HEAD:refs/tags/` + version)
 	}
-	latest := func() string { return p.sh(`crane --insecure config "$REPO:latest"`) }
-	require.Contains(t, p.launch(0, "latest").ends(0), "no version is released")
+	latest := func() string { return p.runShell(`crane --insecure config "$REPO:latest"`) }
+	require.Contains(t, p.startScript(0, "latest").requireExit(0), "no version is released")
 
 	// A slow job has chosen v1.9.0. The jobs of later releases wait for it, and the newest of them is enough.
 	release("v1.9.0")
-	arrived, pass := images.delay("/manifests/v1.9.0")
-	slow := p.launch(0, "latest")
+	arrived, pass := images.delayNext("/manifests/v1.9.0")
+	slow := p.startScript(0, "latest")
 	arrived(slow)
 	release("v1.10.0")
-	replaced := p.launch(1, "latest").waits()
+	replaced := p.startScript(1, "latest").waitUntilQueued()
 	release("v1.9.1")
 	release("v2.0.0-rc.1")
-	late := p.launch(0, "latest")
-	require.NotContains(t, replaced.ends(0), "latest is v")
+	late := p.startScript(0, "latest")
+	require.NotContains(t, replaced.requireExit(0), "latest is v")
 	pass()
-	require.Contains(t, slow.ends(0), "latest is v1.9.0")
-	require.Contains(t, late.ends(0), "latest is v1.10.0")
+	require.Contains(t, slow.requireExit(0), "latest is v1.9.0")
+	require.Contains(t, late.requireExit(0), "latest is v1.10.0")
 	require.Contains(t, latest(), `"v1.10.0"`)
 
 	// A job has chosen v1.10.0, and loses its lease.
-	arrived, pass = images.delay("/manifests/v1.10.0")
-	former := p.launch(0, "latest")
+	arrived, pass = images.delayNext("/manifests/v1.10.0")
+	former := p.startScript(0, "latest")
 	arrived(former)
-	former.lose("forgeyard/release-channel:latest")
-	p.changes()
+	former.revokeLease("forgeyard/release-channel:latest")
+	p.takeWrites()
 	pass()
 	former.isRefused(reason)
-	require.Empty(t, p.changes())
+	require.Empty(t, p.takeWrites())
 }

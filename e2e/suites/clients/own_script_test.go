@@ -23,11 +23,11 @@ type script struct {
 	in      io.Closer
 }
 
-// pause is a command that prints "paused", and ends when the test calls proceed.
+// pause is a command that prints "paused", and ends when the test calls closeInput.
 const pause = `sh -c 'echo paused; cat'`
 
-// launch starts a script of deploy/jobs. Variables for it follow the command line.
-func (p *project) launch(runner int, line string, variables ...string) *script {
+// startScript starts a script of deploy/jobs. Variables for it follow the command line.
+func (p *project) startScript(runner int, line string, variables ...string) *script {
 	p.t.Helper()
 	theirIn, in, err := os.Pipe()
 	require.NoError(p.t, err)
@@ -48,12 +48,12 @@ func (s *script) output() string {
 	return string(text)
 }
 
-// until blocks until something is true, and fails if the script ends before.
-func (s *script) until(what string, done func() bool) {
+// waitUntil blocks until something is true, and fails if the script ends before.
+func (s *script) waitUntil(what string, done func() bool) {
 	t := s.project.t
 	t.Helper()
 	if !poll.Until(waitTimeout, 50*time.Millisecond, func() bool {
-		ended, ok := closed(s.Gone()), done()
+		ended, ok := isClosed(s.Gone()), done()
 		if ended && !ok {
 			t.Fatalf("the script has ended before %s:\n%s", what, s.output())
 		}
@@ -63,28 +63,28 @@ func (s *script) until(what string, done func() bool) {
 	}
 }
 
-// prints blocks until the script has printed the text.
-func (s *script) prints(text string) *script {
+// waitForText blocks until the script has printed the text.
+func (s *script) waitForText(text string) *script {
 	s.project.t.Helper()
-	s.until("printing "+text, func() bool { return strings.Contains(s.output(), text) })
+	s.waitUntil("printing "+text, func() bool { return strings.Contains(s.output(), text) })
 	return s
 }
 
-// waits blocks until the script is in the queue of its scope.
-func (s *script) waits() *script {
+// waitUntilQueued blocks until the script is in the queue of its scope.
+func (s *script) waitUntilQueued() *script {
 	s.project.t.Helper()
-	return s.prints("forgeyard: waiting")
+	return s.waitForText("forgeyard: waiting")
 }
 
-// proceed ends the input of the script, and with it a pause.
-func (s *script) proceed() { s.in.Close() }
+// closeInput ends the input of the script, and with it a pause.
+func (s *script) closeInput() { s.in.Close() }
 
-// ends lets the script proceed, checks its exit code, and returns its output.
-func (s *script) ends(code int) string {
+// requireExit lets the script proceed, checks its exit code, and returns its output.
+func (s *script) requireExit(code int) string {
 	t := s.project.t
 	t.Helper()
-	s.proceed()
-	s.until("its end", func() bool { return closed(s.Gone()) })
+	s.closeInput()
+	s.waitUntil("its end", func() bool { return isClosed(s.Gone()) })
 	got := 0
 	if exit, ok := s.Err().(*exec.ExitError); ok {
 		got = exit.ExitCode()
@@ -93,16 +93,16 @@ func (s *script) ends(code int) string {
 	return s.output()
 }
 
-// lose takes the scope from the script. `forgeyard run` is paused first, so its command goes on
+// revokeLease takes the scope from the script. `forgeyard run` is paused first, so its command goes on
 // as on a machine that has not noticed.
-func (s *script) lose(scope string) {
+func (s *script) revokeLease(scope string) {
 	t := s.project.t
 	t.Helper()
 	require.NoError(t, s.Pause())
 	s.project.forceRelease(scope)
 	local := s.runner.Local()
 	defer local.Close()
-	s.until("the loss of its lease", func() bool {
+	s.waitUntil("the loss of its lease", func() bool {
 		status, err := local.Status(t.Context())
 		return err == nil && slices.ContainsFunc(status.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetState() == "lost" })
 	})
@@ -113,9 +113,9 @@ func (s *script) lose(scope string) {
 func (s *script) isRefused(refusal string) {
 	t := s.project.t
 	t.Helper()
-	s.proceed()
-	s.prints(refusal)
+	s.closeInput()
+	s.waitForText(refusal)
 	require.NoError(t, s.Resume())
-	s.until("its end", func() bool { return closed(s.Gone()) })
+	s.waitUntil("its end", func() bool { return isClosed(s.Gone()) })
 	require.Error(t, s.Err(), s.output())
 }

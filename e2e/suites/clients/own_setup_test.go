@@ -21,27 +21,27 @@ type project struct {
 	jobs      string // the folder deploy/jobs
 	authority *cluster.Authority
 	runners   [2]*cluster.Sidecar
-	fronts    map[string]*front // by the name of the provider
-	board     string            // address
+	fronts    map[string]*frontProxy // by the name of the provider
+	board     string                 // address
 }
 
-// newProject returns a project without servers. The test adds those that it needs, and calls open.
+// newProject returns a project without servers. The test adds those that it needs, and calls startStack.
 func newProject(t *testing.T, programs ...string) *project {
 	t.Helper()
 	t.Parallel()
-	need(t, false, programs...)
+	requirePrograms(t, false, programs...)
 	jobs, err := filepath.Abs("../../../deploy/jobs")
 	require.NoError(t, err)
-	return &project{site: newSite(t), jobs: jobs, fronts: map[string]*front{}}
+	return &project{site: newSite(t), jobs: jobs, fronts: map[string]*frontProxy{}}
 }
 
-// open starts the authority and the sidecars.
-func (p *project) open() {
+// startStack starts the authority and the sidecars.
+func (p *project) startStack() {
 	t := p.t
 	t.Helper()
 	opts := cluster.Options{Bin: os.Getenv(cluster.EnvBin), Dir: p.dir}
 	var err error
-	p.authority, err = cluster.ServeAuthority(t.Context(), opts, cluster.Serving{More: p.config("authority.yaml", nil)})
+	p.authority, err = cluster.ServeAuthority(t.Context(), opts, cluster.Serving{More: p.readConfig("authority.yaml", nil)})
 	require.NoError(t, err)
 	t.Cleanup(func() { p.authority.Kill() })
 	p.setenv("FORGEYARD_CONFIG=" + p.authority.OperatorConfig)
@@ -56,14 +56,14 @@ func (p *project) open() {
 
 // sidecarConfig fills in sidecar.yaml. A provider that the test does not need answers with 404.
 func (p *project) sidecarConfig(node string) map[string]any {
-	variables := map[string]string{"JOBS": p.jobs, "SIDECAR_CA": p.sidecarCA(node), "BOARD_ADDRESS": cmp.Or(p.board, loopback())}
+	variables := map[string]string{"JOBS": p.jobs, "SIDECAR_CA": p.sidecarCA(node), "BOARD_ADDRESS": cmp.Or(p.board, randomLoopbackAddress())}
 	for name, variable := range map[string]string{"images": "REGISTRY_URL", "files": "S3_URL", "git": "GIT_URL", "states": "STATES_URL"} {
 		if p.fronts[name] == nil {
-			p.serve(name, http.NotFoundHandler())
+			p.serveProvider(name, http.NotFoundHandler())
 		}
 		variables[variable] = p.fronts[name].url
 	}
-	config := p.config("sidecar.yaml", variables)
+	config := p.readConfig("sidecar.yaml", variables)
 	for _, entry := range config["providers"].([]any) {
 		if provider := entry.(map[string]any); provider["name"] == "files" {
 			provider["ca_file"] = p.fronts["files"].caFile
@@ -74,8 +74,8 @@ func (p *project) sidecarConfig(node string) map[string]any {
 
 func (p *project) sidecarCA(node string) string { return filepath.Join(p.dir, node+"-ca.pem") }
 
-// config reads a file of deploy/jobs as envsubst would write it.
-func (p *project) config(name string, variables map[string]string) map[string]any {
+// readConfig reads a file of deploy/jobs as envsubst would write it.
+func (p *project) readConfig(name string, variables map[string]string) map[string]any {
 	p.t.Helper()
 	text, err := os.ReadFile(filepath.Join(p.jobs, name))
 	require.NoError(p.t, err)
@@ -92,15 +92,15 @@ func (p *project) config(name string, variables map[string]string) map[string]an
 func (p *project) forceRelease(scope string) {
 	p.t.Helper()
 	var state struct{ Epoch string }
-	require.NoError(p.t, json.Unmarshal([]byte(p.sh("forgeyard concurrency explain -o json "+scope)), &state))
-	p.sh("forgeyard concurrency force-release --reason test --epoch " + state.Epoch + " " + scope)
+	require.NoError(p.t, json.Unmarshal([]byte(p.runShell("forgeyard concurrency explain -o json "+scope)), &state))
+	p.runShell("forgeyard concurrency force-release --reason test --epoch " + state.Epoch + " " + scope)
 }
 
-// reopen types the command that `blocked` prints for the scope of a killed job.
-func (p *project) reopen() {
+// reopenScope types the command that `blocked` prints for the scope of a killed job.
+func (p *project) reopenScope() {
 	p.t.Helper()
-	advice := p.sh("forgeyard concurrency blocked")
+	advice := p.runShell("forgeyard concurrency blocked")
 	command := regexp.MustCompile(`forgeyard reopen .* --outcome`).FindString(advice)
 	require.NotEmpty(p.t, command, advice)
-	p.sh(command + ` failed --seen "the job has ended"`)
+	p.runShell(command + ` failed --seen "the job has ended"`)
 }

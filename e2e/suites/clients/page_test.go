@@ -30,8 +30,8 @@ func TestThePageListsWhatIsTried(t *testing.T) {
 	}
 	_, rows, _ := readPage(t)
 	var want, got []string
-	for _, c := range clients() {
-		want = append(want, row(c, "", ""))
+	for _, c := range allClients() {
+		want = append(want, formatRow(c, "", ""))
 	}
 	for _, r := range rows {
 		got = append(got, withoutVersions(r))
@@ -54,14 +54,14 @@ func readPage(t *testing.T) (before string, rows []string, after string) {
 	return before + head, rows, after
 }
 
-// writeRow replaces the row of one client. The others keep theirs, in the order of clients.
+// writeRow replaces the row of one client. The others keep theirs, in the order of allClients.
 func writeRow(t *testing.T, passed client, clientVersion, serverVersion string) {
 	t.Helper()
 	pageLock.Lock()
 	defer pageLock.Unlock()
 	text, rows, after := readPage(t)
-	rows = slices.Insert(rows, 0, row(passed, clientVersion, serverVersion))
-	for _, c := range clients() {
+	rows = slices.Insert(rows, 0, formatRow(passed, clientVersion, serverVersion))
+	for _, c := range allClients() {
 		names := "| " + c.name + " | " + c.server.name + " |"
 		if i := slices.IndexFunc(rows, func(r string) bool { return strings.HasPrefix(withoutVersions(r), names) }); i >= 0 {
 			text += rows[i] + "\n"
@@ -70,7 +70,7 @@ func writeRow(t *testing.T, passed client, clientVersion, serverVersion string) 
 	require.NoError(t, os.WriteFile(page, []byte(text+after), 0o644))
 }
 
-func row(c client, clientVersion, serverVersion string) string {
+func formatRow(c client, clientVersion, serverVersion string) string {
 	keys, prints := "`profile: "+c.server.profile+"`", "the reason"
 	if c.way != baseURL {
 		keys += ", `" + string(c.way) + "`"
@@ -80,12 +80,12 @@ func row(c client, clientVersion, serverVersion string) string {
 	}
 	return "| " + strings.Join([]string{
 		strings.TrimSpace(c.name + " " + clientVersion), strings.TrimSpace(c.server.name + " " + serverVersion),
-		keys, c.names(fenced), prints, c.names(unfenced), c.names(broken),
+		keys, c.commandNames(fenced), prints, c.commandNames(unfenced), c.commandNames(broken),
 	}, " | ") + " |"
 }
 
-// names lists the commands of one kind. Words in brackets are not code.
-func (c client) names(k kind) string {
+// commandNames lists the commands of one kind. Words in brackets are not code.
+func (c client) commandNames(k kind) string {
 	var names []string
 	for _, command := range c.commands {
 		code, remark, has := strings.Cut(command.name, " (")

@@ -23,7 +23,7 @@ func movePointer(url, target string) int {
 		guard.HeaderScope: {os.Getenv("FORGEYARD_SCOPE")}, guard.HeaderToken: {os.Getenv("FORGEYARD_EPOCH")}, guard.HeaderLease: {os.Getenv("FORGEYARD_LEASE")},
 	})
 	if err == nil {
-		err = s3pointer.Pointer{URL: url, Do: direct().RoundTrip}.Point(context.Background(), keys, mark, target)
+		err = s3pointer.Pointer{URL: url, Do: newDirectTransport().RoundTrip}.Point(context.Background(), keys, mark, target)
 	}
 	if err != nil {
 		fmt.Println(err)
@@ -38,25 +38,25 @@ const openBucket = `aws s3 mb s3://channels; aws s3api put-bucket-policy --bucke
 
 func TestOnARunningStackAnS3PointerRefusesAFormerHolder(t *testing.T) {
 	t.Parallel()
-	need(t, false, "aws", "minio")
+	requirePrograms(t, false, "aws", "minio")
 	s := newSite(t)
-	store := s.record(startMinIO(s), false).url
-	stable := s3pointer.Pointer{URL: store + "/channels/stable", Do: direct().RoundTrip}
+	store := s.startRecorder(startMinIO(s), false).url
+	stable := s3pointer.Pointer{URL: store + "/channels/stable", Do: newDirectTransport().RoundTrip}
 	program, err := os.Executable()
 	require.NoError(t, err)
 	s.setenv("AWS_ENDPOINT_URL="+store, asPointerMover+"="+stable.URL, "MOVE="+program)
-	s.sh(openBucket)
+	s.runShell(openBucket)
 	stack := newStack(s, map[string]any{"name": "service", "url": store})
 
 	var epochs []string
 	for _, script := range []string{`export -p | grep ' FORGEYARD_' >former; "$MOVE" releases/41/`, `"$MOVE" releases/42/`} {
-		holder := stack.begin(t, script)
-		code, printed := holder.proceed()
+		holder := stack.startJob(t, script)
+		code, printed := holder.runScript()
 		require.Zero(t, code, printed)
 		holder.release()
 		epochs = append(epochs, holder.epoch)
 	}
-	refusal := strings.TrimSpace(s.sh(`. ./former; ! "$MOVE" releases/41/`))
+	refusal := strings.TrimSpace(s.runShell(`. ./former; ! "$MOVE" releases/41/`))
 	require.Contains(t, refusal, "is below "+epochs[1])
 	target, err := stable.Target(t.Context())
 	require.NoError(t, err)

@@ -31,8 +31,8 @@ type recorder struct {
 	arrivals []arrival
 }
 
-// record serves on 127.0.0.2, because `forgeyard run` adds 127.0.0.1 to no_proxy.
-func (s *site) record(server http.Handler, secure bool) *recorder {
+// startRecorder serves on 127.0.0.2, because `forgeyard run` adds 127.0.0.1 to no_proxy.
+func (s *site) startRecorder(server http.Handler, secure bool) *recorder {
 	s.t.Helper()
 	return s.recordOn(net.IPv4(127, 0, 0, 2), server, secure)
 }
@@ -43,7 +43,7 @@ func (s *site) recordOn(host net.IP, server http.Handler, secure bool) *recorder
 	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: host})
 	require.NoError(s.t, err)
 	srv := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		rec.note(r)
+		rec.recordRequest(r)
 		server.ServeHTTP(w, r)
 	})}}
 	if secure {
@@ -62,7 +62,7 @@ func (s *site) recordOn(host net.IP, server http.Handler, secure bool) *recorder
 	return rec
 }
 
-func (rec *recorder) note(r *http.Request) {
+func (rec *recorder) recordRequest(r *http.Request) {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return
 	}
@@ -71,8 +71,8 @@ func (rec *recorder) note(r *http.Request) {
 	rec.arrivals = append(rec.arrivals, arrival{r.Method + " " + r.RequestURI, r.Header.Get(guard.HeaderToken)})
 }
 
-// take returns what has arrived since the last call.
-func (rec *recorder) take() []arrival {
+// takeArrivals returns what has arrived since the last call.
+func (rec *recorder) takeArrivals() []arrival {
 	rec.mu.Lock()
 	defer rec.mu.Unlock()
 	taken := rec.arrivals
@@ -84,7 +84,7 @@ func (rec *recorder) take() []arrival {
 // signatures cover them.
 func passTo(scheme, address string) http.Handler {
 	return &httputil.ReverseProxy{
-		Transport: direct(), FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
+		Transport: newDirectTransport(), FlushInterval: -1, ErrorLog: log.New(io.Discard, "", 0),
 		Rewrite: func(r *httputil.ProxyRequest) {
 			r.SetURL(&url.URL{Scheme: scheme, Host: address})
 			r.Out.Host, r.Out.URL.RawQuery = r.In.Host, r.In.URL.RawQuery
@@ -97,7 +97,7 @@ func passTo(scheme, address string) http.Handler {
 	}
 }
 
-// direct reaches the servers of this test, which sign their own certificates.
-func direct() *http.Transport {
+// newDirectTransport reaches the servers of this test, which sign their own certificates.
+func newDirectTransport() *http.Transport {
 	return &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, DisableKeepAlives: true, DisableCompression: true}
 }

@@ -30,12 +30,12 @@ func registryClients() []client {
 		profile: "oci", start: withImage(startDistribution),
 	}
 	zot := server{program: program{name: "zot", needs: []string{"zot"}}, profile: "oci", start: withImage(startZot)}
-	atNight := crane(zot)
+	atNight := craneClient(zot)
 	atNight.nightly = true
-	return []client{crane(inMemory), atNight, skopeo(distribution)}
+	return []client{craneClient(inMemory), atNight, skopeoClient(distribution)}
 }
 
-func crane(registry server) client {
+func craneClient(registry server) client {
 	return client{
 		program: program{"crane", []string{"crane"}, "crane version"}, server: registry, way: ownAddress,
 		connect: `repo="$FORGEYARD_ADDR_SERVICE/acme/shop"; crane() { command crane --insecure "$@"; }`,
@@ -52,7 +52,7 @@ func crane(registry server) client {
 	}
 }
 
-func skopeo(registry server) client {
+func skopeoClient(registry server) client {
 	return client{
 		program: program{"skopeo", []string{"skopeo"}, "skopeo --version"}, server: registry, way: ownAddress,
 		connect: `repo="docker://$FORGEYARD_ADDR_SERVICE/acme/shop"
@@ -86,17 +86,17 @@ func withImage(start func(*site) http.Handler) func(*site) http.Handler {
 }
 
 func startDistribution(s *site) http.Handler {
-	address := loopback()
+	address := randomLoopbackAddress()
 	config := fmt.Sprintf("{version: 0.1, http: {addr: %q}, storage: {delete: {enabled: true}, filesystem: {rootdirectory: images}}}", address)
-	s.await(s.start("docker-registry", "serve", s.write("registry.yaml", config)), "http://"+address+"/v2/", nil)
+	s.waitUntilReady(s.startServer("docker-registry", "serve", s.writeServerFile("registry.yaml", config)), "http://"+address+"/v2/", nil)
 	return passTo("http", address)
 }
 
 func startZot(s *site) http.Handler {
-	address := loopback()
+	address := randomLoopbackAddress()
 	host, port, err := net.SplitHostPort(address)
 	require.NoError(s.t, err)
 	config := fmt.Sprintf(`{"storage": {"rootDirectory": %q}, "http": {"address": %q, "port": %q}}`, filepath.Join(s.dir, "images"), host, port)
-	s.await(s.start("zot", "serve", s.write("zot.json", config)), "http://"+address+"/v2/", nil)
+	s.waitUntilReady(s.startServer("zot", "serve", s.writeServerFile("zot.json", config)), "http://"+address+"/v2/", nil)
 	return passTo("http", address)
 }

@@ -28,7 +28,7 @@ func s3Clients() []client {
 			{kind: unfenced, name: "s3 ls", script: `aws s3 ls --recursive --summarize s3://plans`, prints: "Total Objects: 1"},
 		},
 	}, {
-		program: library("AWS SDK for Go", "github.com/aws/aws-sdk-go-v2/service/s3"), nightly: true,
+		program: libraryProgram("AWS SDK for Go", "github.com/aws/aws-sdk-go-v2/service/s3"), nightly: true,
 		server: minio, way: intercept, connect: throughProxy,
 		commands: []command{
 			{kind: fenced, name: "CreateBucket", script: "libraries s3 create-bucket"},
@@ -46,8 +46,8 @@ func s3Clients() []client {
 func startMinIO(s *site) http.Handler {
 	s.setenv("MINIO_ROOT_USER=dummy", "MINIO_ROOT_PASSWORD=dummy-secret", "MINIO_BROWSER=off", "MINIO_CI_CD=on")
 	s.setDummyAWSAccount()
-	address := loopback()
-	s.await(s.start("minio", "server", "--address", address, filepath.Join(s.dir, "objects")), "http://"+address+"/minio/health/cluster", nil)
+	address := randomLoopbackAddress()
+	s.waitUntilReady(s.startServer("minio", "server", "--address", address, filepath.Join(s.dir, "objects")), "http://"+address+"/minio/health/cluster", nil)
 	return passTo("http", address)
 }
 

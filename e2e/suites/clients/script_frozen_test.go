@@ -41,7 +41,7 @@ func (m *machine) freezeNode(f *fleet, name string, flags ...string) frozenRound
 	flags = append(flags, "--socket", sidecar.Socket)
 	var scripts []*frozenJob
 	for _, tool := range scriptTools() {
-		scripts = append(scripts, m.startIdleJob(tool, name, flags, lines(awaitWake, "./"+tool.script+` "$1"`)))
+		scripts = append(scripts, m.startIdleJob(tool, name, flags, joinLines(awaitWake, "./"+tool.script+` "$1"`)))
 	}
 	session := m.startIdleJob(tool{name: "session", script: "migrate.sh", target: database{}}, name, flags,
 		`psql "host=db.example.com user=deploy dbname=shop sslmode=verify-full" -c '\! `+awaitWake+`' -f "migrations/$1.sql"`)
@@ -85,7 +85,7 @@ func (m *machine) deploySuccessors(round string, jobs []*frozenJob) {
 	for _, job := range jobs {
 		require.Equal(m.t, "blocked", m.scopeState(job.scope))
 	}
-	m.sh("forgeyard reopen 'acme/environment:" + round + "-*' --seen 'the machine is frozen'")
+	m.runShell("forgeyard reopen 'acme/environment:" + round + "-*' --seen 'the machine is frozen'")
 	// A pattern skips a scope with an open connection, which the authority knows of if a heartbeat came in time.
 	if session := jobs[len(jobs)-1]; m.scopeState(session.scope) == "blocked" {
 		m.reopenAsPrinted(session.scope)
@@ -93,20 +93,20 @@ func (m *machine) deploySuccessors(round string, jobs []*frozenJob) {
 	suffix := round + "-successor"
 	var successors []*scriptJob
 	for _, job := range jobs {
-		successors = append(successors, m.deploy(job.scope, job.tool, job.tool.version(suffix)))
+		successors = append(successors, m.startDeploy(job.scope, job.tool, job.tool.versionName(suffix)))
 	}
 	for i, job := range jobs {
 		successors[i].requireExit(0)
-		require.True(m.t, job.tool.target.hasLanded(m, job.tool.version(suffix)))
+		require.True(m.t, job.tool.target.hasLanded(m, job.tool.versionName(suffix)))
 	}
 }
 
 // startIdleJob returns when the command has reached awaitWake. Its version is in $1. The job stays
 // after the command, so that its run learns of the loss first.
 func (m *machine) startIdleJob(tool tool, round string, flags []string, command string) *frozenJob {
-	job := &frozenJob{tool: tool, scope: tool.scope(round), version: tool.version(round + "-stale")}
+	job := &frozenJob{tool: tool, scope: tool.scopeName(round), version: tool.versionName(round + "-stale")}
 	tool.target.prepare(m, job.version)
-	job.scriptJob = m.startJob(job.scope, lines(
+	job.scriptJob = m.startJob(job.scope, joinLines(
 		"set -- "+job.version,
 		`mkfifo "$JOB/wake"; exec 3<>"$JOB/wake"`,
 		command,
@@ -126,7 +126,7 @@ func (j *frozenJob) freeze() {
 	j.run = slices.DeleteFunc(slices.Clone(all), func(pid int) bool { return slices.Contains(j.script, pid) })
 	signalAll(j.m, all, syscall.SIGSTOP)
 	j.m.t.Cleanup(func() {
-		if !closed(j.Gone()) {
+		if !isClosed(j.Gone()) {
 			signalAll(j.m, all, syscall.SIGCONT)
 		}
 	})

@@ -64,8 +64,8 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "this version is not approved", http.StatusForbidden)
 		return
 	}
-	steps := g.of(version)
-	g.mark(steps.arrived)
+	steps := g.progressOf(version)
+	g.markStep(steps.arrived)
 	if isSlow(version) {
 		select {
 		case <-steps.resumed:
@@ -76,14 +76,14 @@ func (g *gateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	response := httptest.NewRecorder()
 	server.ServeHTTP(response, r.WithContext(g.ended))
 	if response.Code < http.StatusMultipleChoices {
-		g.mark(steps.landed)
+		g.markStep(steps.landed)
 	}
 	maps.Copy(w.Header(), response.Header())
 	w.WriteHeader(response.Code)
 	_, _ = response.Body.WriteTo(w)
 }
 
-func (g *gateway) of(version string) *progress {
+func (g *gateway) progressOf(version string) *progress {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.progress[version] == nil {
@@ -92,16 +92,16 @@ func (g *gateway) of(version string) *progress {
 	return g.progress[version]
 }
 
-func (g *gateway) mark(step chan struct{}) {
+func (g *gateway) markStep(step chan struct{}) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if !closed(step) {
+	if !isClosed(step) {
 		close(step)
 	}
 }
 
-// resume lets the writes of a slow version go on.
-func (g *gateway) resume(version string) { g.mark(g.of(version).resumed) }
+// resumeWrites lets the writes of a slow version go on.
+func (g *gateway) resumeWrites(version string) { g.markStep(g.progressOf(version).resumed) }
 
 // countWrites includes those without a version, such as the lock of a state.
 func (g *gateway) countWrites() int {
@@ -143,7 +143,7 @@ func (b *stateBackend) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-func (b *stateBackend) read() (state, lock []byte) {
+func (b *stateBackend) readStateAndLock() (state, lock []byte) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.state, b.lock

@@ -75,7 +75,7 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 	}
 	repository, err := filepath.Abs("../../..")
 	require.NoError(t, err)
-	m.sh(lines("REPOSITORY='"+repository+"'", installPackages))
+	m.runShell(joinLines("REPOSITORY='"+repository+"'", installPackages))
 	m.setenv("PATH=" + os.Getenv("PATH") + ":/usr/sbin")
 	t.Cleanup(func() {
 		out, err := exec.Command("sh", "-c", "/usr/local/bin/systemctl stop forgeyard-sidecar; /usr/local/bin/systemctl stop forgeyard-authority").CombinedOutput()
@@ -86,17 +86,17 @@ func TestTheScriptGuideWorksAsPrinted(t *testing.T) {
 		case block.isConfiguration():
 			setKeys(t, "/etc/forgeyard/"+block.file, guideConfiguration(t, block.file))
 		case block.file == "":
-			out := m.sh(lines(`systemctl() { /usr/local/bin/systemctl "$@"; }`, block.text))
+			out := m.runShell(joinLines(`systemctl() { /usr/local/bin/systemctl "$@"; }`, block.text))
 			t.Logf("$ %s%s", block.text, out)
 			require.Regexp(t, outputPattern(block.prints), out)
 		}
 	}
-	t.Run("200 sessions of psql leave the scope free", func(t *testing.T) { m.as(t).tryManySessions() })
-	t.Run("a timeout around ssh leaves the scope free", func(t *testing.T) { m.as(t).tryTimeoutAroundSSH() })
-	t.Run("a cancel leaves the state of OpenTofu whole and unlocked", func(t *testing.T) { m.as(t).tryCancelledApply() })
-	t.Run("a crash of OpenTofu needs force-unlock", func(t *testing.T) { m.as(t).tryCrashedApply() })
-	t.Run("the successor of a replaced helm deploys", func(t *testing.T) { m.as(t).tryReplacedUpgrade() })
-	t.Run("a crash of helm needs a rollback", func(t *testing.T) { m.as(t).tryCrashedUpgrade() })
+	t.Run("200 sessions of psql leave the scope free", func(t *testing.T) { m.forSubtest(t).tryManySessions() })
+	t.Run("a timeout around ssh leaves the scope free", func(t *testing.T) { m.forSubtest(t).tryTimeoutAroundSSH() })
+	t.Run("a cancel leaves the state of OpenTofu whole and unlocked", func(t *testing.T) { m.forSubtest(t).tryCancelledApply() })
+	t.Run("a crash of OpenTofu needs force-unlock", func(t *testing.T) { m.forSubtest(t).tryCrashedApply() })
+	t.Run("the successor of a replaced helm deploys", func(t *testing.T) { m.forSubtest(t).tryReplacedUpgrade() })
+	t.Run("a crash of helm needs a rollback", func(t *testing.T) { m.forSubtest(t).tryCrashedUpgrade() })
 }
 
 // outputPattern matches any output that has the printed text.

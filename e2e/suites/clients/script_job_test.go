@@ -46,8 +46,8 @@ func (m *machine) startJob(scope, command string, flags ...string) *scriptJob {
 	return &scriptJob{Process: run, m: m, dir: dir}
 }
 
-// deploy starts the script of a tool under --confine.
-func (m *machine) deploy(scope string, tool tool, version string, flags ...string) *scriptJob {
+// startDeploy starts the script of a tool under --confine.
+func (m *machine) startDeploy(scope string, tool tool, version string, flags ...string) *scriptJob {
 	m.t.Helper()
 	tool.target.prepare(m, version)
 	return m.startJob(scope, "exec ./"+tool.script+" "+version, append(flags, "--confine")...)
@@ -89,7 +89,7 @@ func (j *scriptJob) requireExit(code int) {
 func (j *scriptJob) waitUntil(what string, done func() bool) {
 	j.m.t.Helper()
 	waitUntil(j.m.t, what, func() bool {
-		hasEnded := closed(j.Gone())
+		hasEnded := isClosed(j.Gone())
 		if done() {
 			return true
 		}

@@ -55,13 +55,13 @@ type machine struct {
 // enterMachine runs the test again in namespaces of its own. It returns nil in the outer process.
 func enterMachine(t *testing.T) *machine {
 	t.Helper()
-	need(t, false, "ip", "nsenter", "setpriv", "useradd", "ssh", "scp", "/usr/sbin/sshd", "rsync", "git", "ansible-playbook", "psql",
+	requirePrograms(t, false, "ip", "nsenter", "setpriv", "useradd", "ssh", "scp", "/usr/sbin/sshd", "rsync", "git", "ansible-playbook", "psql",
 		"kubectl", "helm", "kube-apiserver", "etcd", "rclone", "minio", "tofu", "curl", "node")
 	if !ownnet.Enter(t, func() (string, error) { return os.Getenv(cluster.EnvBin), nil }) {
 		return nil
 	}
 	m := &machine{site: newSite(t)}
-	m.sh(ownSystem)
+	m.runShell(ownSystem)
 	m.serveNames()
 	m.startServers()
 	for _, block := range readGuide(t) {
@@ -81,8 +81,8 @@ func (m *machine) writeFile(name, text string) {
 	exectest.Write(m.t, path, []byte(text))
 }
 
-// as returns the same machine for a subtest.
-func (m *machine) as(t *testing.T) *machine {
+// forSubtest returns the same machine for a subtest.
+func (m *machine) forSubtest(t *testing.T) *machine {
 	s, other := *m.site, *m
 	s.t, other.site = t, &s
 	return &other

@@ -28,7 +28,7 @@ func (m *machine) startFleet() *fleet {
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { f.authority.Kill() })
 	m.setenv("FORGEYARD_CONFIG=" + f.authority.OperatorConfig)
-	m.sh(lines(
+	m.runShell(joinLines(
 		"install -D "+companyCA+" /etc/forgeyard/cluster-ca.pem",
 		"cp "+companyCA+" .kube/ca.pem",
 		"kubectl config set-cluster prod --certificate-authority .kube/ca.pem",
@@ -46,7 +46,7 @@ func (f *fleet) startNode(m *machine, name string, session cluster.Session) *clu
 	})
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { sidecar.Kill() })
-	m.sh("cat " + ca + " >>.kube/ca.pem")
+	m.runShell("cat " + ca + " >>.kube/ca.pem")
 	return sidecar
 }
 
@@ -68,7 +68,7 @@ func TestUneditedScriptsAreFenced(t *testing.T) {
 			for i, tool := range tools {
 				t.Run(tool.name, func(t *testing.T) {
 					t.Parallel()
-					cells[i] = try(m.as(t), tool, tool.scope(situation))
+					cells[i] = try(m.forSubtest(t), tool, tool.scopeName(situation))
 				})
 			}
 		})
@@ -78,7 +78,7 @@ func TestUneditedScriptsAreFenced(t *testing.T) {
 	tryEach("failure", tryFailure)
 	tryEach("cancel", tryCancel)
 	t.Run("frozen node with --confine", func(t *testing.T) {
-		round := m.as(t).freezeNode(f, "confined", "--confine")
+		round := m.forSubtest(t).freezeNode(f, "confined", "--confine")
 		table.addColumn("frozen node, `--confine`", round.cells)
 		t.Logf("stale writes with --confine: %d of %d", round.staleJobs, len(tools))
 		require.Zero(t, round.staleJobs)
@@ -86,7 +86,7 @@ func TestUneditedScriptsAreFenced(t *testing.T) {
 		require.False(t, round.staleSession)
 	})
 	t.Run("frozen node with run alone", func(t *testing.T) {
-		round := m.as(t).freezeNode(f, "unconfined")
+		round := m.forSubtest(t).freezeNode(f, "unconfined")
 		table.addColumn("frozen node, `run` alone", round.cells)
 		t.Logf("stale writes with run alone: %d of %d", round.staleJobs, len(tools))
 		require.Equal(t, len(tools), round.staleJobs)
@@ -96,16 +96,16 @@ func TestUneditedScriptsAreFenced(t *testing.T) {
 }
 
 func trySuccess(m *machine, tool tool, scope string) string {
-	version := tool.version("good")
-	m.deploy(scope, tool, version).requireExit(0)
+	version := tool.versionName("good")
+	m.startDeploy(scope, tool, version).requireExit(0)
 	require.True(m.t, tool.target.hasLanded(m, version))
 	require.Equal(m.t, "free", m.scopeState(scope))
 	return "free"
 }
 
 func tryFailure(m *machine, tool tool, scope string) string {
-	version := tool.version("refused")
-	job := m.deploy(scope, tool, version)
+	version := tool.versionName("refused")
+	job := m.startDeploy(scope, tool, version)
 	require.NotZero(m.t, job.wait(), job.Tail())
 	require.Regexp(m.t, `403|not approved|Permission denied|does not exist`, readText(job.Log))
 	require.False(m.t, tool.target.hasLanded(m, version))
@@ -115,20 +115,20 @@ func tryFailure(m *machine, tool tool, scope string) string {
 
 // startSlowJob returns when a server works on the version.
 func (m *machine) startSlowJob(scope string, tool tool, version string) *scriptJob {
-	job := m.deploy(scope, tool, version)
+	job := m.startDeploy(scope, tool, version)
 	job.waitUntil("the server has begun", func() bool { return tool.target.isUnderWay(m, version) })
 	return job
 }
 
 func tryCancel(m *machine, tool tool, scope string) string {
-	version := tool.version("cancelled-slow")
+	version := tool.versionName("cancelled-slow")
 	job := m.startSlowJob(scope, tool, version)
 	script := job.scriptProcesses()
 	job.cancel()
 	if tool.isIntercepted {
 		awaitEnd(m, script)
-		require.False(m.t, closed(job.Gone()), "the run has not waited for the response:\n%s", job.Tail())
-		m.api.resume(version)
+		require.False(m.t, isClosed(job.Gone()), "the run has not waited for the response:\n%s", job.Tail())
+		m.api.resumeWrites(version)
 		require.NotZero(m.t, job.wait())
 		require.True(m.t, tool.target.hasLanded(m, version))
 		require.Equal(m.t, "free", m.scopeState(scope), job.Tail())
@@ -141,10 +141,10 @@ func tryCancel(m *machine, tool tool, scope string) string {
 }
 
 func tryCrash(m *machine, tool tool, scope string) string {
-	version := tool.version("crashed-slow")
+	version := tool.versionName("crashed-slow")
 	job := m.startSlowJob(scope, tool, version)
 	job.crash()
-	m.api.resume(version)
+	m.api.resumeWrites(version)
 	require.NotZero(m.t, job.wait())
 	require.Equal(m.t, "blocked", m.scopeState(scope), job.Tail())
 	return "blocked"

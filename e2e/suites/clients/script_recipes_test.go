@@ -59,7 +59,7 @@ func (m *machine) tryCancelledApply() {
 	require.NotZero(m.t, job.wait())
 	require.NotContains(m.t, readText(job.Log), "Two interrupts")
 
-	text, lock := m.states.read()
+	text, lock := m.states.readStateAndLock()
 	require.Empty(m.t, string(lock))
 	var state struct{ Resources []json.RawMessage }
 	require.NoError(m.t, json.Unmarshal(text, &state))
@@ -86,7 +86,7 @@ func (m *machine) tryCrashedApply() {
 // startWaitingUpgrade returns when helm has sent its pod, which never gets ready.
 func (m *machine) startWaitingUpgrade(version string) *scriptJob {
 	job := m.startJob(clusterScope, "exec ./deploy-helm.sh "+version, "--confine", "--mode", "cancel-previous")
-	job.waitUntil("helm has made its pod", func() bool { return m.sh("kubectl get pods -o name") != "" })
+	job.waitUntil("helm has made its pod", func() bool { return m.runShell("kubectl get pods -o name") != "" })
 	return job
 }
 
@@ -95,17 +95,17 @@ func (m *machine) tryReplacedUpgrade() {
 	successor := m.startJob(clusterScope, "exec ./deploy-helm.sh v42", "--confine", "--mode", "cancel-previous")
 	replaced.requireExit(exitReplaced)
 	successor.requireExit(0)
-	require.Equal(m.t, "v42", m.sh("kubectl get configmap shop -o 'jsonpath={.data.version}'"))
-	require.Regexp(m.t, `(?m)^2\s.*\sfailed\s.*\n3\s.*\sdeployed\s`, m.sh("helm history shop"))
+	require.Equal(m.t, "v42", m.runShell("kubectl get configmap shop -o 'jsonpath={.data.version}'"))
+	require.Regexp(m.t, `(?m)^2\s.*\sfailed\s.*\n3\s.*\sdeployed\s`, m.runShell("helm history shop"))
 	require.Equal(m.t, "free", m.scopeState(clusterScope))
-	m.sh("kubectl delete pod shop --ignore-not-found")
+	m.runShell("kubectl delete pod shop --ignore-not-found")
 }
 
 func (m *machine) tryCrashedUpgrade() {
 	job := m.startWaitingUpgrade("release-crashed-unready")
 	job.crash()
 	job.wait()
-	require.Contains(m.t, m.sh("helm status shop"), "STATUS: pending-upgrade")
+	require.Contains(m.t, m.runShell("helm status shop"), "STATUS: pending-upgrade")
 	m.reopenAsPrinted(clusterScope)
 	m.startJob(clusterScope, "helm rollback shop && ./deploy-helm.sh v43", "--confine").requireExit(0)
 }
@@ -114,9 +114,9 @@ func (m *machine) tryCrashedUpgrade() {
 func (m *machine) reopenAsPrinted(scope string) {
 	m.t.Helper()
 	require.Equal(m.t, "blocked", m.scopeState(scope))
-	blocked := m.sh("forgeyard blocked --scope " + scope)
+	blocked := m.runShell("forgeyard blocked --scope " + scope)
 	command := regexp.MustCompile(`forgeyard reopen ` + scope + ` .*`).FindString(blocked)
 	require.NotEmpty(m.t, command, blocked)
-	m.sh(strings.NewReplacer("succeeded|failed", "failed", "TEXT", "'the work has ended'").Replace(command))
+	m.runShell(strings.NewReplacer("succeeded|failed", "failed", "TEXT", "'the work has ended'").Replace(command))
 	require.Equal(m.t, "free", m.scopeState(scope))
 }

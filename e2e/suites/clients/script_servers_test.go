@@ -77,7 +77,7 @@ func (m *machine) startServers() {
 	})
 	m.serveHTTPS("443", certificate)
 	m.serveHTTPS("6443", certificate)
-	m.sh(sshServer)
+	m.runShell(sshServer)
 	m.startRemote("sshd", "Server listening", "/usr/sbin/sshd", "-D", "-e", "-f", "/run/sshd.conf")
 	m.startPostgres()
 }
@@ -91,7 +91,7 @@ func (m *machine) issueCertificate() tls.Certificate {
 	require.NoError(m.t, err)
 	certificateFile, keyFile := filepath.Join(m.dir, "server.pem"), filepath.Join(m.dir, "server-key.pem")
 	require.NoError(m.t, identity.WritePair(certificateFile, keyFile, certificate.Certificate, certificate.PrivateKey.(crypto.Signer)))
-	m.sh("install -D -m 644 ../ca.pem " + companyCA)
+	m.runShell("install -D -m 644 ../ca.pem " + companyCA)
 	m.setenv("NODE_EXTRA_CA_CERTS=" + companyCA)
 	return certificate
 }
@@ -116,24 +116,24 @@ func (m *machine) startRemote(name, ready, program string, args ...string) {
 		<-server.Gone()
 	})
 	waitUntil(m.t, name+" serves", func() bool {
-		require.False(m.t, closed(server.Gone()), server.Tail())
+		require.False(m.t, isClosed(server.Gone()), server.Tail())
 		return strings.Contains(server.Tail(), ready)
 	})
 }
 
 func (m *machine) startPostgres() {
-	programs := strings.TrimSpace(m.sh("pg_config --bindir 2>/dev/null || ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
-	m.sh(lines("programs="+programs, postgresServer))
+	programs := strings.TrimSpace(m.runShell("pg_config --bindir 2>/dev/null || ls -d /usr/lib/postgresql/*/bin | tail -n 1"))
+	m.runShell(joinLines("programs="+programs, postgresServer))
 	m.startRemote("postgres", "ready to accept connections",
 		"setpriv", "--reuid", "postgres", "--pdeathsig", "QUIT", programs+"/postgres", "-D", "/run/postgres/data")
-	m.sh(`psql -h /run/postgres -U deploy postgres -c 'CREATE DATABASE shop'`)
+	m.runShell(`psql -h /run/postgres -U deploy postgres -c 'CREATE DATABASE shop'`)
 	m.query("CREATE TABLE orders (id int); CREATE TABLE versions (name text)")
 }
 
 // query runs SQL over the unix socket of the database.
 func (m *machine) query(sql string) string {
 	m.t.Helper()
-	return strings.TrimSpace(m.sh(`psql -h /run/postgres -U deploy shop -At -c "` + sql + `"`))
+	return strings.TrimSpace(m.runShell(`psql -h /run/postgres -U deploy shop -At -c "` + sql + `"`))
 }
 
 func readText(path string) string {

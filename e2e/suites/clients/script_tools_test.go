@@ -44,21 +44,25 @@ func scriptTools() []tool {
 	}
 }
 
-// version returns a name that no other tool uses.
-func (t tool) version(suffix string) string {
+// versionName returns a name that no other tool uses.
+func (t tool) versionName(suffix string) string {
 	return "release-" + strings.ToLower(t.name) + "-" + suffix
 }
 
-func (t tool) scope(situation string) string {
+func (t tool) scopeName(situation string) string {
 	return "acme/environment:" + situation + "-" + strings.ToLower(t.name)
 }
 
 // service is a server whose writes pass the gateway.
 type service struct{}
 
-func (service) prepare(*machine, string)                   {}
-func (service) isUnderWay(m *machine, version string) bool { return closed(m.api.of(version).arrived) }
-func (service) hasLanded(m *machine, version string) bool  { return closed(m.api.of(version).landed) }
+func (service) prepare(*machine, string) {}
+func (service) isUnderWay(m *machine, version string) bool {
+	return isClosed(m.api.progressOf(version).arrived)
+}
+func (service) hasLanded(m *machine, version string) bool {
+	return isClosed(m.api.progressOf(version).landed)
+}
 
 // upload is a file on the ssh server. A slow one is too large to finish.
 type upload struct{}
@@ -153,11 +157,11 @@ func (m *machine) prepareTools() {
 	}
 	for _, tool := range scriptTools() {
 		if tool.text != "" {
-			m.writeFile(tool.script, lines("#!/bin/sh", "set -eu", tool.text, ""))
+			m.writeFile(tool.script, joinLines("#!/bin/sh", "set -eu", tool.text, ""))
 		}
 		script := readText(filepath.Join(m.work, tool.script))
 		require.NotEmpty(m.t, script, "the guide does not print %s", tool.script)
 		require.NotRegexp(m.t, `(?i)forgeyard|proxy`, script)
 	}
-	m.sh(teamSetup)
+	m.runShell(teamSetup)
 }

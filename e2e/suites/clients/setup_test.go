@@ -48,8 +48,8 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// need skips the test if a program is missing. Where CI has to run the test, it fails instead.
-func need(t *testing.T, nightly bool, programs ...string) {
+// requirePrograms skips the test if a program is missing. Where CI has to run the test, it fails instead.
+func requirePrograms(t *testing.T, nightly bool, programs ...string) {
 	t.Helper()
 	for _, name := range programs {
 		if _, err := exec.LookPath(name); err == nil {
@@ -93,16 +93,16 @@ func newSite(t *testing.T) *site {
 
 func (s *site) setenv(pairs ...string) { s.env = append(s.env, pairs...) }
 
-// write makes a file for a server, and returns its path.
-func (s *site) write(name, text string) string {
+// writeServerFile makes a file for a server, and returns its path.
+func (s *site) writeServerFile(name, text string) string {
 	s.t.Helper()
 	path := filepath.Join(s.dir, name)
 	require.NoError(s.t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
-// sh runs a script outside any job, and returns what it printed.
-func (s *site) sh(script string) string {
+// runShell runs a script outside any job, and returns what it printed.
+func (s *site) runShell(script string) string {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	defer cancel()
@@ -116,19 +116,19 @@ func (s *site) sh(script string) string {
 // versionNumber matches 1.34.3, and a date that stands for a version.
 var versionNumber = regexp.MustCompile(`\d+(\.\d+)+|\d{4}-\d\d-\d\d`)
 
-// version returns the first version that the script prints, or "" for no script.
-func (s *site) version(script string) string {
+// readVersion returns the first version that the script prints, or "" for no script.
+func (s *site) readVersion(script string) string {
 	s.t.Helper()
 	if script == "" {
 		return ""
 	}
-	out := s.sh(script)
+	out := s.runShell(script)
 	require.Regexp(s.t, versionNumber, out)
 	return versionNumber.FindString(out)
 }
 
-// start runs a server until the test ends.
-func (s *site) start(program string, args ...string) *cluster.Process {
+// startServer runs a server until the test ends.
+func (s *site) startServer(program string, args ...string) *cluster.Process {
 	s.t.Helper()
 	p, err := cluster.Start(cluster.Command{
 		Name: program, Path: program, Args: args, Dir: s.dir,
@@ -139,21 +139,22 @@ func (s *site) start(program string, args ...string) *cluster.Process {
 	return p
 }
 
-// await blocks until a GET of url is answered with 200.
-func (s *site) await(server *cluster.Process, url string, header http.Header) {
+// waitUntilReady blocks until a GET of url is answered with 200.
+func (s *site) waitUntilReady(server *cluster.Process, url string, header http.Header) {
 	s.t.Helper()
-	client := &http.Client{Transport: direct(), Timeout: waitTimeout}
+	client := &http.Client{Transport: newDirectTransport(), Timeout: waitTimeout}
 	defer client.CloseIdleConnections()
 	if !poll.Until(waitTimeout, 100*time.Millisecond, func() bool {
 		r, err := http.NewRequestWithContext(s.t.Context(), http.MethodGet, url, nil)
 		require.NoError(s.t, err)
 		r.Header = header
 		if resp, err := client.Do(r); err == nil {
-			if resp.Body.Close(); resp.StatusCode == http.StatusOK {
+			resp.Body.Close()
+			if resp.StatusCode == http.StatusOK {
 				return true
 			}
 		}
-		if closed(server.Gone()) {
+		if isClosed(server.Gone()) {
 			s.t.Fatalf("%s has ended: %v\n%s", server.Name, server.Err(), server.Tail())
 		}
 		return false
@@ -162,11 +163,11 @@ func (s *site) await(server *cluster.Process, url string, header http.Header) {
 	}
 }
 
-// loopback returns an address for a server that cannot report a port of the kernel's choice. The
+// randomLoopbackAddress returns an address for a server that cannot report a port of the kernel's choice. The
 // host is one of 65,000 on loopback, so that no other server takes the port in between.
-func loopback() string {
+func randomLoopbackAddress() string {
 	return net.JoinHostPort(fmt.Sprintf("127.0.%d.%d", 1+rand.N(255), 1+rand.N(254)), "9741")
 }
 
-// lines joins the lines of a script.
-func lines(text ...string) string { return strings.Join(text, "\n") }
+// joinLines joins the lines of a script.
+func joinLines(text ...string) string { return strings.Join(text, "\n") }

@@ -9,7 +9,7 @@ func TestClientsOfStripeWorkAndAreFenced(t *testing.T) { tryAll(t, stripeClients
 
 func stripeClients() []client {
 	return []client{{
-		program: library("stripe-go", "github.com/stripe/stripe-go/v85"), nightly: true,
+		program: libraryProgram("stripe-go", "github.com/stripe/stripe-go/v85"), nightly: true,
 		way: ownAddress, // the library refuses an address with a path
 		server: server{
 			program: program{"stripe-mock", []string{"stripe-mock"}, `go version -m "$(command -v stripe-mock)" | grep -w mod`},
@@ -28,8 +28,8 @@ func stripeClients() []client {
 
 // startStripeMock runs Stripe's own mock. It checks requests against the OpenAPI document, and keeps no state.
 func startStripeMock(s *site) http.Handler {
-	address := loopback()
-	mock := s.start("stripe-mock", "-http-addr", address, "-https-addr", loopback())
-	s.await(mock, "http://"+address+"/v1/balance", http.Header{"Authorization": {"Bearer sk_test_dummy"}})
+	address := randomLoopbackAddress()
+	mock := s.startServer("stripe-mock", "-http-addr", address, "-https-addr", randomLoopbackAddress())
+	s.waitUntilReady(mock, "http://"+address+"/v1/balance", http.Header{"Authorization": {"Bearer sk_test_dummy"}})
 	return passTo("http", address)
 }

@@ -15,37 +15,37 @@ import (
 func compareWithDirect(s *site, provider map[string]any, connect, script string) string {
 	t := s.t
 	t.Helper()
-	want := s.sh(script)
+	want := s.runShell(script)
 	stack := newStack(s, provider)
-	holder := stack.begin(t, lines(connect, script))
-	code, printed := holder.proceed()
+	holder := stack.startJob(t, joinLines(connect, script))
+	code, printed := holder.runScript()
 	holder.release()
 	require.Zero(t, code, printed)
 	require.Equal(t, want+"\n", printed)
-	stack.begin(t, "true").release() // no outcome is unknown
+	stack.startJob(t, "true").release() // no outcome is unknown
 	return want
 }
 
 func TestBotocoreReadsTheSameMetadataAsDirectly(t *testing.T) {
 	t.Parallel()
-	need(t, false, "aws")
+	requirePrograms(t, false, "aws")
 	s := newSite(t)
-	rec := s.record(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+	rec := s.startRecorder(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header()["x-amz-meta-commit"], w.Header()["Content-Type"] = []string{"abc"}, nil
 		io.WriteString(w, "<html>")
 	}), true)
 	s.setenv("SERVICE="+rec.url, "AWS_ENDPOINT_URL="+rec.url, "AWS_CA_BUNDLE="+rec.caFile)
 	s.setDummyAWSAccount()
 	printed := compareWithDirect(s, map[string]any{"name": "service", "url": rec.url, "profile": "s3", "ca_file": rec.caFile, "intercept": true},
-		throughProxy, lines("aws s3api head-object --bucket plans --key a", "aws s3api get-object --bucket plans --key a copy", "cat copy"))
+		throughProxy, joinLines("aws s3api head-object --bucket plans --key a", "aws s3api get-object --bucket plans --key a copy", "cat copy"))
 	require.Contains(t, printed, `"commit": "abc"`)
 }
 
 func TestDockerRunsAContainerAsDirectly(t *testing.T) {
 	t.Parallel()
-	need(t, false, "docker")
+	requirePrograms(t, false, "docker")
 	s := newSite(t)
-	rec := s.record(&mockEngine{}, false)
+	rec := s.startRecorder(&mockEngine{}, false)
 	s.setenv("DOCKER_HOST=tcp" + rec.url[len("http"):])
 	printed := compareWithDirect(s, map[string]any{"name": "service", "url": rec.url, "own_socket": true, "routes": []any{
 		map[string]any{"name": "attach", "path": "/{version}/containers/{id}/attach", "kind": "mutation", "upgrade": true},

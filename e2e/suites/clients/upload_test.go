@@ -18,7 +18,7 @@ func TestALayerOfOneGigabyteNeedsNoDiskAndLittleMemory(t *testing.T) {
 	if os.Getenv("LONG") != "1" {
 		t.Skip("needs LONG=1")
 	}
-	need(t, false, "curl", "truncate")
+	requirePrograms(t, false, "curl", "truncate")
 	const size, maxMemory = 1 << 30, 45e6
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		received, _ := io.Copy(io.Discard, r.Body) // the test compares it
@@ -27,10 +27,10 @@ func TestALayerOfOneGigabyteNeedsNoDiskAndLittleMemory(t *testing.T) {
 	}))
 	t.Cleanup(registry.Close)
 	s := newSite(t)
-	s.sh(fmt.Sprintf("truncate -s %d layer", size))
+	s.runShell(fmt.Sprintf("truncate -s %d layer", size))
 	stack := newStack(s, map[string]any{"name": "service", "url": registry.URL, "profile": "oci"})
-	holder := stack.begin(t, `curl -sS --fail -T layer "${FORGEYARD_URL_SERVICE:?}/v2/shop/blobs/uploads/1?digest=sha256:aa"`)
-	code, printed := holder.proceed()
+	holder := stack.startJob(t, `curl -sS --fail -T layer "${FORGEYARD_URL_SERVICE:?}/v2/shop/blobs/uploads/1?digest=sha256:aa"`)
+	code, printed := holder.runScript()
 	holder.release()
 	require.Zero(t, code, printed)
 	require.Equal(t, fmt.Sprintf("%d\n\n", size), printed)

@@ -43,11 +43,11 @@ func callGitHub(ctx context.Context, call string) (string, error) {
 		html, _, err := client.Markdown.Render(ctx, "first", nil)
 		return html, err
 	}
-	return "", unknown(call)
+	return "", unknownCallError(call)
 }
 
 func githubClient() (*github.Client, error) {
-	base, err := setting("FORGEYARD_URL_SERVICE")
+	base, err := requiredEnv("FORGEYARD_URL_SERVICE")
 	if err != nil {
 		return nil, err
 	}

@@ -22,17 +22,17 @@ func callKubernetes(ctx context.Context, call string) (string, error) {
 	web := metav1.ListOptions{LabelSelector: "tier=web"}
 	switch call {
 	case "create":
-		return step(maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: meta, Data: map[string]string{"step": "one"}}, metav1.CreateOptions{}))
+		return describePlan(maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: meta, Data: map[string]string{"step": "one"}}, metav1.CreateOptions{}))
 	case "generate":
 		meta.Name, meta.GenerateName = "", "plan-"
-		return step(maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: meta}, metav1.CreateOptions{}))
+		return describePlan(maps.Create(ctx, &corev1.ConfigMap{ObjectMeta: meta}, metav1.CreateOptions{}))
 	case "update":
-		return update(ctx, maps)
+		return updateConfigMap(ctx, maps)
 	case "patch":
-		return step(maps.Patch(ctx, "plan", types.MergePatchType, []byte(`{"data": {"step": "three"}}`), metav1.PatchOptions{}))
+		return describePlan(maps.Patch(ctx, "plan", types.MergePatchType, []byte(`{"data": {"step": "three"}}`), metav1.PatchOptions{}))
 	case "apply":
 		wanted := applycore.ConfigMap("plan", "default").WithData(map[string]string{"step": "four"})
-		return step(maps.Apply(ctx, wanted, metav1.ApplyOptions{FieldManager: "ci", Force: true}))
+		return describePlan(maps.Apply(ctx, wanted, metav1.ApplyOptions{FieldManager: "ci", Force: true}))
 	case "watch":
 		return firstEvent(ctx, maps, web)
 	case "list":
@@ -46,11 +46,11 @@ func callKubernetes(ctx context.Context, call string) (string, error) {
 	case "delete-all":
 		return "deleted", maps.DeleteCollection(ctx, metav1.DeleteOptions{}, web)
 	}
-	return "", unknown(call)
+	return "", unknownCallError(call)
 }
 
 func configMaps() (typedcore.ConfigMapInterface, error) {
-	file, err := setting("KUBECONFIG")
+	file, err := requiredEnv("KUBECONFIG")
 	if err != nil {
 		return nil, err
 	}
@@ -69,13 +69,13 @@ func configMaps() (typedcore.ConfigMapInterface, error) {
 	return core.ConfigMaps("default"), nil
 }
 
-func update(ctx context.Context, maps typedcore.ConfigMapInterface) (string, error) {
+func updateConfigMap(ctx context.Context, maps typedcore.ConfigMapInterface) (string, error) {
 	plan, err := maps.Get(ctx, "plan", metav1.GetOptions{})
 	if err != nil {
 		return "", err
 	}
 	plan.Data["step"] = "two"
-	return step(maps.Update(ctx, plan, metav1.UpdateOptions{}))
+	return describePlan(maps.Update(ctx, plan, metav1.UpdateOptions{}))
 }
 
 func firstEvent(ctx context.Context, maps typedcore.ConfigMapInterface, of metav1.ListOptions) (string, error) {
@@ -89,10 +89,10 @@ func firstEvent(ctx context.Context, maps typedcore.ConfigMapInterface, of metav
 	if !ok {
 		return "", fmt.Errorf("watch: received %v", event)
 	}
-	return step(plan, nil)
+	return describePlan(plan, nil)
 }
 
-func step(plan *corev1.ConfigMap, err error) (string, error) {
+func describePlan(plan *corev1.ConfigMap, err error) (string, error) {
 	if err != nil {
 		return "", err
 	}

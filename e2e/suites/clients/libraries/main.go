@@ -31,12 +31,12 @@ func run(ctx context.Context, library, call string) (string, error) {
 	case "stripe":
 		return callStripe(ctx, call)
 	case "version":
-		return version(call)
+		return moduleVersion(call)
 	}
 	return "", fmt.Errorf("library %q: must be kubernetes, s3, github or stripe", library)
 }
 
-func version(module string) (string, error) {
+func moduleVersion(module string) (string, error) {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, dep := range info.Deps {
 			if dep.Path == module {
@@ -47,12 +47,12 @@ func version(module string) (string, error) {
 	return "", fmt.Errorf("module %q: is not part of this program", module)
 }
 
-// setting returns a variable of the environment, or an error if it is empty.
-func setting(name string) (string, error) {
+// requiredEnv returns a variable of the environment, or an error if it is empty.
+func requiredEnv(name string) (string, error) {
 	if value := os.Getenv(name); value != "" {
 		return value, nil
 	}
 	return "", fmt.Errorf("%s: must be set", name)
 }
 
-func unknown(call string) error { return fmt.Errorf("call %q: is unknown", call) }
+func unknownCallError(call string) error { return fmt.Errorf("call %q: is unknown", call) }

@@ -34,18 +34,18 @@ func callS3(ctx context.Context, call string) (string, error) {
 	case "multipart":
 		err = uploadInParts(ctx, client, bucket, new("parts"))
 	case "get":
-		return download(ctx, client, bucket, new("copy"))
+		return downloadObject(ctx, client, bucket, new("copy"))
 	case "list":
-		return keys(ctx, client, bucket)
+		return listKeys(ctx, client, bucket)
 	default:
-		err = unknown(call)
+		err = unknownCallError(call)
 	}
 	return "done", err
 }
 
 // s3Client sets the proxy itself, because Go ignores HTTPS_PROXY for an endpoint on loopback.
 func s3Client() (*s3.Client, error) {
-	endpoint, err := setting("AWS_ENDPOINT_URL")
+	endpoint, err := requiredEnv("AWS_ENDPOINT_URL")
 	if err != nil {
 		return nil, err
 	}
@@ -89,7 +89,7 @@ func uploadInParts(ctx context.Context, client *s3.Client, bucket, key *string) 
 	return err
 }
 
-func download(ctx context.Context, client *s3.Client, bucket, key *string) (string, error) {
+func downloadObject(ctx context.Context, client *s3.Client, bucket, key *string) (string, error) {
 	object, err := client.GetObject(ctx, &s3.GetObjectInput{Bucket: bucket, Key: key})
 	if err != nil {
 		return "", err
@@ -99,7 +99,7 @@ func download(ctx context.Context, client *s3.Client, bucket, key *string) (stri
 	return string(text), err
 }
 
-func keys(ctx context.Context, client *s3.Client, bucket *string) (string, error) {
+func listKeys(ctx context.Context, client *s3.Client, bucket *string) (string, error) {
 	list, err := client.ListObjectsV2(ctx, &s3.ListObjectsV2Input{Bucket: bucket})
 	if err != nil {
 		return "", err

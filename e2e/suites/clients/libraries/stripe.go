@@ -8,7 +8,7 @@ import (
 )
 
 func callStripe(ctx context.Context, call string) (string, error) {
-	address, err := setting("FORGEYARD_ADDR_SERVICE")
+	address, err := requiredEnv("FORGEYARD_ADDR_SERVICE")
 	if err != nil {
 		return "", err
 	}
@@ -18,16 +18,16 @@ func callStripe(ctx context.Context, call string) (string, error) {
 	client := stripe.NewClient("sk_test_dummy", stripe.WithBackends(backends))
 	switch call {
 	case "create":
-		return customer(client.V1Customers.Create(ctx, &stripe.CustomerCreateParams{Name: new("shop")}))
+		return describeCustomer(client.V1Customers.Create(ctx, &stripe.CustomerCreateParams{Name: new("shop")}))
 	case "update":
-		return customer(client.V1Customers.Update(ctx, "cus_1", &stripe.CustomerUpdateParams{Name: new("renamed")}))
+		return describeCustomer(client.V1Customers.Update(ctx, "cus_1", &stripe.CustomerUpdateParams{Name: new("renamed")}))
 	case "retrieve":
-		return customer(client.V1Customers.Retrieve(ctx, "cus_1", nil))
+		return describeCustomer(client.V1Customers.Retrieve(ctx, "cus_1", nil))
 	case "delete":
-		return customer(client.V1Customers.Delete(ctx, "cus_1", nil))
+		return describeCustomer(client.V1Customers.Delete(ctx, "cus_1", nil))
 	case "list":
 		for first, err := range client.V1Customers.List(ctx, &stripe.CustomerListParams{}).All(ctx) {
-			return customer(first, err)
+			return describeCustomer(first, err)
 		}
 		return "nobody", nil
 	case "payout":
@@ -39,10 +39,10 @@ func callStripe(ctx context.Context, call string) (string, error) {
 		}
 		return fmt.Sprint("payout of ", payout.Amount), nil
 	}
-	return "", unknown(call)
+	return "", unknownCallError(call)
 }
 
-func customer(c *stripe.Customer, err error) (string, error) {
+func describeCustomer(c *stripe.Customer, err error) (string, error) {
 	if err != nil {
 		return "", err
 	}
