@@ -18,10 +18,10 @@ import (
 // come in turns. Late bytes come twice: they show something only while no expiry pause is in force.
 var aimed = []string{"write-after-release", "late-bytes", "force-apart", "die-uploading", "late-bytes", "promote-apart"}
 
-// aim is the schedule of the aimed faults.
-func aim(seed uint64, length time.Duration, only string) []fault {
+// planTargetedFaults returns the schedule of the aimed faults.
+func planTargetedFaults(seed uint64, length time.Duration, only string) []fault {
 	rng := rand.New(rand.NewPCG(seed, 3))
-	kinds := selected(aimed, only)
+	kinds := selectKinds(aimed, only)
 	var out []fault
 	for at := warmUp; len(kinds) > 0 && at < length-15*time.Second; at += 8 * time.Second {
 		out = append(out, fault{At: at, Kind: kinds[(seed+uint64(len(out)))%uint64(len(kinds))], Target: rng.IntN(6)})
@@ -33,15 +33,15 @@ func aim(seed uint64, length time.Duration, only string) []fault {
 func (w *world) aimedFault(ctx context.Context, f fault, n *node) (made bool, err error) {
 	switch f.Kind {
 	case "write-after-release":
-		err = w.turn(n, f, func() error { return w.duel(ctx, n, "acme/environment:free-0", w.releaseSlowly) })
+		err = w.injectUnderLock(n, f, func() error { return w.faultContendedHolder(ctx, n, "acme/environment:free-0", w.releaseSlowly) })
 	case "force-apart":
-		err = w.turn(n, f, func() error { return w.duel(ctx, n, "acme/environment:free-0", w.forceApart) })
+		err = w.injectUnderLock(n, f, func() error { return w.faultContendedHolder(ctx, n, "acme/environment:free-0", w.forceApart) })
 	case "late-bytes":
-		err = w.turn(n, f, func() error { return w.duel(ctx, n, "acme/environment:free-late", w.lateBytes) })
+		err = w.injectUnderLock(n, f, func() error { return w.faultContendedHolder(ctx, n, "acme/environment:free-late", w.lateBytes) })
 	case "die-uploading":
-		err = w.duel(ctx, n, "acme/environment:rec-0", w.dieUploading)
+		err = w.faultContendedHolder(ctx, n, "acme/environment:rec-0", w.dieUploading)
 	case "promote-apart":
-		err = w.turn(w.db, f, func() error { return locked(n, func() error { return w.promoteApart(ctx, n) }) })
+		err = w.injectUnderLock(w.db, f, func() error { return withLock(n, func() error { return w.promoteApart(ctx, n) }) })
 	default:
 		return false, nil
 	}
@@ -56,16 +56,16 @@ type holder struct {
 	controller *exec.Cmd
 }
 
-// upload begins a call that takes most of a ttl. Its end is waited for by wait.
-func (h holder) upload(ctx context.Context, w *world, path string) (wait func()) {
+// startUpload begins a call that takes most of a ttl. Its end is waited for by wait.
+func (h holder) startUpload(ctx context.Context, w *world, path string) (wait func()) {
 	var all sync.WaitGroup
-	all.Go(func() { w.write(ctx, h.GetBaseUrls()["target"]+path, true, &tally{refusal: map[string]int{}}) })
+	all.Go(func() { w.sendWrite(ctx, h.GetBaseUrls()["target"]+path, true, &tally{refusal: map[string]int{}}) })
 	return all.Wait
 }
 
-// duel gives a scope that nobody else uses to a holder on n, strikes, and lets the other nodes ask
+// faultContendedHolder gives a scope that nobody else uses to a holder on n, strikes, and lets the other nodes ask
 // for the scope all the time.
-func (w *world) duel(ctx context.Context, n *node, scope string, strike func(context.Context, holder) error) error {
+func (w *world) faultContendedHolder(ctx context.Context, n *node, scope string, strike func(context.Context, holder) error) error {
 	h := holder{node: n, local: cluster.NewLocal(n.Socket), controller: exec.Command("sleep", "3600")}
 	defer h.local.Close()
 	if err := h.controller.Start(); err != nil {
@@ -73,7 +73,8 @@ func (w *world) duel(ctx context.Context, n *node, scope string, strike func(con
 	}
 	defer func() { h.controller.Process.Kill(); h.controller.Wait() }()
 	var err error
-	if h.HoldEvent, err = w.take(ctx, h.local, n, scope, h.controller, 5*time.Second); err != nil {
+	h.HoldEvent, err = w.acquireScope(ctx, h.local, n, scope, h.controller, 5*time.Second)
+	if err != nil {
 		return nil // another fault keeps it from the scope
 	}
 	contest, decided := context.WithTimeout(ctx, 3*ttl)
@@ -83,7 +84,7 @@ func (w *world) duel(ctx context.Context, n *node, scope string, strike func(con
 	all.Go(func() { w.writeOn(ctx, h) })
 	for _, other := range w.nodes {
 		if other != n {
-			all.Go(func() { w.contend(contest, other, scope); decided() })
+			all.Go(func() { w.acquireByPolling(contest, other, scope); decided() })
 		}
 	}
 	return strike(ctx, h)
@@ -93,14 +94,14 @@ func (w *world) duel(ctx context.Context, n *node, scope string, strike func(con
 // that a release can leave.
 func (w *world) writeOn(ctx context.Context, h holder) {
 	c := &tally{refusal: map[string]int{}}
-	for end := time.Now().Add(ttl); time.Now().Before(end) && ctx.Err() == nil; pause(ctx, 10*time.Millisecond) {
-		w.write(ctx, h.GetBaseUrls()["target"]+"/unguarded/x", false, c)
+	for end := time.Now().Add(ttl); time.Now().Before(end) && ctx.Err() == nil; sleep(ctx, 10*time.Millisecond) {
+		w.sendWrite(ctx, h.GetBaseUrls()["target"]+"/unguarded/x", false, c)
 	}
 }
 
-// contend asks for a scope until it is granted. It does not wait in the queue: a request ends an
+// acquireByPolling asks for a scope until it is granted. It does not wait in the queue: a request ends an
 // expired lease at once, and a queue is served by the next sweep.
-func (w *world) contend(ctx context.Context, n *node, scope string) {
+func (w *world) acquireByPolling(ctx context.Context, n *node, scope string) {
 	controller := exec.Command("sleep", "3600")
 	if controller.Start() != nil {
 		return
@@ -109,53 +110,53 @@ func (w *world) contend(ctx context.Context, n *node, scope string) {
 	local := cluster.NewLocal(n.Socket)
 	defer local.Close()
 	for ctx.Err() == nil {
-		if hold, err := w.take(ctx, local, n, scope, controller, 0); err == nil {
-			pause(ctx, ttl/4) // late bytes of the other holder come now
+		if hold, err := w.acquireScope(ctx, local, n, scope, controller, 0); err == nil {
+			sleep(ctx, ttl/4) // late bytes of the other holder come now
 			_, _ = local.Release(ctx, hold.GetHoldKey())
 			return
 		}
-		pause(ctx, 100*time.Millisecond)
+		sleep(ctx, 100*time.Millisecond)
 	}
 }
 
 // releaseSlowly gives the scope back while a part of the job writes on. The node learns late that
 // the authority has taken the release.
 func (w *world) releaseSlowly(ctx context.Context, h holder) error {
-	h.delay(150 * time.Millisecond) // too short to break a connection
-	defer h.delay(0)
+	h.delayTraffic(150 * time.Millisecond) // too short to break a connection
+	defer h.delayTraffic(0)
 	_, _ = h.local.Release(ctx, h.GetHoldKey()) // another fault may keep it from that
-	pause(ctx, ttl/4)
+	sleep(ctx, ttl/4)
 	return nil
 }
 
 // forceApart ends the lease of a node that cannot hear of it.
 func (w *world) forceApart(ctx context.Context, h holder) error {
-	err := h.drop("drop-both")
+	err := h.dropPackets("drop-both")
 	request := &pb.ForceReleaseRequest{CommandId: newID(), Scope: h.GetScope(), Epoch: h.GetEpoch(), Reason: "on call"}
-	for end := time.Now().Add(ttl / 2); time.Now().Before(end); pause(ctx, 50*time.Millisecond) {
+	for end := time.Now().Add(ttl / 2); time.Now().Before(end); sleep(ctx, 50*time.Millisecond) {
 		if w.oncall.call(ctx, "POST", "force-release", request, &pb.ForceReleaseResponse{}) == nil {
 			break
 		}
 	}
-	pause(ctx, ttl)
-	return errors.Join(err, h.undrop())
+	sleep(ctx, ttl)
+	return errors.Join(err, h.stopDroppingPackets())
 }
 
 // lateBytes cuts a node off that sends until it must stop. Its last bytes arrive after the end of
 // its lease, and before the end of the lock delay.
 func (w *world) lateBytes(ctx context.Context, h holder) error {
-	if err := h.drop("drop-both"); err != nil {
+	if err := h.dropPackets("drop-both"); err != nil {
 		return err
 	}
-	defer h.upload(ctx, w, "/late/x")()
-	pause(ctx, ttl+lockDelay) // a report of the node would end the lock delay
-	return h.undrop()
+	defer h.startUpload(ctx, w, "/late/x")()
+	sleep(ctx, ttl+lockDelay) // a report of the node would end the lock delay
+	return h.stopDroppingPackets()
 }
 
 // dieUploading kills the job in the middle of a call, whose outcome nobody knows then.
 func (w *world) dieUploading(ctx context.Context, h holder) error {
-	defer h.upload(ctx, w, "/unguarded/x")()
-	pause(ctx, ttl/4)
+	defer h.startUpload(ctx, w, "/unguarded/x")()
+	sleep(ctx, ttl/4)
 	return h.controller.Process.Kill()
 }
 
@@ -177,13 +178,13 @@ func (w *world) promoteApart(ctx context.Context, n *node) error {
 	turn := func(ctx context.Context, h holder) error {
 		switched = true
 		if h.HoldEvent != nil {
-			defer h.upload(ctx, w, "/unguarded/x")()
+			defer h.startUpload(ctx, w, "/unguarded/x")()
 		}
-		err := errors.Join(n.drop("drop-both"), w.lead(d.standby))
-		pause(ctx, ttl)
-		return errors.Join(err, n.undrop())
+		err := errors.Join(n.dropPackets("drop-both"), w.switchPrimary(d.standby))
+		sleep(ctx, ttl)
+		return errors.Join(err, n.stopDroppingPackets())
 	}
-	err := w.duel(ctx, n, "acme/environment:free-0", turn)
+	err := w.faultContendedHolder(ctx, n, "acme/environment:free-0", turn)
 	if !switched {
 		err = errors.Join(err, turn(ctx, holder{}))
 	}

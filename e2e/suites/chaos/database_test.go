@@ -51,7 +51,7 @@ func (w *world) startDatabase(pooled bool) {
 	if pooled {
 		d.pooler, err = startPooler(w.dir, d.primary.Port)
 		require.NoError(t, err)
-		require.True(t, poll.Until(time.Minute, 50*time.Millisecond, d.pooler.listens), "PgBouncer does not listen")
+		require.True(t, poll.Until(time.Minute, 50*time.Millisecond, d.pooler.isListening), "PgBouncer does not listen")
 	}
 }
 
@@ -83,8 +83,8 @@ func (d *database) stop() {
 	}
 }
 
-// step sets the clock of every server of the database.
-func (d *database) step(by time.Duration) error {
+// stepClock sets the clock of every server of the database.
+func (d *database) stepClock(by time.Duration) error {
 	return os.WriteFile(d.clock, []byte(fmt.Sprintf("%+.3f\n", by.Seconds())), 0o644)
 }
 
@@ -95,27 +95,27 @@ func (w *world) onDatabase(ctx context.Context, f fault, during func(begin, heal
 	}
 	switch f.Kind {
 	case "clock-step":
-		return during(func() error { return d.step(f.Size) }, func() error { return d.step(0) })
+		return during(func() error { return d.stepClock(f.Size) }, func() error { return d.stepClock(0) })
 	case "restart-postgres":
 		return during(func() error { d.primary.Kill(); return nil }, func() error { return d.primary.Start(ctx) })
 	case "stop-postgres":
 		return during(func() error { d.primary.Signal(syscall.SIGSTOP); return nil }, func() error { d.primary.Signal(syscall.SIGCONT); return nil })
 	case "promote":
 		// The standby stops to follow; what is granted meanwhile is lost.
-		return during(func() error { d.standby.Kill(); return nil }, func() error { return w.promote(ctx) })
+		return during(func() error { d.standby.Kill(); return nil }, func() error { return w.promoteStandby(ctx) })
 	case "restore":
-		return during(func() error { return d.takeDump(ctx) }, func() error { return w.restore(ctx) })
+		return during(func() error { return d.takeDump(ctx) }, func() error { return w.restoreDump(ctx) })
 	case "restore-copy", "restore-copy-restart":
 		var c diskCopy
-		return during(func() (err error) { c, err = d.snapshot(ctx); return err },
+		return during(func() (err error) { c, err = d.takeSnapshot(ctx); return err },
 			func() error { return w.putBack(ctx, c, f.Kind == "restore-copy-restart") })
 	}
 	return fmt.Errorf("no such fault: %s", f.Kind)
 }
 
-// promote kills the primary and makes the standby, which lags behind, the new
+// promoteStandby kills the primary and makes the standby, which lags behind, the new
 // one; a new standby follows it.
-func (w *world) promote(ctx context.Context) error {
+func (w *world) promoteStandby(ctx context.Context) error {
 	d := w.db
 	d.primary.Kill()
 	if err := d.standby.Start(ctx); err != nil {
@@ -124,26 +124,26 @@ func (w *world) promote(ctx context.Context) error {
 	if err := d.standby.Promote(ctx); err != nil {
 		return fmt.Errorf("promote: %w", err)
 	}
-	return w.succeed(ctx, d.standby)
+	return w.replacePrimary(ctx, d.standby)
 }
 
-// succeed makes a server the primary for everybody, and gives it a standby.
-func (w *world) succeed(ctx context.Context, next *pgtest.Server) error {
+// replacePrimary makes a server the primary for everybody, and gives it a standby.
+func (w *world) replacePrimary(ctx context.Context, next *pgtest.Server) error {
 	former := w.db.primary
-	if err := w.lead(next); err != nil {
+	if err := w.switchPrimary(next); err != nil {
 		return err
 	}
 	former.Stop()
 	return w.db.addStandby(ctx)
 }
 
-// lead ends the primary and leads everybody to another server.
-func (w *world) lead(next *pgtest.Server) error {
+// switchPrimary ends the primary and leads everybody to another server.
+func (w *world) switchPrimary(next *pgtest.Server) error {
 	d := w.db
 	d.primary.Kill()
 	d.primary = next
 	if d.pooler != nil {
-		if err := d.pooler.lead(next.Port); err != nil {
+		if err := d.pooler.switchServer(next.Port); err != nil {
 			return err
 		}
 	}
@@ -167,8 +167,8 @@ func (d *database) takeDump(ctx context.Context) error {
 	return err
 }
 
-// restore loses the database and its standby, and puts the dump into a new one.
-func (w *world) restore(ctx context.Context) error {
+// restoreDump loses the database and its standby, and puts the dump into a new one.
+func (w *world) restoreDump(ctx context.Context) error {
 	d := w.db
 	d.primary.Kill()
 	d.standby.Stop()
@@ -180,7 +180,7 @@ func (w *world) restore(ctx context.Context) error {
 	if err := next.Restore(ctx, d.name, d.dump); err != nil {
 		return err
 	}
-	return w.succeed(ctx, next)
+	return w.replacePrimary(ctx, next)
 }
 
 // diskCopy is a copy of the primary's files.
@@ -189,7 +189,7 @@ type diskCopy struct {
 	at time.Time // by the clock of the database
 }
 
-func (d *database) snapshot(ctx context.Context) (diskCopy, error) {
+func (d *database) takeSnapshot(ctx context.Context) (diskCopy, error) {
 	files, err := d.primary.Snapshot(ctx)
 	if err != nil {
 		return diskCopy{}, err
@@ -222,7 +222,7 @@ func (w *world) putBack(ctx context.Context, c diskCopy, restart bool) error {
 	}
 	if restart {
 		for _, r := range w.replicas {
-			err = errors.Join(err, again(ctx, r.Restart))
+			err = errors.Join(err, retryStart(ctx, r.Restart))
 		}
 	}
 	noticed := poll.Until(time.Minute, 50*time.Millisecond, func() bool {
@@ -253,7 +253,7 @@ func (w *world) awaitRestoreMarkers(ctx context.Context, after time.Time) error 
 // queryValue reads one value from the primary, past the pooler. It waits for a server that recovers from a crash.
 func (d *database) queryValue(ctx context.Context, query string, into any) error {
 	var conn *pgx.Conn
-	err := again(ctx, func(ctx context.Context) (err error) {
+	err := retryStart(ctx, func(ctx context.Context) (err error) {
 		conn, err = pgx.Connect(ctx, d.primary.URL(d.name))
 		return err
 	})

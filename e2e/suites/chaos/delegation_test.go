@@ -18,13 +18,14 @@ func (w *world) runLoops(ctx context.Context, rng *rand.Rand, c *tally) {
 		n, scope := w.nodes[rng.IntN(len(w.nodes))], fmt.Sprint(delegatedScopes, loop)
 		var last epoch.Epoch
 		for range 3 + rng.IntN(30) {
-			last = w.operate(ctx, rng, c, n, scope, job{writes: 1, late: rng.IntN(3) == 0})
+			last = w.runController(ctx, rng, c, n, scope, job{writes: 1, late: rng.IntN(3) == 0})
 		}
 		var running sync.WaitGroup
 		own := rand.New(rand.NewPCG(rng.Uint64(), 0))
-		running.Go(func() { w.operate(ctx, own, c, n, scope, newJob(own)) })
-		next := w.operate(ctx, rng, c, w.nodes[rng.IntN(len(w.nodes))], scope, newJob(rng))
-		if running.Wait(); next.Generation() == last.Generation() && next > last+2 { // it has skipped the rest of a block
+		running.Go(func() { w.runController(ctx, own, c, n, scope, newJob(own)) })
+		next := w.runController(ctx, rng, c, w.nodes[rng.IntN(len(w.nodes))], scope, newJob(rng))
+		running.Wait()
+		if next.Generation() == last.Generation() && next > last+2 { // it has skipped the rest of a block
 			c.recalls.Add(1)
 		}
 	}

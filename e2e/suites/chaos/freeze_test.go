@@ -42,8 +42,9 @@ func newFreezer(version int) (*freezer, error) {
 		dir, err := os.MkdirTemp(f.dir, "chaos-")
 		if err == nil {
 			f.dir = dir
-			if _, err = os.Stat(filepath.Join(dir, f.control)); err == nil {
-				return &f, f.guard()
+			_, err = os.Stat(filepath.Join(dir, f.control))
+			if err == nil {
+				return &f, f.startCleanupProcess()
 			}
 			os.Remove(dir)
 		}
@@ -52,15 +53,16 @@ func newFreezer(version int) (*freezer, error) {
 	return nil, fmt.Errorf("no freezer of cgroups: %w", errors.Join(problems...))
 }
 
-// guard thaws and removes the group when keeper is closed, also by the end of this process:
+// startCleanupProcess thaws and removes the group when keeper is closed, also by the end of this process:
 // the kernel cannot kill what a freezer of version 1 has paused.
-func (f *freezer) guard() error {
+func (f *freezer) startCleanupProcess() error {
 	cmd := exec.Command("sh", "-c", `cat >/dev/null; echo "$2" >"$3"
 		for i in $(seq 100); do find "$1" -depth -type d -exec rmdir {} + 2>/dev/null; [ -e "$1" ] || exit 0; sleep 0.1; done`,
 		"guard", f.dir, f.thawed, filepath.Join(f.dir, f.control))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // an interrupt from the terminal must not reach it
 	var err error
-	if f.keeper, err = cmd.StdinPipe(); err != nil {
+	f.keeper, err = cmd.StdinPipe()
+	if err != nil {
 		return err
 	}
 	if err := cmd.Start(); err != nil {
@@ -70,7 +72,7 @@ func (f *freezer) guard() error {
 	return nil
 }
 
-func (f *freezer) write(file, text string) error {
+func (f *freezer) writeFile(file, text string) error {
 	return os.WriteFile(filepath.Join(f.dir, file), []byte(text), 0)
 }
 
@@ -79,7 +81,7 @@ func (f *freezer) write(file, text string) error {
 func (f *freezer) freeze() error {
 	var text []byte
 	for range 60 {
-		if err := f.write(f.control, f.frozen); err != nil {
+		if err := f.writeFile(f.control, f.frozen); err != nil {
 			return err
 		}
 		for range 20 {
@@ -87,22 +89,22 @@ func (f *freezer) freeze() error {
 			if strings.HasSuffix(string(text), f.frozenAnswer) {
 				return nil
 			}
-			pause(context.Background(), 50*time.Millisecond)
+			sleep(context.Background(), 50*time.Millisecond)
 		}
 		if err := f.thaw(); err != nil {
 			return err
 		}
-		pause(context.Background(), 50*time.Millisecond)
+		sleep(context.Background(), 50*time.Millisecond)
 	}
 	return fmt.Errorf("%s is not frozen: %q", f.dir, text)
 }
 
-func (f *freezer) thaw() error { return f.write(f.control, f.thawed) }
+func (f *freezer) thaw() error { return f.writeFile(f.control, f.thawed) }
 
-func (f *freezer) add(pid int) error { return f.write("cgroup.procs", strconv.Itoa(pid)) }
+func (f *freezer) addProcess(pid int) error { return f.writeFile("cgroup.procs", strconv.Itoa(pid)) }
 
-// leave moves a process out of the group, unless it has ended.
-func (f *freezer) leave(pid int) error {
+// removeProcess moves a process out of the group, unless it has ended.
+func (f *freezer) removeProcess(pid int) error {
 	err := os.WriteFile(filepath.Join(filepath.Dir(f.dir), "cgroup.procs"), []byte(strconv.Itoa(pid)), 0)
 	if errors.Is(err, syscall.ESRCH) {
 		return nil
@@ -110,9 +112,9 @@ func (f *freezer) leave(pid int) error {
 	return err
 }
 
-// freeze pauses a `forgeyard run` with its command, or the sidecar too. The command writes
+// freezeRun pauses a `forgeyard run` with its command, or the sidecar too. The command writes
 // all the time.
-func (w *world) freeze(ctx context.Context, f fault, n *node, during func(begin, heal func() error) error) error {
+func (w *world) freezeRun(ctx context.Context, f fault, n *node, during func(begin, heal func() error) error) error {
 	g, err := newFreezer(1 + f.Target/sidecars)
 	if err != nil {
 		return err
@@ -124,22 +126,22 @@ func (w *world) freeze(ctx context.Context, f fault, n *node, during func(begin,
 	}
 	defer job.Kill()
 	defer g.thaw()    // also after an error: the kernel kills nothing that version 1 has frozen
-	pause(ctx, ttl/8) // it begins to write
+	sleep(ctx, ttl/8) // it begins to write
 	if f.Kind == "freeze-job" {
 		err = during(g.freeze, g.thaw)
 	} else {
-		err = locked(n, func() error {
+		err = withLock(n, func() error {
 			pid := n.PID()
-			return during(func() error { return errors.Join(g.add(pid), g.freeze()) },
-				func() error { return errors.Join(g.thaw(), g.leave(pid), again(ctx, n.Wake)) })
+			return during(func() error { return errors.Join(g.addProcess(pid), g.freeze()) },
+				func() error { return errors.Join(g.thaw(), g.removeProcess(pid), retryStart(ctx, n.Wake)) })
 		})
 	}
-	pause(ctx, ttl/4) // the job goes on, if it may
-	return errors.Join(err, job.Signal(syscall.SIGTERM), gone(ctx, job))
+	sleep(ctx, ttl/4) // the job goes on, if it may
+	return errors.Join(err, job.Signal(syscall.SIGTERM), waitForExit(ctx, job))
 }
 
-// gone waits for the end of a process for as long as its sidecar may need.
-func gone(ctx context.Context, p *cluster.Process) error {
+// waitForExit waits for the end of a process for as long as its sidecar may need.
+func waitForExit(ctx context.Context, p *cluster.Process) error {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
 	select {

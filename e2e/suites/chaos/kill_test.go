@@ -30,8 +30,8 @@ type grant struct {
 	epoch        uint64
 }
 
-// killing is everything that can be killed, and what was seen.
-type killing struct {
+// killRun is everything that can be killed, and what was seen.
+type killRun struct {
 	t         *testing.T
 	rng       *rand.Rand
 	opts      cluster.Options
@@ -57,16 +57,16 @@ func TestI11_KilledAtRandomPointsNothingAcknowledgedIsLost(t *testing.T) {
 			}
 			for range operations {
 				restored := w.maybeKill()
-				w.operate()
+				w.runController()
 				<-restored
 			}
-			w.judge()
+			w.checkHistory()
 			t.Logf("%d operations: %d grants, %d writes, kills %v", operations, len(w.grants), w.writes, w.kills)
 		})
 	}
 }
 
-func newKilling(t *testing.T, store string) *killing {
+func newKilling(t *testing.T, store string) *killRun {
 	t.Helper()
 	seed := uint64(time.Now().UnixNano())
 	if text := os.Getenv("SEED"); text != "" {
@@ -79,7 +79,7 @@ func newKilling(t *testing.T, store string) *killing {
 	require.NoError(t, err)
 	dir, err := os.MkdirTemp("/tmp", "fy-")
 	require.NoError(t, err)
-	w := &killing{t: t, rng: rand.New(rand.NewPCG(seed, 0)), opts: cluster.Options{Bin: bin, Dir: dir}, provider: provider.New(), kills: map[string]int{}}
+	w := &killRun{t: t, rng: rand.New(rand.NewPCG(seed, 0)), opts: cluster.Options{Bin: bin, Dir: dir}, provider: provider.New(), kills: map[string]int{}}
 	serving := cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/*", "on_unclean_end": "free"}}}}
 	if store == "postgres" {
 		w.postgres, err = pgtest.New(t.Context(), pgtest.Options{})
@@ -103,7 +103,7 @@ func newKilling(t *testing.T, store string) *killing {
 	return w
 }
 
-func (w *killing) close() {
+func (w *killRun) close() {
 	for _, s := range w.sidecars {
 		s.Kill()
 	}
@@ -115,7 +115,7 @@ func (w *killing) close() {
 
 // maybeKill kills something after a random while, in one of five operations;
 // the channel is closed when it runs again.
-func (w *killing) maybeKill() <-chan struct{} {
+func (w *killRun) maybeKill() <-chan struct{} {
 	restored := make(chan struct{})
 	victims := []string{"authority", "node-a", "node-b", "postgres"}
 	victim, roll, delay := victims[w.rng.IntN(len(victims))], w.rng.IntN(5), time.Duration(w.rng.IntN(30_000))*time.Microsecond
@@ -128,14 +128,14 @@ func (w *killing) maybeKill() <-chan struct{} {
 	go func() {
 		defer close(restored)
 		<-timer.C
-		if err := w.kill(victim); err != nil {
+		if err := w.killAndRestart(victim); err != nil {
 			w.t.Errorf("kill %s: %v", victim, err)
 		}
 	}()
 	return restored
 }
 
-func (w *killing) kill(victim string) error {
+func (w *killRun) killAndRestart(victim string) error {
 	ctx := context.Background()
 	switch victim {
 	case "authority":
@@ -151,10 +151,10 @@ func (w *killing) kill(victim string) error {
 	}
 }
 
-// operate takes a scope as a controller of its own process, writes, and gives
+// runController takes a scope as a controller of its own process, writes, and gives
 // it back, or is killed before it does. What fails is no promise; what is
 // acknowledged is written down.
-func (w *killing) operate() {
+func (w *killRun) runController() {
 	s := w.sidecars[w.rng.IntN(len(w.sidecars))]
 	scope := "acme/environment:e" + strconv.Itoa(w.rng.IntN(3))
 	dies, local := w.rng.IntN(4) == 0, cluster.NewLocal(s.Socket)
@@ -183,7 +183,7 @@ func (w *killing) operate() {
 	_, _ = local.Release(ctx, hold.GetHoldKey()) // may meet a dead sidecar: no promise
 }
 
-func (w *killing) judge() {
+func (w *killRun) checkHistory() {
 	t := w.t
 	require.NotEmpty(t, w.grants)
 	require.NotZero(t, w.writes)

@@ -34,21 +34,21 @@ type tally struct {
 	refusal map[string]int // by code
 }
 
-func (c *tally) refuse(code string) {
+func (c *tally) countRejection(code string) {
 	c.refused.Add(1)
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.refusal[code]++
 }
 
-// load runs controllers until ctx is done.
-func (w *world) load(ctx context.Context, seed uint64, c *tally) {
+// runControllers runs controllers until ctx is done.
+func (w *world) runControllers(ctx context.Context, seed uint64, c *tally) {
 	var all sync.WaitGroup
 	for i := range controllers {
 		rng := rand.New(rand.NewPCG(seed, uint64(100+i)))
 		all.Go(func() {
 			for ctx.Err() == nil {
-				w.operate(ctx, rng, c, w.nodes[rng.IntN(len(w.nodes))], scopes[rng.IntN(len(scopes))], newJob(rng))
+				w.runController(ctx, rng, c, w.nodes[rng.IntN(len(w.nodes))], scopes[rng.IntN(len(scopes))], newJob(rng))
 			}
 		})
 	}
@@ -79,9 +79,9 @@ func newJob(rng *rand.Rand) job {
 	return j
 }
 
-// operate takes a scope as a controller of its own process, writes, and gives
+// runController takes a scope as a controller of its own process, writes, and gives
 // it back or is killed. What is not acknowledged is no promise. It returns the epoch, or 0.
-func (w *world) operate(ctx context.Context, rng *rand.Rand, c *tally, n *node, scope string, j job) epoch.Epoch {
+func (w *world) runController(ctx context.Context, rng *rand.Rand, c *tally, n *node, scope string, j job) epoch.Epoch {
 	c.operations.Add(1)
 	controller := exec.Command("sleep", "3600")
 	if controller.Start() != nil {
@@ -92,17 +92,17 @@ func (w *world) operate(ctx context.Context, rng *rand.Rand, c *tally, n *node, 
 	defer cancel()
 	local := cluster.NewLocal(n.Socket)
 	defer local.Close()
-	hold, err := w.take(ctx, local, n, scope, controller, 5*time.Second)
+	hold, err := w.acquireScope(ctx, local, n, scope, controller, 5*time.Second)
 	if err != nil {
 		c.notGranted.Add(1)
-		pause(ctx, time.Duration(rng.IntN(200))*time.Millisecond)
+		sleep(ctx, time.Duration(rng.IntN(200))*time.Millisecond)
 		return 0
 	}
 	c.grants.Add(1)
 	if j.dies > 0 {
 		defer time.AfterFunc(j.dies, func() { controller.Process.Kill() }).Stop()
 	}
-	w.work(ctx, hold.GetBaseUrls()["target"], j, rng, c)
+	w.sendWrites(ctx, hold.GetBaseUrls()["target"], j, rng, c)
 	if j.dies > 0 {
 		c.killed.Add(1)
 		return epoch.Epoch(hold.GetEpoch()) // the deferred kill -9, while it holds
@@ -110,7 +110,7 @@ func (w *world) operate(ctx context.Context, rng *rand.Rand, c *tally, n *node, 
 	var rest sync.WaitGroup
 	if j.late {
 		rest.Go(func() {
-			for ctx.Err() == nil && w.write(ctx, hold.GetBaseUrls()["target"]+"/unguarded/x", false, c) {
+			for ctx.Err() == nil && w.sendWrite(ctx, hold.GetBaseUrls()["target"]+"/unguarded/x", false, c) {
 			}
 		})
 	}
@@ -121,8 +121,8 @@ func (w *world) operate(ctx context.Context, rng *rand.Rand, c *tally, n *node, 
 	return epoch.Epoch(hold.GetEpoch())
 }
 
-// take waits for a scope, which it holds for as long as the controller lives.
-func (w *world) take(ctx context.Context, local *cluster.Local, n *node, scope string, controller *exec.Cmd, wait time.Duration) (*pb.HoldEvent, error) {
+// acquireScope waits for a scope, which it holds for as long as the controller lives.
+func (w *world) acquireScope(ctx context.Context, local *cluster.Local, n *node, scope string, controller *exec.Cmd, wait time.Duration) (*pb.HoldEvent, error) {
 	called := w.history.At(time.Now())
 	hold, err := local.Acquire(ctx, &pb.HoldRequest{Scope: scope, Pid: int32(controller.Process.Pid), Wait: durationpb.New(wait)})
 	if err == nil {
@@ -134,23 +134,23 @@ func (w *world) take(ctx context.Context, local *cluster.Local, n *node, scope s
 	return hold, err
 }
 
-// work writes to both halves of the provider.
-func (w *world) work(ctx context.Context, url string, j job, rng *rand.Rand, c *tally) {
+// sendWrites writes to both halves of the provider.
+func (w *world) sendWrites(ctx context.Context, url string, j job, rng *rand.Rand, c *tally) {
 	for i := range j.writes {
 		half := "/unguarded/"
 		if rng.IntN(2) == 0 {
 			half = "/guarded/"
 		}
-		if !w.write(ctx, url+half+"x", j.upload && i == 0, c) {
+		if !w.sendWrite(ctx, url+half+"x", j.upload && i == 0, c) {
 			return
 		}
-		pause(ctx, time.Duration(rng.IntN(100))*time.Millisecond)
+		sleep(ctx, time.Duration(rng.IntN(100))*time.Millisecond)
 	}
 }
 
-// write sends one mutation; an upload goes on for most of a ttl. It reports
+// sendWrite sends one mutation; an upload goes on for most of a ttl. It reports
 // whether the next makes sense.
-func (w *world) write(ctx context.Context, url string, upload bool, c *tally) bool {
+func (w *world) sendWrite(ctx context.Context, url string, upload bool, c *tally) bool {
 	body := []byte("plan")
 	if upload {
 		body = make([]byte, uploadSize)
@@ -167,11 +167,11 @@ func (w *world) write(ctx context.Context, url string, upload bool, c *tally) bo
 	defer resp.Body.Close()
 	io.Copy(io.Discard, resp.Body)
 	if code := resp.Header.Get("Forgeyard-Refusal"); code != "" {
-		c.refuse(code)
+		c.countRejection(code)
 		return code == "uncertain"
 	}
 	if resp.StatusCode != http.StatusNoContent {
-		c.refuse(fmt.Sprintf("provider-%d", resp.StatusCode))
+		c.countRejection(fmt.Sprintf("provider-%d", resp.StatusCode))
 		return false
 	}
 	c.written.Add(1)

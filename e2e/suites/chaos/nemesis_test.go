@@ -13,18 +13,18 @@ import (
 	"time"
 )
 
-// happened is one fault as it was.
-type happened struct {
+// injectedFault records how one fault went.
+type injectedFault struct {
 	fault
 	Began, Ended time.Duration
 	Err          error
 }
 
-// nemesis runs the plan. Faults on different parts may overlap; those on one
+// runFaults runs the plan. Faults on different parts may overlap; those on one
 // part follow each other.
-func (w *world) nemesis(ctx context.Context, faults []fault) []happened {
+func (w *world) runFaults(ctx context.Context, faults []fault) []injectedFault {
 	var mu sync.Mutex
-	var done []happened
+	var done []injectedFault
 	var running sync.WaitGroup
 	for _, f := range faults {
 		timer := time.NewTimer(f.At - w.history.At(time.Now()))
@@ -36,8 +36,8 @@ func (w *world) nemesis(ctx context.Context, faults []fault) []happened {
 			return done
 		}
 		running.Go(func() {
-			h := happened{fault: f}
-			h.Began, h.Err = w.inflict(ctx, f)
+			h := injectedFault{fault: f}
+			h.Began, h.Err = w.injectFault(ctx, f)
 			h.Ended = w.history.At(time.Now())
 			if errors.Is(h.Err, errLate) {
 				return
@@ -51,25 +51,25 @@ func (w *world) nemesis(ctx context.Context, faults []fault) []happened {
 	return done
 }
 
-// inflict makes one fault, waits for as long as it lasts, and heals it. It has begun
+// injectFault makes one fault, waits for as long as it lasts, and heals it. It has begun
 // once it is made: a node that is not cut off yet may be confirmed. Writes after the
 // next grant are found without this time.
-func (w *world) inflict(ctx context.Context, f fault) (began time.Duration, err error) {
+func (w *world) injectFault(ctx context.Context, f fault) (began time.Duration, err error) {
 	run := ctx // ends at the first violation
 	ctx, began = context.WithoutCancel(ctx), w.history.At(time.Now())
-	err = w.bring(ctx, f, func(begin, heal func() error) error {
+	err = w.dispatchFault(ctx, f, func(begin, heal func() error) error {
 		if err := begin(); err != nil {
 			return err
 		}
 		began = w.history.At(time.Now())
-		pause(run, f.For)
+		sleep(run, f.For)
 		return heal()
 	})
 	return began, err
 }
 
-// bring finds what a fault is about.
-func (w *world) bring(ctx context.Context, f fault, during func(begin, heal func() error) error) error {
+// dispatchFault finds what a fault is about.
+func (w *world) dispatchFault(ctx context.Context, f fault, during func(begin, heal func() error) error) error {
 	r, n := w.replicas[f.Target%len(w.replicas)], w.nodes[f.Target%len(w.nodes)]
 	switch f.Kind {
 	case "lose-node-answer":
@@ -79,17 +79,17 @@ func (w *world) bring(ctx context.Context, f fault, during func(begin, heal func
 		r.db.LoseAnswer()
 		return nil
 	case "freeze-job", "freeze-container":
-		return w.freeze(ctx, f, n, during)
+		return w.freezeRun(ctx, f, n, during)
 	}
 	if made, err := w.aimedFault(ctx, f, n); made {
 		return err
 	}
 	for _, part := range []interface {
 		sync.Locker
-		fault(context.Context, fault) (begin, heal func() error)
+		faultActions(context.Context, fault) (begin, heal func() error)
 	}{r, n} {
-		if begin, _ := part.fault(ctx, f); begin != nil {
-			return w.turn(part, f, func() error { return during(part.fault(ctx, f)) }) // the process may have changed
+		if begin, _ := part.faultActions(ctx, f); begin != nil {
+			return w.injectUnderLock(part, f, func() error { return during(part.faultActions(ctx, f)) }) // the process may have changed
 		}
 	}
 	if strings.HasPrefix(f.Kind, "restore-copy") { // a copy from around the stop of a replica may be missed
@@ -98,44 +98,44 @@ func (w *world) bring(ctx context.Context, f fault, during func(begin, heal func
 			defer r.Unlock()
 		}
 	}
-	return w.turn(w.db, f, func() error { return w.onDatabase(ctx, f, during) })
+	return w.injectUnderLock(w.db, f, func() error { return w.onDatabase(ctx, f, during) })
 }
 
-// fault returns how a fault of an authority begins and how it is healed, or nil.
-func (r *replica) fault(ctx context.Context, f fault) (begin, heal func() error) {
+// faultActions returns how a fault of an authority begins and how it is healed, or nil.
+func (r *replica) faultActions(ctx context.Context, f fault) (begin, heal func() error) {
 	switch f.Kind {
 	case "kill-authority":
-		return r.Kill, func() error { return again(ctx, r.Restart) }
+		return r.Kill, func() error { return retryStart(ctx, r.Restart) }
 	case "stop-authority":
 		return r.Pause, r.Resume
 	case "dead-db-connections":
-		return func() error { return forget(r.db) }, func() error { return stopForgetting(r.db) }
+		return func() error { return dropOpenConnections(r.db) }, func() error { return stopForgetting(r.db) }
 	}
 	return nil, nil
 }
 
-// fault returns how a fault of a sidecar begins and how it is healed, or nil.
-func (n *node) fault(ctx context.Context, f fault) (begin, heal func() error) {
+// faultActions returns how a fault of a sidecar begins and how it is healed, or nil.
+func (n *node) faultActions(ctx context.Context, f fault) (begin, heal func() error) {
 	nothing := func() error { return nil }
 	switch f.Kind {
 	case "kill-sidecar":
-		return n.Kill, func() error { return again(ctx, n.Restart) }
+		return n.Kill, func() error { return retryStart(ctx, n.Restart) }
 	case "stop-sidecar":
-		return n.Pause, func() error { return again(ctx, n.Wake) }
+		return n.Pause, func() error { return retryStart(ctx, n.Wake) }
 	case "damage-file":
-		return func() error { return n.damage(f.Target) }, func() error { return again(ctx, n.Restart) }
+		return func() error { return n.corruptFiles(f.Target) }, func() error { return retryStart(ctx, n.Restart) }
 	case "disk-full":
-		return n.fill, func() error { return n.free(ctx) }
+		return n.fillDisk, func() error { return n.freeDisk(ctx) }
 	case "slow-disk":
 		return func() error { n.slow.delay.Store(int64(f.Size)); return nil }, func() error { n.slow.delay.Store(0); return nil }
 	case "stutter":
-		return n.stutter(f.For), nothing
+		return n.pauseRepeatedly(f.For), nothing
 	case "drop-to", "drop-from", "drop-both":
-		return func() error { return n.drop(f.Kind) }, n.undrop
+		return func() error { return n.dropPackets(f.Kind) }, n.stopDroppingPackets
 	case "dead-node-connections":
-		return func() error { return forget(n.paths...) }, func() error { return stopForgetting(n.paths...) }
+		return func() error { return dropOpenConnections(n.paths...) }, func() error { return stopForgetting(n.paths...) }
 	case "delay":
-		return func() error { n.delay(f.Size); return nil }, func() error { n.delay(0); return nil }
+		return func() error { n.delayTraffic(f.Size); return nil }, func() error { n.delayTraffic(0); return nil }
 	}
 	return nil, nil
 }
@@ -143,11 +143,11 @@ func (n *node) fault(ctx context.Context, f fault) (begin, heal func() error) {
 // errLate is returned for a fault that is left out.
 var errLate = errors.New("its part was busy with other faults for too long")
 
-// turn is locked for a fault that waits for its part. On a busy machine faults take longer than
+// injectUnderLock is withLock for a fault that waits for its part. On a busy machine faults take longer than
 // planned, and the run would not end before all of them have had their turn. Cuts of the history are
 // few, and always made. So is the first fault of each kind.
-func (w *world) turn(l sync.Locker, f fault, inflict func() error) error {
-	return locked(l, func() error {
+func (w *world) injectUnderLock(l sync.Locker, f fault, inflict func() error) error {
+	return withLock(l, func() error {
 		_, repeat := w.made.LoadOrStore(f.Kind, true)
 		if repeat && w.history.At(time.Now()) > f.At+5*ttl && !slices.Contains(cuts, f.Kind) {
 			return errLate
@@ -156,27 +156,28 @@ func (w *world) turn(l sync.Locker, f fault, inflict func() error) error {
 	})
 }
 
-// locked keeps other faults away from a part.
-func locked(l sync.Locker, f func() error) error {
+// withLock keeps other faults away from a part.
+func withLock(l sync.Locker, f func() error) error {
 	l.Lock()
 	defer l.Unlock()
 	return f()
 }
 
-// again retries the start of a process or a connection: it may need what another
+// retryStart retries the start of a process or a connection: it may need what another
 // fault has taken away just now.
-func again(ctx context.Context, start func(context.Context) error) error {
+func retryStart(ctx context.Context, start func(context.Context) error) error {
 	var err error
 	for range 60 {
-		if err = start(ctx); err == nil {
+		err = start(ctx)
+		if err == nil {
 			return nil
 		}
-		pause(ctx, 500*time.Millisecond)
+		sleep(ctx, 500*time.Millisecond)
 	}
 	return err
 }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {

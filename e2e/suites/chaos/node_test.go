@@ -9,9 +9,9 @@ import (
 	"time"
 )
 
-// damage kills the sidecar and writes over a page of its cache or journal, or
+// corruptFiles kills the sidecar and writes over a page of its cache or journal, or
 // cuts it.
-func (n *node) damage(how int) error {
+func (n *node) corruptFiles(how int) error {
 	err := n.Kill()
 	file := filepath.Join(n.back, []string{"cache.db", "journal.db", "journal.db.wal"}[how/2%3])
 	info, statErr := os.Stat(file)
@@ -37,8 +37,8 @@ func (n *node) damage(how int) error {
 	return errors.Join(err, writeErr)
 }
 
-// fill leaves no byte on the node's disk.
-func (n *node) fill() error {
+// fillDisk leaves no byte on the node's disk.
+func (n *node) fillDisk() error {
 	f, err := os.Create(filepath.Join(n.back, "filler"))
 	if err != nil {
 		return err
@@ -54,31 +54,31 @@ func (n *node) fill() error {
 	}
 }
 
-// free makes room again; a sidecar whose journal failed wants a restart.
-func (n *node) free(ctx context.Context) error {
-	return errors.Join(os.Remove(filepath.Join(n.back, "filler")), n.Kill(), again(ctx, n.Restart))
+// freeDisk makes room again; a sidecar whose journal failed wants a restart.
+func (n *node) freeDisk(ctx context.Context) error {
+	return errors.Join(os.Remove(filepath.Join(n.back, "filler")), n.Kill(), retryStart(ctx, n.Restart))
 }
 
-// stutter makes the sidecar run in bursts, as a process does that waits for
+// pauseRepeatedly makes the sidecar run in bursts, as a process does that waits for
 // its disk again and again.
-func (n *node) stutter(d time.Duration) func() error {
+func (n *node) pauseRepeatedly(d time.Duration) func() error {
 	return func() error {
 		for end := time.Now().Add(d / 2); time.Now().Before(end); {
 			if err := n.Pause(); err != nil {
 				return err
 			}
-			pause(context.Background(), 120*time.Millisecond)
+			sleep(context.Background(), 120*time.Millisecond)
 			if err := n.Resume(); err != nil {
 				return err
 			}
-			pause(context.Background(), 40*time.Millisecond)
+			sleep(context.Background(), 40*time.Millisecond)
 		}
 		return nil
 	}
 }
 
-// delay holds up every byte between the sidecar and the authorities.
-func (n *node) delay(by time.Duration) {
+// delayTraffic holds up every byte between the sidecar and the authorities.
+func (n *node) delayTraffic(by time.Duration) {
 	for _, p := range n.paths {
 		p.Delay(by)
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/relay"
 )
 
-// drop drops packets between the node and its ways to the authorities.
-func (n *node) drop(kind string) error {
+// dropPackets drops packets between the node and its ways to the authorities.
+func (n *node) dropPackets(kind string) error {
 	table := "cut_" + n.name[len(n.name)-1:]
 	rules := []string{"add table ip " + table, "add chain ip " + table + " in { type filter hook input priority 0 ; }"}
 	for _, p := range n.paths {
@@ -22,15 +22,17 @@ func (n *node) drop(kind string) error {
 			rules = append(rules, "add rule ip "+table+" in tcp sport "+port+" drop")
 		}
 	}
-	return nft(rules...)
+	return runNft(rules...)
 }
 
-func (n *node) undrop() error { return nft("delete table ip cut_" + n.name[len(n.name)-1:]) }
+func (n *node) stopDroppingPackets() error {
+	return runNft("delete table ip cut_" + n.name[len(n.name)-1:])
+}
 
-// forget drops the packets of all connections to the relays that are open now. New connections
+// dropOpenConnections drops the packets of all connections to the relays that are open now. New connections
 // work. A firewall that has lost its table does the same: it sends no RST, and knows only
 // connections whose first packet it has seen.
-func forget(relays ...*relay.Relay) error {
+func dropOpenConnections(relays ...*relay.Relay) error {
 	var rules []string
 	for _, r := range relays {
 		port := portOf(r)
@@ -40,7 +42,7 @@ func forget(relays ...*relay.Relay) error {
 			"add rule "+table+" in tcp dport "+port+" ct mark != 1 drop",
 			"add rule "+table+" in tcp sport "+port+" ct mark != 1 drop")
 	}
-	return nft(rules...)
+	return runNft(rules...)
 }
 
 // stopForgetting ends forget. Connections that nobody has closed meanwhile work again.
@@ -49,11 +51,11 @@ func stopForgetting(relays ...*relay.Relay) error {
 	for _, r := range relays {
 		rules = append(rules, "delete table ip dead_"+portOf(r))
 	}
-	return nft(rules...)
+	return runNft(rules...)
 }
 
-// nft runs commands as one transaction.
-func nft(commands ...string) error {
+// runNft runs commands as one transaction.
+func runNft(commands ...string) error {
 	if out, err := exec.Command("nft", strings.Join(commands, "; ")).CombinedOutput(); err != nil {
 		return fmt.Errorf("nft %s: %w: %s", commands, err, out)
 	}

@@ -52,20 +52,20 @@ var cuts = []string{"promote", "restore", "restore-copy", "restore-copy-restart"
 // longRun is the length from which on each kind of fault must occur.
 const longRun = 10 * time.Minute
 
-// selected returns the kinds that begin with one of the words in only, which are separated by
+// selectKinds returns the kinds that begin with one of the words in only, which are separated by
 // commas. An empty text selects all.
-func selected(kinds []string, only string) []string {
+func selectKinds(kinds []string, only string) []string {
 	return slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool {
 		return !slices.ContainsFunc(strings.Split(only, ","), func(word string) bool { return strings.HasPrefix(kind, word) })
 	})
 }
 
-// plan makes the schedule of a seed: the seed alone decides it. only is as for selected.
-func plan(seed uint64, length time.Duration, only string) []fault {
+// planFaults makes the schedule of a seed: the seed alone decides it. only is as for selectKinds.
+func planFaults(seed uint64, length time.Duration, only string) []fault {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	between := func(low, high time.Duration) time.Duration { return low + time.Duration(rng.Int64N(int64(high-low))) }
 	var out []fault
-	kinds, every := selected(common, only), 40*time.Second
+	kinds, every := selectKinds(common, only), 40*time.Second
 	if len(kinds) == 0 {
 		every = 12 * time.Second
 	}
@@ -91,23 +91,23 @@ func plan(seed uint64, length time.Duration, only string) []fault {
 		}
 		out = append(out, f)
 	}
-	kinds = selected(cuts, only)
+	kinds = selectKinds(cuts, only)
 	for i, at := 0, every/2; len(kinds) > 0 && at < length-15*time.Second; i, at = i+1, at+every {
 		kind := kinds[(uint64(i)+seed)%uint64(len(kinds))]
 		out = append(out, fault{At: at, For: between(500*time.Millisecond, 2500*time.Millisecond), Kind: kind})
 	}
-	out = append(out, aim(seed, length, only)...)
+	out = append(out, planTargetedFaults(seed, length, only)...)
 	slices.SortStableFunc(out, func(a, b fault) int { return int(a.At - b.At) })
 	return out
 }
 
-// count returns how often each kind occurred, and those that should have occurred and did not.
-func count(faults []fault, only string) (counts, missing []string) {
+// countFaults returns how often each kind occurred, and those that should have occurred and did not.
+func countFaults(faults []fault, only string) (counts, missing []string) {
 	of := map[string]int{}
 	for _, f := range faults {
 		of[f.Kind]++
 	}
-	for _, kind := range slices.Compact(slices.Sorted(slices.Values(selected(slices.Concat(common, cuts, aimed), only)))) {
+	for _, kind := range slices.Compact(slices.Sorted(slices.Values(selectKinds(slices.Concat(common, cuts, aimed), only)))) {
 		counts = append(counts, fmt.Sprintf("%s %d", kind, of[kind]))
 		if of[kind] == 0 {
 			missing = append(missing, kind)
@@ -119,16 +119,16 @@ func count(faults []fault, only string) (counts, missing []string) {
 func TestEachKindOfFaultOccursInTenMinutes(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(200) {
-		_, missing := count(plan(seed+1, longRun, ""), "")
+		_, missing := countFaults(planFaults(seed+1, longRun, ""), "")
 		require.Empty(t, missing, "seed %d", seed+1)
 	}
 }
 
 func TestAPlanMayBeLimitedToSomeKinds(t *testing.T) {
 	t.Parallel()
-	for _, f := range plan(1, time.Minute, "restore-copy,stop-") {
+	for _, f := range planFaults(1, time.Minute, "restore-copy,stop-") {
 		require.Regexp(t, "^(restore-copy|stop-)", f.Kind)
 	}
-	require.NotEmpty(t, plan(1, time.Minute, "restore-copy"))
-	require.Empty(t, plan(1, time.Minute, "no-such-fault"))
+	require.NotEmpty(t, planFaults(1, time.Minute, "restore-copy"))
+	require.Empty(t, planFaults(1, time.Minute, "no-such-fault"))
 }

@@ -39,8 +39,8 @@ func inPieces(ctx context.Context, c net.Conn) context.Context {
 	return provider.ConnContext(ctx, c)
 }
 
-// receive reads a body; a large one takes its time.
-func (u *upstream) receive(r *http.Request) error {
+// readBody reads a body; a large one takes its time.
+func (u *upstream) readBody(r *http.Request) error {
 	for {
 		n, err := io.CopyN(io.Discard, r.Body, uploadPiece)
 		if errors.Is(err, io.EOF) {
@@ -50,7 +50,7 @@ func (u *upstream) receive(r *http.Request) error {
 			return err
 		}
 		if n == uploadPiece {
-			pause(r.Context(), uploadPause)
+			sleep(r.Context(), uploadPause)
 		}
 	}
 }
@@ -65,7 +65,7 @@ func (u *upstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	seen.Scope, seen.Token, seen.Lease = r.Header.Get(guard.HeaderScope), uint64(mark.Epoch), mark.Lease
-	err = u.receive(r)
+	err = u.readBody(r)
 	seen.LastByte = now()
 	if at, err := provider.LastByte(r.Context()); err == nil {
 		seen.LastByte = u.history.At(at)
@@ -75,7 +75,7 @@ func (u *upstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if strings.HasPrefix(r.URL.Path, "/late/") { // exact, however late this process is itself
 		seen.Arrived, seen.LastByte = seen.Arrived+late, seen.LastByte+late
-		pause(context.WithoutCancel(r.Context()), seen.LastByte-now())
+		sleep(context.WithoutCancel(r.Context()), seen.LastByte-now())
 	}
 	if err != nil { // cut: what came has come
 		seen.Finished, seen.Cut = now(), true

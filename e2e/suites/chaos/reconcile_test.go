@@ -56,22 +56,22 @@ func (w *world) newOperator() (*operator, error) {
 	}}, nil
 }
 
-// work settles what is blocked, again and again, until ctx is done.
-func (p *operator) work(ctx context.Context) {
+// reopenBlockedScopes settles what is blocked, again and again, until ctx is done.
+func (p *operator) reopenBlockedScopes(ctx context.Context) {
 	for ctx.Err() == nil {
 		blocked := &pb.ListBlockedResponse{}
 		if p.call(ctx, http.MethodGet, "blocked", nil, blocked) == nil {
 			for _, s := range blocked.GetScopes() {
-				p.settle(ctx, s.GetScope())
+				p.settleScope(ctx, s.GetScope())
 			}
 		}
-		pause(ctx, 400*time.Millisecond)
+		sleep(ctx, 400*time.Millisecond)
 	}
 }
 
-// settle claims a scope, says of each effect what the provider knows, and
+// settleScope claims a scope, says of each effect what the provider knows, and
 // reopens it. Whatever fails is tried again in the next round.
-func (p *operator) settle(ctx context.Context, scope string) {
+func (p *operator) settleScope(ctx context.Context, scope string) {
 	claimed := &pb.ReconcileScopeResponse{}
 	err := p.call(ctx, http.MethodPost, "reconcile", &pb.ReconcileScopeRequest{CommandId: newID(), Scope: scope, Reason: "on call"}, claimed)
 	if err != nil {
@@ -98,10 +98,10 @@ func (p *operator) settle(ctx context.Context, scope string) {
 	}
 }
 
-// force ends somebody's lease again and again, until ctx is done.
-func (p *operator) force(ctx context.Context, rng *mrand.Rand) {
+// forceReleaseRepeatedly ends somebody's lease again and again, until ctx is done.
+func (p *operator) forceReleaseRepeatedly(ctx context.Context, rng *mrand.Rand) {
 	for ctx.Err() == nil {
-		pause(ctx, time.Duration(500+rng.IntN(2000))*time.Millisecond)
+		sleep(ctx, time.Duration(500+rng.IntN(2000))*time.Millisecond)
 		held := &pb.ListLeasesResponse{}
 		if p.call(ctx, http.MethodGet, "leases", nil, held) != nil || len(held.GetLeases()) == 0 {
 			continue

@@ -59,7 +59,7 @@ func (n *slowNode) WrapChild(_ context.Context, ops fs.InodeEmbedder) fs.InodeEm
 // Fsync implements fs.NodeFsyncer.
 func (n *slowNode) Fsync(ctx context.Context, f fs.FileHandle, flags uint32) syscall.Errno {
 	if d := time.Duration(n.disk.delay.Load()); d > 0 {
-		pause(ctx, d)
+		sleep(ctx, d)
 	}
 	if h, ok := f.(fs.FileFsyncer); ok {
 		return h.Fsync(ctx, flags)

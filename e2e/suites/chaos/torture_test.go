@@ -29,43 +29,43 @@ func TestTorture(t *testing.T) {
 	if !inOwnNamespaces(t, removeGuard) {
 		return
 	}
-	seed, length := settings(t)
+	seed, length := readSettings(t)
 	bin, err := cluster.Programs(t.TempDir())
 	require.NoError(t, err)
-	faults := plan(seed, length, os.Getenv("ONLY"))
+	faults := planFaults(seed, length, os.Getenv("ONLY"))
 	require.NotEmpty(t, faults, "ONLY=%s names no fault, or FOR is too short for it", os.Getenv("ONLY"))
 	if testing.Verbose() || t.Failed() {
 		for _, f := range faults {
 			t.Log(f)
 		}
 	}
-	w := build(t, bin, seed%2 == 0)
+	w := newWorld(t, bin, seed%2 == 0)
 	oncall, err := w.newOperator()
 	require.NoError(t, err)
 	w.oncall = oncall
-	run, stop := w.watch(t.Context())
+	run, stop := w.watchHistory(t.Context())
 	defer stop()
 	counts := &tally{refusal: map[string]int{}}
 	loaded, settled := make(chan struct{}), make(chan struct{})
-	go func() { defer close(loaded); w.load(run, seed, counts) }()
-	go func() { defer close(settled); oncall.work(run) }()
-	go oncall.force(run, rand.New(rand.NewPCG(seed, 2)))
+	go func() { defer close(loaded); w.runControllers(run, seed, counts) }()
+	go func() { defer close(settled); oncall.reopenBlockedScopes(run) }()
+	go oncall.forceReleaseRepeatedly(run, rand.New(rand.NewPCG(seed, 2)))
 
 	w.beforeFaults(run, t)
-	happened := w.nemesis(run, faults)
-	pause(run, max(length-w.history.At(time.Now()), 3*time.Second))
-	missing, recovered := w.grantable(run, 90*time.Second)
+	happened := w.runFaults(run, faults)
+	sleep(run, max(length-w.history.At(time.Now()), 3*time.Second))
+	missing, recovered := w.waitForGrants(run, 90*time.Second)
 	if len(missing) > 0 && run.Err() == nil {
 		t.Errorf("not granted again within 90 s after the last fault: %v", missing)
 	}
 	stop()
 	<-loaded
 	<-settled
-	w.judge(t, seed, length, happened, counts, oncall, recovered)
+	w.checkHistory(t, seed, length, happened, counts, oncall, recovered)
 }
 
-// settings reads SEED and FOR; without a seed one is drawn and printed.
-func settings(t *testing.T) (seed uint64, length time.Duration) {
+// readSettings reads SEED and FOR; without a seed one is drawn and printed.
+func readSettings(t *testing.T) (seed uint64, length time.Duration) {
 	seed, length = uint64(time.Now().UnixNano()), time.Minute
 	var err error
 	if text := os.Getenv("SEED"); text != "" {
@@ -79,7 +79,7 @@ func settings(t *testing.T) (seed uint64, length time.Duration) {
 	return seed, length
 }
 
-func (w *world) judge(t *testing.T, seed uint64, length time.Duration, faults []happened, c *tally, p *operator, recovered time.Duration) {
+func (w *world) checkHistory(t *testing.T, seed uint64, length time.Duration, faults []injectedFault, c *tally, p *operator, recovered time.Duration) {
 	grants, writes := w.history.Grants(), w.history.Writes()
 	violations, undecided := w.history.Audit(), []string(nil)
 	if len(violations) == 0 {
@@ -93,9 +93,9 @@ func (w *world) judge(t *testing.T, seed uint64, length time.Duration, faults []
 		}
 		made = append(made, f.fault)
 	}
-	kinds, missing := count(made, os.Getenv("ONLY"))
+	kinds, missing := countFaults(made, os.Getenv("ONLY"))
 	kinds = append(kinds, fmt.Sprintf("kill-controller %d", c.killed.Load()))
-	quiet := silences(faults, grants, writes)
+	quiet := lastWriteDelays(faults, grants, writes)
 	t.Logf("seed %d for %s of %s: %d violations", seed, w.history.At(time.Now()).Round(time.Second), length, len(violations))
 	t.Logf("operations %d: grants %d, not granted %d, releases %d", c.operations.Load(), c.grants.Load(), c.notGranted.Load(), c.released.Load())
 	t.Logf("writes %d accepted, %d refused %v, %d without an answer; the provider saw %d", c.written.Load(), c.refused.Load(), c.refusal, c.unanswered.Load(), len(writes))
@@ -104,11 +104,11 @@ func (w *world) judge(t *testing.T, seed uint64, length time.Duration, faults []
 		t.Logf("PgBouncer died by itself %d times", w.db.pooler.deaths)
 	}
 	t.Logf("scopes reopened by a person %d, effects resolved %d, leases ended by force %d", p.reopened.Load(), p.resolved.Load(), p.forced.Load())
-	t.Logf("time to silence of %d cut holders: %s; budget %s", len(quiet), spread(quiet), ttl-margin)
-	t.Logf("to the next grant after a fault: %s; every scope again after the last one: %s", spread(recoveries(faults, grants)), recovered.Round(time.Millisecond))
+	t.Logf("time to silence of %d cut holders: %s; budget %s", len(quiet), formatPercentiles(quiet), ttl-margin)
+	t.Logf("to the next grant after a fault: %s; every scope again after the last one: %s", formatPercentiles(recoveryTimes(faults, grants)), recovered.Round(time.Millisecond))
 	t.Logf("faults %d: %s", len(made), strings.Join(kinds, ", "))
 	require.Empty(t, undecided, "linearizability was not decided")
-	promise.Kept(t, w.stories(violations))
+	promise.Kept(t, w.describeViolations(violations))
 	if length >= longRun {
 		require.Empty(t, missing, "kinds of faults that did not occur")
 		require.NotZero(t, c.recalls.Load(), "no scope was delegated")
@@ -120,9 +120,9 @@ func (w *world) judge(t *testing.T, seed uint64, length time.Duration, faults []
 	}
 }
 
-// silences is, for each node that could not reach an authority for longer than
+// lastWriteDelays returns, for each node that could not reach an authority for longer than
 // a ttl, how long after the cut the last byte of its holders came.
-func silences(faults []happened, grants []history.Grant, writes []history.Write) []time.Duration {
+func lastWriteDelays(faults []injectedFault, grants []history.Grant, writes []history.Write) []time.Duration {
 	holder := map[string]string{}
 	for _, g := range grants {
 		holder[g.Lease] = g.Node
@@ -146,9 +146,9 @@ func silences(faults []happened, grants []history.Grant, writes []history.Write)
 	return out
 }
 
-// recoveries is, for each fault of the store or the authorities, how long
+// recoveryTimes returns, for each fault of the store or the authorities, how long
 // after its end the next grant came that was asked for after it.
-func recoveries(faults []happened, grants []history.Grant) []time.Duration {
+func recoveryTimes(faults []injectedFault, grants []history.Grant) []time.Duration {
 	var out []time.Duration
 	for _, f := range faults {
 		if f.Ended-f.Began < 100*time.Millisecond {
@@ -164,7 +164,7 @@ func recoveries(faults []happened, grants []history.Grant) []time.Duration {
 	return out
 }
 
-func spread(all []time.Duration) string {
+func formatPercentiles(all []time.Duration) string {
 	if len(all) == 0 {
 		return "none"
 	}

@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/promise"
 )
 
-// watch judges the history while a run goes on. The context that it returns ends at the first
+// watchHistory judges the history while a run goes on. The context that it returns ends at the first
 // violation, or with stop.
-func (w *world) watch(ctx context.Context) (run context.Context, stop func()) {
+func (w *world) watchHistory(ctx context.Context) (run context.Context, stop func()) {
 	run, stop = context.WithCancel(ctx)
 	go func() {
 		tick := time.NewTicker(500 * time.Millisecond)
@@ -33,9 +33,9 @@ func (w *world) watch(ctx context.Context) (run context.Context, stop func()) {
 	return run, stop
 }
 
-// grantable waits until each scope was granted once more. It returns those that were not within
+// waitForGrants waits until each scope was granted once more. It returns those that were not within
 // the limit, and how long it took.
-func (w *world) grantable(ctx context.Context, limit time.Duration) (missing []string, took time.Duration) {
+func (w *world) waitForGrants(ctx context.Context, limit time.Duration) (missing []string, took time.Duration) {
 	from := w.history.At(time.Now())
 	for {
 		newest := map[string]time.Duration{}
@@ -47,14 +47,14 @@ func (w *world) grantable(ctx context.Context, limit time.Duration) (missing []s
 		if len(missing) == 0 || took > limit || ctx.Err() != nil {
 			return missing, took
 		}
-		pause(ctx, 100*time.Millisecond)
+		sleep(ctx, 100*time.Millisecond)
 	}
 }
 
 // beforeFaults proves that the system works before the first fault: each scope changes its owner.
 func (w *world) beforeFaults(ctx context.Context, t *testing.T) {
 	for range 2 {
-		missing, took := w.grantable(ctx, 30*time.Second)
+		missing, took := w.waitForGrants(ctx, 30*time.Second)
 		if len(missing) > 0 && ctx.Err() == nil {
 			promise.Kept(t, fmt.Errorf("I9: there was no fault yet, and within %s nobody was granted %v again\n%s",
 				took.Round(time.Second), missing, w.history.Story(history.Violation{Rule: "I9", Scope: missing[0], Detail: "its last owners"})))
@@ -62,8 +62,8 @@ func (w *world) beforeFaults(ctx context.Context, t *testing.T) {
 	}
 }
 
-// stories joins what the violations are about; a few are enough.
-func (w *world) stories(violations []history.Violation) error {
+// describeViolations joins what the violations are about; a few are enough.
+func (w *world) describeViolations(violations []history.Violation) error {
 	var all []error
 	for _, v := range violations[:min(len(violations), 3)] {
 		all = append(all, errors.New(w.history.Story(v)))

@@ -54,12 +54,12 @@ type world struct {
 	made     sync.Map  // the kinds of faults that have had a turn
 }
 
-func build(t *testing.T, bin string, pooled bool) *world {
+func newWorld(t *testing.T, bin string, pooled bool) *world {
 	dir, err := os.MkdirTemp("/tmp", "fy-")
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o755))
 	w := &world{t: t, dir: dir, opts: cluster.Options{Bin: bin, Dir: dir}, history: history.New(time.Now())}
-	t.Cleanup(w.remove)
+	t.Cleanup(w.cleanUp)
 	srv := httptest.NewUnstartedServer(&upstream{guard: guard.New(guard.NewMemory()), history: w.history})
 	srv.Config.ConnContext = inPieces
 	srv.Start()
@@ -75,8 +75,8 @@ func build(t *testing.T, bin string, pooled bool) *world {
 	return w
 }
 
-// remove stops everything; after a failure the logs stay.
-func (w *world) remove() {
+// cleanUp stops everything; after a failure the logs stay.
+func (w *world) cleanUp() {
 	for _, n := range w.nodes {
 		n.Sidecar.Kill()
 		for _, p := range n.paths {
@@ -173,18 +173,18 @@ func startPooler(dir string, server int) (*pooler, error) {
 	p := &pooler{port: ln.Addr().(*net.TCPAddr).Port, ini: filepath.Join(dir, "pgbouncer.ini")}
 	ln.Close()
 	users := filepath.Join(dir, "users.txt")
-	if err := errors.Join(os.WriteFile(users, []byte("\"postgres\" \"\"\n"), 0o644), p.configure(server, users)); err != nil {
+	if err := errors.Join(os.WriteFile(users, []byte("\"postgres\" \"\"\n"), 0o644), p.writeConfig(server, users)); err != nil {
 		return nil, err
 	}
 	p.done = make(chan struct{})
-	return p, p.run(cluster.Command{
+	return p, p.keepRunning(cluster.Command{
 		Name: "pgbouncer", Path: bin, Args: []string{p.ini}, Dir: dir,
 		Prepare: func(c *exec.Cmd) { c.SysProcAttr.Credential = postgresUser() }, // it refuses root
 	})
 }
 
-// run keeps the pooler alive, as a service manager does.
-func (p *pooler) run(c cluster.Command) error {
+// keepRunning keeps the pooler alive, as a service manager does.
+func (p *pooler) keepRunning(c cluster.Command) error {
 	process, err := cluster.Start(c)
 	if err != nil {
 		return err
@@ -199,13 +199,13 @@ func (p *pooler) run(c cluster.Command) error {
 			p.mu.Lock()
 			p.deaths++
 			p.mu.Unlock()
-			_ = p.run(c)
+			_ = p.keepRunning(c)
 		}
 	}()
 	return nil
 }
 
-func (p *pooler) listens() bool {
+func (p *pooler) isListening() bool {
 	c, err := net.Dial("tcp", fmt.Sprintf("127.0.0.1:%d", p.port))
 	return err == nil && c.Close() == nil
 }
@@ -217,7 +217,7 @@ func (p *pooler) stop() {
 	p.process.Kill()
 }
 
-func (p *pooler) configure(server int, users string) error {
+func (p *pooler) writeConfig(server int, users string) error {
 	return os.WriteFile(p.ini, []byte(strings.Join([]string{
 		"[databases]", fmt.Sprintf("* = host=127.0.0.1 port=%d", server), "[pgbouncer]", "listen_addr = 127.0.0.1",
 		fmt.Sprintf("listen_port = %d", p.port), "unix_socket_dir =", "auth_type = trust", "auth_file = " + users, "pool_mode = transaction",
@@ -225,9 +225,9 @@ func (p *pooler) configure(server int, users string) error {
 	}, "\n")), 0o644)
 }
 
-// lead makes the pooler speak to another server.
-func (p *pooler) lead(server int) error {
-	if err := p.configure(server, filepath.Join(filepath.Dir(p.ini), "users.txt")); err != nil {
+// switchServer makes the pooler speak to another server.
+func (p *pooler) switchServer(server int) error {
+	if err := p.writeConfig(server, filepath.Join(filepath.Dir(p.ini), "users.txt")); err != nil {
 		return err
 	}
 	p.mu.Lock()
