@@ -66,20 +66,20 @@ func TestSitesUnderAllFaults(t *testing.T) {
 	require.NoError(t, err, "SEED")
 	length, err := time.ParseDuration(os.Getenv("FOR"))
 	require.NoError(t, err, "FOR")
-	r := prepare(t, seed)
+	r := newRun(t, seed)
 
-	stopJobs := r.beside(r.jobs()...)
+	stopJobs := r.startTasks(r.jobTasks()...)
 	r.allAreGranted()
 	began := time.Now()
-	stopFaults := r.beside(r.spoilLink, r.spoilClock, r.spoilMessages)
-	r.play(began.Add(length), length >= longRun)
+	stopFaults := r.startTasks(r.spoilLink, r.spoilClock, r.spoilMessages)
+	r.runEpisodes(began.Add(length), length >= longRun)
 	stopFaults()
 	took := time.Since(began)
 
 	for range 2 { // there and back
-		for p, row := range r.agree(moving...) {
+		for p, row := range r.waitForAgreement(moving...) {
 			if slices.Contains(moving, p) {
-				r.site(row.Site).handsOver(p)
+				r.siteNamed(row.Site).handsOver(p)
 			}
 		}
 		r.allAreGranted()
@@ -88,12 +88,12 @@ func TestSitesUnderAllFaults(t *testing.T) {
 	r.report(took, length >= longRun)
 }
 
-// prepare gives each site a domain. The holders of west outlive the time that it must be down before a
+// newRun gives each site a domain. The holders of west outlive the time that it must be down before a
 // take-over, so that the pause after it matters.
-func prepare(t *testing.T, seed uint64) *run {
-	w := build(t, layout{
+func newRun(t *testing.T, seed uint64) *run {
+	w := newWorld(t, layout{
 		swapped: seed%2 == 0, ownServer: true, bin: withoutGuard(t),
-		east: session(6*time.Second, 4*time.Second), west: session(16*time.Second, 14*time.Second),
+		east: newSession(6*time.Second, 4*time.Second), west: newSession(16*time.Second, 14*time.Second),
 	})
 	r := &run{world: w, seed: seed, backups: map[*site][]backup{}, faults: map[string]int{}, codes: map[int]int{}}
 	w.east.namesStandby(acme)
@@ -128,18 +128,18 @@ func withoutGuard(t *testing.T) (bin string) {
 
 func (r *run) sites() []*site { return []*site{r.east, r.west} }
 
-func (r *run) site(name string) *site {
+func (r *run) siteNamed(name string) *site {
 	if name == r.east.name {
 		return r.east
 	}
 	return r.west
 }
 
-// lane is something that goes on until ctx is done. It may not end the test.
-type lane func(ctx context.Context, dice *rand.Rand)
+// backgroundTask is something that goes on until ctx is done. It may not end the test.
+type backgroundTask func(ctx context.Context, dice *rand.Rand)
 
-// beside starts lanes, each with dice of its own.
-func (r *run) beside(lanes ...lane) (stop func()) {
+// startTasks starts background tasks, each with its own random source.
+func (r *run) startTasks(lanes ...backgroundTask) (stop func()) {
 	ctx, cancel := context.WithCancel(r.Context())
 	var all sync.WaitGroup
 	for i, l := range lanes {
@@ -152,19 +152,19 @@ func (r *run) beside(lanes ...lane) (stop func()) {
 	}
 }
 
-func between(dice *rand.Rand, least, most time.Duration) time.Duration {
+func randomDuration(dice *rand.Rand, least, most time.Duration) time.Duration {
 	return least + time.Duration(dice.Int64N(int64(most-least)))
 }
 
-func pick[T any](dice *rand.Rand, of []T) T { return of[dice.IntN(len(of))] }
+func pickRandom[T any](dice *rand.Rand, of []T) T { return of[dice.IntN(len(of))] }
 
-// jobs has a lane for each node. It runs one job after the other, whoever owns the scope.
-func (r *run) jobs() (lanes []lane) {
+// jobTasks returns a task for each node. It runs one job after the other, whoever owns the scope.
+func (r *run) jobTasks() (lanes []backgroundTask) {
 	for _, s := range r.sites() {
 		for _, node := range s.nodes {
 			lanes = append(lanes, func(ctx context.Context, dice *rand.Rand) {
-				for rest := time.Duration(0); pause(ctx, rest); {
-					rest = r.job(ctx, dice, s, node)
+				for rest := time.Duration(0); sleep(ctx, rest); {
+					rest = r.runJob(ctx, dice, s, node)
 				}
 			})
 		}
@@ -172,22 +172,23 @@ func (r *run) jobs() (lanes []lane) {
 	return lanes
 }
 
-// job returns how long its node rests after it.
-func (r *run) job(ctx context.Context, dice *rand.Rand, s *site, node *cluster.Sidecar) (rest time.Duration) {
-	scope, works := pick(dice, wanted), between(dice, time.Second, 5*time.Second)
+// runJob returns how long its node rests after it.
+func (r *run) runJob(ctx context.Context, dice *rand.Rand, s *site, node *cluster.Sidecar) (rest time.Duration) {
+	scope, works := pickRandom(dice, wanted), randomDuration(dice, time.Second, 5*time.Second)
 	if err := node.Wake(r.Context()); err != nil && ctx.Err() == nil {
 		r.Errorf("start %s again: %v", node.Node, err)
 	}
-	j, err := r.launch(node, scope, plain, 5*time.Second)
+	j, err := r.tryStartJob(node, scope, plain, 5*time.Second)
 	if err != nil {
 		if ctx.Err() == nil {
 			r.Errorf("start a job: %v", err)
 		}
 		return time.Second
 	}
-	if rest = 4 * time.Second; j.holds() {
+	rest = 4 * time.Second
+	if j.waitForGrant() {
 		s.holders.Add(1)
-		for j.lasts(ctx, works) && r.clinging.Load() == s {
+		for j.keepsRunningFor(ctx, works) && r.clinging.Load() == s {
 			works = time.Second
 		}
 		s.holders.Add(-1)
@@ -201,11 +202,11 @@ func (r *run) job(ctx context.Context, dice *rand.Rand, s *site, node *cluster.S
 	return rest
 }
 
-// cling gives a site holders that go on through what happens to it next, if it has a scope for them.
-func (r *run) cling(s *site) (release func()) {
+// startLastingHolders gives a site holders that go on through what happens to it next, if it has a scope for them.
+func (r *run) startLastingHolders(s *site) (release func()) {
 	r.clinging.Store(s)
 	for began := time.Now(); s.holders.Load() == 0 && time.Since(began) < 6*time.Second; {
-		pause(r.Context(), 100*time.Millisecond)
+		sleep(r.Context(), 100*time.Millisecond)
 	}
 	return func() { r.clinging.Store(nil) }
 }
@@ -214,7 +215,7 @@ func (r *run) cling(s *site) (release func()) {
 func (r *run) allAreGranted() {
 	r.Helper()
 	from := r.now()
-	r.until(func() error {
+	r.retryUntilSuccess(func() error {
 		missing := slices.Clone(wanted)
 		for _, g := range r.history.Grants() {
 			missing = slices.DeleteFunc(missing, func(scope string) bool { return g.Scope == scope && g.Returned > from })
@@ -226,15 +227,15 @@ func (r *run) allAreGranted() {
 	})
 }
 
-// count notes a fault that has taken effect.
-func (r *run) count(kind string) {
+// countFault notes a fault that has taken effect.
+func (r *run) countFault(kind string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.faults[kind]++
 }
 
 func (r *run) report(took time.Duration, long bool) {
-	r.judge()
+	r.checkHistory()
 	grants, writes := r.history.Grants(), r.history.Writes()
 	bySite := map[string]int{}
 	for _, g := range grants {
@@ -242,8 +243,9 @@ func (r *run) report(took time.Duration, long bool) {
 		bySite[name]++
 	}
 	var faults, missing, codes []string
-	for _, kind := range kinds() {
-		if faults = append(faults, fmt.Sprint(kind, " ", r.faults[kind])); r.faults[kind] == 0 {
+	for _, kind := range faultKinds() {
+		faults = append(faults, fmt.Sprint(kind, " ", r.faults[kind]))
+		if r.faults[kind] == 0 {
 			missing = append(missing, kind)
 		}
 	}

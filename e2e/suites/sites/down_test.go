@@ -12,20 +12,20 @@ func TestCommandsFindTheOwnerWhenTheirFirstSiteIsDown(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := build(t, layout{})
-			m := w.machine()
+			w := newWorld(t, layout{})
+			m := w.newMachine()
 			w.east.handsOver(acme)
-			w.west.grants(prod)
+			w.west.requireGrant(prod)
 			fail(w.east)
 			const left = "site east at "
-			atWest := m.starts("forgeyard run --wait 1m --scope " + prod + tellSocket)
-			once := m.starts("forgeyard once --wait 1m --operation acme/publish --subject shop --key 1 -- echo published")
-			atEast := m.starts("forgeyard run --wait 12s --scope " + globex + " -- true")
-			m.starts("forgeyard concurrency freeze "+staging+" --until 1h --reason holiday").ends(0, left, "west.yaml says")
-			m.starts("forgeyard concurrency reservations").ends(0, left, "its rows are missing", "holiday")
-			atWest.ends(0, left, "ran at "+m.west)
-			once.ends(0, left, "published")
-			atEast.ends(116, "Also tried: site west at "+m.west+" ("+globex+" belongs to site east")
+			atWest := m.startScript("forgeyard run --wait 1m --scope " + prod + tellSocket)
+			once := m.startScript("forgeyard once --wait 1m --operation acme/publish --subject shop --key 1 -- echo published")
+			atEast := m.startScript("forgeyard run --wait 12s --scope " + globex + " -- true")
+			m.startScript("forgeyard concurrency freeze "+staging+" --until 1h --reason holiday").requireExit(0, left, "west.yaml says")
+			m.startScript("forgeyard concurrency reservations").requireExit(0, left, "its rows are missing", "holiday")
+			atWest.requireExit(0, left, "ran at "+m.west)
+			once.requireExit(0, left, "published")
+			atEast.requireExit(116, "Also tried: site west at "+m.west+" ("+globex+" belongs to site east")
 		})
 	}
 }
@@ -33,11 +33,11 @@ func TestCommandsFindTheOwnerWhenTheirFirstSiteIsDown(t *testing.T) {
 func TestAQueuedJobRunsAtTheSiteThatTakesOver(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		w.east.namesStandby(acme)
-		m, holder := w.machine(), w.east.holds(prod)
-		queued := m.starts("forgeyard run --scope " + prod + " --wait 3m" + tellSocket)
-		queued.says("is held by")
+		m, holder := w.newMachine(), w.east.startHolder(prod)
+		queued := m.startScript("forgeyard run --scope " + prod + " --wait 3m" + tellSocket)
+		queued.waitForLine("is held by")
 		w.west.takesOver(acme, w.east.kill())
-		queued.ends(0, "which is the owner", "ran at "+m.west)
-		holder.ends()
+		queued.requireExit(0, "which is the owner", "ran at "+m.west)
+		holder.waitForExit()
 	})
 }

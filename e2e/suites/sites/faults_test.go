@@ -35,9 +35,9 @@ const (
 	repeatedAnswer   = "repeated-answer"
 )
 
-// kinds lists all that a run counts.
-func kinds() (all []string) {
-	for _, e := range episodes() {
+// faultKinds lists all that a run counts.
+func faultKinds() (all []string) {
+	for _, e := range allEpisodes() {
 		all = append(all, e.kind)
 	}
 	for _, f := range linkFaults() {
@@ -50,16 +50,17 @@ func kinds() (all []string) {
 func (r *run) spoilLink(ctx context.Context, dice *rand.Rand) {
 	faults := linkFaults()
 	spoiled := func() int { return r.east.outerRelay.Spoiled() + r.west.outerRelay.Spoiled() }
-	for turn := dice.IntN(len(faults)); pause(ctx, between(dice, 8*time.Second, 20*time.Second)); {
-		f, to, before := faults[turn%len(faults)], pick(dice, r.sites()), spoiled()
-		if f.begin(to.outerRelay); f.both {
+	for turn := dice.IntN(len(faults)); sleep(ctx, randomDuration(dice, 8*time.Second, 20*time.Second)); {
+		f, to, before := faults[turn%len(faults)], pickRandom(dice, r.sites()), spoiled()
+		f.begin(to.outerRelay)
+		if f.both {
 			f.begin(to.other.outerRelay)
 		}
-		pause(ctx, between(dice, 3*time.Second, 12*time.Second))
+		sleep(ctx, randomDuration(dice, 3*time.Second, 12*time.Second))
 		to.outerRelay.Heal()
 		to.other.outerRelay.Heal()
 		if spoiled() > before {
-			r.count(f.kind)
+			r.countFault(f.kind)
 			turn++
 		}
 	}
@@ -74,16 +75,17 @@ func (r *run) spoilClock(ctx context.Context, dice *rand.Rand) {
 			r.Errorf("set the clock: %v", err)
 		}
 	}
-	for turn := dice.IntN(2); pause(ctx, between(dice, 10*time.Second, 30*time.Second)); turn++ {
-		kind, by := clockAhead, between(dice, 10*time.Minute, 2*time.Hour)
+	for turn := dice.IntN(2); sleep(ctx, randomDuration(dice, 10*time.Second, 30*time.Second)); turn++ {
+		kind, by := clockAhead, randomDuration(dice, 10*time.Minute, 2*time.Hour)
 		if turn%2 == 1 {
 			kind, by = clockBehind, -by
 		}
 		set(by)
-		for until, seen := time.Now().Add(between(dice, 20*time.Second, 50*time.Second)), false; time.Now().Before(until) && pause(ctx, 3*time.Second); {
+		for until, seen := time.Now().Add(randomDuration(dice, 20*time.Second, 50*time.Second)), false; time.Now().Before(until) && sleep(ctx, 3*time.Second); {
 			if !seen {
-				if seen = s.shows(time.Now().Add(by)); seen {
-					r.count(kind)
+				seen = s.isClockNear(time.Now().Add(by))
+				if seen {
+					r.countFault(kind)
 				}
 			}
 		}
@@ -91,8 +93,8 @@ func (r *run) spoilClock(ctx context.Context, dice *rand.Rand) {
 	}
 }
 
-// post has the letters of a run by the site that they are for.
-type post struct {
+// mailbox has the letters of a run by the site that they are for.
+type mailbox struct {
 	*run
 	questions, answers map[*site][]string
 }
@@ -100,53 +102,54 @@ type post struct {
 // spoilMessages carries messages by hand beside those that the sites send: crossed ones, and old ones
 // again. That counts if the site has read them.
 func (r *run) spoilMessages(ctx context.Context, dice *rand.Rand) {
-	p := post{run: r, questions: map[*site][]string{}, answers: map[*site][]string{}}
-	for pause(ctx, between(dice, 2*time.Second, 8*time.Second)) {
-		s, what := pick(dice, r.sites()), dice.IntN(5)
+	p := mailbox{run: r, questions: map[*site][]string{}, answers: map[*site][]string{}}
+	for sleep(ctx, randomDuration(dice, 2*time.Second, 8*time.Second)) {
+		s, what := pickRandom(dice, r.sites()), dice.IntN(5)
 		r.hush.Lock()
 		switch {
 		case what == 0 || len(p.answers[s]) == 0 || len(p.questions[s]) == 0:
-			p.cross(s, s.other)
+			p.exchangeCrosswise(s, s.other)
 		case what <= 2:
-			if p.answer(s, pick(dice, p.questions[s])) != "" {
-				r.count(repeatedQuestion)
+			if p.answerQuestion(s, pickRandom(dice, p.questions[s])) != "" {
+				r.countFault(repeatedQuestion)
 			}
-		case p.learn(s, pick(dice, p.answers[s])):
-			r.count(repeatedAnswer)
+		case p.learnAnswer(s, pickRandom(dice, p.answers[s])):
+			r.countFault(repeatedAnswer)
 		}
 		r.hush.Unlock()
 	}
 }
 
-// cross lets both sites ask, then both answer, then both learn.
-func (p post) cross(a, b *site) {
-	forB, forA := p.write(a, p.questions, "ask", b.name), p.write(b, p.questions, "ask", a.name)
+// exchangeCrosswise lets both sites ask, then both answer, then both learn.
+func (p mailbox) exchangeCrosswise(a, b *site) {
+	forB, forA := p.storeLetter(a, p.questions, "ask", b.name), p.storeLetter(b, p.questions, "ask", a.name)
 	if forA == "" || forB == "" {
 		return
 	}
-	forB, forA = p.answer(a, forA), p.answer(b, forB)
-	if forA != "" && forB != "" && p.learn(a, forA) && p.learn(b, forB) {
-		p.count(crossedMessages)
+	forB, forA = p.answerQuestion(a, forA), p.answerQuestion(b, forB)
+	bothAnswered := forA != "" && forB != ""
+	if bothAnswered && p.learnAnswer(a, forA) && p.learnAnswer(b, forB) {
+		p.countFault(crossedMessages)
 	}
 }
 
-func (p post) answer(s *site, question string) string {
-	return p.write(s, p.answers, "answer", question)
+func (p mailbox) answerQuestion(s *site, question string) string {
+	return p.storeLetter(s, p.answers, "answer", question)
 }
 
-func (p post) learn(s *site, answer string) bool {
-	_, err := s.try("domains", "learn", answer)
+func (p mailbox) learnAnswer(s *site, answer string) bool {
+	_, err := s.tryCommand("domains", "learn", answer)
 	return err == nil
 }
 
-// write keeps the letter that a command prints, and returns its file. That is empty if the site is
+// storeLetter keeps the letter that a command prints, and returns its file. That is empty if the site is
 // down, or refuses.
-func (p post) write(from *site, box map[*site][]string, verb, argument string) string {
-	text, err := from.try("domains", verb, argument)
+func (p mailbox) storeLetter(from *site, box map[*site][]string, verb, argument string) string {
+	text, err := from.tryCommand("domains", verb, argument)
 	if err != nil {
 		return ""
 	}
-	file, err := p.save(text)
+	file, err := p.saveFile(text)
 	if err != nil {
 		p.Errorf("keep a letter: %v", err)
 		return ""

@@ -27,7 +27,7 @@ type machine struct {
 	east, west string // the sockets
 }
 
-func (w *world) machine() machine {
+func (w *world) newMachine() machine {
 	m := machine{w: w, east: w.east.nodes[0].Socket, west: w.west.nodes[0].Socket}
 	for _, s := range []*site{w.east, w.west} {
 		text, err := os.ReadFile(s.replicas[0].OperatorConfig)
@@ -47,7 +47,7 @@ type script struct {
 	said string
 }
 
-func (m machine) starts(text string) *script {
+func (m machine) startScript(text string) *script {
 	ctx, cancel := context.WithTimeout(m.w.Context(), 2*waitTimeout)
 	m.w.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "sh", "-ec", "exec 2>&1; "+text)
@@ -58,25 +58,25 @@ func (m machine) starts(text string) *script {
 	return &script{w: m.w, cmd: cmd, out: bufio.NewReader(out)}
 }
 
-// says waits for a line with this text.
-func (s *script) says(text string) {
+// waitForLine waits for a line with this text.
+func (s *script) waitForLine(text string) {
 	s.w.Helper()
 	for !strings.Contains(s.said, text) {
 		line, err := s.out.ReadString('\n')
 		s.said += line
-		s.w.calmly(err == nil, "it has not said %q:\n%s", text, s.said)
+		s.w.requireUnlessPaused(err == nil, "it has not said %q:\n%s", text, s.said)
 	}
 }
 
-// ends requires an exit code, and these texts in the output.
-func (s *script) ends(code int, texts ...string) {
+// requireExit requires an exit code, and these texts in the output.
+func (s *script) requireExit(code int, texts ...string) {
 	s.w.Helper()
 	rest, _ := io.ReadAll(s.out) // what is missing fails below
 	_ = s.cmd.Wait()             // the code says it
 	s.said += string(rest)
-	s.w.calmly(s.cmd.ProcessState.ExitCode() == code, "exit code %d instead of %d:\n%s", s.cmd.ProcessState.ExitCode(), code, s.said)
+	s.w.requireUnlessPaused(s.cmd.ProcessState.ExitCode() == code, "exit code %d instead of %d:\n%s", s.cmd.ProcessState.ExitCode(), code, s.said)
 	for _, text := range texts {
-		s.w.calmly(strings.Contains(s.said, text), "it has not said %q:\n%s", text, s.said)
+		s.w.requireUnlessPaused(strings.Contains(s.said, text), "it has not said %q:\n%s", text, s.said)
 	}
 }
 
@@ -85,44 +85,44 @@ const tellSocket = ` -- sh -c 'echo "ran at $FORGEYARD_SOCKET"'`
 func TestAJobThatWaitedDuringAHandoverRunsAtTheNewSite(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		const frozen = "acme/environment:eu-rome"
-		m, holder := w.machine(), w.east.holds(paris)
-		w.east.insists("concurrency", "freeze", frozen, "--until", "1h", "--reason", "holiday")
-		before := m.starts("forgeyard run --scope " + paris + " --wait 2m" + tellSocket)
-		before.says("is held by")
-		parked := m.starts("forgeyard run --site east --scope " + frozen + " --patient --wait 2m -- true")
-		parked.says("frozen")
+		m, holder := w.newMachine(), w.east.startHolder(paris)
+		w.east.retryCommand("concurrency", "freeze", frozen, "--until", "1h", "--reason", "holiday")
+		before := m.startScript("forgeyard run --scope " + paris + " --wait 2m" + tellSocket)
+		before.waitForLine("is held by")
+		parked := m.startScript("forgeyard run --site east --scope " + frozen + " --patient --wait 2m -- true")
+		parked.waitForLine("frozen")
 
-		w.east.insists(w.east.handover(europe, "--no-wait")...)
+		w.east.retryCommand(w.east.handoverArgs(europe, "--no-wait")...)
 		const why = europe + " is being handed over to site west"
-		during := m.starts("forgeyard run --scope " + paris + " --wait 2m" + tellSocket)
-		during.says(why)
-		w.east.denies("acme/environment:eu-oslo", busy, why)
-		m.starts("forgeyard run --scope acme/environment:eu-oslo -- true").ends(busy, why)
+		during := m.startScript("forgeyard run --scope " + paris + " --wait 2m" + tellSocket)
+		during.waitForLine(why)
+		w.east.requireDenial("acme/environment:eu-oslo", busy, why)
+		m.startScript("forgeyard run --scope acme/environment:eu-oslo -- true").requireExit(busy, why)
 
-		holder.finishes()
+		holder.finish()
 		for _, job := range []*script{before, during} {
-			job.ends(0, paris+" belongs to site west ("+w.west.address()+"); asking its sidecar at "+m.west, "ran at "+m.west)
+			job.requireExit(0, paris+" belongs to site west ("+w.west.address()+"); asking its sidecar at "+m.west, "ran at "+m.west)
 		}
-		parked.ends(refused, "forgeyard: "+frozen+" belongs to site west")
+		parked.requireExit(refused, "forgeyard: "+frozen+" belongs to site west")
 	})
 }
 
 func TestCommandsFollowToTheSiteThatOwnsTheScope(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
-		m := w.machine()
+		m := w.newMachine()
 		w.east.handsOver(acme)
-		w.west.grants(prod)
+		w.west.requireGrant(prod)
 		const effect = "forgeyard effect --provider git --operation push -- echo pushed"
 		const acquire = "forgeyard acquire --for 1m --wait 1m --scope "
-		m.starts("forgeyard run --wait 1m --scope "+prod+" -- "+effect).ends(0, "pushed")
-		m.starts(`eval "$(`+acquire+prod+`)"; `+effect+"; forgeyard release").ends(0, "pushed", prod+" is released")
-		m.starts(acquire+prod+" --lineage job-1; "+acquire+globex+" --lineage job-1; forgeyard release --lineage job-1").ends(0, prod+" is released", globex+" is released")
-		m.starts(`eval "$(`+acquire+globex+`)"; trap 'forgeyard release' EXIT; `+acquire+prod).ends(refused, "an earlier step holds "+globex+" here", globex+" is released")
-		m.starts("forgeyard run --wait 1m --scope "+prod+" --lineage p-1 --keep-for 1m -- true; forgeyard give-back --lineage p-1 --scope "+prod).ends(0, prod+" was given back")
-		m.starts("forgeyard run --wait 1m --scope "+globex+" -- forgeyard once --operation acme/publish --subject shop --key 1 -- "+effect).ends(0, "asking its sidecar at "+m.west, "pushed")
-		m.starts("forgeyard run --wait 2s --scope "+prod+" --scope "+globex+" -- true").ends(refused, "was asked already")
-		m.starts("forgeyard run --wait 1m --site west --scope "+prod+tellSocket).ends(0, "ran at "+m.west)
-		m.starts("forgeyard concurrency freeze "+staging+" --until 1h --reason holiday; forgeyard concurrency reservations --site west").ends(0, "west.yaml says", "holiday")
+		m.startScript("forgeyard run --wait 1m --scope "+prod+" -- "+effect).requireExit(0, "pushed")
+		m.startScript(`eval "$(`+acquire+prod+`)"; `+effect+"; forgeyard release").requireExit(0, "pushed", prod+" is released")
+		m.startScript(acquire+prod+" --lineage job-1; "+acquire+globex+" --lineage job-1; forgeyard release --lineage job-1").requireExit(0, prod+" is released", globex+" is released")
+		m.startScript(`eval "$(`+acquire+globex+`)"; trap 'forgeyard release' EXIT; `+acquire+prod).requireExit(refused, "an earlier step holds "+globex+" here", globex+" is released")
+		m.startScript("forgeyard run --wait 1m --scope "+prod+" --lineage p-1 --keep-for 1m -- true; forgeyard give-back --lineage p-1 --scope "+prod).requireExit(0, prod+" was given back")
+		m.startScript("forgeyard run --wait 1m --scope "+globex+" -- forgeyard once --operation acme/publish --subject shop --key 1 -- "+effect).requireExit(0, "asking its sidecar at "+m.west, "pushed")
+		m.startScript("forgeyard run --wait 2s --scope "+prod+" --scope "+globex+" -- true").requireExit(refused, "was asked already")
+		m.startScript("forgeyard run --wait 1m --site west --scope "+prod+tellSocket).requireExit(0, "ran at "+m.west)
+		m.startScript("forgeyard concurrency freeze "+staging+" --until 1h --reason holiday; forgeyard concurrency reservations --site west").requireExit(0, "west.yaml says", "holiday")
 
 		c, err := client.Dial(m.east)
 		require.NoError(w, err)
@@ -141,12 +141,12 @@ func TestASidecarLeavesNothingAtAnotherSite(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		astray, err := cluster.StartSidecar(w.Context(), w.west.opts, w.west.replicas[0], cluster.SidecarConfig{Node: "astray", Site: "east", Session: w.west.session})
 		require.NoError(w, err)
-		w.Cleanup(func() { end(astray.Process) })
+		w.Cleanup(func() { killIfRunning(astray.Process) })
 		const both = `authority.site is "east", and the authority is site "west"`
-		w.machine().starts("forgeyard run --scope "+prod+" --socket "+astray.Socket+" -- true").ends(116, both)
-		require.Regexp(w, `(?s)site +east\n.*`+both, w.west.insists("sidecar", "status", "--socket", astray.Socket))
+		w.newMachine().startScript("forgeyard run --scope "+prod+" --socket "+astray.Socket+" -- true").requireExit(116, both)
+		require.Regexp(w, `(?s)site +east\n.*`+both, w.west.retryCommand("sidecar", "status", "--socket", astray.Socket))
 		require.Contains(w, astray.Tail(), strings.ReplaceAll(both, `"`, `\"`))
-		require.NotContains(w, w.west.insists("concurrency", "nodes"), "astray")
+		require.NotContains(w, w.west.retryCommand("concurrency", "nodes"), "astray")
 
 		answer, err := http.Get("http://" + astray.Ops + "/metrics")
 		require.NoError(w, err)
@@ -166,7 +166,7 @@ func TestANodeOfASiteDoesNotEnrolAtAnAuthorityWithoutOne(t *testing.T) {
 	opts := cluster.Options{Bin: bin, Dir: dir}
 	a, err := cluster.StartAuthority(t.Context(), opts, "")
 	require.NoError(t, err)
-	t.Cleanup(func() { end(a.Process) })
-	_, err = cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "astray", Site: "east", Session: session(10*time.Second, 7*time.Second)})
+	t.Cleanup(func() { killIfRunning(a.Process) })
+	_, err = cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "astray", Site: "east", Session: newSession(10*time.Second, 7*time.Second)})
 	require.ErrorContains(t, err, `: authority.site is "east", and the authority has no site.name`)
 }

@@ -38,15 +38,15 @@ const (
 	blocked = 118
 )
 
-// work is the command of a job. It writes to a provider until its input ends, whatever the answers are.
-func work(to string) {
+// runJobCommand is the command of a job. It writes to a provider until its input ends, whatever the answers are.
+func runJobCommand(to string) {
 	fmt.Println("granted", os.Getenv("FORGEYARD_EPOCH"), os.Getenv("FORGEYARD_LEASE"))
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		defer stop()
 		_, _ = io.Copy(io.Discard, os.Stdin) // any end of it will do
 	}()
-	for more := true; more; more = pause(ctx, 300*time.Millisecond) {
+	for more := true; more; more = sleep(ctx, 300*time.Millisecond) {
 		status := 0
 		if req, err := http.NewRequest(http.MethodPut, os.Getenv("FORGEYARD_URL_"+to)+"/plans/it", nil); err == nil {
 			if resp, err := http.DefaultClient.Do(req); err == nil {
@@ -58,7 +58,7 @@ func work(to string) {
 	}
 }
 
-// job is one `forgeyard run` of work.
+// job is one `forgeyard run` of runJobCommand.
 type job struct {
 	w       *world
 	in      io.Closer
@@ -72,9 +72,9 @@ type job struct {
 	said    []string // by `forgeyard`
 }
 
-// launch starts a job, which waits for its scope for so long. Grants count for the judge, unless the
+// tryStartJob starts a job, which waits for its scope for so long. Grants count for the judge, unless the
 // provider has a guard.
-func (w *world) launch(node *cluster.Sidecar, scope, to string, wait time.Duration) (*job, error) {
+func (w *world) tryStartJob(node *cluster.Sidecar, scope, to string, wait time.Duration) (*job, error) {
 	self, err := os.Executable()
 	if err != nil {
 		return nil, err
@@ -85,7 +85,8 @@ func (w *world) launch(node *cluster.Sidecar, scope, to string, wait time.Durati
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(syscall.SIGTERM) }, time.Second
 	out, theirs := io.Pipe()
 	cmd.Stdout, cmd.Stderr = theirs, theirs
-	if j.in, err = cmd.StdinPipe(); err != nil {
+	j.in, err = cmd.StdinPipe()
+	if err != nil {
 		return nil, err
 	}
 	if err := cmd.Start(); err != nil {
@@ -96,11 +97,11 @@ func (w *world) launch(node *cluster.Sidecar, scope, to string, wait time.Durati
 		j.code = cmd.ProcessState.ExitCode()
 		theirs.Close()
 	}()
-	go j.listen(out, to == plain)
+	go j.collectOutput(out, to == plain)
 	return j, nil
 }
 
-func (j *job) listen(out io.Reader, judged bool) {
+func (j *job) collectOutput(out io.Reader, judged bool) {
 	defer close(j.gone)
 	for lines := bufio.NewScanner(out); lines.Scan(); {
 		var status int
@@ -110,7 +111,8 @@ func (j *job) listen(out io.Reader, judged bool) {
 		} else if _, err := fmt.Sscanf(lines.Text(), "granted %d %s", &j.grant.Epoch, &j.grant.Lease); err != nil {
 			j.said = append(j.said, lines.Text())
 		} else {
-			if j.grant.Returned = j.w.now(); judged {
+			j.grant.Returned = j.w.now()
+			if judged {
 				j.w.history.Granted(j.grant)
 			}
 			close(j.granted)
@@ -119,8 +121,8 @@ func (j *job) listen(out io.Reader, judged bool) {
 	}
 }
 
-// holds waits until the job has got its scope or has ended without it.
-func (j *job) holds() bool {
+// waitForGrant waits until the job has got its scope or has ended without it.
+func (j *job) waitForGrant() bool {
 	select {
 	case <-j.granted:
 	case <-j.gone:
@@ -133,8 +135,8 @@ func (j *job) holds() bool {
 	}
 }
 
-// lasts waits for so long, and reports whether the job and ctx have not ended meanwhile.
-func (j *job) lasts(ctx context.Context, d time.Duration) bool {
+// keepsRunningFor waits for so long, and reports whether the job and ctx have not ended meanwhile.
+func (j *job) keepsRunningFor(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
@@ -153,12 +155,12 @@ func (j *job) String() string {
 	return j.grant.Scope + " at " + j.grant.Node + ": " + strings.Join(j.said, "\n")
 }
 
-// gets waits for a further write with such an answer. It reports false if the job ends first.
-func (j *job) gets(wanted func(status int) bool) bool {
+// waitForStatus waits for a further write with such an answer. It reports false if the job ends first.
+func (j *job) waitForStatus(wanted func(status int) bool) bool {
 	j.mu.Lock()
 	next := len(j.answers)
 	j.mu.Unlock()
-	for began := time.Now(); time.Since(began) < waitTimeout; pause(j.w.Context(), 50*time.Millisecond) {
+	for began := time.Now(); time.Since(began) < waitTimeout; sleep(j.w.Context(), 50*time.Millisecond) {
 		j.mu.Lock()
 		news := j.answers[next:]
 		next = len(j.answers)
@@ -177,16 +179,16 @@ func (j *job) gets(wanted func(status int) bool) bool {
 	return false
 }
 
-func accepted(status int) bool { return status == http.StatusNoContent }
+func isAccepted(status int) bool { return status == http.StatusNoContent }
 
 // goesOn requires that the job still writes.
 func (j *job) goesOn() {
 	j.w.Helper()
-	j.w.calmly(j.gets(accepted), "the holder does not write any more: %s", j)
+	j.w.requireUnlessPaused(j.waitForStatus(isAccepted), "the holder does not write any more: %s", j)
 }
 
-// ends waits until the job has ended by itself, and returns the exit code.
-func (j *job) ends() int {
+// waitForExit waits until the job has ended by itself, and returns the exit code.
+func (j *job) waitForExit() int {
 	j.w.Helper()
 	select {
 	case <-j.gone:
@@ -196,56 +198,57 @@ func (j *job) ends() int {
 	return j.code
 }
 
-// finishes lets the job end.
-func (j *job) finishes() int {
+// finish lets the job end.
+func (j *job) finish() int {
 	j.w.Helper()
 	j.in.Close()
-	return j.ends()
+	return j.waitForExit()
 }
 
-// starts a job on a node and returns at once. A sidecar that the kernel has ended in a freeze is
+// startJob starts a job on a node and returns at once. A sidecar that the kernel has ended in a freeze is
 // started again.
-func (w *world) starts(node *cluster.Sidecar, scope, to string, wait time.Duration) *job {
+func (w *world) startJob(node *cluster.Sidecar, scope, to string, wait time.Duration) *job {
 	w.Helper()
 	require.NoError(w, node.Wake(w.Context()))
-	j, err := w.launch(node, scope, to, wait)
+	j, err := w.tryStartJob(node, scope, to, wait)
 	require.NoError(w, err)
 	return j
 }
 
-// holds returns a job that has the scope and has written.
-func (w *world) holds(node *cluster.Sidecar, scope, to string) (j *job) {
+// startHolder returns a job that has the scope and has written.
+func (w *world) startHolder(node *cluster.Sidecar, scope, to string) (j *job) {
 	w.Helper()
-	w.until(func() error {
-		if j = w.starts(node, scope, to, waitTimeout); !j.holds() || !j.gets(accepted) {
-			return fmt.Errorf("exit code %d: %s", j.finishes(), j)
+	w.retryUntilSuccess(func() error {
+		j = w.startJob(node, scope, to, waitTimeout)
+		if !j.waitForGrant() || !j.waitForStatus(isAccepted) {
+			return fmt.Errorf("exit code %d: %s", j.finish(), j)
 		}
 		return nil
 	})
 	return j
 }
 
-func (s *site) holds(scope string) *job {
+func (s *site) startHolder(scope string) *job {
 	s.w.Helper()
-	return s.w.holds(s.nodes[0], scope, plain)
+	return s.w.startHolder(s.nodes[0], scope, plain)
 }
 
-// grants requires that a job gets the scope at this site. The job has ended when it returns.
-func (s *site) grants(scope string) *job {
+// requireGrant requires that a job gets the scope at this site. The job has ended when it returns.
+func (s *site) requireGrant(scope string) *job {
 	s.w.Helper()
-	j := s.holds(scope)
-	j.finishes()
+	j := s.startHolder(scope)
+	j.finish()
 	return j
 }
 
-// denies repeats a job on each node until it ends with this code and reason. A grant breaks a promise.
-func (s *site) denies(scope string, code int, why string) {
+// requireDenial repeats a job on each node until it ends with this code and reason. A grant breaks a promise.
+func (s *site) requireDenial(scope string, code int, why string) {
 	s.w.Helper()
 	for _, node := range s.nodes {
-		s.w.until(func() error {
-			j := s.w.starts(node, scope, plain, time.Second)
-			if j.holds() {
-				s.w.keeps(fmt.Errorf("%s was granted %s with epoch %d, and had to hear %q", node.Node, scope, j.grant.Epoch, why))
+		s.w.retryUntilSuccess(func() error {
+			j := s.w.startJob(node, scope, plain, time.Second)
+			if j.waitForGrant() {
+				s.w.exitOnViolation(fmt.Errorf("%s was granted %s with epoch %d, and had to hear %q", node.Node, scope, j.grant.Epoch, why))
 			}
 			if j.code != code || !strings.Contains(j.String(), why) {
 				return fmt.Errorf("exit code %d instead of %d with %q: %s", j.code, code, why, j)
@@ -258,11 +261,11 @@ func (s *site) denies(scope string, code int, why string) {
 // awaitsAnswer requires that the site grants a scope to nobody, because it has not heard its standby.
 func (s *site) awaitsAnswer(scope string) {
 	s.w.Helper()
-	s.denies(scope, busy, s.name+" came back and has no response from "+s.other.name)
+	s.requireDenial(scope, busy, s.name+" came back and has no response from "+s.other.name)
 }
 
 // sendsOn requires that the site refuses a scope, and names the other site.
 func (s *site) sendsOn(scope string) {
 	s.w.Helper()
-	s.denies(scope, refused, fmt.Sprintf("%s belongs to site %s (%s)", scope, s.other.name, s.other.address()))
+	s.requireDenial(scope, refused, fmt.Sprintf("%s belongs to site %s (%s)", scope, s.other.name, s.other.address()))
 }

@@ -27,12 +27,13 @@ var (
 
 func TestMain(m *testing.M) {
 	if len(os.Args) == 3 && os.Args[1] == asJob {
-		work(os.Args[2])
+		runJobCommand(os.Args[2])
 		return
 	}
 	flag.Parse()
 	dir, err := os.MkdirTemp("", "forgeyard-sites-")
-	if scratch = dir; err == nil {
+	scratch = dir
+	if err == nil {
 		err = flag.Set("test.parallel", atOnce)
 	}
 	if err != nil {
@@ -50,14 +51,14 @@ var freezes atomic.Int64
 
 func watchFreezes() {
 	const long = 2500 * time.Millisecond
-	for last := time.Now(); pause(context.Background(), 100*time.Millisecond); last = time.Now() {
+	for last := time.Now(); sleep(context.Background(), 100*time.Millisecond); last = time.Now() {
 		if time.Since(last) > long {
 			freezes.Add(1)
 		}
 	}
 }
 
-// pause lets time pass where that is what a test is about. It reports whether ctx has lasted.
-func pause(ctx context.Context, d time.Duration) bool {
+// sleep lets time pass where that is what a test is about. It reports whether ctx has lasted.
+func sleep(ctx context.Context, d time.Duration) bool {
 	return clock.Wait(ctx, clock.System(), d) == nil && ctx.Err() == nil
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-// try runs `forgeyard` as an admin of the site, and returns its standard output. The error has all
+// tryCommand runs `forgeyard` as an admin of the site, and returns its standard output. The error has all
 // that it printed.
-func (s *site) try(args ...string) (string, error) {
+func (s *site) tryCommand(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(s.w.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(s.w.bin, "forgeyard"), args...)
@@ -32,21 +32,21 @@ func (s *site) try(args ...string) (string, error) {
 	return string(out), err
 }
 
-// insists repeats a command until it works: a site that has just come back refuses.
-func (s *site) insists(args ...string) (out string) {
+// retryCommand repeats a command until it works: a site that has just come back refuses.
+func (s *site) retryCommand(args ...string) (out string) {
 	s.w.Helper()
-	s.w.until(func() (err error) {
-		out, err = s.try(args...)
+	s.w.retryUntilSuccess(func() (err error) {
+		out, err = s.tryCommand(args...)
 		return err
 	})
 	return out
 }
 
-// refuses repeats a command until it fails for this reason. It must never work.
-func (s *site) refuses(why string, args ...string) {
+// requireRejection repeats a command until it fails for this reason. It must never work.
+func (s *site) requireRejection(why string, args ...string) {
 	s.w.Helper()
-	s.w.until(func() error {
-		out, err := s.try(args...)
+	s.w.retryUntilSuccess(func() error {
+		out, err := s.tryCommand(args...)
 		require.Error(s.w, err, "%s$ forgeyard %s: %s", s.name, strings.Join(args, " "), out)
 		if _, said, _ := strings.Cut(err.Error(), "\n"); strings.Contains(said, why) {
 			return nil
@@ -55,16 +55,16 @@ func (s *site) refuses(why string, args ...string) {
 	})
 }
 
-func (s *site) code() string {
+func (s *site) readCode() string {
 	var list struct{ Code string }
-	require.NoError(s.w, json.Unmarshal([]byte(s.insists("sites", "-o", "json")), &list))
+	require.NoError(s.w, json.Unmarshal([]byte(s.retryCommand("sites", "-o", "json")), &list))
 	return list.Code
 }
 
-// shows reports whether the clock of the site is within a minute of a time.
-func (s *site) shows(now time.Time) bool {
+// isClockNear reports whether the clock of the site is within a minute of a time.
+func (s *site) isClockNear(now time.Time) bool {
 	var list struct{ Now time.Time }
-	out, err := s.try("sites", "-o", "json")
+	out, err := s.tryCommand("sites", "-o", "json")
 	return err == nil && json.Unmarshal([]byte(out), &list) == nil && list.Now.Sub(now).Abs() < time.Minute
 }
 
@@ -74,9 +74,9 @@ type row struct {
 	Generation                        uint64
 }
 
-// domains returns the rows by their patterns.
-func (s *site) domains() (map[string]row, error) {
-	out, err := s.try("domains", "-o", "json")
+// listDomains returns the rows by their patterns.
+func (s *site) listDomains() (map[string]row, error) {
+	out, err := s.tryCommand("domains", "-o", "json")
 	if err != nil {
 		return nil, err
 	}
@@ -89,12 +89,13 @@ func (s *site) domains() (map[string]row, error) {
 	return rows, err
 }
 
-// sees waits until a domain is in a condition, and returns its row.
-func (s *site) sees(pattern, condition string) (r row) {
+// waitForCondition waits until a domain is in a condition, and returns its row.
+func (s *site) waitForCondition(pattern, condition string) (r row) {
 	s.w.Helper()
-	s.w.until(func() error {
-		rows, err := s.domains()
-		if r = rows[pattern]; err == nil && r.Condition != condition {
+	s.w.retryUntilSuccess(func() error {
+		rows, err := s.listDomains()
+		r = rows[pattern]
+		if err == nil && r.Condition != condition {
 			err = fmt.Errorf("%s at %s is not %s: %+v", pattern, s.name, condition, r)
 		}
 		return err
@@ -102,10 +103,10 @@ func (s *site) sees(pattern, condition string) (r row) {
 	return r
 }
 
-// agreed returns the rows of the domains, if their owners serve them and the other site has the same.
-func (w *world) agreed(patterns ...string) (map[string]row, error) {
-	east, errEast := w.east.domains()
-	west, errWest := w.west.domains()
+// checkAgreement returns the rows of the domains, if their owners serve them and the other site has the same.
+func (w *world) checkAgreement(patterns ...string) (map[string]row, error) {
+	east, errEast := w.east.listDomains()
+	west, errWest := w.west.listDomains()
 	if err := errors.Join(errEast, errWest); err != nil {
 		return nil, err
 	}
@@ -115,18 +116,19 @@ func (w *world) agreed(patterns ...string) (map[string]row, error) {
 			owner, other = other, owner
 		}
 		want := owner
-		if want.Condition = "elsewhere"; owner.Condition != "ok" || other != want {
+		want.Condition = "elsewhere"
+		if owner.Condition != "ok" || other != want {
 			return nil, fmt.Errorf("the sites do not agree on %s: east has %+v, west has %+v", p, east[p], west[p])
 		}
 	}
 	return east, nil
 }
 
-// agree waits for that.
-func (w *world) agree(patterns ...string) (rows map[string]row) {
+// waitForAgreement waits until checkAgreement succeeds.
+func (w *world) waitForAgreement(patterns ...string) (rows map[string]row) {
 	w.Helper()
-	w.until(func() (err error) {
-		rows, err = w.agreed(patterns...)
+	w.retryUntilSuccess(func() (err error) {
+		rows, err = w.checkAgreement(patterns...)
 		return err
 	})
 	return rows
@@ -135,20 +137,20 @@ func (w *world) agree(patterns ...string) (rows map[string]row) {
 // namesStandby makes the other site the standby of a domain, and waits until it knows.
 func (s *site) namesStandby(pattern string) row {
 	s.w.Helper()
-	s.insists("domains", "standby", pattern, "--site", s.other.name, "--reason", "for a disaster")
-	return s.w.agree(pattern)[pattern]
+	s.retryCommand("domains", "standby", pattern, "--site", s.other.name, "--reason", "for a disaster")
+	return s.w.waitForAgreement(pattern)[pattern]
 }
 
-// handover is the command that moves a domain to the other site.
-func (s *site) handover(pattern string, flags ...string) []string {
+// handoverArgs is the command that moves a domain to the other site.
+func (s *site) handoverArgs(pattern string, flags ...string) []string {
 	return append([]string{"handover", pattern, "--to", s.other.name, "--reason", "closer to the clusters"}, flags...)
 }
 
 // handsOver moves a domain, and waits until the other site serves it.
 func (s *site) handsOver(pattern string) {
 	s.w.Helper()
-	s.insists(s.handover(pattern)...)
-	require.Equal(s.w, s.other.name, s.w.agree(pattern)[pattern].Site)
+	s.retryCommand(s.handoverArgs(pattern)...)
+	require.Equal(s.w, s.other.name, s.w.waitForAgreement(pattern)[pattern].Site)
 }
 
 // takeOver is the command with the word that the other site is down. The person reads the clock of
@@ -161,53 +163,54 @@ func (s *site) takeOver(pattern string, since time.Time, flags ...string) []stri
 // takesOver waits until the other site has been down for long enough, and takes its domains over.
 func (s *site) takesOver(pattern string, since time.Time) {
 	s.w.Helper()
-	pause(s.w.Context(), cluster.SiteDownFor-time.Since(since))
-	s.w.until(func() error {
-		_, err := s.try(s.takeOver(pattern, since)...)
+	sleep(s.w.Context(), cluster.SiteDownFor-time.Since(since))
+	s.w.retryUntilSuccess(func() error {
+		_, err := s.tryCommand(s.takeOver(pattern, since)...)
 		return err
 	})
 }
 
-// opens says that a person has looked at a domain after its take-over.
-func (s *site) opens(pattern string) {
+// reopenDomain says that a person has looked at a domain after its take-over.
+func (s *site) reopenDomain(pattern string) {
 	s.w.Helper()
-	s.insists("domains", "open", pattern, "--seen", "nothing runs", "--keys")
+	s.retryCommand("domains", "open", pattern, "--seen", "nothing runs", "--keys")
 }
 
 // writeQuestion returns a file with the question for the other site.
 func (s *site) writeQuestion() string {
 	s.w.Helper()
-	return s.w.file(s.insists("domains", "ask", s.other.name))
+	return s.w.mustSaveFile(s.retryCommand("domains", "ask", s.other.name))
 }
 
-// answers returns a file with the answer to a question.
-func (s *site) answers(question string) string {
+// answerQuestion returns a file with the answer to a question.
+func (s *site) answerQuestion(question string) string {
 	s.w.Helper()
-	return s.w.file(s.insists("domains", "answer", question))
+	return s.w.mustSaveFile(s.retryCommand("domains", "answer", question))
 }
 
-// learnt is what `forgeyard domains learn` says of an answer.
-type learnt struct{ Counted, Ignored []string }
+// learnResult is what `forgeyard domains learn` says of an answer.
+type learnResult struct{ Counted, Ignored []string }
 
-func (s *site) learns(answer string) (l learnt) {
+func (s *site) learnAnswer(answer string) (l learnResult) {
 	s.w.Helper()
-	require.NoError(s.w, json.Unmarshal([]byte(s.insists("domains", "learn", answer, "-o", "json")), &l))
+	require.NoError(s.w, json.Unmarshal([]byte(s.retryCommand("domains", "learn", answer, "-o", "json")), &l))
 	return l
 }
 
-// carries takes a question to the other site by hand, and its answer back.
-func (s *site) carries() learnt {
+// exchangeByHand takes a question to the other site by hand, and its answer back.
+func (s *site) exchangeByHand() learnResult {
 	s.w.Helper()
-	return s.learns(s.other.answers(s.writeQuestion()))
+	return s.learnAnswer(s.other.answerQuestion(s.writeQuestion()))
 }
 
 // carriesUntil repeats that until a domain is in a condition.
 func (s *site) carriesUntil(pattern, condition string) (r row) {
 	s.w.Helper()
-	s.w.until(func() error {
-		s.carries()
-		rows, err := s.domains()
-		if r = rows[pattern]; err == nil && r.Condition != condition {
+	s.w.retryUntilSuccess(func() error {
+		s.exchangeByHand()
+		rows, err := s.listDomains()
+		r = rows[pattern]
+		if err == nil && r.Condition != condition {
 			err = fmt.Errorf("%s at %s is not %s: %+v", pattern, s.name, condition, r)
 		}
 		return err
@@ -215,13 +218,13 @@ func (s *site) carriesUntil(pattern, condition string) (r row) {
 	return r
 }
 
-func (w *world) file(text string) string {
-	path, err := w.save(text)
+func (w *world) mustSaveFile(text string) string {
+	path, err := w.saveFile(text)
 	require.NoError(w, err)
 	return path
 }
 
-func (w *world) save(text string) (string, error) {
+func (w *world) saveFile(text string) (string, error) {
 	f, err := os.CreateTemp(w.dir, "letter-")
 	if err != nil {
 		return "", err

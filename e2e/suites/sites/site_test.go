@@ -39,29 +39,29 @@ type site struct {
 func (w *world) newSite(name string, postgres bool, l layout, nodes cluster.Session) *site {
 	s := &site{w: w, name: name, session: nodes, opts: cluster.Options{Bin: w.bin, Dir: filepath.Join(w.dir, name)}}
 	require.NoError(w, os.Mkdir(s.opts.Dir, 0o755))
-	serving := cluster.Serving{Site: name, Policy: policy(), Timing: timing(nodes)}
+	serving := cluster.Serving{Site: name, Policy: testPolicy(), Timing: timingConfig(nodes)}
 	if postgres {
 		serving.PostgresURL = s.startPostgres(l)
 	}
 	for len(s.replicas) == 0 || postgres && len(s.replicas) < l.replicas {
 		a, err := cluster.ServeAuthority(w.Context(), s.opts, serving)
 		require.NoError(w, err)
-		w.Cleanup(func() { end(a.Process) })
+		w.Cleanup(func() { killIfRunning(a.Process) })
 		s.replicas = append(s.replicas, a)
 		serving.Replica, serving.Of = len(s.replicas), s.replicas[0]
 	}
-	s.innerRelay = w.relay(s.replicas[0].People)
-	s.outerRelay = w.relay(s.innerRelay.Addr)
+	s.innerRelay = w.startRelay(s.replicas[0].People)
+	s.outerRelay = w.startRelay(s.innerRelay.Addr)
 	return s
 }
 
-// timing has the least lock delay that such sessions allow.
-func timing(s cluster.Session) map[string]any {
+// timingConfig has the least lock delay that such sessions allow.
+func timingConfig(s cluster.Session) map[string]any {
 	return map[string]any{"max_ttl": s.TTL.String(), "lock_delay": (500*time.Millisecond + s.TTL/5 - s.Margin).String()}
 }
 
-// end kills a process unless it has ended: its number may be another one's by then.
-func end(p *cluster.Process) error {
+// killIfRunning kills a process unless it has ended: its number may be another one's by then.
+func killIfRunning(p *cluster.Process) error {
 	select {
 	case <-p.Gone():
 		return nil
@@ -70,7 +70,7 @@ func end(p *cluster.Process) error {
 	}
 }
 
-func (w *world) relay(to string) *relay.Relay {
+func (w *world) startRelay(to string) *relay.Relay {
 	r, err := relay.New(to)
 	require.NoError(w, err)
 	w.Cleanup(r.Close)
@@ -87,7 +87,7 @@ func (s *site) startPostgres(l layout) string {
 	}
 	u, err := url.Parse(direct)
 	require.NoError(s.w, err)
-	s.db = s.w.relay(u.Host)
+	s.db = s.w.startRelay(u.Host)
 	u.Host = s.db.Addr
 	return u.String()
 }
@@ -125,13 +125,13 @@ func (s *site) addNode() *cluster.Sidecar {
 		Session: s.session, Providers: s.w.urls, Settle: time.Second,
 	})
 	require.NoError(s.w, err)
-	s.w.Cleanup(func() { end(n.Process) })
+	s.w.Cleanup(func() { killIfRunning(n.Process) })
 	s.nodes = append(s.nodes, n)
 	return n
 }
 
-// each does the same to all replicas.
-func (s *site) each(do func(*cluster.Authority) error) {
+// forEachReplica does the same to all replicas.
+func (s *site) forEachReplica(do func(*cluster.Authority) error) {
 	s.w.Helper()
 	for _, a := range s.replicas {
 		require.NoError(s.w, do(a))
@@ -140,20 +140,20 @@ func (s *site) each(do func(*cluster.Authority) error) {
 
 // kill ends all replicas as kill -9 does, and returns since when the site is down.
 func (s *site) kill() time.Time {
-	s.each(func(a *cluster.Authority) error { return end(a.Process) })
+	s.forEachReplica(func(a *cluster.Authority) error { return killIfRunning(a.Process) })
 	return time.Now()
 }
 
 func (s *site) start() {
 	for _, a := range s.replicas {
-		s.w.resurrect(a)
+		s.w.restartAuthority(a)
 	}
 }
 
-// resurrect tries again as a service manager does: an authority ends if its database is slow at its start.
-func (w *world) resurrect(a *cluster.Authority) {
+// restartAuthority tries again as a service manager does: an authority ends if its database is slow at its start.
+func (w *world) restartAuthority(a *cluster.Authority) {
 	w.Helper()
-	w.until(func() error { return errors.Join(end(a.Process), a.Resurrect(w.Context())) })
+	w.retryUntilSuccess(func() error { return errors.Join(killIfRunning(a.Process), a.Resurrect(w.Context())) })
 }
 
 func (s *site) restart() {
@@ -163,11 +163,11 @@ func (s *site) restart() {
 
 // freeze stops all replicas as SIGSTOP does, and returns since when the site is down.
 func (s *site) freeze() time.Time {
-	s.each(func(a *cluster.Authority) error { return a.Pause() })
+	s.forEachReplica(func(a *cluster.Authority) error { return a.Pause() })
 	return time.Now()
 }
 
-func (s *site) thaw() { s.each(func(a *cluster.Authority) error { return a.Resume() }) }
+func (s *site) thaw() { s.forEachReplica(func(a *cluster.Authority) error { return a.Resume() }) }
 
 // backup is a copy of the files of a database.
 type backup struct {
@@ -200,7 +200,7 @@ func (s *site) restore(b backup) {
 // rebuild is restore on new machines, which remember nothing. A person says that history was lost.
 func (s *site) rebuild(b backup) {
 	s.putBack(b)
-	s.each(func(a *cluster.Authority) error {
+	s.forEachReplica(func(a *cluster.Authority) error {
 		return errors.Join(os.RemoveAll(a.MemoryDir()), os.Mkdir(a.MemoryDir(), 0o700))
 	})
 	require.NoError(s.w, s.replicas[0].Recover("restored on a new machine"))

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// snapshot copies the restore marker files and then the database. The result puts both back, and
+// takeSnapshot copies the restore marker files and then the database. The result puts both back, and
 // starts the site.
-func (s *site) snapshot() (putBack func()) {
+func (s *site) takeSnapshot() (putBack func()) {
 	markers, saved := s.replicas[0].MemoryDir(), s.w.TempDir()
 	s.freeze()
 	require.NoError(s.w, os.CopyFS(saved, os.DirFS(markers)))
@@ -26,22 +26,22 @@ func (s *site) snapshot() (putBack func()) {
 // Each start raises the generation of east, as the clock does during a longer time.
 func TestS14_ASnapshotFromBeforeAHandoverTakesNothingBack(t *testing.T) {
 	onBothStores(t, layout{ownServer: true, swapped: true}, func(w *world) {
-		before := w.east.grants(globex)
-		putBack := w.east.snapshot()
+		before := w.east.requireGrant(globex)
+		putBack := w.east.takeSnapshot()
 		w.east.handsOver(acme)
-		holder := w.west.holds(prod)
+		holder := w.west.startHolder(prod)
 
-		w.cut()
+		w.cutLink()
 		putBack()
 		for range 4 {
 			w.east.restart()
 		}
-		w.heal()
-		w.east.sees(acme, "elsewhere")
+		w.healLink()
+		w.east.waitForCondition(acme, "elsewhere")
 		w.east.sendsOn(prod)
 		holder.goesOn()
-		require.Equal(w, "west", w.agree(acme)[acme].Site)
-		require.Contains(w, w.east.insists("concurrency", "audit", "-o", "json"), "west knows of change")
-		require.Greater(w, w.east.grants(globex).generation(), before.generation())
+		require.Equal(w, "west", w.waitForAgreement(acme)[acme].Site)
+		require.Contains(w, w.east.retryCommand("concurrency", "audit", "-o", "json"), "west knows of change")
+		require.Greater(w, w.east.requireGrant(globex).generation(), before.generation())
 	})
 }

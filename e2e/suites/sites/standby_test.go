@@ -15,44 +15,44 @@ func letGo(pattern string) []string {
 // letsGo lets the standby of a domain go, and waits until that has answered.
 func (s *site) letsGo(pattern string) {
 	s.w.Helper()
-	s.insists(letGo(pattern)...)
-	require.Empty(s.w, s.sees(pattern, "ok").Standby)
+	s.retryCommand(letGo(pattern)...)
+	require.Empty(s.w, s.waitForCondition(pattern, "ok").Standby)
 }
 
 // The first answer is lost. Later the letters of that time come again, when west is the standby anew.
 func TestS11_LetGoTwice(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		w.east.namesStandby(acme)
-		w.cut()
-		w.east.insists(letGo(acme)...)
+		w.cutLink()
+		w.east.retryCommand(letGo(acme)...)
 		question := w.east.writeQuestion()
-		answer := w.west.answers(question)
-		w.calmly(w.west.sees(acme, "elsewhere").Standby == "", "west has answered, and is still the standby")
-		w.west.refuses("is not its standby", w.west.takeOver(acme, time.Now().Add(-time.Hour))...)
+		answer := w.west.answerQuestion(question)
+		w.requireUnlessPaused(w.west.waitForCondition(acme, "elsewhere").Standby == "", "west has answered, and is still the standby")
+		w.west.requireRejection("is not its standby", w.west.takeOver(acme, time.Now().Add(-time.Hour))...)
 
 		w.east.restart()
 		w.east.awaitsAnswer(prod) // for all that it knows, it has a standby
 		require.Empty(w, w.east.carriesUntil(acme, "ok").Standby)
-		w.east.grants(prod)
+		w.east.requireGrant(prod)
 
-		w.heal()
+		w.healLink()
 		w.east.namesStandby(acme)
-		w.cut()
-		w.east.learns(answer)
-		w.east.learns(w.west.answers(question))
-		east, errEast := w.east.domains()
-		west, errWest := w.west.domains()
+		w.cutLink()
+		w.east.learnAnswer(answer)
+		w.east.learnAnswer(w.west.answerQuestion(question))
+		east, errEast := w.east.listDomains()
+		west, errWest := w.west.listDomains()
 		require.NoError(w, errEast)
 		require.NoError(w, errWest)
 		if east[acme].Standby == "" && west[acme].Standby != "" {
-			w.keeps(fmt.Errorf("east asks nobody, and west may take over: %+v and %+v", east[acme], west[acme]))
+			w.exitOnViolation(fmt.Errorf("east asks nobody, and west may take over: %+v and %+v", east[acme], west[acme]))
 		}
 		require.Equal(w, "west", east[acme].Standby, "old letters let nobody go")
 
-		w.heal()
+		w.healLink()
 		w.east.letsGo(acme)
-		require.Empty(w, w.agree(acme)[acme].Standby)
-		w.east.grants(prod)
+		require.Empty(w, w.waitForAgreement(acme)[acme].Standby)
+		w.east.requireGrant(prod)
 	})
 }
 
@@ -61,19 +61,19 @@ func TestS11_ASiteWorksAloneThroughARestartAndARestore(t *testing.T) {
 	onBothStores(t, layout{ownServer: true}, func(w *world) {
 		w.east.namesStandby(acme)
 		w.east.letsGo(acme)
-		w.cut()
-		w.east.grants(prod)
+		w.cutLink()
+		w.east.requireGrant(prod)
 		before := w.east.backUp()
 
 		w.east.restart()
-		w.east.holds(prod)
+		w.east.startHolder(prod)
 		w.east.restore(before) // it forgets that holder
-		alone := w.east.grants(prod)
+		alone := w.east.requireGrant(prod)
 		w.west.sendsOn(prod)
 
-		w.heal()
-		require.Equal(w, "east", w.agree(acme)[acme].Site, "there is nothing to merge")
+		w.healLink()
+		require.Equal(w, "east", w.waitForAgreement(acme)[acme].Site, "there is nothing to merge")
 		w.east.handsOver(acme)
-		require.Greater(w, w.west.grants(prod).generation(), alone.generation())
+		require.Greater(w, w.west.requireGrant(prod).generation(), alone.generation())
 	})
 }

@@ -13,41 +13,41 @@ import (
 // East raises its max_ttl after the sites have met. Its holder still writes when a pause by the
 // figures of west, or by the former ones of east, would be over.
 func TestS8_AHolderOfTheOldSiteWithALongerTTL(t *testing.T) {
-	short := session(6*time.Second, 4*time.Second)
+	short := newSession(6*time.Second, 4*time.Second)
 	onBothStores(t, layout{east: short, west: short}, func(w *world) {
 		w.east.namesStandby(acme)
-		w.east.session = session(26*time.Second, 24*time.Second)
-		require.NoError(w, w.east.replicas[0].Reconfigure("timing", timing(w.east.session)))
+		w.east.session = newSession(26*time.Second, 24*time.Second)
+		require.NoError(w, w.east.replicas[0].Reconfigure("timing", timingConfig(w.east.session)))
 		w.east.restart()
-		holder := w.holds(w.east.addNode(), prod, plain)
+		holder := w.startHolder(w.east.addNode(), prod, plain)
 
 		w.west.takesOver(acme, w.east.kill())
-		w.calmly(holder.gets(accepted), "the holder has not outlived the take-over: %s", holder)
-		early := w.starts(w.west.nodes[0], prod, plain, time.Second)
-		early.finishes()
-		w.calmly(strings.Contains(early.String(), "holders of the other site may act"), "west does not say why it waits: %s", early)
-		w.west.grants(prod)
-		require.Equal(w, lost, holder.ends(), "%s", holder)
+		w.requireUnlessPaused(holder.waitForStatus(isAccepted), "the holder has not outlived the take-over: %s", holder)
+		early := w.startJob(w.west.nodes[0], prod, plain, time.Second)
+		early.finish()
+		w.requireUnlessPaused(strings.Contains(early.String(), "holders of the other site may act"), "west does not say why it waits: %s", early)
+		w.west.requireGrant(prod)
+		require.Equal(w, lost, holder.waitForExit(), "%s", holder)
 	})
 }
 
 func TestS8_RefusedWhileTheOtherSiteAnswers(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		w.east.namesStandby(acme)
-		holder := w.east.holds(prod)
+		holder := w.east.startHolder(prod)
 		long := time.Now().Add(-time.Hour)
-		w.west.refuses("site east is up", w.west.takeOver(acme, long)...)
-		w.west.refuses("site east is up", w.west.takeOver(acme, long, "--destroyed")...)
-		w.west.refuses("is not its standby", w.west.takeOver("globex/*", long)...)
+		w.west.requireRejection("site east is up", w.west.takeOver(acme, long)...)
+		w.west.requireRejection("site east is up", w.west.takeOver(acme, long, "--destroyed")...)
+		w.west.requireRejection("is not its standby", w.west.takeOver("globex/*", long)...)
 
-		w.cut()
-		w.east.carries()
-		_, err := w.west.try(w.west.takeOver(acme, long, "--dry-run")...)
-		w.calmly(err != nil, "east was heard just now")
+		w.cutLink()
+		w.east.exchangeByHand()
+		_, err := w.west.tryCommand(w.west.takeOver(acme, long, "--dry-run")...)
+		w.requireUnlessPaused(err != nil, "east was heard just now")
 		require.ErrorContains(w, err, "site east responded")
 
-		pause(w.Context(), cluster.SiteDownFor)
-		w.west.refuses("the other site must have been down for 10s", w.west.takeOver(acme, time.Now(), "--dry-run")...)
+		sleep(w.Context(), cluster.SiteDownFor)
+		w.west.requireRejection("the other site must have been down for 10s", w.west.takeOver(acme, time.Now(), "--dry-run")...)
 		w.west.sendsOn(prod)
 		holder.goesOn()
 	})
@@ -59,23 +59,23 @@ func TestS9_ARestoredStandby(t *testing.T) {
 		w.east.namesStandby(acme)
 		asStandby := w.west.backUp()
 		w.east.letsGo(acme)
-		w.cut()
+		w.cutLink()
 		down := w.east.kill()
 
 		w.west.restore(asStandby)
-		w.west.refuses("is not its standby", w.west.takeOver(acme, down)...)
+		w.west.requireRejection("is not its standby", w.west.takeOver(acme, down)...)
 
 		w.west.rebuild(asStandby)
-		require.Equal(w, "west", w.west.sees(acme, "elsewhere").Standby)
-		w.west.refuses("west was restored", w.west.takeOver(acme, down)...)
-		w.west.insists(w.west.takeOver(acme, down, "--destroyed", "--dry-run")...)
+		require.Equal(w, "west", w.west.waitForCondition(acme, "elsewhere").Standby)
+		w.west.requireRejection("west was restored", w.west.takeOver(acme, down)...)
+		w.west.retryCommand(w.west.takeOver(acme, down, "--destroyed", "--dry-run")...)
 
 		w.east.start()
-		w.east.grants(prod)
+		w.east.requireGrant(prod)
 		w.west.sendsOn(prod)
-		w.heal()
-		w.west.refuses("is not its standby", w.west.takeOver(acme, down, "--dry-run")...)
-		w.east.grants(prod)
+		w.healLink()
+		w.west.requireRejection("is not its standby", w.west.takeOver(acme, down, "--dry-run")...)
+		w.east.requireGrant(prod)
 	})
 }
 
@@ -83,24 +83,24 @@ func TestS10_ScopesNeverHeardOfAreClosed(t *testing.T) {
 	onBothStores(t, layout{}, func(w *world) {
 		const used, never, why = "acme/release-channel:stable", "acme/release-channel:never-used", "was taken over"
 		w.east.namesStandby(acme)
-		w.east.grants(used)
+		w.east.requireGrant(used)
 		w.west.takesOver(acme, w.east.kill())
-		w.west.grants(prod) // its policy is free
-		w.west.denies(used, blocked, why)
-		w.west.denies(never, blocked, why)
+		w.west.requireGrant(prod) // its policy is free
+		w.west.requireDenial(used, blocked, why)
+		w.west.requireDenial(never, blocked, why)
 
-		w.west.insists("concurrency", "reconcile", used, "--reason", "to look")
-		w.west.insists("concurrency", "resolve", used, "--reopen", "the channel is as it should be")
-		first := w.west.grants(used)
+		w.west.retryCommand("concurrency", "reconcile", used, "--reason", "to look")
+		w.west.retryCommand("concurrency", "resolve", used, "--reopen", "the channel is as it should be")
+		first := w.west.requireGrant(used)
 
 		w.east.start()
 		w.west.restart() // the generation rises, which opens and closes nothing
-		require.Greater(w, w.west.grants(prod).generation(), first.generation())
-		w.west.denies(never, blocked, why)
-		w.west.grants(used)
-		w.west.refuses("has not been opened", w.west.handover(acme)...)
+		require.Greater(w, w.west.requireGrant(prod).generation(), first.generation())
+		w.west.requireDenial(never, blocked, why)
+		w.west.requireGrant(used)
+		w.west.requireRejection("has not been opened", w.west.handoverArgs(acme)...)
 
-		w.west.opens(acme)
-		w.west.grants(never)
+		w.west.reopenDomain(acme)
+		w.west.requireGrant(never)
 	})
 }

@@ -29,8 +29,8 @@ const (
 	globex  = "globex/environment:prod" // stays in the domain *, which has no standby
 )
 
-// policy lets the next holder in without a person, except in acme/release-channel.
-func policy() map[string]any {
+// testPolicy lets the next holder in without a person, except in acme/release-channel.
+func testPolicy() map[string]any {
 	return map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/environment:*", "why": "scenarios", "on_unclean_end": "free"},
 		map[string]any{"match": "globex/environment:*", "why": "scenarios", "on_unclean_end": "free"},
@@ -38,8 +38,8 @@ func policy() map[string]any {
 	}}
 }
 
-// session has a ttl, and stops to write after the other time without an answer.
-func session(ttl, uncertainAfter time.Duration) cluster.Session {
+// newSession has a ttl, and stops to write after the other time without an answer.
+func newSession(ttl, uncertainAfter time.Duration) cluster.Session {
 	return cluster.Session{TTL: ttl, Interval: time.Second, UncertainAfter: uncertainAfter, KillGrace: 500 * time.Millisecond, Margin: time.Second}
 }
 
@@ -70,7 +70,7 @@ type world struct {
 func onBothStores(t *testing.T, l layout, test func(*world)) {
 	t.Parallel()
 	if os.Getenv("LONG") == "" {
-		test(build(t, l))
+		test(newWorld(t, l))
 		return
 	}
 	for name, swapped := range map[string]bool{"east on Postgres": false, "east on SQLite": true} {
@@ -78,36 +78,36 @@ func onBothStores(t *testing.T, l layout, test func(*world)) {
 			t.Parallel()
 			l := l
 			l.swapped = swapped
-			test(build(t, l))
+			test(newWorld(t, l))
 		})
 	}
 }
 
-func build(t *testing.T, l layout) *world {
+func newWorld(t *testing.T, l layout) *world {
 	dir, err := os.MkdirTemp("/tmp", "fy-") // short, since sockets lie in it
 	require.NoError(t, err)
 	w := &world{T: t, dir: dir, bin: l.bin, freezes: freezes.Load(), history: history.New(time.Now()), guarded: provider.New()}
-	t.Cleanup(w.remove)
+	t.Cleanup(w.removeDir)
 	require.NoError(t, os.Chmod(dir, 0o755)) // Postgres reads its clock there
 	if w.bin == "" {
 		w.bin, err = programs()
 		require.NoError(t, err)
 	}
-	w.provide("plain", http.HandlerFunc(w.takeAll))
-	w.provide("guarded", w.guarded)
-	usual := session(10*time.Second, 7*time.Second)
+	w.startProvider("plain", http.HandlerFunc(w.takeAll))
+	w.startProvider("guarded", w.guarded)
+	usual := newSession(10*time.Second, 7*time.Second)
 	w.east = w.newSite("east", !l.swapped, l, cmp.Or(l.east, usual))
 	w.west = w.newSite("west", l.swapped, l, cmp.Or(l.west, usual))
 	w.east.other, w.west.other = w.west, w.east
-	w.east.insists("sites", "add", "west", w.west.address(), "--code", w.west.code())
-	w.west.insists("sites", "join", "east", w.east.address(), w.east.code())
+	w.east.retryCommand("sites", "add", "west", w.west.address(), "--code", w.west.readCode())
+	w.west.retryCommand("sites", "join", "east", w.east.address(), w.east.readCode())
 	w.east.addNode()
 	w.west.addNode()
-	t.Cleanup(w.judge)
+	t.Cleanup(w.checkHistory)
 	return w
 }
 
-func (w *world) remove() {
+func (w *world) removeDir() {
 	if w.Failed() {
 		w.Logf("logs are kept in %s", w.dir)
 		return
@@ -115,7 +115,7 @@ func (w *world) remove() {
 	os.RemoveAll(w.dir)
 }
 
-func (w *world) provide(name string, h http.Handler) {
+func (w *world) startProvider(name string, h http.Handler) {
 	srv := httptest.NewUnstartedServer(h)
 	srv.Config.ConnContext = provider.ConnContext
 	srv.Start()
@@ -142,18 +142,18 @@ func (w *world) takeAll(out http.ResponseWriter, r *http.Request) {
 
 func (w *world) now() time.Duration { return w.history.At(time.Now()) }
 
-// judge ends the program if a scope has had two owners, or an epoch has fallen.
-func (w *world) judge() {
+// checkHistory ends the program if a scope has had two owners, or an epoch has fallen.
+func (w *world) checkHistory() {
 	broken := provider.Judge(w.guarded.Log(), false)
 	violations := w.history.Audit()
 	for _, v := range violations[:min(len(violations), 3)] {
 		broken = errors.Join(broken, errors.New(w.history.Story(v)))
 	}
-	w.keeps(broken)
+	w.exitOnViolation(broken)
 }
 
-// keeps ends the program if err says how a promise was broken. The logs stay.
-func (w *world) keeps(err error) {
+// exitOnViolation ends the program if err says how a promise was broken. The logs stay.
+func (w *world) exitOnViolation(err error) {
 	w.Helper()
 	if err != nil && !w.broken {
 		w.broken = true // the last look of the judge would tell it again
@@ -162,37 +162,37 @@ func (w *world) keeps(err error) {
 	}
 }
 
-// calmly requires what is no promise: it holds unless the machine was paused, which lets
+// requireUnlessPaused requires what is no promise: it holds unless the machine was paused, which lets
 // both sites come back and may cost holds. The promises are judged in any case.
-func (w *world) calmly(holds bool, format string, args ...any) {
+func (w *world) requireUnlessPaused(holds bool, format string, args ...any) {
 	w.Helper()
-	if !holds && pause(w.Context(), 200*time.Millisecond) && freezes.Load() > w.freezes {
+	if !holds && sleep(w.Context(), 200*time.Millisecond) && freezes.Load() > w.freezes {
 		w.Skipf("the machine has stood still, so this need not hold: "+format, args...)
 	}
 	require.Truef(w, holds, format, args...)
 }
 
-// until repeats a step until it works.
-func (w *world) until(step func() error) {
+// retryUntilSuccess repeats a step until it works.
+func (w *world) retryUntilSuccess(step func() error) {
 	w.Helper()
 	for began, rest := time.Now(), 100*time.Millisecond; ; rest = min(2*rest, 1500*time.Millisecond) {
 		err := step()
 		if err == nil {
 			return
 		}
-		if time.Since(began) > waitTimeout || !pause(w.Context(), rest) {
+		if time.Since(began) > waitTimeout || !sleep(w.Context(), rest) {
 			require.NoError(w, err, "for %s", waitTimeout)
 		}
 	}
 }
 
-// cut ends the link between the sites. Nodes and users still reach their own site.
-func (w *world) cut() {
+// cutLink ends the link between the sites. Nodes and users still reach their own site.
+func (w *world) cutLink() {
 	w.east.innerRelay.Refuse()
 	w.west.innerRelay.Refuse()
 }
 
-func (w *world) heal() {
+func (w *world) healLink() {
 	w.east.innerRelay.Heal()
 	w.west.innerRelay.Heal()
 }
