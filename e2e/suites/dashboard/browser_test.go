@@ -24,8 +24,8 @@ type browser struct {
 	out *json.Decoder
 }
 
-// chromium returns the program. Where something is missing, it skips the test, or fails it in CI.
-func chromium(t *testing.T) string {
+// findChromium returns the program. Where something is missing, it skips the test, or fails it in CI.
+func findChromium(t *testing.T) string {
 	t.Helper()
 	_, node := exec.LookPath("node")
 	_, modules := os.Stat("browser/node_modules/playwright-core")
@@ -66,8 +66,8 @@ func newBrowser(t *testing.T, program string, s *stack) *browser {
 	return &browser{t: t, in: json.NewEncoder(in), out: json.NewDecoder(out)}
 }
 
-// do runs one step of drive.js.
-func (b *browser) do(step ...any) string {
+// runStep runs one step of drive.js.
+func (b *browser) runStep(step ...any) string {
 	b.t.Helper()
 	require.NoError(b.t, b.in.Encode(step))
 	var answer struct{ Value, Error string }
@@ -78,27 +78,27 @@ func (b *browser) do(step ...any) string {
 
 func (b *browser) signIn(token string) {
 	b.t.Helper()
-	b.do("fill", "Token", token)
-	b.do("click", "Sign in")
-	b.do("see", "What the marks mean")
+	b.runStep("fill", "Token", token)
+	b.runStep("click", "Sign in")
+	b.runStep("see", "What the marks mean")
 }
 
-// check waits for a text, and then demands a page without faults.
-func (b *browser) check(name, text string) {
+// checkPage waits for a text, and then demands a page without faults.
+func (b *browser) checkPage(name, text string) {
 	b.t.Helper()
-	b.do("see", text)
-	assert.Empty(b.t, b.do("check", filepath.Join(screenshots, name)), name)
+	b.runStep("see", text)
+	assert.Empty(b.t, b.runStep("check", filepath.Join(screenshots, name)), name)
 }
 
-func (b *browser) visit(path, name, text string) {
+func (b *browser) visitPage(path, name, text string) {
 	b.t.Helper()
-	b.do("open", path)
-	b.check(name, text)
+	b.runStep("open", path)
+	b.checkPage(name, text)
 }
 
-// refused is check for a page whose status is an error, which Chromium writes to the console.
-func (b *browser) refused(name, text, status string) {
+// checkErrorPage is checkPage for a page whose status is an error, which Chromium writes to the console.
+func (b *browser) checkErrorPage(name, text, status string) {
 	b.t.Helper()
-	b.do("see", text)
-	assert.Regexp(b.t, `^(\S+ Failed to load resource: the server responded with a status of `+status+` \(\)\n?)+$`, b.do("check", filepath.Join(screenshots, name)), name)
+	b.runStep("see", text)
+	assert.Regexp(b.t, `^(\S+ Failed to load resource: the server responded with a status of `+status+` \(\)\n?)+$`, b.runStep("check", filepath.Join(screenshots, name)), name)
 }

@@ -16,30 +16,30 @@ import (
 
 func TestAClosedScopeNamesWhoLeftItAndWhoStillHoldsIt(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{Policy: policyOf(poolRule())})
-	node, gone := s.node("node-a", "", steady()), s.node("node-b", "", mortal())
-	s.hold(node, "run:stays", pool)
-	s.hold(gone, "run:lost", pool)
+	s := startStack(t, cluster.Serving{Policy: policyOf(poolRule())})
+	node, gone := s.startNode("node-a", "", steadySession()), s.startNode("node-b", "", shortSession())
+	s.acquireScopes(node, "run:stays", pool)
+	s.acquireScopes(gone, "run:lost", pool)
 	for range 5 {
-		require.NoError(t, s.command(node, "run", "--scope", pool, "--holder", "run:quick", "--", "true").Run())
+		require.NoError(t, s.newCommand(node, "run", "--scope", pool, "--holder", "run:quick", "--", "true").Run())
 	}
 	require.NoError(t, gone.Kill())
-	s.until(pool, "blocked")
+	s.waitForOutput(pool, "blocked")
 
 	listed := s.mustRun("blocked")
 	require.Contains(t, listed, "run:lost")
 	require.NotContains(t, listed, "nothing under way")
-	page := s.as("oncall-1").open(scopePage(pool)).Text()
+	page := s.signInAs("oncall-1").open(scopePage(pool)).Text()
 	require.Contains(t, page, "run lost on node-b: node lost")
 	require.Contains(t, page, "run stays holds it now")
 }
 
 func TestTheFormForOneHolderShowsOnlyTheRequestsForIt(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{Policy: policyOf(poolRule())})
-	node, first, second := s.node("node-a", "", steady()), s.as("oncall-1"), s.as("oncall-2")
+	s := startStack(t, cluster.Serving{Policy: policyOf(poolRule())})
+	node, first, second := s.startNode("node-a", "", steadySession()), s.signInAs("oncall-1"), s.signInAs("oncall-2")
 	formOf := func(holder string) string {
-		return "/force-release?s=" + pool + "&epoch=" + strconv.FormatUint(s.hold(node, holder, pool).GetEpoch(), 10)
+		return "/force-release?s=" + pool + "&epoch=" + strconv.FormatUint(s.acquireScopes(node, holder, pool).GetEpoch(), 10)
 	}
 	one, other := formOf("run:one"), formOf("run:other")
 	longest := strings.Repeat("x", lease.MaxReason)
@@ -54,11 +54,11 @@ func TestTheFormForOneHolderShowsOnlyTheRequestsForIt(t *testing.T) {
 
 func TestAPersonConfirmsAHolderByTheNameThatThePageShows(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	node, v := s.node("node-a", "", steady()), s.as("oncall-1")
+	s := startStack(t, cluster.Serving{})
+	node, v := s.startNode("node-a", "", steadySession()), s.signInAs("oncall-1")
 	for i, name := range [][2]string{{"web\u200b6", `web\u200b6`}, {"web  6 ", "web 6"}, {"##[web]", `##\x5bweb]`}} {
-		scope := services(3)[i]
-		s.hold(node, "deployment:"+name[0], scope)
+		scope := serviceScopes(3)[i]
+		s.acquireScopes(node, "deployment:"+name[0], scope)
 		form := v.open("/force-release?s=" + scope)
 		require.Contains(t, form.Text(), "the holder that you end: "+name[1])
 		require.Regexp(t, "^"+regexp.MustCompile(`pattern="(.*?)"`).FindStringSubmatch(form.HTML)[1]+"$", name[1], "what the browser lets through")
@@ -68,8 +68,8 @@ func TestAPersonConfirmsAHolderByTheNameThatThePageShows(t *testing.T) {
 
 func TestAFreezeThatIsSentTwiceDoesNotInviteAThirdTry(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	v := s.as("oncall-1")
+	s := startStack(t, cluster.Serving{})
+	v := s.signInAs("oncall-1")
 	form := v.open("/freeze?on=acme/*")
 	v.press(form, "Freeze 0", "until", "2h", "reason", "sale")
 	again := v.press(form, "Freeze 0", "until", "2h", "reason", "sale") // 2h is another time by now
@@ -80,12 +80,12 @@ func TestAFreezeThatIsSentTwiceDoesNotInviteAThirdTry(t *testing.T) {
 func TestALinkLeadsToTheNodeOfItsTenant(t *testing.T) {
 	t.Parallel()
 	const foreign = "globex/environment:prod"
-	s := start(t, cluster.Serving{})
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
+	s := startStack(t, cluster.Serving{})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
 	s.opts.Dir += "/namesake"
-	s.hold(s.sidecar(cluster.SidecarConfig{Node: "node-a", Tenants: []string{"globex"}, Session: steady()}), "deployment:web-7", foreign)
-	v := s.as("oncall-1")
-	v.sees("/leases", foreign)
+	s.acquireScopes(s.startSidecar(cluster.SidecarConfig{Node: "node-a", Tenants: []string{"globex"}, Session: steadySession()}), "deployment:web-7", foreign)
+	v := s.signInAs("oncall-1")
+	v.waitForText("/leases", foreign)
 	for _, path := range []string{scopePage(foreign), "/leases?q=globex"} {
 		require.Contains(t, v.click(v.open(path), "node-a").Text(), "Tenant globex", path)
 	}
@@ -95,15 +95,15 @@ func TestALinkLeadsToTheNodeOfItsTenant(t *testing.T) {
 func TestI10_APageNamesNoPersonAndNoScopeThatIsHidden(t *testing.T) {
 	t.Parallel()
 	const why = "it writes to globex/environment:secret"
-	s := start(t, cluster.Serving{Policy: policyOf(poolRule())})
-	s.hold(s.node("node-a", "", steady()), "run:one", pool)
-	s.node("node-b", "", steady())
-	v, developer := s.as("oncall-1"), s.as("developer")
+	s := startStack(t, cluster.Serving{Policy: policyOf(poolRule())})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "run:one", pool)
+	s.startNode("node-b", "", steadySession())
+	v, developer := s.signInAs("oncall-1"), s.signInAs("developer")
 	v.press(v.open("/force-release?s="+pool), "End one", "reason", why, "holder", "one")
 	s.mustRun("nodes", "revoke", "node-b", "--reason", why)
 
-	developer.sees("/node?n=node-b", "it writes to")
-	for _, p := range developer.walk() {
+	developer.waitForText("/node?n=node-b", "it writes to")
+	for _, p := range developer.crawlPages() {
 		require.NotContains(t, p.HTML, "globex", p.URL)
 	}
 	require.NotContains(t, developer.open("/force-release?s="+pool).HTML, "globex")

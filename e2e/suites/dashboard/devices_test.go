@@ -8,7 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-func inventory() map[string]any {
+func deviceInventory() map[string]any {
 	return map[string]any{"devices": []any{
 		map[string]any{"scope": "acme/device:rack-1", "labels": map[string]any{"model": "pixel8", "serial": "P8-001"}, "nodes": []string{"node-a"}},
 		map[string]any{"scope": "acme/device:rack-2", "labels": map[string]any{"model": "pixel8", "note": "<b>cracked</b>"}},
@@ -18,11 +18,11 @@ func inventory() map[string]any {
 
 func TestThePageOfDevicesShowsLabelsStateHolderAndHost(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{More: inventory()})
-	node := s.node("node-a", "", steady())
-	s.hold(node, "run:ui-tests", "acme/device:rack-1")
+	s := startStack(t, cluster.Serving{More: deviceInventory()})
+	node := s.startNode("node-a", "", steadySession())
+	s.acquireScopes(node, "run:ui-tests", "acme/device:rack-1")
 	s.mustRun("drain", "acme/device:rack-2", "--cause", "maintenance", "--note", "new cable")
-	v := s.as("oncall-1")
+	v := s.signInAs("oncall-1")
 	page := v.click(v.open("/"), "Devices")
 	require.Contains(t, page.Text(), "1 of 3 devices is free.")
 	require.Regexp(t, `held acme/device: ?rack-1 model=pixel8 serial=P8-001 run ui-tests for .{1,12} node-a`, page.Text())
@@ -32,34 +32,34 @@ func TestThePageOfDevicesShowsLabelsStateHolderAndHost(t *testing.T) {
 	require.Contains(t, found, "model=pixel7 lab-*")
 	require.NotContains(t, found, "rack-1")
 
-	waiter := s.command(node, "run", "--any", "model=pixel8", "--wait", "1h", "--holder", "run:nightly", "--", "true")
+	waiter := s.newCommand(node, "run", "--any", "model=pixel8", "--wait", "1h", "--holder", "run:nightly", "--", "true")
 	require.NoError(t, waiter.Start())
 	t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
-	v.sees("/waiting", "the holders of the devices")
-	v.sees("/find?q=nightly", "It needs a device with model=pixel8")
-	v.sees(scopePage("acme/device:@any"), "is the queue for any device")
+	v.waitForText("/waiting", "the holders of the devices")
+	v.waitForText("/find?q=nightly", "It needs a device with model=pixel8")
+	v.waitForText(scopePage("acme/device:@any"), "is the queue for any device")
 	require.Contains(t, s.mustRun("waiters"), "acme/device:@any model=pixel8")
 }
 
 func TestThePageOfADevice_ShowsLabelsAndWaitersAndDrains(t *testing.T) {
 	t.Parallel()
 	const rack = "acme/device:rack-1"
-	s := start(t, cluster.Serving{More: inventory()})
-	node := s.node("node-a", "", steady())
-	v := s.as("oncall-1")
+	s := startStack(t, cluster.Serving{More: deviceInventory()})
+	node := s.startNode("node-a", "", steadySession())
+	v := s.signInAs("oncall-1")
 	listDevice := func() string {
-		out, err := s.command(nil, "devices", "--scope", rack).CombinedOutput()
+		out, err := s.newCommand(nil, "devices", "--scope", rack).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
 	require.Contains(t, v.open("/find?q=p8-001").Text(), "is free.", "the serial leads to a device that was never used")
 	require.Contains(t, v.open("/find?q=pixel8").Text(), "is in 2 scopes")
 
-	s.hold(node, "run:first", rack)
-	waiter := s.command(node, "run", "--any", "serial=P8-001", "--wait", "1h", "--patient", "--holder", "run:nightly", "--", "true")
+	s.acquireScopes(node, "run:first", rack)
+	waiter := s.newCommand(node, "run", "--any", "serial=P8-001", "--wait", "1h", "--patient", "--holder", "run:nightly", "--", "true")
 	require.NoError(t, waiter.Start())
 	t.Cleanup(func() { _ = waiter.Process.Kill(); _ = waiter.Wait() })
-	v.sees(scopePage(rack), "1 job waits for a device with its labels")
+	v.waitForText(scopePage(rack), "1 job waits for a device with its labels")
 	page := v.open(scopePage(rack))
 	require.Contains(t, page.Text(), "model=pixel8 serial=P8-001")
 	require.Regexp(t, `run nightly waits .* wants serial=P8-001`, page.Text())

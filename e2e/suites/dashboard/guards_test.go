@@ -12,7 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
 
-func pages() []string {
+func pagePaths() []string {
 	return []string{
 		"/", "/find?q=o", "/scope?s=" + prod, "/leases", "/leases?state=ended", "/leases?as=csv", "/waiting", "/blocked", "/reservations", "/calls", "/nodes",
 		"/node?n=node-a", "/audit", "/audit?by=everybody", "/audit?as=text", "/authority", "/legend", "/force-release?s=" + prod,
@@ -22,10 +22,10 @@ func pages() []string {
 
 func TestEveryPageNeedsASession(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
-	v := s.anonymous()
-	for _, path := range append(pages(), sitePages()...) {
+	s := startStack(t, cluster.Serving{})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
+	v := s.newVisitor()
+	for _, path := range append(pagePaths(), sitePages()...) {
 		p := v.open(path)
 		require.Equal(t, "/sign-in", p.URL.Path, path)
 		require.Equal(t, path, p.Value("next"))
@@ -45,8 +45,8 @@ func TestEveryPageNeedsASession(t *testing.T) {
 
 func TestARemovedTokenEndsItsSessionAndItsEvents(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	v := s.as("developer")
+	s := startStack(t, cluster.Serving{})
+	v := s.signInAs("developer")
 	resp, err := v.HTTP.Get(v.Base + "/events")
 	require.NoError(t, err)
 	defer resp.Body.Close()
@@ -67,9 +67,9 @@ func TestARemovedTokenEndsItsSessionAndItsEvents(t *testing.T) {
 
 func TestADecisionFromAnotherSiteIsRefused(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
-	v := s.as("oncall-1")
+	s := startStack(t, cluster.Serving{})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
+	v := s.signInAs("oncall-1")
 	action, fields, err := v.open("/force-release?s=" + prod).Form("End web-6")
 	require.NoError(t, err)
 	fields.Set("reason", "hangs")
@@ -79,23 +79,23 @@ func TestADecisionFromAnotherSiteIsRefused(t *testing.T) {
 	require.NoError(t, err)
 	foreign.Header.Set("Sec-Fetch-Site", "same-site")
 	foreign.Header.Set("Origin", "https://ci.example.com")
-	require.Equal(t, http.StatusForbidden, v.must(v.Do(foreign)).Status)
-	other := s.as("oncall-2")
-	require.Equal(t, http.StatusForbidden, other.must(other.Post(t.Context(), action, fields)).Status, "the secret of another session")
+	require.Equal(t, http.StatusForbidden, v.requirePage(v.Do(foreign)).Status)
+	other := s.signInAs("oncall-2")
+	require.Equal(t, http.StatusForbidden, other.requirePage(other.Post(t.Context(), action, fields)).Status, "the secret of another session")
 	require.Equal(t, http.StatusOK, v.open(action+"&"+fields.Encode()).Status)
 	require.NotContains(t, s.mustRun("audit", prod), "force-released")
 
 	for range 2 {
-		require.Equal(t, "/scope", v.must(v.Post(t.Context(), action, fields)).URL.Path)
+		require.Equal(t, "/scope", v.requirePage(v.Post(t.Context(), action, fields)).URL.Path)
 	}
 	require.Equal(t, 1, strings.Count(s.mustRun("audit", prod, "--action", "force-released"), "hangs"))
 }
 
 func TestFC84_AForceReleaseAfterTheHolderChangedEndsNothing(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	node, v := s.node("node-a", "", steady()), s.as("oncall-1")
-	old := s.hold(node, "deployment:web-6", prod)
+	s := startStack(t, cluster.Serving{})
+	node, v := s.startNode("node-a", "", steadySession()), s.signInAs("oncall-1")
+	old := s.acquireScopes(node, "deployment:web-6", prod)
 	form := v.open("/force-release?s=" + prod)
 
 	mistyped := v.press(form, "End web-6", "reason", "it hangs", "holder", "web-7")
@@ -106,44 +106,44 @@ func TestFC84_AForceReleaseAfterTheHolderChangedEndsNothing(t *testing.T) {
 
 	_, err := node.Local().Release(t.Context(), old.GetHoldKey())
 	require.NoError(t, err)
-	s.hold(node, "deployment:web-6", prod) // the same name, with the next epoch
+	s.acquireScopes(node, "deployment:web-6", prod) // the same name, with the next epoch
 	require.Contains(t, v.press(form, "End web-6", "reason", "it hangs", "holder", "web-6").Text(), "Nothing was ended.")
 	require.Contains(t, s.mustRun("leases"), " live ")
 }
 
 func TestAForceReleaseByTwoPeopleIsOnTheFirstPage(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": prod, "force_release_people": 2}}}})
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
-	first, second := s.as("oncall-1"), s.as("oncall-2")
+	s := startStack(t, cluster.Serving{Policy: map[string]any{"version": 1, "rules": []any{map[string]any{"match": prod, "force_release_people": 2}}}})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
+	first, second := s.signInAs("oncall-1"), s.signInAs("oncall-2")
 	require.Contains(t, first.open("/revoke?n=node-a").Text(), "A force release needs two operators for "+prod)
 	asked := first.press(first.open("/force-release?s="+prod), "End web-6", "reason", "hangs", "holder", "web-6")
 	require.Contains(t, asked.Text(), "It needs a second operator")
 	require.Contains(t, s.mustRun("leases"), " live ")
 
-	request := second.click(second.sees("/", "oncall-1 needs a second operator"), "See the request")
+	request := second.click(second.waitForText("/", "oncall-1 needs a second operator"), "See the request")
 	second.press(second.click(request, "Approve it"), "End web-6", "reason", "agreed", "holder", "web-6")
 	require.Contains(t, s.mustRun("audit", prod, "--action", "force-released"), "agreed (requested by person:oncall-1: hangs)")
 }
 
-// troubled has a holder, a waiter, a blocked scope and a freeze, all with this text.
-func troubled(t *testing.T, text string) *stack {
-	s := start(t, cluster.Serving{})
-	node := s.node("node-a", "", steady())
-	s.job(node, "deployment:<b>web-6", prod, "--by", "<b>shop")
-	s.job(node, "deployment:web-7", prod, "--scope", "acme/custom:other")
-	_ = s.command(node, "run", "--scope", billing, "--", "forgeyard", "effect", "--provider", "plans", "--operation", "<b>apply", "--", "sh", "-c", "kill -9 $$").Run()
+// startTroubledStack starts a stack with a holder, a waiter, a blocked scope and a freeze, all with this text.
+func startTroubledStack(t *testing.T, text string) *stack {
+	s := startStack(t, cluster.Serving{})
+	node := s.startNode("node-a", "", steadySession())
+	s.startJob(node, "deployment:<b>web-6", prod, "--by", "<b>shop")
+	s.startJob(node, "deployment:web-7", prod, "--scope", "acme/custom:other")
+	_ = s.newCommand(node, "run", "--scope", billing, "--", "forgeyard", "effect", "--provider", "plans", "--operation", "<b>apply", "--", "sh", "-c", "kill -9 $$").Run()
 	s.mustRun("freeze", "acme/device:*", "--until", "2h", "--reason", text)
-	s.as("oncall-1").sees("/", "closed")
+	s.signInAs("oncall-1").waitForText("/", "closed")
 	return s
 }
 
 func TestTextsOfUsersStayText(t *testing.T) {
 	t.Parallel()
-	s := troubled(t, "<b>one\ntwo\u202eowt\u200b")
-	v := s.as("oncall-1")
-	v.sees("/reservations", `<b>one\ntwo\u202eowt\u200b`)
-	for _, path := range pages() {
+	s := startTroubledStack(t, "<b>one\ntwo\u202eowt\u200b")
+	v := s.signInAs("oncall-1")
+	v.waitForText("/reservations", `<b>one\ntwo\u202eowt\u200b`)
+	for _, path := range pagePaths() {
 		p := v.open(path)
 		require.Equal(t, http.StatusOK, p.Status, path)
 		require.NotContains(t, p.HTML, "one\ntwo", path)
@@ -157,8 +157,8 @@ func TestTextsOfUsersStayText(t *testing.T) {
 
 func TestI10_APageShowsNothingOfAnotherTenant(t *testing.T) {
 	t.Parallel()
-	v := troubled(t, "secret plans").as("stranger")
-	for _, path := range pages() {
+	v := startTroubledStack(t, "secret plans").signInAs("stranger")
+	for _, path := range pagePaths() {
 		p := v.open(path)
 		for _, name := range []string{"web-6", "web-7", "secret plans", "apply", "node-a", "acme"} {
 			if !strings.Contains(path, name) {

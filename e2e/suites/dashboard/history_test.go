@@ -12,15 +12,15 @@ import (
 
 func TestThePageOfABlockedScopeShowsHoldersAndQueueOfAnEarlierTime(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	node, v := s.node("node-a", "", steady()), s.as("developer")
-	jobs := []job{s.job(node, "run:web-5", prod), s.job(node, "run:web-6", prod), s.job(node, "run:web-7", prod)}
+	s := startStack(t, cluster.Serving{})
+	node, v := s.startNode("node-a", "", steadySession()), s.signInAs("developer")
+	jobs := []job{s.startJob(node, "run:web-5", prod), s.startJob(node, "run:web-6", prod), s.startJob(node, "run:web-7", prod)}
 	for _, j := range jobs {
 		j.stop()
 		j.wait()
 	}
-	s.dies(node, "run:web-8", prod)
-	s.until(prod, "blocked")
+	s.killJobDuringWrite(node, "run:web-8", prod)
+	s.waitForOutput(prod, "blocked")
 
 	now := v.open(scopePage(prod))
 	require.Regexp(t, `History.*run web-8.*run web-7.*run web-6.*run web-5`, now.Text())

@@ -20,11 +20,11 @@ import (
 // Each incident takes at most two commands, and at most two clicks from the first page. With -v the
 // tests print what the person on call sees.
 
-// types runs a command line in a shell.
-func (s *stack) types(line string) string {
+// runShell runs a command line in a shell.
+func (s *stack) runShell(line string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), "sh", "-c", line)
-	cmd.Env = s.command(nil).Env
+	cmd.Env = s.newCommand(nil).Env
 	out, err := cmd.CombinedOutput()
 	require.NoError(s.t, err, "%s\n%s", line, out)
 	lines := strings.Split(string(out), "\n")
@@ -35,19 +35,19 @@ func (s *stack) types(line string) string {
 	return string(out)
 }
 
-// advised returns the command that `blocked` has printed after a text, filled in.
-func advised(t *testing.T, output, after string) string {
+// advisedCommand returns the command that `blocked` has printed after a text, filled in.
+func advisedCommand(t *testing.T, output, after string) string {
 	t.Helper()
 	found := regexp.MustCompile(after + `, then: (forgeyard .*)`).FindStringSubmatch(output)
 	require.NotNil(t, found, output)
 	return strings.NewReplacer("succeeded|failed", "failed", "TEXT", "'looked at the provider'").Replace(found[1])
 }
 
-// clicks waits for a text on the first page, and follows links from there.
-func (v visitor) clicks(text string, labels ...string) *web.Page {
+// followLinks waits for a text on the first page, and follows links from there.
+func (v visitor) followLinks(text string, labels ...string) *web.Page {
 	v.t.Helper()
 	require.LessOrEqual(v.t, len(labels), 2)
-	p := v.sees("/", text)
+	p := v.waitForText("/", text)
 	for _, label := range labels {
 		p = v.click(p, label)
 	}
@@ -57,37 +57,37 @@ func (v visitor) clicks(text string, labels ...string) *web.Page {
 
 func TestIncidentA_AProductionDeploymentWaits(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	node := s.node("node-a", "", steady())
+	s := startStack(t, cluster.Serving{})
+	node := s.startNode("node-a", "", steadySession())
 	for range 3 {
-		require.NoError(t, s.command(node, "run", "--scope", prod, "--", "true").Run())
+		require.NoError(t, s.newCommand(node, "run", "--scope", prod, "--", "true").Run())
 	}
-	s.job(node, "deployment:web-6", prod, origin("48213", "storefront")...)
-	s.job(node, "deployment:web-7", prod)
+	s.startJob(node, "deployment:web-6", prod, originFlags("48213", "storefront")...)
+	s.startJob(node, "deployment:web-7", prod)
 
-	require.Regexp(t, `(?s)web-6.*storefront.*runs/48213.*usually.*web-7`, s.types("forgeyard concurrency explain "+prod))
+	require.Regexp(t, `(?s)web-6.*storefront.*runs/48213.*usually.*web-7`, s.runShell("forgeyard concurrency explain "+prod))
 	require.Regexp(t, `held by deployment web-6 for .*, usually .* started by storefront.*1st deployment web-7`,
-		s.as("developer").clicks("1 job waits", "Waiting", prod).Text())
+		s.signInAs("developer").followLinks("1 job waits", "Waiting", prod).Text())
 }
 
 func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	node := s.node("node-a", "", mortal())
+	s := startStack(t, cluster.Serving{})
+	node := s.startNode("node-a", "", shortSession())
 	for _, scope := range []string{prod, billing} {
-		s.hang(s.hold(node, "deployment:web-6", scope), "/plans/"+scope[len("acme/environment:"):])
-		s.until("started", "evidence", scope)
+		s.sendHangingWrite(s.acquireScopes(node, "deployment:web-6", scope), "/plans/"+scope[len("acme/environment:"):])
+		s.waitForOutput("started", "evidence", scope)
 	}
 	require.NoError(t, node.Kill())
-	s.until(billing, "blocked")
-	s.until(prod, "blocked")
+	s.waitForOutput(billing, "blocked")
+	s.waitForOutput(prod, "blocked")
 
-	seen := s.types("forgeyard concurrency blocked")
+	seen := s.runShell("forgeyard concurrency blocked")
 	require.Contains(t, seen, "the outcome of PUT /plans/billing at provider")
-	require.Contains(t, s.types(advised(t, seen, "check the provider")), "open: 1, refused: 0")
+	require.Contains(t, s.runShell(advisedCommand(t, seen, "check the provider")), "open: 1, refused: 0")
 
-	v := s.as("oncall-1")
-	form := v.clicks("1 scope is closed because node node-a went silent", "Resolve")
+	v := s.signInAs("oncall-1")
+	form := v.followLinks("1 scope is closed because node node-a went silent", "Resolve")
 	require.Contains(t, form.Text(), "PUT /plans/prod")
 	done := v.press(form, "Resolve and reopen", "outcome-"+form.Value("call"), "succeeded", "seen", "plan 2 is there")
 	require.Contains(t, done.Text(), "1 scope is open again.")
@@ -104,15 +104,15 @@ func failedOver(t *testing.T) *stack {
 	way, err := relay.New(address(primary))
 	require.NoError(t, err)
 	t.Cleanup(way.Close)
-	s := start(t, cluster.Serving{
+	s := startStack(t, cluster.Serving{
 		PostgresURL: "postgres://postgres@" + way.Addr + "/postgres?sslmode=disable",
-		Timing:      map[string]any{"max_ttl": mortal().TTL.String(), "sweep": "200ms", "sweep_grace": "500ms"},
+		Timing:      map[string]any{"max_ttl": shortSession().TTL.String(), "sweep": "200ms", "sweep_grace": "500ms"},
 	})
-	node, scopes := s.node("node-a", "", mortal()), services(42)
-	s.node("node-b", "", mortal())
-	s.hold(node, "deployment:fleet-7", scopes[1:]...)
-	s.hang(s.hold(node, "deployment:web-6", scopes[0]), "/plans/web")
-	s.until("started", "evidence", scopes[0])
+	node, scopes := s.startNode("node-a", "", shortSession()), serviceScopes(42)
+	s.startNode("node-b", "", shortSession())
+	s.acquireScopes(node, "deployment:fleet-7", scopes[1:]...)
+	s.sendHangingWrite(s.acquireScopes(node, "deployment:web-6", scopes[0]), "/plans/web")
+	s.waitForOutput("started", "evidence", scopes[0])
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: primary})
 	require.NoError(t, err)
 	t.Cleanup(standby.Stop)
@@ -124,9 +124,9 @@ func failedOver(t *testing.T) *stack {
 	way.Target(address(standby))
 	way.Cut()
 	require.NoError(t, s.authority.Restart(t.Context()))
-	s.until("41 of 42 had no request in flight", "blocked")
-	s.until("--without node-a --seen", "blocked")
-	s.until(`"time_pause": false`, "status", "-o", "json")
+	s.waitForOutput("41 of 42 had no request in flight", "blocked")
+	s.waitForOutput("--without node-a --seen", "blocked")
+	s.waitForOutput(`"time_pause": false`, "status", "-o", "json")
 	return s
 }
 
@@ -135,15 +135,15 @@ func TestIncidentC_AFailoverBlocks42Scopes(t *testing.T) {
 	t.Run("commands", func(t *testing.T) {
 		t.Parallel()
 		s := failedOver(t)
-		seen := s.types("forgeyard concurrency blocked")
-		require.Contains(t, s.types(advised(t, seen, "check the services")), "open: 41, refused: 0, left out: 1")
+		seen := s.runShell("forgeyard concurrency blocked")
+		require.Contains(t, s.runShell(advisedCommand(t, seen, "check the services")), "open: 41, refused: 0, left out: 1")
 		require.Contains(t, s.mustRun("status"), "scopes closed    1\n")
 	})
 	t.Run("pages", func(t *testing.T) {
 		t.Parallel()
 		s := failedOver(t)
-		v := s.as("oncall-1")
-		form := v.clicks("42 scopes are closed because the database was restored or failed over", "Decide 42", "tick all")
+		v := s.signInAs("oncall-1")
+		form := v.followLinks("42 scopes are closed because the database was restored or failed over", "Decide 42", "tick all")
 		require.Contains(t, v.press(form, "Reopen the ticked", "seen", "all run").Text(), "No scope was opened.", "node-a was not named")
 		done := v.press(form, "Reopen the ticked", "seen", "all run", "without", form.Value("without"), "command", v.open("/blocked").Value("command"))
 		require.Contains(t, done.Text(), "41 scopes are open again. Back to the other 1")
@@ -152,25 +152,25 @@ func TestIncidentC_AFailoverBlocks42Scopes(t *testing.T) {
 
 func TestIncidentD_SomebodyForceReleasedLastNight(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	h := s.hold(s.node("node-a", "", steady()), "deployment:web-5", prod)
+	s := startStack(t, cluster.Serving{})
+	h := s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-5", prod)
 	s.mustRun("force-release", prod, "--epoch", strconv.FormatUint(h.GetEpoch(), 10), "--reason", "hangs, owner agreed")
 
-	require.Regexp(t, `person:admin +force-released.*hangs, owner agreed`, s.types("forgeyard concurrency audit --since 'yesterday 18:00' --people"))
-	require.Contains(t, s.as("developer").clicks("", "Audit").Text(), "admin force-released "+prod+" hangs, owner agreed")
+	require.Regexp(t, `person:admin +force-released.*hangs, owner agreed`, s.runShell("forgeyard concurrency audit --since 'yesterday 18:00' --people"))
+	require.Contains(t, s.signInAs("developer").followLinks("", "Audit").Text(), "admin force-released "+prod+" hangs, owner agreed")
 }
 
 func TestIncidentE_ANodeFlaps(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
-	s.node("node-a", "", steady())
-	session := jumpy()
+	s := startStack(t, cluster.Serving{})
+	s.startNode("node-a", "", steadySession())
+	session := quicklyUncertainSession()
 	session.UncertainAfter = 3 * time.Second
-	node := s.node("node-d", "", session)
-	s.hold(node, "deployment:web-6", prod)
-	s.flap(node, 2)
+	node := s.startNode("node-d", "", session)
+	s.acquireScopes(node, "deployment:web-6", prod)
+	s.pauseRepeatedly(node, 2)
 
-	s.until("flapping", "nodes")
-	require.Regexp(t, `node-d .*stood-still`, s.types("forgeyard concurrency nodes --health"))
-	require.Contains(t, s.as("developer").clicks("node-d failed to renew in time", "See the node").Text(), "The sidecar was paused")
+	s.waitForOutput("flapping", "nodes")
+	require.Regexp(t, `node-d .*stood-still`, s.runShell("forgeyard concurrency nodes --health"))
+	require.Contains(t, s.signInAs("developer").followLinks("node-d failed to renew in time", "See the node").Text(), "The sidecar was paused")
 }

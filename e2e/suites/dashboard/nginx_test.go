@@ -111,13 +111,13 @@ func (s *stack) startOIDCProvider(base string, accounts map[string]map[string]an
 // signInAtProvider opens a page in a new profile, and fills in the forms of oidc-provider.
 func (b *browser) signInAtProvider(page, account string) {
 	b.t.Helper()
-	b.do("begin", true)
-	b.do("open", page)
-	b.do("click", "Sign in with your account")
-	b.do("fillByPlaceholder", "login", account)
-	b.do("fillByPlaceholder", "password", "any")
-	b.do("click", "Sign-in")
-	b.do("click", "Continue")
+	b.runStep("begin", true)
+	b.runStep("open", page)
+	b.runStep("click", "Sign in with your account")
+	b.runStep("fillByPlaceholder", "login", account)
+	b.runStep("fillByPlaceholder", "password", "any")
+	b.runStep("click", "Sign-in")
+	b.runStep("click", "Continue")
 }
 
 // countEvents shows the number of events of one stream. A page would also poll, and reconnect.
@@ -130,8 +130,8 @@ const countEvents = `{
 
 func TestChromiumSignsInThroughNginxAtAStandardProvider(t *testing.T) {
 	t.Parallel()
-	program, nginx := chromium(t), findNginx(t)
-	s := start(t, cluster.Serving{})
+	program, nginx := findChromium(t), findNginx(t)
+	s := startStack(t, cluster.Serving{})
 	var groups []string
 	for i := range 250 {
 		groups = append(groups, fmt.Sprintf("%036d", i))
@@ -145,30 +145,30 @@ func TestChromiumSignsInThroughNginxAtAStandardProvider(t *testing.T) {
 	b := newBrowser(t, program, s)
 
 	b.signInAtProvider(base, "guest")
-	b.do("see", `no claim "groups"`)
-	b.do("problems") // the status 403, and those of the provider's pages
-	b.check("sign-in-missing-claim", "has no role here")
+	b.runStep("see", `no claim "groups"`)
+	b.runStep("problems") // the status 403, and those of the provider's pages
+	b.checkPage("sign-in-missing-claim", "has no role here")
 	log, err := os.ReadFile(s.authority.Log)
 	require.NoError(t, err)
 	require.Regexp(t, `sign-in refused.*guest@example.com.*no claim \\"groups\\"`, string(log))
 
 	b.signInAtProvider(base+"/legend", "oncall")
-	b.do("see", "You are "+email)
-	b.do("run", countEvents)
-	b.do("see", "[event 1]")
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
-	b.do("see", "[event 2]")
+	b.runStep("see", "You are "+email)
+	b.runStep("run", countEvents)
+	b.runStep("see", "[event 1]")
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
+	b.runStep("see", "[event 2]")
 
-	b.do("open", base+"/force-release?s="+prod)
-	b.do("run", `document.querySelector("[name=reason]").value = "it hangs"; document.querySelector("[name=holder]").value = "web-6"`)
-	b.do("click", "End web-6")
-	s.until("person:"+email, "audit", "--action", "force-released")
-	require.Equal(t, base, b.do("run", "location.origin"))
+	b.runStep("open", base+"/force-release?s="+prod)
+	b.runStep("run", `document.querySelector("[name=reason]").value = "it hangs"; document.querySelector("[name=holder]").value = "web-6"`)
+	b.runStep("click", "End web-6")
+	s.waitForOutput("person:"+email, "audit", "--action", "force-released")
+	require.Equal(t, base, b.runStep("run", "location.origin"))
 }
 
 func TestTheOperatorAPIAcceptsTLS12WithStrongCiphersOnly(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
+	s := startStack(t, cluster.Serving{})
 	roots, err := identity.LoadPool(s.authority.CA)
 	require.NoError(t, err)
 	connect := func(version uint16, suites ...uint16) error {

@@ -51,8 +51,8 @@ func startIdentityProvider(t testing.TB, callback string) *identityProvider {
 	}
 	mux := http.NewServeMux()
 	mux.Handle("/", discovery)
-	mux.HandleFunc("/auth", p.authorize)
-	mux.HandleFunc("/token", p.token)
+	mux.HandleFunc("/auth", p.serveAuthorize)
+	mux.HandleFunc("/token", p.serveToken)
 	p.Server = httptest.NewUnstartedServer(mux)
 	discovery.SetIssuer("https://" + p.Listener.Addr().String())
 	p.StartTLS()
@@ -60,7 +60,7 @@ func startIdentityProvider(t testing.TB, callback string) *identityProvider {
 	return p
 }
 
-func (p *identityProvider) authorize(w http.ResponseWriter, r *http.Request) {
+func (p *identityProvider) serveAuthorize(w http.ResponseWriter, r *http.Request) {
 	q, code := r.URL.Query(), rand.Text()
 	if q.Get("client_id") != clientID || q.Get("redirect_uri") != p.callback || q.Get("scope") != "openid email profile" {
 		http.Error(w, "not registered: "+r.URL.RawQuery, http.StatusBadRequest)
@@ -70,11 +70,13 @@ func (p *identityProvider) authorize(w http.ResponseWriter, r *http.Request) {
 	http.Redirect(w, r, p.callback+"?"+url.Values{"code": {code}, "state": {q.Get("state")}}.Encode(), http.StatusFound)
 }
 
-func (p *identityProvider) token(w http.ResponseWriter, r *http.Request) {
+func (p *identityProvider) serveToken(w http.ResponseWriter, r *http.Request) {
 	id, secret, _ := r.BasicAuth()
 	stored, _ := p.codes.LoadAndDelete(r.FormValue("code"))
 	asked, ok := stored.(url.Values)
-	if !ok || id != clientID || secret != clientSecret || oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier")) != asked.Get("code_challenge") {
+	isClient := id == clientID && secret == clientSecret
+	challenge := oauth2.S256ChallengeFromVerifier(r.FormValue("code_verifier"))
+	if !ok || !isClient || challenge != asked.Get("code_challenge") {
 		http.Error(w, "invalid_grant", http.StatusBadRequest)
 		return
 	}
@@ -118,16 +120,16 @@ func (s *stack) configureSignIn(base string, settings map[string]any, groups ...
 
 // visitorOf returns a visitor who trusts the provider's certificate.
 func (s *stack) visitorOf(p *identityProvider) visitor {
-	v := s.anonymous()
+	v := s.newVisitor()
 	v.HTTP.Transport.(*http.Transport).TLSClientConfig.RootCAs.AddCert(p.Certificate())
 	return v
 }
 
 func TestAnUnverifiedAddressMakesNoSecondOperator(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{Policy: policyOf(map[string]any{"match": prod, "force_release_people": 2})})
+	s := startStack(t, cluster.Serving{Policy: policyOf(map[string]any{"match": prod, "force_release_people": 2})})
 	provider := s.useIdentityProvider(nil)
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
 	forceRelease := func(subject, address string) {
 		provider.user.Store(map[string]any{"sub": subject, "email": address})
 		v := s.visitorOf(provider)
@@ -145,7 +147,7 @@ func TestAnUnverifiedAddressMakesNoSecondOperator(t *testing.T) {
 
 func TestTrustEmailAndANestedGroupsClaimTakeEffect(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
+	s := startStack(t, cluster.Serving{})
 	provider := s.useIdentityProvider(map[string]any{"trust_email": true, "groups_claim": "realm_access.roles"})
 	provider.user.Store(map[string]any{"sub": "3", "email": email, "groups": nil, "realm_access": map[string]any{"roles": []string{"sre"}}})
 	v := s.visitorOf(provider)
@@ -154,9 +156,9 @@ func TestTrustEmailAndANestedGroupsClaimTakeEffect(t *testing.T) {
 
 func TestAPersonSignsInAtAnIdentityProviderAndDecidesUnderThatName(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{})
+	s := startStack(t, cluster.Serving{})
 	provider := s.useIdentityProvider(nil)
-	s.hold(s.node("node-a", "", steady()), "deployment:web-6", prod)
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
 	v := s.visitorOf(provider)
 
 	form := v.click(v.open("/force-release?s="+prod), "Sign in with your account")
@@ -165,7 +167,7 @@ func TestAPersonSignsInAtAnIdentityProviderAndDecidesUnderThatName(t *testing.T)
 	require.Contains(t, s.mustRun("audit", "--action", "force-released"), "person:"+email)
 
 	require.NoError(t, s.authority.Reconfigure("people", operatorConfig(s.adminToken())))
-	assert.Equal(t, "/sign-in", v.sees("/", "Sign in with your account").URL.Path, "the group is gone")
+	assert.Equal(t, "/sign-in", v.waitForText("/", "Sign in with your account").URL.Path, "the group is gone")
 	assert.Contains(t, v.click(v.open("/"), "Sign in with your account").Text(), email+" has no role here")
 
 	provider.Close()

@@ -63,24 +63,24 @@ type scene struct {
 }
 
 func (c *scene) start(serving cluster.Serving) *cluster.Sidecar {
-	c.stack = start(c.t, serving)
-	c.v, c.jobs = c.admin(), map[string]job{}
-	return c.node("node-a", "", steady())
+	c.stack = startStack(c.t, serving)
+	c.v, c.jobs = c.signInAsAdmin(), map[string]job{}
+	return c.startNode("node-a", "", steadySession())
 }
 
-// run starts jobs. One whose name begins with "patient" is patient.
-func (c *scene) run(on *cluster.Sidecar, scope string, names ...string) {
+// startJobs starts jobs. One whose name begins with "patient" is patient.
+func (c *scene) startJobs(on *cluster.Sidecar, scope string, names ...string) {
 	for _, name := range names {
 		var flags []string
 		if strings.HasPrefix(name, "patient") {
 			flags = []string{"--patient"}
 		}
-		c.jobs[name] = c.job(on, "run:"+name, scope, flags...)
+		c.jobs[name] = c.startJob(on, "run:"+name, scope, flags...)
 	}
 }
 
-// decide sends a form until it is accepted: a site that was paused refuses for a moment.
-func (c *scene) decide(form *web.Page, label string, values ...string) {
+// submitUntilAccepted sends a form until it is accepted: a site that was paused refuses for a moment.
+func (c *scene) submitUntilAccepted(form *web.Page, label string, values ...string) {
 	c.t.Helper()
 	action, _, err := form.Form(label)
 	require.NoError(c.t, err)
@@ -106,7 +106,7 @@ type ofHolder struct {
 
 func (c *scene) readRecords(t require.TestingT) (r records) {
 	for _, list := range []string{"leases", "waiters", "blocked"} {
-		out, err := c.command(nil, "concurrency", list, "-o", "json").Output()
+		out, err := c.newCommand(nil, "concurrency", list, "-o", "json").Output()
 		require.NoError(t, err)
 		require.NoError(t, json.Unmarshal(out, &r))
 	}

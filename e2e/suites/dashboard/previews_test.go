@@ -88,19 +88,19 @@ func (c *scene) releaseWeb6(which int, want outcome) {
 	form := c.v.open("/force-release?s=" + prod)
 	require.Equal(c.t, audit, c.mustRun("audit", prod), "a preview stores nothing")
 	require.Len(c.t, previewsOf(form), 2, form.Text())
-	c.requireOutcome(previewsOf(form)[which], want, func() { c.decide(form, "End web-6", "reason", "hangs", "holder", "web-6") })
+	c.requireOutcome(previewsOf(form)[which], want, func() { c.submitUntilAccepted(form, "End web-6", "reason", "hangs", "holder", "web-6") })
 }
 
-// lenient gives a command enough time to exit, also on a busy machine.
-func lenient() cluster.Session {
-	session := steady()
+// longGraceSession gives a command enough time to exit, also on a busy machine.
+func longGraceSession() cluster.Session {
+	session := steadySession()
 	session.UncertainAfter, session.KillGrace = 30*time.Second, 16*time.Second
 	return session
 }
 
 func releaseJobThatExits(c *scene) {
 	c.start(cluster.Serving{})
-	c.run(c.node("node-b", "", lenient()), prod, "web-6", "web-7", "patient-8")
+	c.startJobs(c.startNode("node-b", "", longGraceSession()), prod, "web-6", "web-7", "patient-8")
 	c.releaseWeb6(0, afterCleanStop())
 	code, log := c.jobs["web-6"].wait()
 	require.Equal(c.t, 115, code)
@@ -111,10 +111,10 @@ func releaseJobThatIsKilled(c *scene) {
 	node, began := c.start(cluster.Serving{}), filepath.Join(c.t.TempDir(), "began")
 	c.jobOf([]string{"sh", "-c", `trap "" TERM; touch "$0"; cat`, began}, node, "run:web-6", prod)
 	require.Eventually(c.t, func() bool { _, err := os.Stat(began); return err == nil }, waitTimeout, often)
-	c.run(node, prod, "web-7", "patient-8")
+	c.startJobs(node, prod, "web-7", "patient-8")
 	c.releaseWeb6(1, afterUncleanStop())
 
-	c.v.sees("/", "closed because a command was killed")
+	c.v.waitForText("/", "closed because a command was killed")
 	for _, path := range []string{"/", "/blocked", scopePage(prod), "/open-unchecked?s=" + prod} {
 		text := c.v.open(path).Text()
 		require.Regexp(c.t, `The command sh of run web-6 was killed at \d\d:\d\d UTC, after`, text, path)
@@ -123,46 +123,46 @@ func releaseJobThatIsKilled(c *scene) {
 	require.Contains(c.t, c.v.open("/calls").Text(), "No unknown outcome")
 	form := c.v.open(scopePage(prod))
 	c.requireOutcome(onlyPreview(c.t, form), outcome{scopesReopened: {prod}, jobsStart: {"patient-8"}}, func() {
-		c.decide(form, "Reopen prod", "seen", "the old version runs")
+		c.submitUntilAccepted(form, "Reopen prod", "seen", "the old version runs")
 	})
 }
 
 func releaseDuringCall(c *scene) {
 	node := c.start(cluster.Serving{})
-	c.hang(c.hold(node, "run:web-6", prod), "/plans/web")
-	c.until("started", "evidence", prod)
-	c.run(node, prod, "web-7", "patient-8")
-	form := c.v.sees("/force-release?s="+prod, "End web-6, block prod")
-	c.requireOutcome(onlyPreview(c.t, form), afterUncleanStop(), func() { c.decide(form, "End web-6", "reason", "hangs", "holder", "web-6") })
+	c.sendHangingWrite(c.acquireScopes(node, "run:web-6", prod), "/plans/web")
+	c.waitForOutput("started", "evidence", prod)
+	c.startJobs(node, prod, "web-7", "patient-8")
+	form := c.v.waitForText("/force-release?s="+prod, "End web-6, block prod")
+	c.requireOutcome(onlyPreview(c.t, form), afterUncleanStop(), func() { c.submitUntilAccepted(form, "End web-6", "reason", "hangs", "holder", "web-6") })
 
 	form = c.v.open("/open-unchecked?s=" + prod)
 	c.requireOutcome(onlyPreview(c.t, form), outcome{scopesReopened: {prod}, jobsStart: {"patient-8"}}, func() {
-		c.decide(form, "without a check", "reason", "no access", "accept", "on", "name", "prod")
+		c.submitUntilAccepted(form, "without a check", "reason", "no access", "accept", "on", "name", "prod")
 	})
 }
 
 func releaseOnDeadNode(c *scene) {
 	node := c.start(cluster.Serving{})
-	dying := c.node("node-b", "", mortal())
-	c.hold(dying, "run:web-6", prod)
-	c.run(node, prod, "web-7", "patient-8")
+	dying := c.startNode("node-b", "", shortSession())
+	c.acquireScopes(dying, "run:web-6", prod)
+	c.startJobs(node, prod, "web-7", "patient-8")
 	form := c.v.open("/force-release?s=" + prod)
 	c.requireOutcome(previewsOf(form)[1], afterUncleanStop(), func() {
 		require.NoError(c.t, dying.Kill())
-		c.decide(form, "End web-6", "reason", "hangs", "holder", "web-6")
+		c.submitUntilAccepted(form, "End web-6", "reason", "hangs", "holder", "web-6")
 	})
-	require.Contains(c.t, c.v.sees("/", "closed because").Text(), "run web-6 was running, and its node has not reported what it sent.")
+	require.Contains(c.t, c.v.waitForText("/", "closed because").Text(), "run web-6 was running, and its node has not reported what it sent.")
 }
 
 // The share is not enough for the first job in the queue, and the second may not pass it.
 func releaseShareWithApproval(c *scene) {
 	node := c.start(cluster.Serving{Policy: policyOf(map[string]any{"match": pool, "capacity": 3, "on_unclean_end": "free", "force_release_people": 2})})
-	c.run(node, pool, "one")
-	c.hold(node, "run:two", pool)
-	c.hold(node, "run:three", pool)
-	c.job(node, "run:big", pool, "--units", "2")
-	c.run(node, pool, "small")
-	first := c.as("oncall-1")
+	c.startJobs(node, pool, "one")
+	c.acquireScopes(node, "run:two", pool)
+	c.acquireScopes(node, "run:three", pool)
+	c.startJob(node, "run:big", pool, "--units", "2")
+	c.startJobs(node, pool, "small")
+	first := c.signInAs("oncall-1")
 	form := first.click(first.open(scopePage(pool)), "force release one")
 	require.Contains(c.t, form.Text(), "Nothing else changes until a second operator approves it")
 	c.requireOutcome(onlyPreview(c.t, form), outcome{leasesEnd: {"one"}, leasesContinue: {"three", "two"}, jobsWait: {"big", "small"}}, func() {
@@ -170,17 +170,17 @@ func releaseShareWithApproval(c *scene) {
 		approval := c.v.open(form.URL.RequestURI())
 		require.NotContains(c.t, approval.Text(), "Nothing else changes")
 		require.Equal(c.t, previewsOf(form), previewsOf(approval))
-		c.decide(approval, "End one", "reason", "agreed", "holder", "one")
+		c.submitUntilAccepted(approval, "End one", "reason", "agreed", "holder", "one")
 	})
 }
 
 func reopenAfterNodeDied(c *scene) {
 	node := c.start(cluster.Serving{})
-	dying, scopes := c.node("node-b", "", mortal()), services(3)
-	c.hold(dying, "run:fleet", scopes...)
+	dying, scopes := c.startNode("node-b", "", shortSession()), serviceScopes(3)
+	c.acquireScopes(dying, "run:fleet", scopes...)
 	require.NoError(c.t, dying.Kill())
-	c.v.sees("/", "For 3 the holder's node has not reported what it sent.")
-	c.run(node, scopes[0], "patient-1", "patient-2")
+	c.v.waitForText("/", "For 3 the holder's node has not reported what it sent.")
+	c.startJobs(node, scopes[0], "patient-1", "patient-2")
 
 	form := c.v.open("/blocked")
 	_, fields, err := form.Form("Reopen the ticked")
@@ -188,23 +188,23 @@ func reopenAfterNodeDied(c *scene) {
 	require.Empty(c.t, fields["scope"], "nothing is ticked")
 	form = c.v.press(form, "Preview", "scope", regexp.MustCompile(`\d+ `+scopes[0]).FindString(form.HTML))
 	c.requireOutcome(onlyPreview(c.t, form), outcome{scopesReopened: scopes[:1], jobsStart: {"patient-1"}, jobsWait: {"patient-2"}}, func() {
-		c.decide(form, "Reopen the ticked", "seen", "the old version runs")
+		c.submitUntilAccepted(form, "Reopen the ticked", "seen", "the old version runs")
 	})
 }
 
 func freezeAndLift(c *scene) {
 	node := c.start(cluster.Serving{})
-	c.run(node, prod, "web-6", "web-7", "patient-8")
+	c.startJobs(node, prod, "web-6", "web-7", "patient-8")
 	form := c.v.press(c.v.open("/freeze"), "Preview", "on", "acme/environment:*", "until", "2h", "reason", "sale")
 	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsParked: {"web-7", "patient-8"}}, func() {
-		c.decide(form, "Freeze 1")
-		require.Error(c.t, c.command(node, "run", "--scope", prod, "--", "true").Run()) // it has the queue served
+		c.submitUntilAccepted(form, "Freeze 1")
+		require.Error(c.t, c.newCommand(node, "run", "--scope", prod, "--", "true").Run()) // it has the queue served
 	})
 
 	c.jobs["web-6"].stop()
-	c.until("Nobody holds it", "explain", prod)
-	form = c.v.click(c.v.sees("/reservations", "sale"), "Lift")
-	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"patient-8"}}, func() { c.decide(form, "Lift the freeze", "reason", "over") })
+	c.waitForOutput("Nobody holds it", "explain", prod)
+	form = c.v.click(c.v.waitForText("/reservations", "sale"), "Lift")
+	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"patient-8"}}, func() { c.submitUntilAccepted(form, "Lift the freeze", "reason", "over") })
 }
 
 func reserveAndCancel(c *scene) {
@@ -213,7 +213,7 @@ func reserveAndCancel(c *scene) {
 	form := c.v.press(c.v.open("/reserve"), "Preview", fields...)
 	require.Contains(c.t, form.Text(), "The reservation would be accepted.")
 	require.NotContains(c.t, c.mustRun("reservations"), pool, "a preview stores nothing")
-	c.decide(form, "Reserve it")
+	c.submitUntilAccepted(form, "Reserve it")
 
 	form = c.v.press(c.v.open("/reserve"), "Preview", fields...)
 	why := regexp.MustCompile(`This would be rejected\. (.{30})`).FindStringSubmatch(form.Text())
@@ -222,68 +222,68 @@ func reserveAndCancel(c *scene) {
 	require.Equal(c.t, http.StatusConflict, rejected.Status)
 	require.Contains(c.t, rejected.Text(), "Nothing was changed. "+why[1])
 
-	c.run(node, pool, "web-7")
+	c.startJobs(node, pool, "web-7")
 	form = c.v.click(c.v.open("/reservations"), "Cancel")
-	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"web-7"}}, func() { c.decide(form, "Cancel the reservation", "reason", "postponed") })
+	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"web-7"}}, func() { c.submitUntilAccepted(form, "Cancel the reservation", "reason", "postponed") })
 
 	c.mustRun("drain", drained, "--cause", "other", "--note", "no cable")
-	c.run(node, drained, "patient-8")
-	form = c.v.click(c.v.sees("/reservations", "no cable"), "Lift")
-	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"patient-8"}}, func() { c.decide(form, "Lift the drain", "reason", "new cable") })
+	c.startJobs(node, drained, "patient-8")
+	form = c.v.click(c.v.waitForText("/reservations", "no cable"), "Lift")
+	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"patient-8"}}, func() { c.submitUntilAccepted(form, "Lift the drain", "reason", "new cable") })
 }
 
 func drainDevice(c *scene) {
 	const board = "acme/device:board-9"
 	node := c.start(cluster.Serving{})
-	c.run(node, board, "web-6", "web-7", "patient-8")
+	c.startJobs(node, board, "web-6", "web-7", "patient-8")
 	form := c.v.click(c.v.open(scopePage(board)), "Drain")
 	c.requireOutcome(onlyPreview(c.t, form), outcome{leasesContinue: {"web-6"}, jobsParked: {"web-7", "patient-8"}}, func() {
-		c.decide(form, "Drain board-9", "reason", "new cable")
+		c.submitUntilAccepted(form, "Drain board-9", "reason", "new cable")
 	})
 }
 
 // The job passes a set that keeps a free scope, and so starts at once.
 func changePriority(c *scene) {
 	node := c.start(cluster.Serving{})
-	c.run(node, prod, "web-6")
-	c.job(node, "run:set", billing, "--scope", prod)
-	c.run(node, billing, "web-7", "hotfix")
-	id := c.v.sees("/find?q=hotfix", "hotfix waits").URL.Query().Get("id")
+	c.startJobs(node, prod, "web-6")
+	c.startJob(node, "run:set", billing, "--scope", prod)
+	c.startJobs(node, billing, "web-7", "hotfix")
+	id := c.v.waitForText("/find?q=hotfix", "hotfix waits").URL.Query().Get("id")
 	form := c.v.press(c.v.open("/priority?id="+id), "Preview", "priority", "30", "reason", "urgent")
-	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"hotfix"}, jobsWait: {"set", "web-7"}}, func() { c.decide(form, "Move hotfix") })
+	c.requireOutcome(onlyPreview(c.t, form), outcome{jobsStart: {"hotfix"}, jobsWait: {"set", "web-7"}}, func() { c.submitUntilAccepted(form, "Move hotfix") })
 
-	id = c.v.sees("/find?q=web-7", "web-7 waits").URL.Query().Get("id")
+	id = c.v.waitForText("/find?q=web-7", "web-7 waits").URL.Query().Get("id")
 	form = c.v.press(c.v.open("/priority?id="+id), "Preview", "priority", "20", "reason", "urgent")
 	require.Contains(c.t, form.Text(), "web-7 is then 1st in the queue.")
-	c.requireOutcome(onlyPreview(c.t, form), outcome{leasesContinue: {"hotfix"}, jobsWait: {"web-7", "set"}}, func() { c.decide(form, "Move web-7") })
+	c.requireOutcome(onlyPreview(c.t, form), outcome{leasesContinue: {"hotfix"}, jobsWait: {"web-7", "set"}}, func() { c.submitUntilAccepted(form, "Move web-7") })
 }
 
 func revokeNode(c *scene) {
 	node := c.start(cluster.Serving{})
-	revoked := c.node("node-b", "", mortal())
-	c.run(revoked, prod, "web-6")
-	c.run(revoked, sideways, "lint-1")
-	c.run(node, prod, "web-7", "patient-8")
-	c.run(revoked, prod, "web-9")
-	c.run(node, sideways, "lint-2")
-	form := c.v.sees("/revoke?n=node-b", "2 leases end")
+	revoked := c.startNode("node-b", "", shortSession())
+	c.startJobs(revoked, prod, "web-6")
+	c.startJobs(revoked, sideways, "lint-1")
+	c.startJobs(node, prod, "web-7", "patient-8")
+	c.startJobs(revoked, prod, "web-9")
+	c.startJobs(node, sideways, "lint-2")
+	form := c.v.waitForText("/revoke?n=node-b", "2 leases end")
 	want := outcome{leasesEnd: {"lint-1", "web-6"}, scopesBlocked: {prod}, jobsStart: {"lint-2"}, jobsParked: {"web-7", "patient-8"}, jobsFail: {"web-9"}}
-	c.requireOutcome(onlyPreview(c.t, form), want, func() { c.decide(form, "Revoke node-b", "reason", "stolen", "name", "node-b") })
+	c.requireOutcome(onlyPreview(c.t, form), want, func() { c.submitUntilAccepted(form, "Revoke node-b", "reason", "stolen", "name", "node-b") })
 }
 
 func resolveKeys(c *scene) {
 	node := c.start(cluster.Serving{})
 	for choice, label := range map[string]string{"succeeded": "It succeeded", "rerun": "It had no effect", "failed": "It failed"} {
 		once := func(script string) (string, error) {
-			out, err := c.command(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", choice, "--", "sh", "-c", script).Output()
+			out, err := c.newCommand(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", choice, "--", "sh", "-c", script).Output()
 			return string(out), err
 		}
 		ran := filepath.Join(c.t.TempDir(), "ran")
 		script := `[ -e ` + ran + ` ] || { touch ` + ran + `; kill -9 $$; }; echo again`
 		_, err := once(script)
 		require.Error(c.t, err)
-		form := c.v.click(c.v.sees("/calls", "and 1 key have"), "Resolve: "+choice)
-		c.decide(form, "Resolve the key", "outcome", choice, "seen", "the registry")
+		form := c.v.click(c.v.waitForText("/calls", "and 1 key have"), "Resolve: "+choice)
+		c.submitUntilAccepted(form, "Resolve the key", "outcome", choice, "seen", "the registry")
 
 		got := "the stored success"
 		if out, err := once(script); out == "again\n" {

@@ -8,11 +8,11 @@ import (
 
 func TestAQueueSaysWhoReplacedAJobAndWhichSetCanBePassed(t *testing.T) {
 	t.Parallel()
-	s := start(t, cluster.Serving{Policy: policyOf(map[string]any{"match": pool, "pass_for": "1h", "max_hold": "2h"})})
-	node := s.sidecar(cluster.SidecarConfig{Node: "node-a", Session: steady()})
-	s.hold(node, "run:long", prod)
+	s := startStack(t, cluster.Serving{Policy: policyOf(map[string]any{"match": pool, "pass_for": "1h", "max_hold": "2h"})})
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: steadySession()})
+	s.acquireScopes(node, "run:long", prod)
 	for _, holder := range []string{"run:older", "run:newer"} {
-		s.job(node, holder, pool, "--scope", prod, "--mode", "latest")
+		s.startJob(node, holder, pool, "--scope", prod, "--mode", "latest")
 	}
-	s.as("developer").sees(scopePage(pool), "replaced an older job and has its position; jobs that need only this scope may pass it until")
+	s.signInAs("developer").waitForText(scopePage(pool), "replaced an older job and has its position; jobs that need only this scope may pass it until")
 }

@@ -65,7 +65,7 @@ func operatorConfig(admin string) map[string]any {
 	}}
 }
 
-func start(t testing.TB, serving cluster.Serving) *stack {
+func startStack(t testing.TB, serving cluster.Serving) *stack {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "fy-") // short enough for sockets
 	require.NoError(t, err)
@@ -101,29 +101,29 @@ func (s *stack) adminToken() string {
 	return string(token)
 }
 
-// steady outlives whatever a busy machine does to it.
-func steady() cluster.Session {
+// steadySession outlives whatever a busy machine does to it.
+func steadySession() cluster.Session {
 	return cluster.Session{TTL: time.Minute, Interval: time.Second, UncertainAfter: 45 * time.Second, KillGrace: time.Second, Margin: 11 * time.Second}
 }
 
-// jumpy is uncertain soon, and keeps its leases for long.
-func jumpy() cluster.Session {
-	session := steady()
+// quicklyUncertainSession is uncertain soon, and keeps its leases for long.
+func quicklyUncertainSession() cluster.Session {
+	session := steadySession()
 	session.Interval, session.UncertainAfter = 300*time.Millisecond, 2*time.Second
 	return session
 }
 
-// mortal expires soon.
-func mortal() cluster.Session {
+// shortSession expires soon.
+func shortSession() cluster.Session {
 	return cluster.Session{TTL: 9 * time.Second, Interval: 300 * time.Millisecond, UncertainAfter: 7 * time.Second, KillGrace: 300 * time.Millisecond, Margin: time.Second}
 }
 
-func (s *stack) node(name, place string, session cluster.Session) *cluster.Sidecar {
+func (s *stack) startNode(name, place string, session cluster.Session) *cluster.Sidecar {
 	s.t.Helper()
-	return s.sidecar(cluster.SidecarConfig{Node: name, More: map[string]any{"place": place}, Session: session})
+	return s.startSidecar(cluster.SidecarConfig{Node: name, More: map[string]any{"place": place}, Session: session})
 }
 
-func (s *stack) sidecar(c cluster.SidecarConfig) *cluster.Sidecar {
+func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	s.t.Helper()
 	c.Providers, c.Settle, c.CallLimit = []cluster.Provider{{Name: "plans", URL: s.target}}, time.Second, time.Hour
 	n, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, c)
@@ -132,8 +132,8 @@ func (s *stack) sidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	return n
 }
 
-// hold takes scopes for the process of the test.
-func (s *stack) hold(on *cluster.Sidecar, holder string, scopes ...string) *pb.HoldEvent {
+// acquireScopes takes scopes for the process of the test.
+func (s *stack) acquireScopes(on *cluster.Sidecar, holder string, scopes ...string) *pb.HoldEvent {
 	s.t.Helper()
 	kind, id, _ := strings.Cut(holder, ":")
 	r := &pb.HoldRequest{Scope: scopes[0], Holder: &pb.Holder{Kind: kind, Id: id}}
@@ -146,8 +146,8 @@ func (s *stack) hold(on *cluster.Sidecar, holder string, scopes ...string) *pb.H
 	return h
 }
 
-// hang sends a call that the provider takes and does not answer.
-func (s *stack) hang(h *pb.HoldEvent, path string) {
+// sendHangingWrite sends a call that the provider takes and does not answer.
+func (s *stack) sendHangingWrite(h *pb.HoldEvent, path string) {
 	s.t.Helper()
 	sent := len(s.provider.Log())
 	s.t.Cleanup(s.provider.Mute(path))
@@ -161,7 +161,7 @@ func (s *stack) hang(h *pb.HoldEvent, path string) {
 	require.Eventually(s.t, func() bool { return len(s.provider.Log()) > sent }, waitTimeout, often)
 }
 
-func (s *stack) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
+func (s *stack) newCommand(on *cluster.Sidecar, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), args...)
 	cmd.Env = []string{"PATH=" + s.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_CONFIG=" + s.authority.OperatorConfig, "TZ=UTC"}
 	if on != nil {
@@ -173,16 +173,16 @@ func (s *stack) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
 // mustRun runs `forgeyard concurrency`, which must succeed.
 func (s *stack) mustRun(args ...string) string {
 	s.t.Helper()
-	out, err := s.command(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
+	out, err := s.newCommand(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
 	require.NoError(s.t, err, "%s", out)
 	return string(out)
 }
 
-// until waits for a text in what `forgeyard concurrency` prints.
-func (s *stack) until(text string, args ...string) {
+// waitForOutput waits for a text in what `forgeyard concurrency` prints.
+func (s *stack) waitForOutput(text string, args ...string) {
 	s.t.Helper()
 	require.EventuallyWithT(s.t, func(t *assert.CollectT) {
-		out, _ := s.command(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
+		out, _ := s.newCommand(nil, append([]string{"concurrency"}, args...)...).CombinedOutput()
 		assert.Contains(t, string(out), text, args)
 	}, waitTimeout, often)
 }
@@ -193,16 +193,16 @@ type job struct {
 	stop func()
 }
 
-// job starts one, and returns when the authority knows of it.
-func (s *stack) job(on *cluster.Sidecar, holder, scope string, flags ...string) job {
+// startJob starts one, and returns when the authority knows of it.
+func (s *stack) startJob(on *cluster.Sidecar, holder, scope string, flags ...string) job {
 	s.t.Helper()
 	return s.jobOf([]string{"cat"}, on, holder, scope, flags...)
 }
 
-// jobOf is job for a command that ends with its input.
+// jobOf is startJob for a command that ends with its input.
 func (s *stack) jobOf(command []string, on *cluster.Sidecar, holder, scope string, flags ...string) job {
 	s.t.Helper()
-	cmd := s.command(on, slices.Concat([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags, []string{"--"}, command)...)
+	cmd := s.newCommand(on, slices.Concat([]string{"run", "--scope", scope, "--holder", holder, "--wait", "1h"}, flags, []string{"--"}, command)...)
 	input, err := cmd.StdinPipe()
 	require.NoError(s.t, err)
 	var log strings.Builder
@@ -213,16 +213,16 @@ func (s *stack) jobOf(command []string, on *cluster.Sidecar, holder, scope strin
 		return cmd.ProcessState.ExitCode(), log.String()
 	})}
 	s.t.Cleanup(func() { j.stop(); j.wait() })
-	s.until(holder, "explain", scope)
+	s.waitForOutput(holder, "explain", scope)
 	return j
 }
 
-// flap lets a node stand still until it is uncertain, several times.
-func (s *stack) flap(n *cluster.Sidecar, times int) {
+// pauseRepeatedly lets a node stand still until it is uncertain, several times.
+func (s *stack) pauseRepeatedly(n *cluster.Sidecar, times int) {
 	s.t.Helper()
 	for i := range times {
 		require.NoError(s.t, n.Pause())
-		s.until(`"condition": "uncertain"`, "nodes", "-q", n.Node, "-o", "json")
+		s.waitForOutput(`"condition": "uncertain"`, "nodes", "-q", n.Node, "-o", "json")
 		require.NoError(s.t, n.Resume())
 		require.Eventually(s.t, func() bool { return strings.Count(s.mustRun("nodes", "-q", n.Node, "-o", "json"), `"lasted"`) > i }, waitTimeout, often)
 	}
@@ -234,7 +234,7 @@ type visitor struct {
 	*web.Client
 }
 
-func (s *stack) anonymous() visitor {
+func (s *stack) newVisitor() visitor {
 	roots, err := identity.LoadPool(s.authority.CA)
 	require.NoError(s.t, err)
 	v := visitor{s.t, web.New(s.authority.People, roots)}
@@ -242,25 +242,25 @@ func (s *stack) anonymous() visitor {
 	return v
 }
 
-func (s *stack) as(user string) visitor {
+func (s *stack) signInAs(user string) visitor {
 	s.t.Helper()
-	v := s.anonymous()
+	v := s.newVisitor()
 	require.Eventually(s.t, func() bool { return v.SignIn(s.t.Context(), tokenOf(user)) == nil }, waitTimeout, often)
 	return v
 }
 
-// must returns the page of a step that has to work.
-func (v visitor) must(p *web.Page, err error) *web.Page {
+// requirePage returns the page of a step that has to work.
+func (v visitor) requirePage(p *web.Page, err error) *web.Page {
 	v.t.Helper()
 	require.NoError(v.t, err)
 	return p
 }
 
-func (v visitor) open(path string) *web.Page { return v.must(v.Get(v.t.Context(), path)) }
+func (v visitor) open(path string) *web.Page { return v.requirePage(v.Get(v.t.Context(), path)) }
 
 func (v visitor) click(p *web.Page, label string) *web.Page {
 	v.t.Helper()
-	return v.must(p.Click(v.t.Context(), label))
+	return v.requirePage(p.Click(v.t.Context(), label))
 }
 
 // press takes names and values of fields in turns.
@@ -270,11 +270,11 @@ func (v visitor) press(p *web.Page, label string, values ...string) *web.Page {
 	for i := 0; i < len(values); i += 2 {
 		fields.Set(values[i], values[i+1])
 	}
-	return v.must(p.Press(v.t.Context(), label, fields))
+	return v.requirePage(p.Press(v.t.Context(), label, fields))
 }
 
-// sees loads a page until it has a text. Lists follow the store by some seconds.
-func (v visitor) sees(path, text string) (p *web.Page) {
+// waitForText loads a page until it has a text. Lists follow the store by some seconds.
+func (v visitor) waitForText(path, text string) (p *web.Page) {
 	v.t.Helper()
 	require.EventuallyWithT(v.t, func(c *assert.CollectT) {
 		var err error
@@ -287,7 +287,7 @@ func (v visitor) sees(path, text string) (p *web.Page) {
 
 func scopePage(scope string) string { return "/scope?s=" + url.QueryEscape(scope) }
 
-func services(n int) (scopes []string) {
+func serviceScopes(n int) (scopes []string) {
 	for i := range n {
 		scopes = append(scopes, fmt.Sprintf("acme/environment:service-%02d-eu-west", i+1))
 	}

@@ -40,9 +40,9 @@ func poolRule() map[string]any {
 	return map[string]any{"match": pool, "capacity": 4, "on_unclean_end": "reconcile", "force_release_people": 2}
 }
 
-// dies runs a job that is killed in the middle of a call.
-func (s *stack) dies(on *cluster.Sidecar, holder, scope string) {
-	_ = s.command(on, "run", "--scope", scope, "--holder", holder, "--wait", "1h", "--",
+// killJobDuringWrite runs a job that is killed in the middle of a call.
+func (s *stack) killJobDuringWrite(on *cluster.Sidecar, holder, scope string) {
+	_ = s.newCommand(on, "run", "--scope", scope, "--holder", holder, "--wait", "1h", "--",
 		"forgeyard", "effect", "--provider", "plans", "--operation", "apply", "--", "sh", "-c", "kill -9 $$").Run() // the state of the scope says it
 }
 
@@ -51,28 +51,28 @@ func inEveryState(t *testing.T) *stack {
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	s := start(t, cluster.Serving{PostgresURL: db.URL("postgres"), Policy: policyOf(poolRule(), map[string]any{"match": sideways, "requirement": "none"})})
-	node := s.sidecar(cluster.SidecarConfig{Node: "node-a", Session: steady(), Cleaning: []cluster.Cleaning{
+	s := startStack(t, cluster.Serving{PostgresURL: db.URL("postgres"), Policy: policyOf(poolRule(), map[string]any{"match": sideways, "requirement": "none"})})
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: steadySession(), Cleaning: []cluster.Cleaning{
 		{Match: broken, Command: []string{"false"}, Timeout: time.Hour},
 	}})
 	for _, scope := range []string{billing, claimed, broken, unwashed} {
-		s.dies(node, "deployment:dead", scope)
+		s.killJobDuringWrite(node, "deployment:dead", scope)
 	}
-	s.until("quarantined", "blocked")
-	s.until(claimed, "blocked")
+	s.waitForOutput("quarantined", "blocked")
+	s.waitForOutput(claimed, "blocked")
 	s.mustRun("reconcile", claimed, "--reason", "looking")
 	s.mustRun("drain", drained, "--cause", "other", "--note", "no cable")
 	s.mustRun("reserve", pool, "--from", "2h", "--for", "1h")
 	s.mustRun("freeze", frozen, "--until", "2h", "--reason", "sale")
-	s.job(node, "run:two-units", pool, "--units", "2")
-	s.hold(node, "run:one-unit", pool, prod)
-	s.hold(node, "run:left", sideways)
-	s.hold(node, "run:right", sideways)
-	s.job(node, "run:set", pool, "--units", "3", "--scope", orders)
+	s.startJob(node, "run:two-units", pool, "--units", "2")
+	s.acquireScopes(node, "run:one-unit", pool, prod)
+	s.acquireScopes(node, "run:left", sideways)
+	s.acquireScopes(node, "run:right", sideways)
+	s.startJob(node, "run:set", pool, "--units", "3", "--scope", orders)
 	for _, scope := range []string{orders, claimed, broken, drained, frozen} {
-		s.job(node, "run:patient", scope, "--patient")
+		s.startJob(node, "run:patient", scope, "--patient")
 	}
-	_ = s.command(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", "1", "--", "sh", "-c", "kill -9 $$").Run() // leaves a key unknown
+	_ = s.newCommand(node, "once", "--operation", "acme/publish", "--subject", "shop", "--key", "1", "--", "sh", "-c", "kill -9 $$").Run() // leaves a key unknown
 	return s
 }
 
@@ -85,8 +85,8 @@ func linksOf(p *web.Page) (out []string) {
 	return out
 }
 
-// walk follows every link from the first page, and returns the pages.
-func (v visitor) walk() (all []*web.Page) {
+// crawlPages follows every link from the first page, and returns the pages.
+func (v visitor) crawlPages() (all []*web.Page) {
 	seen := map[string]bool{"/": true, "/authority?run=now": true}
 	for next := []string{"/"}; len(next) > 0; next = next[1:] {
 		p := v.open(next[0])
@@ -162,7 +162,7 @@ func (v visitor) asScript(token, path string) *web.Page {
 	req, err := http.NewRequestWithContext(v.t.Context(), http.MethodGet, v.Base+path, nil)
 	require.NoError(v.t, err)
 	req.Header.Set("Authorization", "Bearer "+strings.TrimSpace(token))
-	return v.must(v.Do(req))
+	return v.requirePage(v.Do(req))
 }
 
 // mistypeForm sends a form with one odd field at a time.
@@ -177,7 +177,7 @@ func (v visitor) mistypeForm(p *web.Page, label string, values ...string) {
 			odd := maps.Clone(fields)
 			odd.Set("command", ulid.Make().String())
 			odd.Set(name, value)
-			v.requireAnswer(v.must(v.Post(v.t.Context(), action, odd)), action+" "+name+"="+value)
+			v.requireAnswer(v.requirePage(v.Post(v.t.Context(), action, odd)), action+" "+name+"="+value)
 		}
 	}
 }
@@ -185,10 +185,10 @@ func (v visitor) mistypeForm(p *web.Page, label string, values ...string) {
 func TestEveryLinkOfEveryStateAnswersAlsoWhenMistyped(t *testing.T) {
 	t.Parallel()
 	s := inEveryState(t)
-	v := s.as("oncall-1")
-	v.sees("/calls", "1 key")
-	all := v.walk()
-	admin := s.anonymous()
+	v := s.signInAs("oncall-1")
+	v.waitForText("/calls", "1 key")
+	all := v.crawlPages()
+	admin := s.newVisitor()
 	require.NoError(t, admin.SignIn(t.Context(), s.adminToken()))
 	all = append(all, admin.open("/revoke?n=node-a&t=acme"))
 	admin.mistypeAddresses(all)
@@ -211,9 +211,9 @@ func TestThePageOfTheChecksAnswersWithoutTheDatabase(t *testing.T) {
 	db, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	v := start(t, cluster.Serving{PostgresURL: db.URL("postgres")}).as("developer")
+	v := startStack(t, cluster.Serving{PostgresURL: db.URL("postgres")}).signInAs("developer")
 	db.Kill()
-	away := v.sees("/leases", "The authority cannot read its database")
+	away := v.waitForText("/leases", "The authority cannot read its database")
 	require.Equal(t, http.StatusOK, v.click(away, "Authority").Status)
-	require.NotContains(t, v.sees("/authority?run=now", "The store does not respond.").Text(), ":"+strconv.Itoa(db.Port))
+	require.NotContains(t, v.waitForText("/authority?run=now", "The store does not respond.").Text(), ":"+strconv.Itoa(db.Port))
 }
