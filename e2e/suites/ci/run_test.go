@@ -29,8 +29,8 @@ type result struct {
 	targets []string // given to make
 }
 
-// steps returns the names of the steps that have passed.
-func (r result) steps() []string {
+// passedSteps returns the names of the steps that have passed.
+func (r result) passedSteps() []string {
 	var names []string
 	for _, match := range regexp.MustCompile(`(?m)^==> ok in .*: (.*)$`).FindAllStringSubmatch(r.output, -1) {
 		names = append(names, match[1])
@@ -80,9 +80,9 @@ func TestRun_FailsIfAnyStepFails(t *testing.T) {
 
 func TestRun_OnlyTheGateStopsAtAFailure(t *testing.T) {
 	t.Parallel()
-	require.NotContains(t, runChecks(t, "CI_LEVEL=gate BROKEN=verify").steps(), "lint")
-	require.Contains(t, runChecks(t, "CI_LEVEL=full BROKEN=verify").steps(), "lint")
-	require.NotContains(t, runChecks(t, "CI_LEVEL=full BROKEN=build").steps(), "lint")
+	require.NotContains(t, runChecks(t, "CI_LEVEL=gate BROKEN=verify").passedSteps(), "lint")
+	require.Contains(t, runChecks(t, "CI_LEVEL=full BROKEN=verify").passedSteps(), "lint")
+	require.NotContains(t, runChecks(t, "CI_LEVEL=full BROKEN=build").passedSteps(), "lint")
 }
 
 func TestRun_RunsOnlyTheNamedSteps(t *testing.T) {
@@ -107,10 +107,10 @@ func TestRun_RejectsUnknownStepAndLevel(t *testing.T) {
 
 func TestRun_PartsMakeUpTheirLevel(t *testing.T) {
 	t.Parallel()
-	whole := runChecks(t, "CI_LEVEL=nightly").steps()
+	whole := runChecks(t, "CI_LEVEL=nightly").passedSteps()
 	var parts []string
 	for _, part := range []string{"1/3", "2/3", "3/3"} {
-		parts = append(parts, runChecks(t, "CI_LEVEL=nightly CI_PART="+part).steps()...)
+		parts = append(parts, runChecks(t, "CI_LEVEL=nightly CI_PART="+part).passedSteps()...)
 	}
 	eachPartPrepares := []string{"deps", "build", "deps", "build"}
 	require.ElementsMatch(t, append(whole, eachPartPrepares...), parts)
@@ -136,7 +136,7 @@ func TestRun_EveryCheckOfTheMakefileHasALevel(t *testing.T) {
 	gate := runChecks(t, "CI_LEVEL=gate")
 	full := runChecks(t, "CI_LEVEL=full")
 	nightly := runChecks(t, "CI_LEVEL=nightly")
-	require.Subset(t, nightly.steps(), full.steps())
+	require.Subset(t, nightly.passedSteps(), full.passedSteps())
 
 	makefile, err := os.ReadFile(root + "/Makefile")
 	require.NoError(t, err)

@@ -53,18 +53,18 @@ func newSite(t *testing.T, bin, system string, patterns ...string) *site {
 		args = append(args, examples+pattern)
 	}
 	var result struct{ Jobs []step }
-	require.NoError(t, json.Unmarshal(s.output("forgeyard", append(args, "-o", "json")...), &result))
+	require.NoError(t, json.Unmarshal(s.runProgram("forgeyard", append(args, "-o", "json")...), &result))
 	s.steps = result.Jobs
 
 	dir := shortdir.New(t)
 	opts := cluster.Options{Bin: bin, Dir: dir}
 	var printed struct{ Policy map[string]any }
-	require.NoError(t, yaml.Unmarshal(s.output("forgeyard", args...), &printed))
+	require.NoError(t, yaml.Unmarshal(s.runProgram("forgeyard", args...), &printed))
 	authority, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: printed.Policy})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = authority.Stop() })
 	s.operatorConfig = authority.OperatorConfig
-	s.output("forgeyard-authority", "check-config", "-c", filepath.Join(dir, "authority", "authority.yaml"))
+	s.runProgram("forgeyard-authority", "check-config", "-c", filepath.Join(dir, "authority", "authority.yaml"))
 	session := cluster.Session{TTL: time.Minute, Interval: 10 * time.Second, UncertainAfter: 30 * time.Second, KillGrace: 10 * time.Second, Margin: 13 * time.Second}
 	for _, node := range []string{"runner-a", "runner-b"} {
 		sidecar, err := cluster.StartSidecar(t.Context(), opts, authority, cluster.SidecarConfig{Node: node, Session: session})
@@ -75,7 +75,7 @@ func newSite(t *testing.T, bin, system string, patterns ...string) *site {
 	return s
 }
 
-func (s *site) output(program string, args ...string) []byte {
+func (s *site) runProgram(program string, args ...string) []byte {
 	s.t.Helper()
 	var stderr strings.Builder
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.bin, program), args...)
@@ -85,10 +85,10 @@ func (s *site) output(program string, args ...string) []byte {
 	return out
 }
 
-// operate runs a command of an operator.
-func (s *site) operate(args ...string) {
+// runAsOperator runs a command of an operator.
+func (s *site) runAsOperator(args ...string) {
 	s.t.Helper()
-	s.output("forgeyard", append(args, "--config", s.operatorConfig)...)
+	s.runProgram("forgeyard", append(args, "--config", s.operatorConfig)...)
 }
 
 // nextRun returns a number that is higher for each job that starts.
@@ -102,8 +102,8 @@ var (
 	groovyVariable = regexp.MustCompile(`'(LOCK_\d+)=' \+ \((?:"(.*?)"|([\w.]+))\)`)
 )
 
-// read returns the shell command of a printed step, and the variables that the step sets.
-func (s *site) read(text string) (string, map[string]string) {
+// parseStep returns the shell command of a printed step, and the variables that the step sets.
+func (s *site) parseStep(text string) (string, map[string]string) {
 	s.t.Helper()
 	if s.system == "jenkins" {
 		env := map[string]string{}
@@ -136,22 +136,22 @@ type job struct {
 	log   string
 }
 
-// start runs the first step whose file and title contain the text. The runners take turns.
-func (s *site) start(title string, given values) *job {
+// startStepByTitle runs the first step whose file and title contain the text. The runners take turns.
+func (s *site) startStepByTitle(title string, given values) *job {
 	s.t.Helper()
 	for _, st := range s.steps {
 		if strings.Contains(st.File+": "+st.Job, title) {
 			s.started++
-			return s.run(st, given)
+			return s.startStep(st, given)
 		}
 	}
 	require.FailNow(s.t, "no such step", "%s in %v", title, s.steps)
 	return nil
 }
 
-func (s *site) run(st step, given values) *job {
+func (s *site) startStep(st step, given values) *job {
 	s.t.Helper()
-	command, env := s.read(st.Step)
+	command, env := s.parseStep(st.Step)
 	ctx, cancel := context.WithTimeout(s.t.Context(), waitTimeout)
 	j := &job{t: s.t, cmd: exec.CommandContext(ctx, "sh", "-c", "exec "+strings.Replace(strings.TrimPrefix(command, "exec "), "COMMAND", work, 1)), log: command}
 	j.cmd.Dir = s.t.TempDir()
@@ -180,8 +180,8 @@ func (s *site) run(st step, given values) *job {
 	return j
 }
 
-// next returns what the job says next: "started", "waiting", or "" at its end.
-func (j *job) next() string {
+// nextLine returns what the job says next: "started", "waiting", or "" at its end.
+func (j *job) nextLine() string {
 	for j.lines.Scan() {
 		line := j.lines.Text()
 		j.log += "\n" + line
@@ -195,37 +195,37 @@ func (j *job) next() string {
 	return ""
 }
 
-// runs waits until the command has started.
-func (j *job) runs() *job {
+// requireStarted waits until the command has started.
+func (j *job) requireStarted() *job {
 	j.t.Helper()
-	said := j.next()
+	said := j.nextLine()
 	for said == "waiting" {
-		said = j.next()
+		said = j.nextLine()
 	}
 	require.Equal(j.t, "started", said, j.log)
 	return j
 }
 
-// waits demands that the job joins a queue, and has not started.
-func (j *job) waits() *job {
+// requireWaiting demands that the job joins a queue, and has not started.
+func (j *job) requireWaiting() *job {
 	j.t.Helper()
-	require.Equal(j.t, "waiting", j.next(), j.log)
+	require.Equal(j.t, "waiting", j.nextLine(), j.log)
 	return j
 }
 
-// exits demands that the job ends with the code, and starts no command before that.
-func (j *job) exits(code int) {
+// requireExit demands that the job ends with the code, and starts no command before that.
+func (j *job) requireExit(code int) {
 	j.t.Helper()
-	for said := j.next(); said != ""; said = j.next() {
+	for said := j.nextLine(); said != ""; said = j.nextLine() {
 		require.NotEqual(j.t, "started", said, j.log)
 	}
 	_ = j.cmd.Wait() // its code is what counts
 	require.Equal(j.t, code, j.cmd.ProcessState.ExitCode(), j.log)
 }
 
-// finishes lets the command end, and demands success.
-func (j *job) finishes() {
+// finish lets the command end, and demands success.
+func (j *job) finish() {
 	j.t.Helper()
 	require.NoError(j.t, j.input.Close())
-	j.exits(0)
+	j.requireExit(0)
 }

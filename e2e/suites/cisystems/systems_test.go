@@ -44,28 +44,28 @@ func TestConvertedJobsBehaveAsInTheirSystem(t *testing.T) {
 func pagesKeepTheirGroup(s *site) {
 	run := func(id string) values { return values{"GITHUB_REPOSITORY": "acme/site", "GITHUB_RUN_ID": id} }
 	const first, last = "pages.yml: a new job that all", "pages.yml: a new job that needs all"
-	s.start(first, run("1")).exits(0)
-	second := s.start(first, run("2")).waits()
-	fourth := s.start(first, run("4")).waits()
-	second.exits(replaced)
-	s.start(first, run("3")).exits(replaced)
-	s.start(first, values{"GITHUB_REPOSITORY": "acme/other", "GITHUB_RUN_ID": "5"}).exits(0)
-	s.start(last, run("1")).exits(0)
-	fourth.exits(0)
+	s.startStepByTitle(first, run("1")).requireExit(0)
+	second := s.startStepByTitle(first, run("2")).requireWaiting()
+	fourth := s.startStepByTitle(first, run("4")).requireWaiting()
+	second.requireExit(replaced)
+	s.startStepByTitle(first, run("3")).requireExit(replaced)
+	s.startStepByTitle(first, values{"GITHUB_REPOSITORY": "acme/other", "GITHUB_RUN_ID": "5"}).requireExit(0)
+	s.startStepByTitle(last, run("1")).requireExit(0)
+	fourth.requireExit(0)
 }
 
 // A push cancels the run of its own branch only, whatever the branch is called.
 func branchesAreData(s *site) {
 	proof := filepath.Join(s.t.TempDir(), "executed")
 	push := func(branch string) *job {
-		return s.start("job preview", values{"GITHUB_REPOSITORY": "acme/site", "GITHUB_RUN_ID": s.nextRun(), "${{ github.head_ref }}": branch}).runs()
+		return s.startStepByTitle("job preview", values{"GITHUB_REPOSITORY": "acme/site", "GITHUB_RUN_ID": s.nextRun(), "${{ github.head_ref }}": branch}).requireStarted()
 	}
 	odd := `fix/"; $(touch ` + proof + `) '..//ü`
 	old, other := push(odd), push(odd+" ")
 	newer := push(odd)
-	old.exits(replaced)
-	other.finishes()
-	newer.finishes()
+	old.requireExit(replaced)
+	other.finish()
+	newer.finish()
 	_, err := os.Stat(proof)
 	require.ErrorIs(s.t, err, os.ErrNotExist)
 }
@@ -79,109 +79,109 @@ func parallelJobsAreCancelled(s *site) {
 			"${{ github.head_ref || github.ref }}": "feature", "${{ (github.ref != 'refs/heads/main') && 'cancel-previous' || 'latest' }}": "cancel-previous",
 		}
 	}
-	s.start(first, run("11", "")).exits(0)
-	one, two := s.start("job test", run("11", "0")).runs(), s.start("job test", run("11", "1")).runs()
-	s.start(first, run("12", "")).exits(0)
-	newer := s.start("job test", run("12", "0")).runs()
-	one.exits(replaced)
-	two.finishes()
-	s.start("job test", run("11", "0")).exits(outdated)
-	s.start(last, run("11", "")).exits(0)
-	newer.finishes()
-	s.start(last, run("12", "")).exits(0)
+	s.startStepByTitle(first, run("11", "")).requireExit(0)
+	one, two := s.startStepByTitle("job test", run("11", "0")).requireStarted(), s.startStepByTitle("job test", run("11", "1")).requireStarted()
+	s.startStepByTitle(first, run("12", "")).requireExit(0)
+	newer := s.startStepByTitle("job test", run("12", "0")).requireStarted()
+	one.requireExit(replaced)
+	two.finish()
+	s.startStepByTitle("job test", run("11", "0")).requireExit(outdated)
+	s.startStepByTitle(last, run("11", "")).requireExit(0)
+	newer.finish()
+	s.startStepByTitle(last, run("12", "")).requireExit(0)
 }
 
 // All jobs of a resource group run, one at a time. Another branch has a group of its own.
 func resourceGroupsQueue(s *site) {
 	stop := func(slug string) *job {
-		return s.start("job review-stop", values{"CI_PROJECT_PATH": "acme/shop", "CI_COMMIT_REF_SLUG": slug})
+		return s.startStepByTitle("job review-stop", values{"CI_PROJECT_PATH": "acme/shop", "CI_COMMIT_REF_SLUG": slug})
 	}
-	first := stop("fix-1").runs()
-	second, third := stop("fix-1").waits(), stop("fix-1").waits()
-	stop("fix-2").runs().finishes()
-	first.finishes()
-	second.runs().finishes()
-	third.runs().finishes()
+	first := stop("fix-1").requireStarted()
+	second, third := stop("fix-1").requireWaiting(), stop("fix-1").requireWaiting()
+	stop("fix-2").requireStarted().finish()
+	first.finish()
+	second.requireStarted().finish()
+	third.requireStarted().finish()
 }
 
 func jobsAreInterrupted(s *site) {
 	test := func(source string) *job {
-		return s.start("job test", values{
+		return s.startStepByTitle("job test", values{
 			"CI_PROJECT_PATH": "acme/shop", "CI_COMMIT_REF_NAME": "main", "CI_JOB_NAME": "test", "CI_PIPELINE_ID": s.nextRun(), "CI_PIPELINE_SOURCE": source,
-		}).runs()
+		}).requireStarted()
 	}
 	old := test("push")
 	newer := test("push")
-	old.exits(replaced)
-	test("schedule").finishes()
-	newer.finishes()
+	old.requireExit(replaced)
+	test("schedule").finish()
+	newer.finish()
 }
 
 // One job deploys at a time, and two use the browsers.
 func stepsAreLimited(s *site) {
-	deploy := s.start(":docker::rocket:", nil).runs()
-	next := s.start(":docker::rocket:", nil).waits()
-	deploy.finishes()
-	next.runs().finishes()
+	deploy := s.startStepByTitle(":docker::rocket:", nil).requireStarted()
+	next := s.startStepByTitle(":docker::rocket:", nil).requireWaiting()
+	deploy.finish()
+	next.requireStarted().finish()
 
-	one, two := s.start(`"browser"`, nil).runs(), s.start(`"browser"`, nil).runs()
-	three := s.start(`"browser"`, nil).waits()
-	one.finishes()
-	three.runs().finishes()
-	two.finishes()
+	one, two := s.startStepByTitle(`"browser"`, nil).requireStarted(), s.startStepByTitle(`"browser"`, nil).requireStarted()
+	three := s.startStepByTitle(`"browser"`, nil).requireWaiting()
+	one.finish()
+	three.requireStarted().finish()
+	two.finish()
 }
 
 func nobodyPassesAGate(s *site) {
-	s.start(`"open"`, values{"BUILDKITE_BUILD_ID": "1"}).runs().finishes()
-	next := s.start(`"open"`, values{"BUILDKITE_BUILD_ID": "2"}).waits()
-	s.start(`"close"`, values{"BUILDKITE_BUILD_ID": "1"}).runs().finishes()
-	next.runs().finishes()
+	s.startStepByTitle(`"open"`, values{"BUILDKITE_BUILD_ID": "1"}).requireStarted().finish()
+	next := s.startStepByTitle(`"open"`, values{"BUILDKITE_BUILD_ID": "2"}).requireWaiting()
+	s.startStepByTitle(`"close"`, values{"BUILDKITE_BUILD_ID": "1"}).requireStarted().finish()
+	next.requireStarted().finish()
 
 	// The tests inside the gate fail, so only the added step runs.
-	third := s.start(`"open"`, values{"BUILDKITE_BUILD_ID": "3"}).waits()
-	s.start("allow_dependency_failure", values{"BUILDKITE_BUILD_ID": "2"}).exits(0)
-	third.runs().finishes()
+	third := s.startStepByTitle(`"open"`, values{"BUILDKITE_BUILD_ID": "3"}).requireWaiting()
+	s.startStepByTitle("allow_dependency_failure", values{"BUILDKITE_BUILD_ID": "2"}).requireExit(0)
+	third.requireStarted().finish()
 }
 
 // A build cancels older ones of its pipeline. It waits for another pipeline, whose numbers are unrelated.
 func buildsCancelWithinTheirPipeline(s *site) {
 	build := func(pipeline, number string) *job {
-		return s.start(`"devices"`, values{"${BUILDKITE_BRANCH}": "main", "BUILDKITE_PIPELINE_ID": pipeline, "BUILDKITE_BUILD_NUMBER": number})
+		return s.startStepByTitle(`"devices"`, values{"${BUILDKITE_BRANCH}": "main", "BUILDKITE_PIPELINE_ID": pipeline, "BUILDKITE_BUILD_NUMBER": number})
 	}
-	old := build("app", "900").runs()
-	newer := build("app", "902").runs()
-	old.exits(replaced)
-	build("app", "901").exits(outdated)
-	other := build("firmware", "7").waits()
-	newer.finishes()
-	other.runs().finishes()
+	old := build("app", "900").requireStarted()
+	newer := build("app", "902").requireStarted()
+	old.requireExit(replaced)
+	build("app", "901").requireExit(outdated)
+	other := build("firmware", "7").requireWaiting()
+	newer.finish()
+	other.requireStarted().finish()
 }
 
 // With sequential, every run deploys. Another environment does not wait.
 func stagesRunInSequence(s *site) {
 	deploy := func(environment string) *job {
-		return s.start("job DeployApp", values{"SYSTEM_TEAMPROJECT": "Web Shop", "SYSTEM_DEFINITIONID": "7", "${{ parameters.environment }}": environment})
+		return s.startStepByTitle("job DeployApp", values{"SYSTEM_TEAMPROJECT": "Web Shop", "SYSTEM_DEFINITIONID": "7", "${{ parameters.environment }}": environment})
 	}
-	first := deploy("dev").runs()
-	second, third := deploy("dev").waits(), deploy("Dev").waits()
-	deploy("review").runs().finishes()
-	first.finishes()
-	second.runs().finishes()
-	third.runs().finishes()
+	first := deploy("dev").requireStarted()
+	second, third := deploy("dev").requireWaiting(), deploy("Dev").requireWaiting()
+	deploy("review").requireStarted().finish()
+	first.finish()
+	second.requireStarted().finish()
+	third.requireStarted().finish()
 }
 
 // With runLatest on a stage, the branches take turns, and a run replaces the waiting one of its branch.
 func onlyTheLatestStageRuns(s *site) {
 	docs := func(branch string) *job {
-		return s.start("job docs", values{"SYSTEM_TEAMPROJECT": "Web Shop", "SYSTEM_DEFINITIONID": "8", "BUILD_BUILDID": s.nextRun(), "BUILD_SOURCEBRANCH": branch})
+		return s.startStepByTitle("job docs", values{"SYSTEM_TEAMPROJECT": "Web Shop", "SYSTEM_DEFINITIONID": "8", "BUILD_BUILDID": s.nextRun(), "BUILD_SOURCEBRANCH": branch})
 	}
-	first := docs("refs/heads/main").runs()
-	second, other := docs("refs/heads/main").waits(), docs("refs/heads/next").waits()
-	third := docs("refs/heads/main").waits()
-	second.exits(replaced)
-	first.finishes()
-	other.runs().finishes()
-	third.runs().finishes()
+	first := docs("refs/heads/main").requireStarted()
+	second, other := docs("refs/heads/main").requireWaiting(), docs("refs/heads/next").requireWaiting()
+	third := docs("refs/heads/main").requireWaiting()
+	second.requireExit(replaced)
+	first.finish()
+	other.requireStarted().finish()
+	third.requireStarted().finish()
 }
 
 // A stage keeps its environment from job to job. The older run of another pipeline still deploys.
@@ -189,14 +189,14 @@ func pipelinesShareAnEnvironment(s *site) {
 	run := func(pipeline, id string) values {
 		return values{"SYSTEM_TEAMPROJECT": "Web Shop", "SYSTEM_STAGENAME": "Production", "SYSTEM_DEFINITIONID": pipeline, "BUILD_BUILDID": id}
 	}
-	s.start("job web", run("8", "52")).runs().finishes()
-	other := s.start("job web", run("9", "51")).waits()
-	s.start("job smoke", run("8", "52")).runs().finishes()
-	other.runs().finishes()
-	s.start("job web", run("8", "50")).exits(outdated)
-	next := s.start("job web", run("9", "53")).waits()
-	s.start("condition: always()", run("9", "51")).exits(0)
-	next.runs().finishes()
+	s.startStepByTitle("job web", run("8", "52")).requireStarted().finish()
+	other := s.startStepByTitle("job web", run("9", "51")).requireWaiting()
+	s.startStepByTitle("job smoke", run("8", "52")).requireStarted().finish()
+	other.requireStarted().finish()
+	s.startStepByTitle("job web", run("8", "50")).requireExit(outdated)
+	next := s.startStepByTitle("job web", run("9", "53")).requireWaiting()
+	s.startStepByTitle("condition: always()", run("9", "51")).requireExit(0)
+	next.requireStarted().finish()
 }
 
 func buildsDoNotOverlap(s *site) {
@@ -204,37 +204,37 @@ func buildsDoNotOverlap(s *site) {
 	build := func(n string) values {
 		return values{"JOB_NAME": "infra/k8s/fix%2F1", "BUILD_TAG": "jenkins-infra-" + n}
 	}
-	s.start(first, build("1")).exits(0)
-	second := s.start(first, build("2")).waits()
-	s.start(last, build("1")).exits(0)
-	second.exits(0)
-	s.operate("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "incident")
-	s.start(last, build("2")).exits(0)
-	s.operate("concurrency", "unfreeze", "acme/*", "--reason", "over")
-	s.start(first, build("3")).exits(0)
+	s.startStepByTitle(first, build("1")).requireExit(0)
+	second := s.startStepByTitle(first, build("2")).requireWaiting()
+	s.startStepByTitle(last, build("1")).requireExit(0)
+	second.requireExit(0)
+	s.runAsOperator("concurrency", "freeze", "acme/*", "--until", "1h", "--reason", "incident")
+	s.startStepByTitle(last, build("2")).requireExit(0)
+	s.runAsOperator("concurrency", "unfreeze", "acme/*", "--reason", "over")
+	s.startStepByTitle(first, build("3")).requireExit(0)
 }
 
 // The label has two boards that are not reserved. A lock without a quantity waits for both.
 func resourcesAreLocked(s *site) {
-	one, two := s.start("stage 'Boards'", nil).runs(), s.start("stage 'Boards'", nil).runs()
-	all := s.start("stage 'Firmware'", nil).waits()
-	one.finishes()
-	two.finishes()
-	all.runs()
-	late := s.start("stage 'Boards'", nil).waits()
-	all.finishes()
-	late.runs().finishes()
+	one, two := s.startStepByTitle("stage 'Boards'", nil).requireStarted(), s.startStepByTitle("stage 'Boards'", nil).requireStarted()
+	all := s.startStepByTitle("stage 'Firmware'", nil).requireWaiting()
+	one.finish()
+	two.finish()
+	all.requireStarted()
+	late := s.startStepByTitle("stage 'Boards'", nil).requireWaiting()
+	all.finish()
+	late.requireStarted().finish()
 
-	report := s.start("stage 'Report'", nil).runs()
-	s.start("stage 'Report'", nil).exits(0)
-	report.finishes()
+	report := s.startStepByTitle("stage 'Report'", nil).requireStarted()
+	s.startStepByTitle("stage 'Report'", nil).requireExit(0)
+	report.finish()
 
 	deploy := func() *job {
-		return s.start("stage 'Deploy'", values{"${env.BRANCH_NAME}": "main", "JOB_NAME": "shop", "${currentBuild.startTimeInMillis}": s.nextRun()})
+		return s.startStepByTitle("stage 'Deploy'", values{"${env.BRANCH_NAME}": "main", "JOB_NAME": "shop", "${currentBuild.startTimeInMillis}": s.nextRun()})
 	}
-	running := deploy().runs()
-	older, newest := deploy().waits(), deploy().waits()
-	older.exits(replaced)
-	running.finishes()
-	newest.runs().finishes()
+	running := deploy().requireStarted()
+	older, newest := deploy().requireWaiting(), deploy().requireWaiting()
+	older.requireExit(replaced)
+	running.finish()
+	newest.requireStarted().finish()
 }

@@ -28,12 +28,12 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	me, err := user.Current()
 	require.NoError(t, err)
-	out, err := command(t, nil, "forgeyard-authority", "init", "--dir", dir+"/etc", "--data-dir", dir+"/lib", "--user", me.Username)
+	out, err := runProgram(t, nil, "forgeyard-authority", "init", "--dir", dir+"/etc", "--data-dir", dir+"/lib", "--user", me.Username)
 	require.NoError(t, err, out)
 	token, err := os.ReadFile(dir + "/etc/admin.token")
 	require.NoError(t, err)
 	hash := sha256.Sum256([]byte(strings.TrimSpace(string(token))))
-	nodes, operatorAPI, ops := free(t), free(t), free(t)
+	nodes, operatorAPI, ops := freeAddress(t), freeAddress(t), freeAddress(t)
 	write := func(name, text string) { require.NoError(t, os.WriteFile(dir+"/"+name, []byte(text), 0o600)) }
 
 	write("authority.yaml", filledIn(t, "authority.yaml", map[string]string{
@@ -43,12 +43,12 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 		"3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b8550": hex.EncodeToString(hash[:]),
 	}))
 	write("operator.yaml", fmt.Sprintf("{address: %q, ca: %s/etc/ca.pem, token_file: %s/etc/admin.token}\n", operatorAPI, dir, dir))
-	out, err = command(t, nil, "forgeyard-authority", "migrate", "-c", dir+"/authority.yaml")
+	out, err = runProgram(t, nil, "forgeyard-authority", "migrate", "-c", dir+"/authority.yaml")
 	require.NoError(t, err, out)
-	authority := start(t, bin, dir, "forgeyard-authority", "serve", "-c", dir+"/authority.yaml")
-	until(t, func() error { return healthy(ops) }, authority.Tail)
+	authority := startProgram(t, bin, dir, "forgeyard-authority", "serve", "-c", dir+"/authority.yaml")
+	retryUntilSuccess(t, func() error { return checkReady(ops) }, authority.Tail)
 
-	joinToken, err := command(t, []string{"FORGEYARD_CONFIG=" + dir + "/operator.yaml"}, "forgeyard", "token", "create", "--tenant", "acme")
+	joinToken, err := runProgram(t, []string{"FORGEYARD_CONFIG=" + dir + "/operator.yaml"}, "forgeyard", "token", "create", "--tenant", "acme")
 	require.NoError(t, err, joinToken)
 	write("etc/join.token", joinToken)
 	require.NoError(t, os.Mkdir(dir+"/run", 0o700))
@@ -56,21 +56,21 @@ func TestTheExampleConfigurationsWorkTogether(t *testing.T) {
 		"/etc/forgeyard": dir + "/etc", "/var/lib/forgeyard-sidecar": dir + "/sidecar", "/run/forgeyard-sidecar": dir + "/run",
 		"authority-1.internal:7400, authority-2.internal:7400": nodes, "authority-1.internal:7401": operatorAPI, "127.0.0.1:7410": "127.0.0.1:0",
 	}))
-	sidecar := start(t, bin, dir, "forgeyard-sidecar", "run", "-c", dir+"/sidecar.yaml")
+	sidecar := startProgram(t, bin, dir, "forgeyard-sidecar", "run", "-c", dir+"/sidecar.yaml")
 	socket := []string{"FORGEYARD_SOCKET=" + dir + "/run/local.sock"}
-	until(t, func() error {
-		out, err := command(t, socket, "forgeyard", "sidecar", "status")
+	retryUntilSuccess(t, func() error {
+		out, err := runProgram(t, socket, "forgeyard", "sidecar", "status")
 		if err == nil && strings.Contains(out, "not connected") {
 			err = fmt.Errorf("the sidecar does not connect: %s", out)
 		}
 		return err
 	}, sidecar.Tail)
-	out, err = command(t, socket, "forgeyard", "run", "--scope", "acme/environment:prod", "--wait", "1m", "--", "echo", "deployed")
+	out, err = runProgram(t, socket, "forgeyard", "run", "--scope", "acme/environment:prod", "--wait", "1m", "--", "echo", "deployed")
 	require.NoError(t, err, "%s\n%s", out, sidecar.Tail())
 	require.Contains(t, out, "deployed")
 }
 
-func start(t *testing.T, bin, dir, program string, args ...string) *cluster.Process {
+func startProgram(t *testing.T, bin, dir, program string, args ...string) *cluster.Process {
 	t.Helper()
 	p, err := cluster.Start(cluster.Command{Name: program, Path: bin + "/" + program, Args: args, Dir: dir})
 	require.NoError(t, err)
@@ -78,8 +78,8 @@ func start(t *testing.T, bin, dir, program string, args ...string) *cluster.Proc
 	return p
 }
 
-// free finds an address that nobody listens on.
-func free(t *testing.T) string {
+// freeAddress finds an address that nobody listens on.
+func freeAddress(t *testing.T) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -87,7 +87,7 @@ func free(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func healthy(ops string) error {
+func checkReady(ops string) error {
 	resp, err := http.Get("http://" + ops + "/readyz")
 	if err != nil {
 		return err

@@ -57,7 +57,7 @@ func TestTheFirstFencedRequestTakesAtMostTenCommands(t *testing.T) {
 	require.True(t, found)
 	require.Equal(t, 4, countCommands("a <<'END'\nb;\nEND\nc 'd;\ne' | f \\\n g && h\n"))
 	for _, other := range []string{"With Postgres", "With the embedded store"} {
-		script := strings.Join(blocks(steps, other), "")
+		script := strings.Join(shellBlocks(steps, other), "")
 		t.Logf("%d commands without the section %q", countCommands(script), other)
 		require.LessOrEqual(t, countCommands(script), 10)
 		require.Contains(t, script, "FORGEYARD_URL_PLANS")
@@ -77,7 +77,7 @@ func readSteps(t *testing.T, repository, except string) (steps []string) {
 	for _, name := range []string{"docs/operate/deploy.md", "docs/operate/backup.md", "docs/operate/upgrade.md", "docs/operate/nodes.md"} {
 		page, err := os.ReadFile(filepath.Join(repository, name))
 		require.NoError(t, err)
-		found := blocks(string(page), except)
+		found := shellBlocks(string(page), except)
 		require.GreaterOrEqual(t, len(found), 2, name)
 		steps = append(append(steps, "cd "+repository+"\n"), found...)
 	}
@@ -89,8 +89,8 @@ var (
 	fenced  = regexp.MustCompile("(?ms)^( *)```sh\n(.*?)^ *```$")
 )
 
-// blocks returns the shell blocks of a page without those below the heading except.
-func blocks(page, except string) []string {
+// shellBlocks returns the shell blocks of a page without those below the heading except.
+func shellBlocks(page, except string) []string {
 	var out []string
 	for _, block := range fenced.FindAllStringSubmatchIndex(page, -1) {
 		above := heading.FindAllStringSubmatch(page[:block[0]], -1)

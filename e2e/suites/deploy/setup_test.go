@@ -20,15 +20,16 @@ var programs = sync.OnceValues(func() (string, error) {
 	dir := ""
 	if os.Getenv(cluster.EnvBin) == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+		dir, err = os.MkdirTemp("", "forgeyard-bin-")
+		if err != nil {
 			return "", err
 		}
 	}
 	return cluster.Programs(dir)
 })
 
-// command runs one of the programs to its end and returns what it printed.
-func command(t *testing.T, env []string, program string, args ...string) (string, error) {
+// runProgram runs one of the programs to its end and returns what it printed.
+func runProgram(t *testing.T, env []string, program string, args ...string) (string, error) {
 	t.Helper()
 	bin, err := programs()
 	require.NoError(t, err)
@@ -38,8 +39,8 @@ func command(t *testing.T, env []string, program string, args ...string) (string
 	return string(out), err
 }
 
-// until tries again until it works, for a minute.
-func until(t *testing.T, try func() error, log func() string) {
+// retryUntilSuccess tries again until it works, for a minute.
+func retryUntilSuccess(t *testing.T, try func() error, log func() string) {
 	t.Helper()
 	var err error
 	if !poll.Until(time.Minute, 50*time.Millisecond, func() bool { err = try(); return err == nil }) {

@@ -48,7 +48,7 @@ func (l *lab) startServer(port int, path string, args ...string) {
 	cmd.Env = []string{"HOME=" + l.opts.Dir, "TMPDIR=" + l.opts.Dir}
 	require.NoError(l.t, cmd.Start())
 	l.t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
-	l.await(path+" listens", func() bool {
+	l.waitUntil(path+" listens", func() bool {
 		conn, err := net.Dial("tcp", fmt.Sprint("127.0.0.1:", port))
 		return err == nil && conn.Close() == nil
 	})
@@ -62,7 +62,7 @@ func startPhoneLab(t *testing.T, ser2net string) (*lab, []*cluster.Sidecar) {
 	var consoles strings.Builder
 	for n := 1; n <= 3; n++ {
 		serial := fmt.Sprint("P8-", n)
-		devices = append(devices, phone(n, "adb_port", servePhone(t, serial), "console_port", 4000+n))
+		devices = append(devices, phoneEntry(n, "adb_port", servePhone(t, serial), "console_port", 4000+n))
 		fmt.Fprintf(&consoles, "connection: &board%d\n  accepter: tcp,127.0.0.1,%d\n  connector: serialdev,%s,115200n81,local\n  options: {kickolduser: true}\n", n, 4000+n, serveConsole(t, serial))
 	}
 	l := startLab(t, cluster.Serving{}, devices...)
@@ -89,31 +89,33 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	l, nodes := startPhoneLab(t, ser2net)
 	reaches := func(j *job, n int) {
 		t.Helper()
-		require.Equal(t, fmt.Sprintf("P8-%d P8-%[1]d P8-%[1]d", n), j.line())
+		require.Equal(t, fmt.Sprintf("P8-%d P8-%[1]d P8-%[1]d", n), j.nextLine())
 	}
 
 	var jobs []*job
 	for i := range 9 {
-		if jobs = append(jobs, l.startJob(nodes[i%2], askDevice, "--any", "model=pixel8")); i < 3 {
+		jobs = append(jobs, l.startJob(nodes[i%2], askDevice, "--any", "model=pixel8"))
+		if i < 3 {
 			reaches(jobs[i], i+1)
 		} else {
 			require.Contains(t, jobs[i].awaitQueued(), "no device with model=pixel8 is free")
 		}
 	}
 	for i, j := range jobs {
-		if j.finish(); i+3 < len(jobs) {
+		j.finish()
+		if i+3 < len(jobs) {
 			reaches(jobs[i+3], i%3+1)
 		}
 	}
 	l.awaitStates("free free free")
-	require.Len(t, l.resets(), 9)
-	t.Logf("9 jobs on 2 nodes got 3 phones in their order, each reached the phone and the console of its labels; resets: %v", l.resets())
+	require.Len(t, l.readResets(), 9)
+	t.Logf("9 jobs on 2 nodes got 3 phones in their order, each reached the phone and the console of its labels; resets: %v", l.readResets())
 
 	var pairs errgroup.Group
 	for _, node := range nodes {
 		pairs.Go(func() error {
 			for range 10 {
-				cmd := l.command(node, "run", "--wait", "2m", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `test "$FORGEYARD_LABEL_SERIAL" != "${FORGEYARD_2_LABEL_SERIAL:?}"`)
+				cmd := l.newCommand(node, "run", "--wait", "2m", "--any", "model=pixel8", "--any", "model=pixel8", "--", "sh", "-c", `test "$FORGEYARD_LABEL_SERIAL" != "${FORGEYARD_2_LABEL_SERIAL:?}"`)
 				if out, err := cmd.CombinedOutput(); err != nil {
 					return fmt.Errorf("%w: %s", err, out)
 				}
@@ -126,18 +128,18 @@ func TestJobsShareThreePhonesThroughADBAndSer2net(t *testing.T) {
 	t.Log("2 nodes ran 10 jobs each that need 2 of the 3 phones, without a deadlock")
 
 	require.NoError(t, os.WriteFile(filepath.Join(l.opts.Dir, "broken-P8-2"), nil, 0o600))
-	l.run(nodes[0], 0, "run", "--any", "serial=P8-2", "--", "true")
+	l.runForgeyard(nodes[0], 0, "run", "--any", "serial=P8-2", "--", "true")
 	l.awaitStates("free quarantined free")
 	served := map[string]int{}
 	for i := range 4 {
 		j := l.startJob(nodes[i%2], askDevice, "--any", "model=pixel8")
-		served[j.line()]++
+		served[j.nextLine()]++
 		j.finish()
 	}
 	require.Equal(t, []string{"P8-1 P8-1 P8-1", "P8-3 P8-3 P8-3"}, slices.Sorted(maps.Keys(served)))
 	l.awaitStates("free quarantined free")
-	t.Logf("after a failed reset the other two served on: %v\n%s", served, l.run(nil, 0, "devices"))
-	require.Contains(t, l.run(nodes[0], 118, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true"), "acme/device:rack-2 is quarantined")
+	t.Logf("after a failed reset the other two served on: %v\n%s", served, l.runForgeyard(nil, 0, "devices"))
+	require.Contains(t, l.runForgeyard(nodes[0], 118, "run", "--any", "serial=P8-2", "--wait", "2m", "--", "true"), "acme/device:rack-2 is quarantined")
 }
 
 // readGuideBlock returns the bash block of the guide whose first comment begins with title.
@@ -166,7 +168,7 @@ func startGuideLab(t *testing.T) *lab {
 	for n := 1; n <= 2; n++ {
 		host := fmt.Sprint("127.0.0.", n)
 		servePhoneAt(t, host+":5555", fmt.Sprint("P8-", n))
-		devices = append(devices, phone(n, "host", host))
+		devices = append(devices, phoneEntry(n, "host", host))
 	}
 	l := startLab(t, cluster.Serving{}, devices...)
 	l.saveGuideScript("ui-tests.sh")
@@ -211,7 +213,7 @@ while read -r order; do
   done | xargs
 done`
 
-func (j *job) send(order string) {
+func (j *job) sendLine(order string) {
 	j.t.Helper()
 	_, err := fmt.Fprintln(j.in, order)
 	require.NoError(j.t, err)
@@ -219,8 +221,8 @@ func (j *job) send(order string) {
 
 func (j *job) listPhones() string {
 	j.t.Helper()
-	j.send("list")
-	return j.line()
+	j.sendLine("list")
+	return j.nextLine()
 }
 
 func TestTheADBRecipeShowsEachJobOnlyItsOwnPhone(t *testing.T) {
@@ -232,22 +234,22 @@ func TestTheADBRecipeShowsEachJobOnlyItsOwnPhone(t *testing.T) {
 	l := startGuideLab(t)
 	node := l.startGuideNode(l.opts)
 	first, second := l.startJob(node, adbJob, "--any", "serial=P8-1"), l.startJob(node, adbJob, "--any", "serial=P8-2")
-	require.Equal(t, "P8-1", first.line())
-	require.Equal(t, "P8-2", second.line())
+	require.Equal(t, "P8-1", first.nextLine())
+	require.Equal(t, "P8-2", second.nextLine())
 	require.Equal(t, "P8-1", first.listPhones())
 	require.Equal(t, "P8-2", second.listPhones())
 	require.Equal(t, 2, countADBServers(t))
 
 	first.finish()
 	l.awaitStates("free held")
-	require.Equal(t, []string{"P8-1"}, l.resets())
+	require.Equal(t, []string{"P8-1"}, l.readResets())
 	require.Equal(t, "P8-2", second.listPhones(), "the hook has neither added its phone nor ended this server")
 	require.Equal(t, 1, countADBServers(t))
 
-	second.send("die") // so that its trap does not run
+	second.sendLine("die") // so that its trap does not run
 	require.Error(t, second.cmd.Wait())
 	l.awaitStates("free free")
-	require.Equal(t, []string{"P8-1", "P8-2"}, l.resets())
+	require.Equal(t, []string{"P8-1", "P8-2"}, l.readResets())
 	require.Zero(t, countADBServers(t))
 	_, err := net.Dial("tcp", "127.0.0.1:5037")
 	require.Error(t, err, "nobody has started a shared server")

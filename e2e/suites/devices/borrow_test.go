@@ -82,8 +82,8 @@ func (p *laptop) prepareShell(script string) *exec.Cmd {
 	return cmd
 }
 
-// paste returns the last line of a script that must succeed.
-func (p *laptop) paste(script string) string {
+// runScript returns the last line of a script that must succeed.
+func (p *laptop) runScript(script string) string {
 	p.t.Helper()
 	out, err := p.prepareShell(script).CombinedOutput()
 	require.NoError(p.t, err, "%s", out)
@@ -95,7 +95,7 @@ func (p *laptop) openTunnel() (closeTunnel func()) {
 	p.t.Helper()
 	cmd := p.prepareShell(strings.Replace(readGuideBlock(p.t, "Forward"), "\nssh", "\nexec ssh", 1))
 	require.NoError(p.t, cmd.Start())
-	p.await("the tunnel listens", func() bool {
+	p.waitUntil("the tunnel listens", func() bool {
 		conn, err := net.Dial("tcp", "127.0.0.1:15555")
 		return err == nil && conn.Close() == nil
 	})
@@ -105,7 +105,7 @@ func (p *laptop) openTunnel() (closeTunnel func()) {
 // readSerial returns that of the phone behind the tunnel, or "none".
 func (p *laptop) readSerial() string {
 	p.t.Helper()
-	return p.paste(`
+	return p.runScript(`
 export ADB_USB=0 ADB_EMU=0 ADB_MDNS=0 # the lab shares this loopback
 trap 'adb kill-server >/dev/null 2>&1' EXIT
 adb connect localhost:15555
@@ -123,11 +123,11 @@ func TestAnEngineerBorrowsABoardOverSSHBesideAJob(t *testing.T) {
 	node, desk := l.startLabHost(sshd), l.openLaptop()
 	const printSerial = `echo "$FORGEYARD_LABEL_SERIAL"`
 	running := l.startJob(node, printSerial, "--any", "serial=P8-1")
-	require.Equal(t, "P8-1", running.line())
+	require.Equal(t, "P8-1", running.nextLine())
 
-	address := desk.paste(readGuideBlock(t, "Wait for a board") + `echo "$FORGEYARD_ADDR_ADB"`)
+	address := desk.runScript(readGuideBlock(t, "Wait for a board") + `echo "$FORGEYARD_ADDR_ADB"`)
 	desk.env = append(desk.env, "FORGEYARD_ADDR_ADB="+address)
-	require.Contains(t, l.run(nil, 0, "devices"), "desk-kim")
+	require.Contains(t, l.runForgeyard(nil, 0, "devices"), "desk-kim")
 	waiting := l.startJob(node, printSerial, "--any", "model=pixel8")
 	waiting.awaitQueued()
 
@@ -136,11 +136,11 @@ func TestAnEngineerBorrowsABoardOverSSHBesideAJob(t *testing.T) {
 	closeTunnel() // the laptop sleeps
 	defer desk.openTunnel()()
 	require.Equal(t, "P8-2", desk.readSerial())
-	require.Empty(t, l.resets())
+	require.Empty(t, l.readResets())
 
-	desk.paste(readGuideBlock(t, "Release"))
-	require.Equal(t, "P8-2", waiting.line())
-	require.Equal(t, []string{"P8-2"}, l.resets())
+	desk.runScript(readGuideBlock(t, "Release"))
+	require.Equal(t, "P8-2", waiting.nextLine())
+	require.Equal(t, []string{"P8-2"}, l.readResets())
 	require.Equal(t, "none", desk.readSerial(), "the tunnel does not lead to the board of the next job")
 	running.finish()
 	waiting.finish()

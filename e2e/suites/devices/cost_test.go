@@ -25,7 +25,7 @@ func TestAnyOf500DevicesCostsAtMostThreeTimesANamedOne(t *testing.T) {
 			}
 			var devices []map[string]any
 			for n := range 500 {
-				devices = append(devices, phone(n))
+				devices = append(devices, phoneEntry(n))
 			}
 			l := startLab(t, serving, devices...)
 			node, err := cluster.StartSidecar(t.Context(), l.opts, l.authority, cluster.SidecarConfig{Node: "lab-1", Session: cluster.LongSession()})

@@ -29,7 +29,8 @@ var (
 
 func TestMain(m *testing.M) {
 	var err error
-	if scratch, err = os.MkdirTemp("", "forgeyard-devices-"); err != nil {
+	scratch, err = os.MkdirTemp("", "forgeyard-devices-")
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -57,8 +58,8 @@ func startLab(t *testing.T, c cluster.Serving, devices ...map[string]any) *lab {
 	return l
 }
 
-// phone returns an entry of the inventory. more are further labels, as name and value.
-func phone(n int, more ...any) map[string]any {
+// phoneEntry returns an entry of the inventory. more are further labels, as name and value.
+func phoneEntry(n int, more ...any) map[string]any {
 	labels := map[string]any{"model": "pixel8", "serial": fmt.Sprintf("P8-%d", n)}
 	for i := 0; i < len(more); i += 2 {
 		labels[more[i].(string)] = more[i+1]
@@ -79,18 +80,18 @@ func (l *lab) startNode(c cluster.SidecarConfig) *cluster.Sidecar {
 	return node
 }
 
-func (l *lab) resets() []string {
+func (l *lab) readResets() []string {
 	text, _ := os.ReadFile(filepath.Join(l.opts.Dir, "resets")) // it is missing before the first one
 	return strings.Fields(string(text))
 }
 
-func (l *lab) await(what string, holds func() bool) {
+func (l *lab) waitUntil(what string, holds func() bool) {
 	l.t.Helper()
 	require.True(l.t, poll.Until(waitTimeout, 20*time.Millisecond, holds), what)
 }
 
-// command prepares forgeyard, on a node or as an operator.
-func (l *lab) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
+// newCommand prepares forgeyard, on a node or as an operator.
+func (l *lab) newCommand(on *cluster.Sidecar, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(l.t.Context(), filepath.Join(l.opts.Bin, "forgeyard"), args...)
 	cmd.Env = []string{"PATH=" + l.opts.Bin + ":" + os.Getenv("PATH"), "HOME=" + l.opts.Dir, "FORGEYARD_CONFIG=" + l.authority.OperatorConfig}
 	if on != nil {
@@ -99,19 +100,19 @@ func (l *lab) command(on *cluster.Sidecar, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// run returns the output of forgeyard, which must end with that code.
-func (l *lab) run(on *cluster.Sidecar, code int, args ...string) string {
+// runForgeyard returns the output of forgeyard, which must end with that code.
+func (l *lab) runForgeyard(on *cluster.Sidecar, code int, args ...string) string {
 	l.t.Helper()
-	cmd := l.command(on, args...)
+	cmd := l.newCommand(on, args...)
 	out, _ := cmd.CombinedOutput()
 	require.Equal(l.t, code, cmd.ProcessState.ExitCode(), "%v: %s", args, out)
 	return string(out)
 }
 
-// states returns those of the devices, in the order of their names.
-func (l *lab) states() string {
+// deviceStates returns those of the devices, in the order of their names.
+func (l *lab) deviceStates() string {
 	var list struct{ Devices []struct{ State string } }
-	out, err := l.command(nil, "devices", "-o", "json").Output()
+	out, err := l.newCommand(nil, "devices", "-o", "json").Output()
 	require.NoError(l.t, err)
 	require.NoError(l.t, json.Unmarshal(out, &list))
 	var states []string
@@ -123,7 +124,7 @@ func (l *lab) states() string {
 
 func (l *lab) awaitStates(want string) {
 	l.t.Helper()
-	l.await("the devices are "+want, func() bool { return l.states() == want })
+	l.waitUntil("the devices are "+want, func() bool { return l.deviceStates() == want })
 }
 
 // job is a run whose script prints a line, and ends when its input does.
@@ -137,7 +138,7 @@ type job struct {
 
 func (l *lab) startJob(on *cluster.Sidecar, script string, flags ...string) *job {
 	l.t.Helper()
-	j := &job{t: l.t, cmd: l.command(on, append(append([]string{"run", "--wait", "2m"}, flags...), "--", "bash", "-ec", script+"\ncat")...)}
+	j := &job{t: l.t, cmd: l.newCommand(on, append(append([]string{"run", "--wait", "2m"}, flags...), "--", "bash", "-ec", script+"\ncat")...)}
 	var err error
 	j.in, err = j.cmd.StdinPipe()
 	require.NoError(l.t, err)
@@ -150,8 +151,8 @@ func (l *lab) startJob(on *cluster.Sidecar, script string, flags ...string) *job
 	return j
 }
 
-// line waits for the next line of the script.
-func (j *job) line() string {
+// nextLine waits for the next line of the script.
+func (j *job) nextLine() string {
 	j.t.Helper()
 	text, err := j.out.ReadString('\n')
 	if err != nil {

@@ -113,9 +113,9 @@ func (s *soakLab) unplugPhone(p *soakPhone, schedule []fault) error {
 			return err
 		}
 		s.t.Logf("after %d jobs, %s vanishes for %s", s.countEndedJobs(), p.serial, f.length)
-		p.vanish()
+		p.goOffline()
 		<-time.After(f.length) // the length of the outage is the subject
-		if err := p.appear(); err != nil {
+		if err := p.goOnline(); err != nil {
 			return err
 		}
 	}
@@ -210,7 +210,7 @@ func (s *soakLab) checkAllPhonesServe() {
 // checkNobodyWasTold blocks a scope that has no hook. Messages are in order, so any other would arrive first.
 func (s *soakLab) checkNobodyWasTold(crashes []fault) {
 	const marker = "acme/environment:marker"
-	require.Error(s.t, s.command(s.hosts[0], "run", "--scope", marker, "--", "sh", "-c", "kill -KILL $$").Run())
+	require.Error(s.t, s.newCommand(s.hosts[0], "run", "--scope", marker, "--", "sh", "-c", "kill -KILL $$").Run())
 	for {
 		select {
 		case message := <-s.messages:
@@ -241,11 +241,11 @@ func (s *soakLab) isOverdueOnDeadHost(message string, crashes []fault) bool {
 }
 
 func (s *soakLab) checkAuditLog() {
-	entries := s.run(nil, 0, "audit", "acme/device:*", "--limit", "0")
+	entries := s.runForgeyard(nil, 0, "audit", "acme/device:*", "--limit", "0")
 	for _, action := range []string{"reset-due", "reset-failed", "reset-awaited", "scope-cleaned"} {
 		n := strings.Count(entries, " "+action+" ")
 		s.t.Logf("%s: %d", action, n)
 		assert.Positive(s.t, n, "the faults have led to %s", action)
 	}
-	assert.NotContains(s.t, s.run(nil, 0, "audit", "--people"), "acme/device:", "no operator has acted")
+	assert.NotContains(s.t, s.runForgeyard(nil, 0, "audit", "--people"), "acme/device:", "no operator has acted")
 }

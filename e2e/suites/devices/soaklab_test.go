@@ -52,7 +52,7 @@ func startSoakLab(t *testing.T) *soakLab {
 	for n := 1; n <= 3; n++ {
 		host := fmt.Sprint("127.0.0.", n+1)
 		s.phones = append(s.phones, startSoakPhone(t, fmt.Sprint("P8-", n), host+":5555"))
-		devices = append(devices, phone(n, "host", host))
+		devices = append(devices, phoneEntry(n, "host", host))
 	}
 	s.lab = startLab(t, cluster.Serving{}, devices...)
 	s.addWebhook()
@@ -101,9 +101,10 @@ func (s *soakLab) startSoakJob(name string, host int, labels string) *soakJob {
 		host = (host + 1) % len(s.hosts)
 	}
 	j := &soakJob{name: name, host: host, queuedAt: time.Now()}
-	j.cmd = s.command(s.hosts[host], "run", "--any", labels, "--wait", "10m", "--", "bash", "-c", soakScript, name)
+	j.cmd = s.newCommand(s.hosts[host], "run", "--any", labels, "--wait", "10m", "--", "bash", "-c", soakScript, name)
 	j.cmd.Stdout, j.cmd.Stderr = &j.out, &j.log
-	if j.err = j.cmd.Start(); j.err == nil {
+	j.err = j.cmd.Start()
+	if j.err == nil {
 		s.running[j] = true
 	}
 	return j

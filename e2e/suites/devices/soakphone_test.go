@@ -32,12 +32,12 @@ type outage struct{ from, to time.Time }
 
 func startSoakPhone(t *testing.T, serial, address string) *soakPhone {
 	p := &soakPhone{t: t, serial: serial, address: address, conns: map[net.Conn]bool{}}
-	require.NoError(t, p.appear())
-	t.Cleanup(p.vanish)
+	require.NoError(t, p.goOnline())
+	t.Cleanup(p.goOffline)
 	return p
 }
 
-func (p *soakPhone) appear() error {
+func (p *soakPhone) goOnline() error {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	listener, err := net.Listen("tcp", p.address)
@@ -60,7 +60,7 @@ func (p *soakPhone) appear() error {
 	return nil
 }
 
-func (p *soakPhone) vanish() {
+func (p *soakPhone) goOffline() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.listener == nil {

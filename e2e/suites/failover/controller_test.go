@@ -46,7 +46,7 @@ func (f *fleet) startController() *controller {
 		More: map[string]any{"session": sessionSettings(), "providers": []any{map[string]any{
 			"name": "cluster", "url": c.server, "ca_file": c.caFile(), "profile": "kubernetes",
 			"leader": map[string]any{
-				"lease": "kube-system/shop", "scope": "acme/custom:shop", "listen": loopback(reservePort(f.t)),
+				"lease": "kube-system/shop", "scope": "acme/custom:shop", "listen": loopbackAddress(reservePort(f.t)),
 				"dir": filepath.Join(c.dir, "files"), "token_file": c.writeFile("token", "dummy"),
 			},
 		}}},
@@ -69,7 +69,7 @@ func (c *controller) startAPIServer() {
 	require.NoError(c.t, err)
 	keyFile := c.writeFile("accounts.pem", string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})))
 	port := reservePort(c.t)
-	c.server = "https://" + loopback(port)
+	c.server = "https://" + loopbackAddress(port)
 	startProcess(c.t, cluster.Command{Name: "apiserver", Path: findProgram(c.t, "kube-apiserver"), Dir: c.dir, Args: []string{
 		"--etcd-servers", "http://" + startEtcd(c.t, c.dir), "--cert-dir", c.dir,
 		"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", fmt.Sprint(port),
@@ -77,7 +77,7 @@ func (c *controller) startAPIServer() {
 		"--token-auth-file", c.writeFile("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
 		"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none",
 	}})
-	await(c.t, "the API server serves", func() bool {
+	waitUntil(c.t, "the API server serves", func() bool {
 		_, err := c.kubectl("get", "--raw", "/api/v1/namespaces/default")
 		return err == nil
 	})
@@ -115,7 +115,7 @@ func (c *controller) addPod() {
 // awaitPods returns when the pods were created, to the second.
 func (c *controller) awaitPods() (created []time.Time) {
 	var texts []string
-	await(c.t, "the controller has created its pods", func() bool {
+	waitUntil(c.t, "the controller has created its pods", func() bool {
 		require.False(c.t, hasEnded(c.process), c.process.Tail())
 		texts = strings.Fields(c.mustKubectl("get", "pods", "-o", "jsonpath={.items[*].metadata.creationTimestamp}"))
 		return len(texts) >= c.pods

@@ -26,10 +26,10 @@ func TestEveryKindOfJob_OutlastsFailoversAndRestarts(t *testing.T) {
 	f := startMixedFleet(t, synchronous, "")
 	kill := func(primary, standby *member) { f.db.killPrimary(primary, standby) }
 	for _, signal := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM} {
-		f.outlast("kill -9 of the primary", f.failOver(kill), nil)
-		f.outlast("all replicas away ("+signal.String()+")", f.stopReplicas(signal, 90*time.Second), nil)
-		f.outlast("a rolling restart in a switchover", f.failOver(f.db.switchOver), f.restartReplicas)
-		f.outlast("a rolling restart in a failover", f.failOver(kill), f.restartReplicas)
+		f.runThroughOutage("kill -9 of the primary", f.failOver(kill), nil)
+		f.runThroughOutage("all replicas away ("+signal.String()+")", f.stopReplicas(signal, 90*time.Second), nil)
+		f.runThroughOutage("a rolling restart in a switchover", f.failOver(f.db.switchOver), f.restartReplicas)
+		f.runThroughOutage("a rolling restart in a failover", f.failOver(kill), f.restartReplicas)
 	}
 	f.finish()
 }
@@ -37,10 +37,10 @@ func TestEveryKindOfJob_OutlastsFailoversAndRestarts(t *testing.T) {
 func TestEveryKindOfJob_OutlastsMoreWithTheMainRecipe(t *testing.T) {
 	skipUnlessLong(t)
 	f := startMixedFleet(t, strict, "lossless")
-	f.outlast("a replica dies with the primary", f.failOver(f.killReplicaAndPrimary), nil)
-	f.resurrect(f.replicas[1])
+	f.runThroughOutage("a replica dies with the primary", f.failOver(f.killReplicaAndPrimary), nil)
+	f.restartAuthority(f.replicas[1])
 	f.db.setLeaderTTL(60)
-	o := f.outlast("a failover of 60 s", f.failOver(func(primary, standby *member) { f.db.killPrimary(primary, standby) }), nil)
+	o := f.runThroughOutage("a failover of 60 s", f.failOver(func(primary, standby *member) { f.db.killPrimary(primary, standby) }), nil)
 	require.Greater(t, o.until.Sub(o.from), 58*time.Second)
 	f.finish()
 }
@@ -94,7 +94,7 @@ func (f *mixedFleet) stopReplicas(signal syscall.Signal, d time.Duration) disrup
 		require.NoError(f.t, clock.Wait(f.t.Context(), clock.System(), d))
 		o.until = time.Now()
 		for _, a := range f.replicas {
-			f.resurrect(a)
+			f.restartAuthority(a)
 		}
 		return o
 	}
@@ -104,19 +104,19 @@ func (f *mixedFleet) stopReplicas(signal syscall.Signal, d time.Duration) disrup
 func (f *mixedFleet) restartReplicas() {
 	for _, a := range f.replicas {
 		require.NoError(f.t, a.Signal(syscall.SIGTERM))
-		await(f.t, a.Name+" stops", func() bool { return hasEnded(a.Process) })
-		f.resurrect(a)
+		waitUntil(f.t, a.Name+" stops", func() bool { return hasEnded(a.Process) })
+		f.restartAuthority(a)
 	}
 }
 
-func (f *mixedFleet) resurrect(a *cluster.Authority) {
+func (f *mixedFleet) restartAuthority(a *cluster.Authority) {
 	err := a.Resurrect(f.t.Context())
 	killAtCleanup(f.t, a.Process)
 	require.NoError(f.t, err)
 }
 
-// outlast lets one pod end and one start in an outage, and gives the controller work. meanwhile may be nil.
-func (f *mixedFleet) outlast(name string, disrupt disruption, meanwhile func()) outage {
+// runThroughOutage lets one pod end and one start in an outage, and gives the controller work. meanwhile may be nil.
+func (f *mixedFleet) runThroughOutage(name string, disrupt disruption, meanwhile func()) outage {
 	f.rounds++
 	ending := f.startPod(fmt.Sprint("ends-", f.rounds), f.joinToken)
 	f.awaitWriteOf(ending)
@@ -153,7 +153,7 @@ func (f *mixedFleet) outlast(name string, disrupt disruption, meanwhile func()) 
 
 func (f *mixedFleet) requireNoHarm(name string, o outage, pods ...*pod) {
 	require.Empty(f.t, f.awaitJobs(o.until), name)
-	await(f.t, "the Go job writes", func() bool {
+	waitUntil(f.t, "the Go job writes", func() bool {
 		require.Empty(f.t, f.goJob, "%s: the Go job has ended", name)
 		return len(f.findWrites(func(w write) bool { return w.Path == "/plans/go" && w.at.After(o.until) })) > 0
 	})

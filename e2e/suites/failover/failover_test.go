@@ -75,7 +75,7 @@ func TestAStandbyThatLacksGrantsLosesNoJob(t *testing.T) {
 	f.requireHarmless(func(primary, standby *member) {
 		f.db.pauseReplication()
 		paused := time.Now()
-		await(t, "ten short jobs have run", func() bool {
+		waitUntil(t, "ten short jobs have run", func() bool {
 			return len(f.findWrites(func(w write) bool { return w.Path == "/plans/short" && w.at.After(paused) })) >= 10
 		})
 		f.db.killPrimary(primary, standby)
@@ -95,14 +95,14 @@ func TestAReplicaThatDiesWithThePrimaryStopsGrantsOtherwise(t *testing.T) {
 	skipUnlessLong(t)
 	f := startFleet(t, synchronous, "")
 	f.awaitExpiryOfDeadRunner()
-	require.Greater(t, f.observe(f.killReplicaAndPrimary).resumed, time.Minute)
+	require.Greater(t, f.runIncident(f.killReplicaAndPrimary).resumed, time.Minute)
 }
 
 func TestAReplicaThatDiesDuringASwitchoverLosesNoJob(t *testing.T) {
 	skipUnlessLong(t)
 	f := startFleet(t, synchronous, "")
 	f.awaitExpiryOfDeadRunner()
-	r := f.observe(func(primary, standby *member) {
+	r := f.runIncident(func(primary, standby *member) {
 		require.NoError(t, f.replicas[1].Kill())
 		f.db.switchOver(primary, standby)
 	})
@@ -118,7 +118,7 @@ func TestAJobOutlastsAShortFailoverThatLosesItsGrantAndAReplica(t *testing.T) {
 	f := startFleet(t, asynchronous, "")
 	f.awaitExpiryOfDeadRunner()
 	f.db.expiresAtOnce = true
-	r := f.observe(func(primary, standby *member) {
+	r := f.runIncident(func(primary, standby *member) {
 		f.db.pauseReplication()
 		f.startJob(f.sidecars[0], "environment:", "idle-1")
 		f.startJob(f.sidecars[1], "environment:", "new")
@@ -134,7 +134,7 @@ func TestAJobOutlastsAShortFailoverThatLosesItsGrantAndAReplica(t *testing.T) {
 
 // awaitExpiryOfDeadRunner returns when that runner no longer counts as alive at the last sweep.
 func (f *fleet) awaitExpiryOfDeadRunner() {
-	await(f.t, "the session of the dead runner has expired", func() bool {
+	waitUntil(f.t, "the session of the dead runner has expired", func() bool {
 		n, err := f.db.queryInt(f.t.Context(), `SELECT count(*) FROM session WHERE node = 'dead' AND expires_at < (SELECT min(renewed_at) FROM incarnation)`)
 		return err == nil && n == 1
 	})
@@ -144,8 +144,8 @@ func (f *fleet) killReplicaAndPrimary(primary, standby *member) {
 	f.db.killPrimary(primary, standby, f.replicas[1].Process)
 }
 
-// observe runs an incident, judges the tokens, and prints what users saw.
-func (f *fleet) observe(fail incident) result {
+// runIncident runs an incident, judges the tokens, and prints what users saw.
+func (f *fleet) runIncident(fail incident) result {
 	primary, standby := f.db.awaitHealthy()
 	var before epoch.Generation
 	for _, w := range f.findWrites(func(write) bool { return true }) {
@@ -153,12 +153,12 @@ func (f *fleet) observe(fail incident) result {
 	}
 	o := f.db.measureOutage(func() { fail(primary, standby) })
 	var granted []write
-	await(f.t, "grants resume", func() bool {
+	waitUntil(f.t, "grants resume", func() bool {
 		granted = f.findWrites(func(w write) bool { return epoch.Epoch(w.Token).Generation() > before })
 		return len(granted) > 0
 	})
 	r := result{resumed: granted[0].at.Sub(o.until), lost: f.awaitJobs(granted[0].at)}
-	await(f.t, "the scopes reopen after a data loss", func() bool {
+	waitUntil(f.t, "the scopes reopen after a data loss", func() bool {
 		r.blocked = f.listBlockedScopes()
 		return r.resumed < maxResume || !slices.Contains(r.blocked, "acme/environment:idle-0") && !slices.Contains(r.blocked, "acme/environment:new")
 	})
@@ -169,7 +169,7 @@ func (f *fleet) observe(fail incident) result {
 }
 
 func (f *fleet) requireHarmless(fail incident) {
-	r := f.observe(fail)
+	r := f.runIncident(fail)
 	require.Empty(f.t, r.lost)
 	require.Empty(f.t, r.blocked)
 	require.Less(f.t, r.resumed, maxResume)

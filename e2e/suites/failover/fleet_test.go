@@ -204,7 +204,7 @@ func (f *fleet) runCommand(args ...string) ([]byte, error) {
 // those that have ended.
 func (f *fleet) awaitJobs(since time.Time) (lost []string) {
 	for _, job := range f.jobs {
-		await(f.t, job.Name+" writes or ends", func() bool {
+		waitUntil(f.t, job.Name+" writes or ends", func() bool {
 			return hasEnded(job) || len(f.findWrites(func(w write) bool { return w.Path == "/plans/"+job.Name && w.at.After(since) })) > 0
 		})
 		if hasEnded(job) {
@@ -219,7 +219,7 @@ func (f *fleet) finishJobs() {
 	f.stop()
 	require.NoError(f.t, os.WriteFile(f.stopFile(), nil, 0o600))
 	for _, job := range f.jobs {
-		await(f.t, job.Name+" ends", func() bool { return hasEnded(job) })
+		waitUntil(f.t, job.Name+" ends", func() bool { return hasEnded(job) })
 		require.NoError(f.t, job.Err(), job.Tail())
 	}
 	f.loops.Wait()

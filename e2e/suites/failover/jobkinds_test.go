@@ -88,7 +88,7 @@ func (f *fleet) startGoJob() <-chan error {
 
 func (f *fleet) writeUntilStopped(hold *client.Hold) error {
 	plans, err := hold.HTTPClient("plans")
-	for err == nil && !exists(f.stopFile()) {
+	for err == nil && !fileExists(f.stopFile()) {
 		err = errors.Join(putPlan(hold.Context(), plans), clock.Wait(hold.Context(), clock.System(), time.Second))
 	}
 	return err
@@ -110,7 +110,7 @@ func putPlan(ctx context.Context, plans *http.Client) error {
 	return nil
 }
 
-func exists(path string) bool {
+func fileExists(path string) bool {
 	_, err := os.Stat(path)
 	return err == nil
 }
@@ -154,7 +154,7 @@ func (f *fleet) startPod(name, joinToken string) *pod {
 }
 
 func (f *fleet) awaitWriteOf(p *pod) {
-	await(f.t, p.name+" writes", func() bool {
+	waitUntil(f.t, p.name+" writes", func() bool {
 		require.False(f.t, hasEnded(p.job), p.job.Tail())
 		return len(f.findWrites(func(w write) bool { return w.Path == "/plans/"+p.name })) > 0
 	})
@@ -164,7 +164,7 @@ func (f *fleet) endPod(p *pod) { require.NoError(f.t, os.WriteFile(p.endFile, ni
 
 // requirePodSucceeded also requires that the next job gets its scope.
 func (f *fleet) requirePodSucceeded(p *pod) {
-	await(f.t, p.name+" is gone", func() bool { return hasEnded(p.job) && hasEnded(p.sidecar) })
+	waitUntil(f.t, p.name+" is gone", func() bool { return hasEnded(p.job) && hasEnded(p.sidecar) })
 	require.NoError(f.t, p.job.Err(), p.job.Tail())
 	require.NoError(f.t, p.sidecar.Err(), p.sidecar.Tail())
 	require.NoError(f.t, f.runShortJob(f.sidecars[0], "environment:"+p.name))

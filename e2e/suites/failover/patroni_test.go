@@ -62,7 +62,7 @@ func startDatabase(t *testing.T, mode replication) *database {
 	clients := startEtcd(t, d.dir)
 	d.etcd = "http://" + clients
 
-	addresses := []string{"127.0.0.1:5000", loopback(d.port)}
+	addresses := []string{"127.0.0.1:5000", loopbackAddress(d.port)}
 	names := []string{"db-1", "db-2", "db-3"}
 	if mode != strict {
 		names = names[:2]
@@ -72,7 +72,7 @@ func startDatabase(t *testing.T, mode replication) *database {
 		m := d.configureMember(name, clients)
 		d.members = append(d.members, m)
 		d.startMember(m)
-		addresses = append(addresses, m.name+":5432 check port 8008", fmt.Sprintf("%s check port %d", loopback(m.port), m.api))
+		addresses = append(addresses, m.name+":5432 check port 8008", fmt.Sprintf("%s check port %d", loopbackAddress(m.port), m.api))
 	}
 	config := filepath.Join(d.dir, "haproxy.cfg")
 	require.NoError(t, os.WriteFile(config, []byte(strings.NewReplacer(addresses...).Replace(string(readDeployFile(t, "haproxy.cfg")))), 0o600))
@@ -95,12 +95,12 @@ func (d *database) configureMember(name, etcd string) *member {
 	settings["synchronous_mode"], settings["synchronous_mode_strict"] = d.mode != asynchronous, d.mode == strict
 	text, err := yaml.Marshal(map[string]any{
 		"scope": "forgeyard", "name": name, "etcd3": map[string]any{"host": etcd}, "watchdog": map[string]any{"mode": "off"},
-		"restapi": map[string]any{"listen": loopback(m.api), "connect_address": loopback(m.api)},
+		"restapi": map[string]any{"listen": loopbackAddress(m.api), "connect_address": loopbackAddress(m.api)},
 		"bootstrap": map[string]any{
 			"dcs": settings, "initdb": []any{"data-checksums", "no-sync", map[string]any{"encoding": "UTF8"}, map[string]any{"locale": "C"}},
 		},
 		"postgresql": map[string]any{
-			"listen": loopback(m.port), "connect_address": loopback(m.port), "data_dir": m.dataDir(), "bin_dir": bin, "pgpass": filepath.Join(m.dir, "pgpass"),
+			"listen": loopbackAddress(m.port), "connect_address": loopbackAddress(m.port), "data_dir": m.dataDir(), "bin_dir": bin, "pgpass": filepath.Join(m.dir, "pgpass"),
 			"pg_hba":         []string{"local all all trust", "host all all 127.0.0.1/32 trust", "host replication all 127.0.0.1/32 trust"},
 			"authentication": map[string]any{"superuser": map[string]any{"username": "postgres"}, "replication": map[string]any{"username": "replicator"}},
 			"parameters":     map[string]any{"unix_socket_directories": m.dir},
@@ -140,9 +140,9 @@ func (d *database) startMember(m *member) {
 
 func (m *member) dataDir() string { return filepath.Join(m.dir, "data") }
 
-// has asks Patroni whether the member has a role: primary, replica or sync.
-func (m *member) has(t *testing.T, role string) bool {
-	return respondsOK(t, "http://"+loopback(m.api)+"/"+role)
+// hasRole asks Patroni whether the member has a role: primary, replica or sync.
+func (m *member) hasRole(t *testing.T, role string) bool {
+	return respondsOK(t, "http://"+loopbackAddress(m.api)+"/"+role)
 }
 
 func respondsOK(t *testing.T, url string) bool {
@@ -166,7 +166,7 @@ func sendRequest(t *testing.T, method, url, body string) (status int, text strin
 }
 
 func (d *database) url() string {
-	return "postgres://postgres@" + loopback(d.port) + "/postgres?sslmode=disable"
+	return "postgres://postgres@" + loopbackAddress(d.port) + "/postgres?sslmode=disable"
 }
 
 // queryInt runs a query through HAProxy, on a new connection.
@@ -190,7 +190,7 @@ func (d *database) awaitHealthy() (primary, standby *member) {
 	if d.mode == asynchronous {
 		role = "replica"
 	}
-	await(d.t, "Patroni has a primary and a standby", func() bool {
+	waitUntil(d.t, "Patroni has a primary and a standby", func() bool {
 		primary, standby = d.findMember("primary"), d.findMember(role)
 		streaming, err := d.queryInt(d.t.Context(), "SELECT count(*) FROM ("+streamingSender+") AS senders")
 		return err == nil && streaming == len(d.members)-1 && primary != nil && standby != nil
@@ -201,7 +201,7 @@ func (d *database) awaitHealthy() (primary, standby *member) {
 // findMember returns nil if no member has the role.
 func (d *database) findMember(role string) *member {
 	for _, m := range d.members {
-		if m.has(d.t, role) {
+		if m.hasRole(d.t, role) {
 			return m
 		}
 	}
@@ -211,12 +211,12 @@ func (d *database) findMember(role string) *member {
 // switchOver does what `patronictl switchover` does. Patroni refuses it until it has stored the
 // state of the standby.
 func (d *database) switchOver(primary, standby *member) {
-	await(d.t, "Patroni has switched over", func() bool {
-		status, text := sendRequest(d.t, http.MethodPost, "http://"+loopback(primary.api)+"/switchover", fmt.Sprintf(`{"leader": %q, "candidate": %q}`, primary.name, standby.name))
+	waitUntil(d.t, "Patroni has switched over", func() bool {
+		status, text := sendRequest(d.t, http.MethodPost, "http://"+loopbackAddress(primary.api)+"/switchover", fmt.Sprintf(`{"leader": %q, "candidate": %q}`, primary.name, standby.name))
 		if status != http.StatusOK {
 			d.t.Logf("switchover: %d %s", status, text)
 		}
-		return status == http.StatusOK || standby.has(d.t, "primary")
+		return status == http.StatusOK || standby.hasRole(d.t, "primary")
 	})
 }
 
@@ -239,7 +239,7 @@ func (d *database) killPrimary(primary, standby *member, others ...*cluster.Proc
 		_, response := sendRequest(d.t, http.MethodPost, d.etcd+"/v3/kv/deleterange", leaderKeyRequest())
 		require.Contains(d.t, response, "deleted")
 	}
-	await(d.t, "the standby is promoted", func() bool { return standby.has(d.t, "primary") })
+	waitUntil(d.t, "the standby is promoted", func() bool { return standby.hasRole(d.t, "primary") })
 	// Postgres takes a postmaster that nobody has reaped for a running one.
 	require.NoError(d.t, os.Remove(filepath.Join(primary.dataDir(), "postmaster.pid")))
 	require.NoError(d.t, os.Remove(filepath.Join(primary.dir, fmt.Sprintf(".s.PGSQL.%d.lock", primary.port))))
@@ -256,9 +256,9 @@ func (d *database) pauseReplication() {
 // setLeaderTTL changes the time after which Patroni replaces a dead primary. It returns when the leader key has it.
 func (d *database) setLeaderTTL(seconds int) {
 	primary, _ := d.awaitHealthy()
-	status, text := sendRequest(d.t, http.MethodPatch, "http://"+loopback(primary.api)+"/config", fmt.Sprintf(`{"ttl": %d}`, seconds))
+	status, text := sendRequest(d.t, http.MethodPatch, "http://"+loopbackAddress(primary.api)+"/config", fmt.Sprintf(`{"ttl": %d}`, seconds))
 	require.Equal(d.t, http.StatusOK, status, text)
-	await(d.t, "the leader key has the new ttl", func() bool {
+	waitUntil(d.t, "the leader key has the new ttl", func() bool {
 		var found struct{ KVs []struct{ Lease string } }
 		_, text := sendRequest(d.t, http.MethodPost, d.etcd+"/v3/kv/range", leaderKeyRequest())
 		if json.Unmarshal([]byte(text), &found) != nil || len(found.KVs) == 0 {

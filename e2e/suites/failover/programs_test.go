@@ -26,7 +26,8 @@ var programs = sync.OnceValues(func() (string, error) {
 	dir := ""
 	if os.Getenv(cluster.EnvBin) == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+		dir, err = os.MkdirTemp("", "forgeyard-bin-")
+		if err != nil {
 			return "", err
 		}
 	}
@@ -76,8 +77,8 @@ func hasEnded(p *cluster.Process) bool {
 	}
 }
 
-// await fails the test if done stays false for three minutes.
-func await(t *testing.T, what string, done func() bool) {
+// waitUntil fails the test if done stays false for three minutes.
+func waitUntil(t *testing.T, what string, done func() bool) {
 	t.Helper()
 	require.True(t, poll.Until(3*time.Minute, 200*time.Millisecond, done), "timeout while waiting until %s", what)
 }
@@ -88,12 +89,12 @@ func reservePort(t *testing.T) int {
 	t.Helper()
 	for range 50 {
 		port := 15_000 + rand.N(9_000)
-		kept, err := net.ListenPacket("udp", loopback(port))
+		kept, err := net.ListenPacket("udp", loopbackAddress(port))
 		if err != nil {
 			continue
 		}
 		t.Cleanup(func() { kept.Close() })
-		if ln, err := net.Listen("tcp", loopback(port)); err == nil {
+		if ln, err := net.Listen("tcp", loopbackAddress(port)); err == nil {
 			require.NoError(t, ln.Close())
 			return port
 		}
@@ -102,7 +103,7 @@ func reservePort(t *testing.T) int {
 	return 0
 }
 
-func loopback(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
+func loopbackAddress(port int) string { return fmt.Sprintf("127.0.0.1:%d", port) }
 
 // postgresCredential is nil unless the test runs as root, which Postgres refuses.
 func postgresCredential(t *testing.T) *syscall.Credential {
@@ -143,11 +144,11 @@ func readDeployFile(t *testing.T, name string) []byte {
 
 // startEtcd returns the address for its clients.
 func startEtcd(t *testing.T, dir string) string {
-	clients, peers := loopback(reservePort(t)), "http://"+loopback(reservePort(t))
+	clients, peers := loopbackAddress(reservePort(t)), "http://"+loopbackAddress(reservePort(t))
 	startProcess(t, cluster.Command{Name: "etcd", Path: findProgram(t, "etcd"), Dir: dir, Args: []string{
 		"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
 	}})
-	await(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
+	waitUntil(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
 	return clients
 }

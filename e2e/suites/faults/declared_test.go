@@ -17,7 +17,7 @@ const nothingSent = "2-7,35,58-60"
 // what `forgeyard effect` says.
 func callDeclared(ctx context.Context, c *cell) string {
 	cmd := exec.CommandContext(ctx, c.forgeyard, "effect", "--socket", c.sidecar.Socket, "--provider", c.id(), "--operation", "plan", "--key", "deploy-42",
-		"--failed", nothingSent, "--", "curl", "--silent", "--fail", "--data-binary", request(), "http://"+c.provider.address+"/plans")
+		"--failed", nothingSent, "--", "curl", "--silent", "--fail", "--data-binary", requestText(), "http://"+c.provider.address+"/plans")
 	cmd.Env = append(os.Environ(), "FORGEYARD_HOLD_KEY="+c.hold.GetHoldKey())
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr

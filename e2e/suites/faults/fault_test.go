@@ -9,8 +9,8 @@ const (
 	whole
 )
 
-// of returns the first part of a message.
-func (p part) of(text string) string { return text[:len(text)*int(p)/int(whole)] }
+// prefixOf returns the first part of a message.
+func (p part) prefixOf(text string) string { return text[:len(text)*int(p)/int(whole)] }
 
 // event is what happens between the provider's reading and its answer.
 type event int
@@ -32,7 +32,7 @@ type fault struct {
 	resets  bool // the connection breaks instead of ending in order
 }
 
-func faults() []fault {
+func allFaults() []fault {
 	return []fault{
 		{name: "none", reads: whole, answers: whole},
 		{name: "provider not there", absent: true},

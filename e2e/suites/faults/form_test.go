@@ -29,31 +29,31 @@ type form struct {
 	endless bool
 }
 
-func forms() []form {
+func allForms() []form {
 	return []form{
-		{name: "base URL", network: "tcp", scheme: "http", speaks: web(), call: callWeb, keys: true},
-		{name: "tcp", network: "tcp", scheme: "tcp", speaks: stream(), call: callStream("tcp"), endless: true},
-		{name: "unix socket", network: "unix", scheme: "unix", speaks: stream(), call: callStream("unix"), endless: true},
-		{name: "CONNECT", network: "tcp", scheme: "connect", speaks: stream(), call: callConnect, endless: true},
-		{name: "declared", network: "tcp", speaks: web(), call: callDeclared, keys: true, endless: true},
+		{name: "base URL", network: "tcp", scheme: "http", speaks: httpProtocol(), call: callWeb, keys: true},
+		{name: "tcp", network: "tcp", scheme: "tcp", speaks: streamProtocol(), call: callStream("tcp"), endless: true},
+		{name: "unix socket", network: "unix", scheme: "unix", speaks: streamProtocol(), call: callStream("unix"), endless: true},
+		{name: "CONNECT", network: "tcp", scheme: "connect", speaks: streamProtocol(), call: callConnect, endless: true},
+		{name: "declared", network: "tcp", speaks: httpProtocol(), call: callDeclared, keys: true, endless: true},
 		{name: "upgrade", network: "tcp", scheme: "http", routes: []map[string]any{{"name": "exec", "path": "/exec", "kind": "mutation", "upgrade": true}},
-			speaks: upgraded(), call: callUpgrade, keys: true, endless: true},
-		{name: "gRPC", network: "tcp", scheme: "http", speaks: rpc(), call: callRPC("deploy-42"), keys: true},
-		{name: "gRPC, no key", network: "tcp", scheme: "http", speaks: rpc(), call: callRPC("")}, // its message is not read whole before it goes on
+			speaks: upgradeProtocol(), call: callUpgrade, keys: true, endless: true},
+		{name: "gRPC", network: "tcp", scheme: "http", speaks: grpcProtocol(), call: callRPC("deploy-42"), keys: true},
+		{name: "gRPC, no key", network: "tcp", scheme: "http", speaks: grpcProtocol(), call: callRPC("")}, // its message is not read whole before it goes on
 	}
 }
 
-// request is what callers send, in one piece: its provider looks for it.
-func request() string { return strings.Repeat("plan ", 200) }
+// requestText is what callers send, in one piece: its provider looks for it.
+func requestText() string { return strings.Repeat("plan ", 200) }
 
-func web() protocol {
+func httpProtocol() protocol {
 	return protocol{
 		receive: func(c io.ReadWriter, much part) error {
 			r, err := http.ReadRequest(bufio.NewReaderSize(c, 16)) // it reads no further than it must
 			if err != nil {
 				return err
 			}
-			_, err = io.CopyN(io.Discard, r.Body, int64(len(much.of(request()))))
+			_, err = io.CopyN(io.Discard, r.Body, int64(len(much.prefixOf(requestText()))))
 			return err
 		},
 		answer: "HTTP/1.1 201 Created\r\nContent-Length: 1000\r\n\r\n" + strings.Repeat("x", 1000),
@@ -61,27 +61,27 @@ func web() protocol {
 }
 
 func callWeb(ctx context.Context, c *cell) string {
-	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.hold.GetBaseUrls()[c.id()]+"/plans", strings.NewReader(request()))
+	r, err := http.NewRequestWithContext(ctx, http.MethodPost, c.hold.GetBaseUrls()[c.id()]+"/plans", strings.NewReader(requestText()))
 	if err != nil {
 		return err.Error()
 	}
 	r.Header.Set("Idempotency-Key", "deploy-42")
 	resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(r)
 	if err != nil {
-		return broken(ctx, err)
+		return describeError(ctx, err)
 	}
 	defer resp.Body.Close()
-	said := answered(resp)
+	said := describeResponse(resp)
 	if _, err := io.Copy(io.Discard, resp.Body); err != nil {
 		said += ", broken off"
 	}
 	return said
 }
 
-func stream() protocol {
+func streamProtocol() protocol {
 	return protocol{
 		receive: func(c io.ReadWriter, much part) error {
-			_, err := io.CopyN(io.Discard, c, int64(len(much.of(request()))))
+			_, err := io.CopyN(io.Discard, c, int64(len(much.prefixOf(requestText()))))
 			return err
 		},
 		answer: strings.Repeat("done ", 200),
@@ -92,22 +92,22 @@ func callStream(network string) func(context.Context, *cell) string {
 	return func(ctx context.Context, c *cell) string {
 		conn, err := net.Dial(network, c.hold.GetAddresses()[c.id()])
 		if err != nil {
-			return broken(ctx, err)
+			return describeError(ctx, err)
 		}
 		defer conn.Close()
-		return exchange(ctx, conn, conn)
+		return sendAndReadAll(ctx, conn, conn)
 	}
 }
 
-// exchange sends a request over a connection, and reads to its end.
-func exchange(ctx context.Context, c net.Conn, from io.Reader) string {
+// sendAndReadAll sends a request over a connection, and reads to its end.
+func sendAndReadAll(ctx context.Context, c net.Conn, from io.Reader) string {
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	if _, err := io.WriteString(c, request()); err != nil {
-		return broken(ctx, err)
+	if _, err := io.WriteString(c, requestText()); err != nil {
+		return describeError(ctx, err)
 	}
 	answer, err := io.ReadAll(from)
 	if err != nil {
-		return broken(ctx, err)
+		return describeError(ctx, err)
 	}
 	return fmt.Sprintf("%d bytes, end", len(answer))
 }
@@ -115,12 +115,12 @@ func exchange(ctx context.Context, c net.Conn, from io.Reader) string {
 // callConnect asks the hold's proxy for a tunnel to the provider.
 func callConnect(ctx context.Context, c *cell) string {
 	to := c.provider.address
-	return tunnel(ctx, http.StatusOK, c.hold.GetAddresses()["https_proxy"], "CONNECT "+to+" HTTP/1.1\r\nHost: "+to+"\r\n\r\n")
+	return callThroughTunnel(ctx, http.StatusOK, c.hold.GetAddresses()["https_proxy"], "CONNECT "+to+" HTTP/1.1\r\nHost: "+to+"\r\n\r\n")
 }
 
-// upgraded is a provider that changes the protocol, as docker does for exec.
-func upgraded() protocol {
-	p := stream()
+// upgradeProtocol is a provider that changes the protocol, as docker does for exec.
+func upgradeProtocol() protocol {
+	p := streamProtocol()
 	request := p.receive
 	p.receive = func(c io.ReadWriter, much part) error {
 		if _, err := http.ReadRequest(bufio.NewReaderSize(c, 16)); err != nil { // nothing comes behind it before the answer
@@ -140,33 +140,33 @@ func callUpgrade(ctx context.Context, c *cell) string {
 	if err != nil {
 		return err.Error()
 	}
-	return tunnel(ctx, http.StatusSwitchingProtocols, to.Host, "POST "+to.Path+" HTTP/1.1\r\nHost: "+to.Host+
+	return callThroughTunnel(ctx, http.StatusSwitchingProtocols, to.Host, "POST "+to.Path+" HTTP/1.1\r\nHost: "+to.Host+
 		"\r\nIdempotency-Key: deploy-42\r\nConnection: Upgrade\r\nUpgrade: tcp\r\nContent-Length: 0\r\n\r\n")
 }
 
-// tunnel asks for one, and uses it where the answer is that it is given.
-func tunnel(ctx context.Context, given int, proxy, connectRequest string) string {
+// callThroughTunnel asks for a tunnel, and uses it if the response has the given status.
+func callThroughTunnel(ctx context.Context, given int, proxy, connectRequest string) string {
 	c, err := net.Dial("tcp", proxy)
 	if err != nil {
-		return broken(ctx, err)
+		return describeError(ctx, err)
 	}
 	defer c.Close()
 	if _, err := io.WriteString(c, connectRequest); err != nil {
-		return broken(ctx, err)
+		return describeError(ctx, err)
 	}
 	in := bufio.NewReader(c)
 	resp, err := http.ReadResponse(in, &http.Request{Method: http.MethodConnect})
 	if err != nil {
-		return broken(ctx, err)
+		return describeError(ctx, err)
 	}
 	if resp.StatusCode != given {
-		return answered(resp)
+		return describeResponse(resp)
 	}
-	return exchange(ctx, c, in)
+	return sendAndReadAll(ctx, c, in)
 }
 
-// answered is what an answer tells a caller.
-func answered(resp *http.Response) string {
+// describeResponse returns what a response tells a caller.
+func describeResponse(resp *http.Response) string {
 	said := fmt.Sprint(resp.StatusCode)
 	if code := resp.Header.Get("Forgeyard-Refusal"); code != "" {
 		said += " " + code
@@ -177,8 +177,8 @@ func answered(resp *http.Response) string {
 	return said
 }
 
-// broken is a call that ended with an error of its connection.
-func broken(ctx context.Context, err error) string {
+// describeError describes a call that ended with an error of its connection.
+func describeError(ctx context.Context, err error) string {
 	switch {
 	case ctx.Err() != nil:
 		return "(gone)"

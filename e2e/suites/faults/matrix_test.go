@@ -47,19 +47,19 @@ func TestFC62_FC63_FC64_EveryFaultOfEveryFormIsAccountedFor(t *testing.T) {
 		rounds = 20
 	}
 	for n := range rounds {
-		t.Run(fmt.Sprint("round-", n+1), matrix)
+		t.Run(fmt.Sprint("round-", n+1), runMatrix)
 	}
 }
 
-func matrix(t *testing.T) {
+func runMatrix(t *testing.T) {
 	var cells []*cell
-	for _, f := range forms() {
-		for _, broken := range faults() {
-			cells = append(cells, &cell{form: f, fault: broken, provider: serve(t, f.network, f.speaks, broken)})
+	for _, f := range allForms() {
+		for _, broken := range allFaults() {
+			cells = append(cells, &cell{form: f, fault: broken, provider: startProvider(t, f.network, f.speaks, broken)})
 		}
 	}
-	b := start(t)
-	b.connect(cells)
+	b := startBench(t)
+	b.assignSidecars(cells)
 	t.Run("cells", func(t *testing.T) {
 		for _, c := range cells {
 			t.Run(c.id(), func(t *testing.T) {
@@ -71,7 +71,7 @@ func matrix(t *testing.T) {
 	if t.Failed() {
 		return
 	}
-	got := table(cells)
+	got := formatTable(cells)
 	t.Logf("\n%s", got)
 	const golden = "testdata/matrix.txt"
 	if os.Getenv("UPDATE") != "" {
@@ -84,29 +84,29 @@ func matrix(t *testing.T) {
 
 // run makes the call, lets the fault happen, and waits for the outcome.
 func (c *cell) run(t *testing.T) {
-	c.hold = acquire(t, c.sidecar, c.id())
+	c.hold = acquireScope(t, c.sidecar, c.id())
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
 	told := make(chan string, 1)
 	go func() { told <- c.form.call(ctx, c) }()
 	if c.fault.event != nothing {
 		<-c.provider.read
-		c.happens(t, leave)
+		c.triggerEvent(t, leave)
 	}
 	c.told = <-told
-	c.effect = c.settled(t)
+	c.effect = c.waitForOutcome(t)
 	c.receipts = c.provider.receipts.Load()
-	c.accounted(t)
+	c.checkAccounting(t)
 	if c.form.keys {
 		c.repeat = c.form.call(t.Context(), c)
 		if c.receipts > 0 {
-			c.once(t, c.provider.receipts.Load())
+			c.checkAtMostOnce(t, c.provider.receipts.Load())
 		}
 	}
 }
 
-// happens lets the event of the fault happen while the provider has the request.
-func (c *cell) happens(t *testing.T, leave func()) {
+// triggerEvent lets the event of the fault happen while the provider has the request.
+func (c *cell) triggerEvent(t *testing.T, leave func()) {
 	switch c.fault.event {
 	case nothing:
 	case callerLeaves:
@@ -128,8 +128,8 @@ func (c *cell) happens(t *testing.T, leave func()) {
 	close(c.provider.goOn)
 }
 
-// settled waits for the outcome in the sidecar's journal.
-func (c *cell) settled(t *testing.T) (found *pb.Effect) {
+// waitForOutcome waits for the outcome in the sidecar's journal.
+func (c *cell) waitForOutcome(t *testing.T) (found *pb.Effect) {
 	require.Eventually(t, func() bool {
 		all, err := c.sidecar.Local().Effects(t.Context())
 		require.NoError(t, err)
@@ -143,8 +143,8 @@ func (c *cell) settled(t *testing.T) (found *pb.Effect) {
 	return found
 }
 
-// accounted is what must hold in every cell, whatever the table says.
-func (c *cell) accounted(t *testing.T) {
+// checkAccounting checks what must hold in every cell, whatever the table says.
+func (c *cell) checkAccounting(t *testing.T) {
 	state, reason := effect.State(c.effect.GetState()), c.effect.GetReason()
 	if state == effect.Reconciled { // its caller knew better than the sidecar
 		seen, _, _ := strings.Cut(reason, ": ")
@@ -162,18 +162,18 @@ func (c *cell) accounted(t *testing.T) {
 			require.Equal(t, effect.Unknown, state, "nobody said that it was done")
 		}
 	default:
-		c.once(t, c.receipts)
+		c.checkAtMostOnce(t, c.receipts)
 	}
 }
 
-// once is the promise that the provider never gets a request twice.
-func (c *cell) once(t *testing.T, receipts int64) {
+// checkAtMostOnce checks that the provider never gets a request twice.
+func (c *cell) checkAtMostOnce(t *testing.T, receipts int64) {
 	if receipts != 1 {
 		promise.Kept(t, fmt.Errorf("I7: the provider got one request %d times", receipts))
 	}
 }
 
-func table(cells []*cell) string {
+func formatTable(cells []*cell) string {
 	var out strings.Builder
 	w := tabwriter.NewWriter(&out, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(w, "FORM\tFAULT\tRECEIPTS\tSTATE\tREASON\tTHE CALLER SEES\tAND WHEN HE REPEATS IT")

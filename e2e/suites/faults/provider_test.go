@@ -48,7 +48,7 @@ func (p protocol) hasRequest(read []byte) bool {
 	return p.receive(bytes.NewBuffer(bytes.Clone(read)), whole) == nil
 }
 
-func serve(t *testing.T, network string, speaks protocol, f fault) *provider {
+func startProvider(t *testing.T, network string, speaks protocol, f fault) *provider {
 	t.Helper()
 	address := "127.0.0.1:0"
 	if network == "unix" {
@@ -57,7 +57,7 @@ func serve(t *testing.T, network string, speaks protocol, f fault) *provider {
 	p := &provider{fault: f, speaks: speaks, address: address, read: make(chan struct{}, 16), goOn: make(chan struct{})}
 	if f.absent {
 		if network == "tcp" {
-			p.address = deaf(t)
+			p.address = reserveClosedPort(t)
 		}
 		return p
 	}
@@ -71,14 +71,14 @@ func serve(t *testing.T, network string, speaks protocol, f fault) *provider {
 			if err != nil {
 				return
 			}
-			go p.handle(c)
+			go p.handleConnection(c)
 		}
 	}()
 	return p
 }
 
-// deaf has a port where nobody listens, and nobody else can.
-func deaf(t *testing.T) (address string) {
+// reserveClosedPort returns a port where nobody listens, and nobody else can.
+func reserveClosedPort(t *testing.T) (address string) {
 	t.Helper()
 	fd, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
 	require.NoError(t, err)
@@ -89,10 +89,10 @@ func deaf(t *testing.T) (address string) {
 	return fmt.Sprintf("127.0.0.1:%d", at.(*unix.SockaddrInet4).Port)
 }
 
-// handle is one connection.
-func (p *provider) handle(c net.Conn) {
+// handleConnection serves one connection.
+func (p *provider) handleConnection(c net.Conn) {
 	defer c.Close()
-	if !p.arrived(c) {
+	if !p.waitForRequest(c) {
 		return
 	}
 	p.receipts.Add(1)
@@ -103,7 +103,7 @@ func (p *provider) handle(c net.Conn) {
 	if p.fault.event != nothing {
 		<-p.goOn
 	}
-	if _, err := io.WriteString(c, p.fault.answers.of(p.speaks.answer)); err != nil {
+	if _, err := io.WriteString(c, p.fault.answers.prefixOf(p.speaks.answer)); err != nil {
 		return // nobody is there any more
 	}
 	if p.fault.answers != none && p.speaks.hear != nil && p.speaks.hear(c) != nil {
@@ -114,10 +114,10 @@ func (p *provider) handle(c net.Conn) {
 	}
 }
 
-// arrived waits until a whole request is there, and leaves it unread: no cell
+// waitForRequest waits until a whole request is there, and leaves it unread: no cell
 // depends on how much of it was under way when the fault came. A connection that
 // ends without one brought none.
-func (p *provider) arrived(c net.Conn) bool {
+func (p *provider) waitForRequest(c net.Conn) bool {
 	raw, err := c.(syscall.Conn).SyscallConn()
 	if err != nil {
 		return false

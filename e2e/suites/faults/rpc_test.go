@@ -19,9 +19,9 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// rpc is a provider of unary gRPC calls over HTTP/2 without TLS. It is written
+// grpcProtocol is a provider of unary gRPC calls over HTTP/2 without TLS. It is written
 // out in frames: no server of a library would break in the middle of one.
-func rpc() protocol {
+func grpcProtocol() protocol {
 	return protocol{receive: receiveRPC, answer: answerRPC(), hear: heedSettings}
 }
 
@@ -105,7 +105,7 @@ func callRPC(key string) func(context.Context, *cell) string {
 		}
 		var tail metadata.MD
 		err = conn.Invoke(callCtx, base.Path+testpb.TestService_UnaryCall_FullMethodName,
-			&testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte(request())}}, &testpb.SimpleResponse{}, grpc.Trailer(&tail))
+			&testpb.SimpleRequest{Payload: &testpb.Payload{Body: []byte(requestText())}}, &testpb.SimpleResponse{}, grpc.Trailer(&tail))
 		if ctx.Err() != nil {
 			return "(gone)"
 		}

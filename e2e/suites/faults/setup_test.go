@@ -29,7 +29,7 @@ type bench struct {
 	authority *cluster.Authority
 }
 
-func start(t *testing.T) *bench {
+func startBench(t *testing.T) *bench {
 	t.Helper()
 	dir := shortdir.NewForLogs(t)
 	b := &bench{t: t, opts: cluster.Options{Dir: dir}}
@@ -42,26 +42,26 @@ func start(t *testing.T) *bench {
 	return b
 }
 
-// connect gives each cell a sidecar: one of its own where that is killed, else the
+// assignSidecars gives each cell a sidecar: one of its own where that is killed, else the
 // same for all of them, but an impatient one where time is to pass.
-func (b *bench) connect(cells []*cell) {
+func (b *bench) assignSidecars(cells []*cell) {
 	b.t.Helper()
 	var common, late []*cell
 	for _, c := range cells {
 		switch c.fault.event {
 		case sidecarDies:
-			b.sidecar("node-"+c.id(), 0, c)
+			b.startSidecar("node-"+c.id(), 0, c)
 		case timePasses:
 			late = append(late, c)
 		case nothing, callerLeaves:
 			common = append(common, c)
 		}
 	}
-	b.sidecar("node", 0, common...)
-	b.sidecar("node-impatient", 5*time.Second, late...)
+	b.startSidecar("node", 0, common...)
+	b.startSidecar("node-impatient", 5*time.Second, late...)
 }
 
-func (b *bench) sidecar(node string, callLimit time.Duration, cells ...*cell) {
+func (b *bench) startSidecar(node string, callLimit time.Duration, cells ...*cell) {
 	b.t.Helper()
 	var providers []cluster.Provider
 	for _, c := range cells {
@@ -83,8 +83,8 @@ func (b *bench) sidecar(node string, callLimit time.Duration, cells ...*cell) {
 
 func scopeOf(id string) string { return "acme/custom:" + id }
 
-// acquire takes a scope for this process.
-func acquire(t *testing.T, s *cluster.Sidecar, id string) *pb.HoldEvent {
+// acquireScope takes a scope for this process.
+func acquireScope(t *testing.T, s *cluster.Sidecar, id string) *pb.HoldEvent {
 	t.Helper()
 	hold, err := s.Local().Acquire(t.Context(), &pb.HoldRequest{Scope: scopeOf(id), Holder: &pb.Holder{Kind: "run", Id: id}, Pid: int32(os.Getpid())})
 	require.NoError(t, err)

@@ -18,27 +18,27 @@ const (
 	deploy    = `forgeyard run --scope acme/environment:prod -- sh -c 'curl --fail-with-body -X PUT -d v41 "$FORGEYARD_URL_PLANS/prod"'`
 )
 
-func (s service) instead(command string) string {
+func (s service) substituteURL(command string) string {
 	return strings.Replace(command, "http://127.0.0.1:8080", s.url, 1)
 }
 
-// start types the first two commands. Each prints the next one.
-func (n *newcomer) start(s service) (first, second terminal) {
+// startDaemons types the first two commands. Each prints the next one.
+func (n *newcomer) startDaemons(s service) (first, second terminal) {
 	n.t.Helper()
-	first, next := n.open(authority)
+	first, next := n.openTerminal(authority)
 	require.Equal(n.t, sidecar, next)
-	second, next = n.open(s.instead(sidecar))
+	second, next = n.openTerminal(s.substituteURL(sidecar))
 	require.Equal(n.t, deploy, next)
 	return first, second
 }
 
 func TestThreeCommands(t *testing.T) {
 	t.Parallel()
-	n, s := arrive(t), serve(t)
+	n, s := newNewcomer(t), startService(t)
 	last := uint64(0)
 	for _, when := range []string{"at first", "after a restart"} {
-		first, second := n.start(s)
-		code, printed := n.enter(deploy)
+		first, second := n.startDaemons(s)
+		code, printed := n.runCommand(deploy)
 		require.Zero(t, code, "%s: %s", when, printed)
 		require.Len(t, s.puts, 1, printed)
 		got := <-s.puts
@@ -49,10 +49,10 @@ func TestThreeCommands(t *testing.T) {
 		require.Greater(t, token, last, "the records are kept")
 		last = token
 
-		code, printed = n.enter(`forgeyard concurrency explain acme/environment:prod`)
+		code, printed = n.runCommand(`forgeyard concurrency explain acme/environment:prod`)
 		require.Zero(t, code, printed)
 		require.Contains(t, printed, "acme/environment:prod is free")
-		code, printed = n.enter(`forgeyard-sidecar status`)
+		code, printed = n.runCommand(`forgeyard-sidecar status`)
 		require.Zero(t, code, printed)
 		second.interrupt()
 		first.interrupt()
@@ -61,7 +61,7 @@ func TestThreeCommands(t *testing.T) {
 
 func TestTheSidecarIsStartedTooEarly(t *testing.T) {
 	t.Parallel()
-	code, printed := arrive(t).enter(sidecar)
+	code, printed := newNewcomer(t).runCommand(sidecar)
 	require.Equal(t, 1, code)
 	require.Regexp(t, `^forgeyard-sidecar: no dev authority serves from .+\. Start one first, in another terminal: forgeyard-authority dev\n$`, printed)
 }
@@ -70,27 +70,27 @@ func TestTheSidecarIsStartedTooEarly(t *testing.T) {
 // and the next run says how to go on.
 func TestTheFirstRequestFails(t *testing.T) {
 	t.Parallel()
-	n, s := arrive(t), serve(t, http.StatusNotImplemented, http.StatusInternalServerError)
-	n.start(s)
+	n, s := newNewcomer(t), startService(t, http.StatusNotImplemented, http.StatusInternalServerError)
+	n.startDaemons(s)
 	for _, status := range []string{"501", "500"} {
-		code, printed := n.enter(deploy)
+		code, printed := n.runCommand(deploy)
 		require.Equal(t, 22, code, "%s: %s", status, printed) // as curl says
 	}
-	code, printed := n.enter(deploy)
+	code, printed := n.runCommand(deploy)
 	require.Equal(t, 118, code, printed)
 	require.Len(t, s.puts, 2)
 
 	commands := strings.Split(printed, "`")
 	require.Len(t, commands, 3, "one command is named: %s", printed)
-	code, printed = n.enter(commands[1])
+	code, printed = n.runCommand(commands[1])
 	require.Zero(t, code, printed)
-	code, printed = n.enter(printed[strings.LastIndex(printed, "\n  "):])
+	code, printed = n.runCommand(printed[strings.LastIndex(printed, "\n  "):])
 	require.Zero(t, code, printed)
 	require.Contains(t, printed, "the outcome of PUT /prod at provider plans")
 	reopen := regexp.MustCompile(`forgeyard .*reopen .*`).FindString(printed)
-	code, printed = n.enter(strings.Replace(reopen, "succeeded|failed", "failed", 1))
+	code, printed = n.runCommand(strings.Replace(reopen, "succeeded|failed", "failed", 1))
 	require.Zero(t, code, printed)
-	code, printed = n.enter(deploy)
+	code, printed = n.runCommand(deploy)
 	require.Zero(t, code, printed)
 	require.Len(t, s.puts, 3)
 }

@@ -34,7 +34,7 @@ func TestTheReadmeRunsAsPrinted(t *testing.T) {
 	t.Parallel()
 	start, _ := readReadme(t)
 	require.LessOrEqual(t, strings.Count(start, "\n"), 40, "the commands stay on the first screen")
-	sh := arrive(t).openShell()
+	sh := newNewcomer(t).openShell()
 	sh.pastePage(start, 3)
 	require.NoDirExists(t, filepath.Join(sh.checkout, ".run"), "the stack was stopped")
 }
@@ -43,7 +43,7 @@ func TestTheUsesOfTheReadmeRunAsPrinted(t *testing.T) {
 	t.Parallel()
 	exectest.NeedNamespaces(t)
 	start, uses := readReadme(t)
-	sh := arrive(t).openShell()
+	sh := newNewcomer(t).openShell()
 	sh.pastePage(pastedBlock.FindString(start), 1)
 
 	// The script has the real address of the service, which accepts only writes with a fencing token.
@@ -63,7 +63,7 @@ func TestTheTutorialRunsAsPrinted(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../../docs/tutorial.md")
 	require.NoError(t, err)
-	sh := arrive(t).openShell()
+	sh := newNewcomer(t).openShell()
 
 	const example = "./docs/examples/plans"
 	require.Contains(t, string(page), "\ngo build -o bin/ "+example+"\n")

@@ -30,7 +30,8 @@ var programs = sync.OnceValues(func() (string, error) {
 	dir := ""
 	if os.Getenv(cluster.EnvBin) == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+		dir, err = os.MkdirTemp("", "forgeyard-bin-")
+		if err != nil {
 			return "", err
 		}
 	}
@@ -44,7 +45,7 @@ type newcomer struct {
 	environ []string
 }
 
-func arrive(t *testing.T) *newcomer {
+func newNewcomer(t *testing.T) *newcomer {
 	t.Helper()
 	if machine := places.Of(nil); machine.Socket("") != "" || machine.OperatorConfig() != "" {
 		t.Skip("this machine has a sidecar or an authority of its own, which the programs find first")
@@ -59,7 +60,7 @@ func arrive(t *testing.T) *newcomer {
 	}}
 }
 
-func (n *newcomer) here(cmd *exec.Cmd) { cmd.Dir = n.dir }
+func (n *newcomer) setWorkDir(cmd *exec.Cmd) { cmd.Dir = n.dir }
 
 // terminal is where a program runs until Ctrl-C.
 type terminal struct {
@@ -67,14 +68,14 @@ type terminal struct {
 	t *testing.T
 }
 
-// open types a command into a terminal of its own, and waits for the command that it
+// openTerminal types a command into a terminal of its own, and waits for the command that it
 // wants to be followed by: the first indented line that it prints.
-func (n *newcomer) open(command string) (terminal, string) {
+func (n *newcomer) openTerminal(command string) (terminal, string) {
 	n.t.Helper()
 	log, err := os.MkdirTemp(n.t.TempDir(), "terminal")
 	require.NoError(n.t, err)
 	p, err := cluster.Start(cluster.Command{
-		Name: "screen", Path: "sh", Args: []string{"-c", "exec " + command}, Env: n.environ, Dir: log, Prepare: n.here,
+		Name: "screen", Path: "sh", Args: []string{"-c", "exec " + command}, Env: n.environ, Dir: log, Prepare: n.setWorkDir,
 	})
 	require.NoError(n.t, err)
 	n.t.Cleanup(func() { _ = p.Stop() }) // it may have ended
@@ -110,8 +111,8 @@ func (s terminal) interrupt() {
 	}
 }
 
-// enter types a command and waits for its end.
-func (n *newcomer) enter(command string) (code int, printed string) {
+// runCommand types a command and waits for its end.
+func (n *newcomer) runCommand(command string) (code int, printed string) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(n.t.Context(), waitTimeout)
 	defer cancel()
@@ -137,7 +138,7 @@ type service struct {
 	puts chan put
 }
 
-func serve(t *testing.T, statuses ...int) service {
+func startService(t *testing.T, statuses ...int) service {
 	t.Helper()
 	s := service{puts: make(chan put, 100)}
 	answers := make(chan int, len(statuses))

@@ -36,12 +36,12 @@ const (
 func TestTheDoctorFindsEachPlantedFaultOnSQLite(t *testing.T) {
 	t.Parallel()
 	s := newStack(t)
-	s.serve(cluster.Serving{})
-	db := s.open("sqlite", "file:"+filepath.Join(s.opts.Dir, "authority", "store", "authority.db")+"?_pragma=busy_timeout(60000)")
+	s.startReplica(cluster.Serving{})
+	db := s.openDatabase("sqlite", "file:"+filepath.Join(s.opts.Dir, "authority", "store", "authority.db")+"?_pragma=busy_timeout(60000)")
 	s.plantEverywhere(db, "durability", "disk") // these two judge the machine of the test
 
-	s.exec(db, `ALTER TABLE idempotency RENAME TO elsewhere`)
-	s.finds("the idempotency store fails", "critical idempotency-store: .*does not respond")
+	s.execSQL(db, `ALTER TABLE idempotency RENAME TO elsewhere`)
+	s.waitForFinding("the idempotency store fails", "critical idempotency-store: .*does not respond")
 }
 
 func TestTheDoctorFindsEachPlantedFaultOnPostgres(t *testing.T) {
@@ -51,26 +51,26 @@ func TestTheDoctorFindsEachPlantedFaultOnPostgres(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
 	url := server.URL("postgres")
-	first := s.serve(cluster.Serving{PostgresURL: url})
-	db := s.open("pgx", url)
+	first := s.startReplica(cluster.Serving{PostgresURL: url})
+	db := s.openDatabase("pgx", url)
 	s.plantEverywhere(db)
 
-	s.exec(db, `ALTER SYSTEM SET fsync = off`, `ALTER SYSTEM SET autovacuum = off`, `SELECT pg_reload_conf()`)
+	s.execSQL(db, `ALTER SYSTEM SET fsync = off`, `ALTER SYSTEM SET autovacuum = off`, `SELECT pg_reload_conf()`)
 	pooled := strings.Replace(url, fmt.Sprint(":", server.Port), fmt.Sprint(":", pgtest.Bouncer(t, uint16(server.Port))), 1)
-	s.serve(cluster.Serving{PostgresURL: pooled, Replica: 1, Of: first})
-	s.finds("fsync is off", "critical durability: Postgres has fsync = off")
-	s.finds("autovacuum is off", "warning vacuum: Postgres has autovacuum = off")
-	s.finds("a replica listens behind PgBouncer", "warning notifications: Replica .* receives no notifications")
+	s.startReplica(cluster.Serving{PostgresURL: pooled, Replica: 1, Of: first})
+	s.waitForFinding("fsync is off", "critical durability: Postgres has fsync = off")
+	s.waitForFinding("autovacuum is off", "warning vacuum: Postgres has autovacuum = off")
+	s.waitForFinding("a replica listens behind PgBouncer", "warning notifications: Replica .* receives no notifications")
 
 	locker, err := db.BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	_, err = locker.ExecContext(t.Context(), `LOCK TABLE idempotency`)
 	require.NoError(t, err)
-	s.finds("the idempotency store is locked", "critical idempotency-store: .*no response within")
+	s.waitForFinding("the idempotency store is locked", "critical idempotency-store: .*no response within")
 	require.NoError(t, locker.Rollback())
 
 	server.Kill()
-	out := s.finds("the database is down", "critical store: The store does not respond")
+	out := s.waitForFinding("the database is down", "critical store: The store does not respond")
 	require.Regexp(t, `unknown +two-owners +The check could not run`, out)
 }
 
@@ -90,43 +90,43 @@ func TestTheDoctorFindsAWrongClockOfPostgres(t *testing.T) {
 	}})
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
-	s.serve(cluster.Serving{PostgresURL: server.URL("postgres")})
+	s.startReplica(cluster.Serving{PostgresURL: server.URL("postgres")})
 
 	require.NoError(t, os.WriteFile(clock, []byte("+8\n"), 0o644))
-	s.finds("the clock of the database was stepped", "warning clocks: The clock of the store jumped")
-	s.finds("the clock of the database is wrong", "warning clocks: The clock of replica .* behind")
+	s.waitForFinding("the clock of the database was stepped", "warning clocks: The clock of the store jumped")
+	s.waitForFinding("the clock of the database is wrong", "warning clocks: The clock of replica .* behind")
 }
 
 // plantEverywhere plants the faults that both stores can have. They add up.
 func (s *stack) plantEverywhere(db *sql.DB, ignore ...string) {
 	s.plantShortCertificate()
-	a, b, c := s.sidecar("node-a"), s.sidecar("node-b"), s.sidecar("node-c")
-	s.hold(a, "acme/environment:prod")
-	s.hold(b, "acme/environment:staging")
-	s.hold(c, "acme/environment:stolen")
+	a, b, c := s.startSidecar("node-a"), s.startSidecar("node-b"), s.startSidecar("node-c")
+	s.acquireScope(a, "acme/environment:prod")
+	s.acquireScope(b, "acme/environment:staging")
+	s.acquireScope(c, "acme/environment:stolen")
 	s.staysQuietOverRestarts(a, ignore)
 
-	s.run("concurrency", "reserve", "acme/device:board-1", "--for", "2h", "--owner", "nightly")
-	s.finds("a reservation is not used", "warning orphaned-reservations: .*nobody has used it")
-	_, code := s.forgeyard("concurrency", "doctor")
+	s.mustRun("concurrency", "reserve", "acme/device:board-1", "--for", "2h", "--owner", "nightly")
+	s.waitForFinding("a reservation is not used", "warning orphaned-reservations: .*nobody has used it")
+	_, code := s.runForgeyard("concurrency", "doctor")
 	require.Equal(s.t, warning, code)
-	status, _ := get(s.t, s.authority.Ops, "/checks/orphaned-reservations")
+	status, _ := getFromOps(s.t, s.authority.Ops, "/checks/orphaned-reservations")
 	require.Equal(s.t, http.StatusTooManyRequests, status)
 
 	s.plantByUse(a)
 	require.NoError(s.t, b.Pause())
 	s.plantBySQL(db, a)
-	s.finds("a node stands still", "warning renewals: Node node-b has leases, and has not renewed them")
-	s.finds("its lease has expired", "warning unreconciled: acme/environment:staging has been blocked", func() {
-		s.forgeyard("--socket", a.Socket, "run", "--scope", "acme/environment:staging", "--", "true") // a request spares the sweeper's grace
+	s.waitForFinding("a node stands still", "warning renewals: Node node-b has leases, and has not renewed them")
+	s.waitForFinding("its lease has expired", "warning unreconciled: acme/environment:staging has been blocked", func() {
+		s.runForgeyard("--socket", a.Socket, "run", "--scope", "acme/environment:staging", "--", "true") // a request spares the sweeper's grace
 	})
-	_, code = s.forgeyard("concurrency", "doctor")
+	_, code = s.runForgeyard("concurrency", "doctor")
 	require.Equal(s.t, critical, code)
-	status, body := get(s.t, s.authority.Ops, "/checks")
+	status, body := getFromOps(s.t, s.authority.Ops, "/checks")
 	require.Equal(s.t, http.StatusServiceUnavailable, status)
 	require.NotRegexp(s.t, "acme|node-", body)
-	until(s.t, "the replica is ready all the same", func() (string, bool) {
-		status, body := get(s.t, s.authority.Ops, "/readyz")
+	waitUntil(s.t, "the replica is ready all the same", func() (string, bool) {
+		status, body := getFromOps(s.t, s.authority.Ops, "/readyz")
 		return body, status == http.StatusOK
 	})
 }
@@ -140,7 +140,7 @@ func (s *stack) plantShortCertificate() {
 	require.NoError(s.t, s.authority.Stop())
 	require.NoError(s.t, identity.WritePair(file("server.pem"), file("server-key.pem"), pair.Certificate, pair.PrivateKey.(crypto.Signer)))
 	require.NoError(s.t, s.authority.Restart(s.t.Context()))
-	s.finds("the certificate lasts for a day", "critical certificates: The certificate in tls.certificate")
+	s.waitForFinding("the certificate lasts for a day", "critical certificates: The certificate in tls.certificate")
 }
 
 func (s *stack) staysQuietOverRestarts(sidecar *cluster.Sidecar, ignore []string) {
@@ -151,8 +151,8 @@ func (s *stack) staysQuietOverRestarts(sidecar *cluster.Sidecar, ignore []string
 	require.NoError(s.t, s.authority.Restart(s.t.Context()))
 	require.NoError(s.t, sidecar.Stop())
 	require.NoError(s.t, sidecar.Restart(s.t.Context()))
-	until(s.t, "every node is back", func() (string, bool) {
-		out, code := s.forgeyard("concurrency", "doctor")
+	waitUntil(s.t, "every node is back", func() (string, bool) {
+		out, code := s.runForgeyard("concurrency", "doctor")
 		require.Equal(s.t, passes, code, out)
 		if !strings.Contains(out, "asked 3 of 3") {
 			return out, false
@@ -164,32 +164,32 @@ func (s *stack) staysQuietOverRestarts(sidecar *cluster.Sidecar, ignore []string
 
 func (s *stack) plantByUse(a *cluster.Sidecar) {
 	dies := []string{"--", "sh", "-c", "kill -9 $$"}
-	s.forgeyard(append([]string{"--socket", a.Socket, "run", "--scope", "acme/migration:orders"}, dies...)...)
-	s.forgeyard(append([]string{"--socket", a.Socket, "once", "--operation", "acme/release.publish", "--subject", "shop", "--key", "pipeline-7"}, dies...)...)
-	s.finds("a command was killed", "warning unknown-calls: .*acme/migration:orders")
-	s.finds("a command with a key was killed", "warning unknown-keys: .*pipeline-7")
+	s.runForgeyard(append([]string{"--socket", a.Socket, "run", "--scope", "acme/migration:orders"}, dies...)...)
+	s.runForgeyard(append([]string{"--socket", a.Socket, "once", "--operation", "acme/release.publish", "--subject", "shop", "--key", "pipeline-7"}, dies...)...)
+	s.waitForFinding("a command was killed", "warning unknown-calls: .*acme/migration:orders")
+	s.waitForFinding("a command with a key was killed", "warning unknown-keys: .*pipeline-7")
 
 	jobs := 0
-	s.finds("jobs arrive faster than they are served", "warning growing-queue: The queue of acme/environment:prod grew", func() {
+	s.waitForFinding("jobs arrive faster than they are served", "warning growing-queue: The queue of acme/environment:prod grew", func() {
 		jobs++
-		s.wait(a, "acme/environment:prod", fmt.Sprint("web-", jobs))
+		s.enqueueRequest(a, "acme/environment:prod", fmt.Sprint("web-", jobs))
 	})
-	s.finds("the first of them still waits", "warning long-wait: .*acme/environment:prod")
+	s.waitForFinding("the first of them still waits", "warning long-wait: .*acme/environment:prod")
 }
 
 // plantBySQL does what only a person with a SQL shell, or a partial restore, can do.
 func (s *stack) plantBySQL(db *sql.DB, a *cluster.Sidecar) {
-	s.hold(a, "acme/runner-fleet:big")
-	s.hold(a, "acme/runner-fleet:big")
-	s.run("--socket", a.Socket, "run", "--scope", "acme/environment:idle", "--", "true")
-	s.hold(a, "acme/environment:orphan")
-	s.wait(a, "acme/environment:orphan", "forgotten")
-	until(s.t, "the request waits", func() (string, bool) {
-		out := s.run("concurrency", "waiters", "--scope", "acme/environment:orphan")
+	s.acquireScope(a, "acme/runner-fleet:big")
+	s.acquireScope(a, "acme/runner-fleet:big")
+	s.mustRun("--socket", a.Socket, "run", "--scope", "acme/environment:idle", "--", "true")
+	s.acquireScope(a, "acme/environment:orphan")
+	s.enqueueRequest(a, "acme/environment:orphan", "forgotten")
+	waitUntil(s.t, "the request waits", func() (string, bool) {
+		out := s.mustRun("concurrency", "waiters", "--scope", "acme/environment:orphan")
 		return out, strings.Contains(out, "forgotten")
 	})
-	s.run("concurrency", "audit", "verify") // chains every line
-	s.exec(db,
+	s.mustRun("concurrency", "audit", "verify") // chains every line
+	s.execSQL(db,
 		`UPDATE audit SET reason = 'nothing happened' WHERE seq = (SELECT min(seq) FROM audit)`,
 		`UPDATE lease SET slots = (SELECT slots FROM lease WHERE scope = 'acme/runner-fleet:big' ORDER BY epoch LIMIT 1) WHERE scope = 'acme/runner-fleet:big'`,
 		`UPDATE scope SET epoch = epoch + 1 WHERE name = 'acme/environment:stolen'`,
@@ -197,25 +197,25 @@ func (s *stack) plantBySQL(db *sql.DB, a *cluster.Sidecar) {
 		`UPDATE scope SET epoch = 0 WHERE name = 'acme/environment:idle'`,
 		`UPDATE waiter SET body = replace(body, session, 'gone') WHERE body LIKE '%forgotten%'`,
 		`INSERT INTO goose_db_version (version_id, is_applied) VALUES (9999, true)`)
-	s.finds("two leases have one slot", "critical two-owners: acme/runner-fleet:big is held by")
-	s.finds("a node owns what the store gave to another", "critical two-owners: Node node-c reports")
-	s.finds("an epoch fell", "critical epochs: acme/environment:idle")
-	s.finds("the session of a waiting request is gone", "warning orphaned-waiters: .*run:forgotten")
-	s.finds("a line of the audit log was changed", "critical audit-chain: The audit log differs", func() { s.forgeyard("concurrency", "audit", "verify") })
-	s.finds("the schema is newer", "warning versions: The database has schema 9999")
+	s.waitForFinding("two leases have one slot", "critical two-owners: acme/runner-fleet:big is held by")
+	s.waitForFinding("a node owns what the store gave to another", "critical two-owners: Node node-c reports")
+	s.waitForFinding("an epoch fell", "critical epochs: acme/environment:idle")
+	s.waitForFinding("the session of a waiting request is gone", "warning orphaned-waiters: .*run:forgotten")
+	s.waitForFinding("a line of the audit log was changed", "critical audit-chain: The audit log differs", func() { s.runForgeyard("concurrency", "audit", "verify") })
+	s.waitForFinding("the schema is newer", "warning versions: The database has schema 9999")
 }
 
-// finds runs the command until it prints a finding, and logs that finding with its next step. It
+// waitForFinding runs the command until it prints a finding, and logs that finding with its next step. It
 // calls meanwhile before each run, and returns the whole output.
-func (s *stack) finds(fault, line string, meanwhile ...func()) (out string) {
+func (s *stack) waitForFinding(fault, line string, meanwhile ...func()) (out string) {
 	s.t.Helper()
 	finding := regexp.MustCompile(`(?m)^` + line + `.*\n(?:    [^$].*\n)?    \$ (.*)`)
 	var found []string
-	until(s.t, line, func() (string, bool) {
+	waitUntil(s.t, line, func() (string, bool) {
 		for _, f := range meanwhile {
 			f()
 		}
-		out, _ = s.forgeyard("concurrency", "doctor")
+		out, _ = s.runForgeyard("concurrency", "doctor")
 		found = finding.FindStringSubmatch(out)
 		return out, found != nil
 	})
@@ -227,31 +227,31 @@ func (s *stack) finds(fault, line string, meanwhile ...func()) (out string) {
 	return out
 }
 
-func (s *stack) run(args ...string) string {
-	out, code := s.forgeyard(args...)
+func (s *stack) mustRun(args ...string) string {
+	out, code := s.runForgeyard(args...)
 	require.Zero(s.t, code, out)
 	return out
 }
 
-func (s *stack) hold(on *cluster.Sidecar, scope string) {
+func (s *stack) acquireScope(on *cluster.Sidecar, scope string) {
 	got, err := on.Local().Acquire(s.t.Context(), &pb.HoldRequest{Scope: scope, Holder: &pb.Holder{Kind: "deployment", Id: "web"}, Wait: durationpb.New(time.Minute)})
 	require.NoError(s.t, err)
 	require.Equal(s.t, "owned", got.GetState(), got)
 }
 
-// wait leaves a request in the queue until the test ends.
-func (s *stack) wait(on *cluster.Sidecar, scope, holder string) {
+// enqueueRequest leaves a request in the queue until the test ends.
+func (s *stack) enqueueRequest(on *cluster.Sidecar, scope, holder string) {
 	go on.Local().Acquire(s.t.Context(), &pb.HoldRequest{Scope: scope, Holder: &pb.Holder{Kind: "run", Id: holder}, Wait: durationpb.New(time.Hour)})
 }
 
-func (s *stack) open(driver, address string) *sql.DB {
+func (s *stack) openDatabase(driver, address string) *sql.DB {
 	db, err := sql.Open(driver, address)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { db.Close() })
 	return db
 }
 
-func (s *stack) exec(db *sql.DB, statements ...string) {
+func (s *stack) execSQL(db *sql.DB, statements ...string) {
 	for _, statement := range statements {
 		_, err := db.ExecContext(s.t.Context(), statement)
 		require.NoError(s.t, err, statement)
@@ -267,16 +267,16 @@ func TestTheDoctorFindsAFullDiskAndReadyzNamesIt(t *testing.T) {
 		skipUnlessRequired(t, "a small disk needs root: %v", err)
 	}
 	t.Cleanup(func() { require.NoError(t, syscall.Unmount(disk, syscall.MNT_DETACH)) })
-	s.serve(cluster.Serving{})
-	s.finds("the store is in memory", "critical durability: .* is on a memory file system")
+	s.startReplica(cluster.Serving{})
+	s.waitForFinding("the store is in memory", "critical durability: .* is on a memory file system")
 
 	filler := filepath.Join(disk, "filler")
 	require.ErrorIs(t, os.WriteFile(filler, make([]byte, 16<<20), 0o600), syscall.ENOSPC)
-	s.finds("the disk has no room", "critical disk: The disk of .* has 0 B free")
-	s.finds("a write fails", "critical store: .*its disk is full")
+	s.waitForFinding("the disk has no room", "critical disk: The disk of .* has 0 B free")
+	s.waitForFinding("a write fails", "critical store: .*its disk is full")
 	readyz := func(want string) {
-		until(t, want, func() (string, bool) {
-			_, body := get(t, s.authority.Ops, "/readyz")
+		waitUntil(t, want, func() (string, bool) {
+			_, body := getFromOps(t, s.authority.Ops, "/readyz")
 			return body, body == want
 		})
 	}

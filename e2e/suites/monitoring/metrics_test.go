@@ -34,7 +34,7 @@ type metric struct {
 	labels []string
 }
 
-func documented(t *testing.T) map[string]metric {
+func documentedMetrics(t *testing.T) map[string]metric {
 	text, err := os.ReadFile(root + "/docs/reference/metrics.md")
 	require.NoError(t, err)
 	out := map[string]metric{}
@@ -47,7 +47,7 @@ func documented(t *testing.T) map[string]metric {
 
 func TestThePageListsEveryMetricOfTheCode(t *testing.T) {
 	t.Parallel()
-	page, code := documented(t), declared(t)
+	page, code := documentedMetrics(t), declaredMetrics(t)
 	require.Greater(t, len(code), 80)
 	for name := range page {
 		assert.True(t, code[name] != nil, "docs/reference/metrics.md has %s, and the code does not", name)
@@ -57,15 +57,15 @@ func TestThePageListsEveryMetricOfTheCode(t *testing.T) {
 		if !assert.True(t, ok, "add %s to docs/reference/metrics.md", name) {
 			continue
 		}
-		assert.Subset(t, texts(call), m.labels, "labels of %s", name)
+		assert.Subset(t, stringLiterals(call), m.labels, "labels of %s", name)
 		if list, ok := call.Args[len(call.Args)-1].(*ast.CompositeLit); ok && len(call.Args) > 1 {
-			assert.ElementsMatch(t, texts(list), m.labels, "labels of %s", name)
+			assert.ElementsMatch(t, stringLiterals(list), m.labels, "labels of %s", name)
 		}
 	}
 }
 
-// declared finds each metric in the code of the daemons, with the innermost call that has its name.
-func declared(t *testing.T) map[string]*ast.CallExpr {
+// declaredMetrics finds each metric in the code of the daemons, with the innermost call that has its name.
+func declaredMetrics(t *testing.T) map[string]*ast.CallExpr {
 	out := map[string]*ast.CallExpr{}
 	for _, dir := range []string{"authority", "sidecar", "shared"} {
 		require.NoError(t, filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
@@ -82,7 +82,7 @@ func declared(t *testing.T) map[string]*ast.CallExpr {
 			}
 			for n := range ast.Preorder(file) { // an inner call comes later
 				if call, ok := n.(*ast.CallExpr); ok {
-					for _, name := range slices.DeleteFunc(texts(call), func(s string) bool { return !ourName.MatchString(s) }) {
+					for _, name := range slices.DeleteFunc(stringLiterals(call), func(s string) bool { return !ourName.MatchString(s) }) {
 						out[name] = call
 					}
 				}
@@ -93,8 +93,8 @@ func declared(t *testing.T) map[string]*ast.CallExpr {
 	return out
 }
 
-// texts lists the string literals below a node.
-func texts(below ast.Node) (out []string) {
+// stringLiterals lists the string literals below a node.
+func stringLiterals(below ast.Node) (out []string) {
 	for n := range ast.Preorder(below) {
 		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
 			text, _ := strconv.Unquote(lit.Value)
@@ -130,16 +130,16 @@ func seriesOf(scrape string) (out []series) {
 func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
 	t.Parallel()
 	s := newStack(t)
-	s.serve(cluster.Serving{})
-	sidecar := s.sidecar("node-a")
+	s.startReplica(cluster.Serving{})
+	sidecar := s.startSidecar("node-a")
 	var scrape string
-	until(t, "the sidecar has tried its timer", func() (string, bool) {
-		_, scrape = get(t, sidecar.Ops, "/metrics")
+	waitUntil(t, "the sidecar has tried its timer", func() (string, bool) {
+		_, scrape = getFromOps(t, sidecar.Ops, "/metrics")
 		return scrape, strings.Contains(scrape, "kill_timer_works")
 	})
-	_, ofAuthority := get(t, s.authority.Ops, "/metrics")
+	_, ofAuthority := getFromOps(t, s.authority.Ops, "/metrics")
 	scrape += ofAuthority
-	page, served := documented(t), seriesOf(scrape)
+	page, served := documentedMetrics(t), seriesOf(scrape)
 
 	for _, line := range typeLine.FindAllStringSubmatch(scrape, -1) {
 		if !strings.HasPrefix(line[1], "go_") && !strings.HasPrefix(line[1], "process_") {
@@ -162,8 +162,8 @@ func requireSeriesOfAlerts(t *testing.T, served []series) {
 	// Prometheus makes up. The others have a series for each problem, and none before.
 	later := []string{"up", "forgeyard_policy_refused", "concurrency_blocked_scope"}
 	watched := map[string]bool{}
-	for _, a := range alerts(t) {
-		for _, sel := range selectors(a.Expr) {
+	for _, a := range readAlerts(t) {
+		for _, sel := range parseSelectors(a.Expr) {
 			if slices.Contains(later, sel.name) {
 				continue
 			}

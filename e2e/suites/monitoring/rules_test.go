@@ -30,15 +30,15 @@ type group struct {
 
 type ruleFile struct{ Groups []group }
 
-func read(t *testing.T, path string) []byte {
+func readFile(t *testing.T, path string) []byte {
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)
 	return text
 }
 
-func alerts(t *testing.T) (out []rule) {
+func readAlerts(t *testing.T) (out []rule) {
 	var file ruleFile
-	require.NoError(t, yaml.Unmarshal(read(t, rulesDir+"/alerts.yaml"), &file))
+	require.NoError(t, yaml.Unmarshal(readFile(t, rulesDir+"/alerts.yaml"), &file))
 	for _, g := range file.Groups {
 		out = append(out, g.Rules...)
 	}
@@ -46,7 +46,7 @@ func alerts(t *testing.T) (out []rule) {
 	return out
 }
 
-func promtool(t *testing.T, args ...string) {
+func runPromtool(t *testing.T, args ...string) {
 	t.Helper()
 	if _, err := exec.LookPath("promtool"); err != nil {
 		skipUnlessRequired(t, "promtool is missing: `make deps` installs it with the package prometheus")
@@ -57,22 +57,22 @@ func promtool(t *testing.T, args ...string) {
 
 func TestTheAlertsPassTheirUnitTests(t *testing.T) {
 	t.Parallel()
-	tests := string(read(t, rulesDir+"/alerts_test.yaml"))
-	for _, a := range alerts(t) {
+	tests := string(readFile(t, rulesDir+"/alerts_test.yaml"))
+	for _, a := range readAlerts(t) {
 		assert.True(t, strings.Contains(tests, fmt.Sprintf("alertname=%q", a.Alert)), "no test lets %s fire", a.Alert)
 	}
-	promtool(t, "check", "config", rulesDir+"/prometheus.yaml")
-	promtool(t, "test", "rules", rulesDir+"/alerts_test.yaml")
+	runPromtool(t, "check", "config", rulesDir+"/prometheus.yaml")
+	runPromtool(t, "test", "rules", rulesDir+"/alerts_test.yaml")
 }
 
 func TestEachAlertLinksToItsSectionOfTheRunbook(t *testing.T) {
 	t.Parallel()
-	page := documented(t)
-	for _, a := range alerts(t) {
+	page := documentedMetrics(t)
+	for _, a := range readAlerts(t) {
 		link, ok := strings.CutPrefix(a.Annotations["runbook_url"], "https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/")
 		require.True(t, ok, a.Alert)
 		file, anchor, _ := strings.Cut(link, "#")
-		headings := strings.ToLower(string(read(t, root+"/deploy/runbook/"+file)))
+		headings := strings.ToLower(string(readFile(t, root+"/deploy/runbook/"+file)))
 		assert.True(t, strings.Contains(headings, "\n## "+strings.ReplaceAll(anchor, "-", " ")+"\n"), "%s: there is no section %s", a.Alert, link)
 		assert.Contains(t, []string{"warning", "critical"}, a.Labels["severity"], a.Alert)
 		assert.Empty(t, unknownNames(page, a.Expr, a.Annotations["summary"]), a.Alert)
@@ -94,7 +94,7 @@ func TestEveryQueryOfTheDashboardsParsesAndNamesWhatExists(t *testing.T) {
 	files, err := filepath.Glob(root + "/deploy/grafana/*.json")
 	require.NoError(t, err)
 	require.Len(t, files, 2)
-	page, queries := documented(t), group{Name: "dashboards"}
+	page, queries := documentedMetrics(t), group{Name: "dashboards"}
 	add := func(where, expr, legend string) {
 		expr = strings.ReplaceAll(expr, "$__rate_interval", "1m")
 		assert.Empty(t, unknownNames(page, expr, legend), where)
@@ -102,7 +102,7 @@ func TestEveryQueryOfTheDashboardsParsesAndNamesWhatExists(t *testing.T) {
 	}
 	for _, file := range files {
 		var d dashboard
-		require.NoError(t, json.Unmarshal(read(t, file), &d))
+		require.NoError(t, json.Unmarshal(readFile(t, file), &d))
 		for _, v := range d.Templating.List {
 			if v.Type == "query" {
 				add(v.Query, regexp.MustCompile(`^label_values\((.*), (\w+)\)$`).ReplaceAllString(v.Query, "count by ($2) ($1)"), "")
@@ -119,12 +119,12 @@ func TestEveryQueryOfTheDashboardsParsesAndNamesWhatExists(t *testing.T) {
 	require.NoError(t, err)
 	file := filepath.Join(t.TempDir(), "queries.yaml")
 	require.NoError(t, os.WriteFile(file, text, 0o600))
-	promtool(t, "check", "rules", file)
+	runPromtool(t, "check", "rules", file)
 }
 
 func TestAMisspeltMetricOrLabelIsNoticed(t *testing.T) {
 	t.Parallel()
-	got := unknownNames(documented(t), `sum by (tenant) (rate(concurrency_leases{kind="x"}[5m])) / concurrency_lease > bool 0`, "{{scope}}")
+	got := unknownNames(documentedMetrics(t), `sum by (tenant) (rate(concurrency_leases{kind="x"}[5m])) / concurrency_lease > bool 0`, "{{scope}}")
 	require.ElementsMatch(t, []string{"tenant", "kind", "concurrency_lease", "scope"}, got)
 }
 
@@ -134,9 +134,9 @@ var (
 	placeholder = regexp.MustCompile(`\{\{ ?(?:\$labels\.)?(\w+) ?\}\}`)
 )
 
-// selectors lists the metrics of a query with the values of their matchers. It relies on promtool
+// parseSelectors lists the metrics of a query with the values of their matchers. It relies on promtool
 // to refuse what is no PromQL.
-func selectors(expr string) (out []series) {
+func parseSelectors(expr string) (out []series) {
 	for _, m := range selector.FindAllStringSubmatch(grouping.ReplaceAllString(expr, ""), -1) {
 		if m[3] != "" || slices.Contains([]string{"and", "or", "unless", "bool"}, m[1]) { // a function or an operator
 			continue
@@ -153,7 +153,7 @@ func selectors(expr string) (out []series) {
 // unknownNames lists the metrics and labels that a query and its text name, and that do not exist.
 func unknownNames(page map[string]metric, expr, text string) (unknown []string) {
 	var all []string
-	for _, s := range selectors(expr) {
+	for _, s := range parseSelectors(expr) {
 		name, bucket := strings.CutSuffix(s.name, "_bucket")
 		m, ok := page[name]
 		labels := append([]string{"job", "instance"}, m.labels...)

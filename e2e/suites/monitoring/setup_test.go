@@ -24,7 +24,8 @@ var programs = sync.OnceValues(func() (string, error) {
 	dir := ""
 	if os.Getenv(cluster.EnvBin) == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+		dir, err = os.MkdirTemp("", "forgeyard-bin-")
+		if err != nil {
 			return "", err
 		}
 	}
@@ -45,8 +46,8 @@ func newStack(t *testing.T) *stack {
 	return &stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}
 }
 
-// serve starts a replica that runs its checks every second. The first one becomes s.authority.
-func (s *stack) serve(c cluster.Serving) *cluster.Authority {
+// startReplica starts a replica that runs its checks every second. The first one becomes s.authority.
+func (s *stack) startReplica(c cluster.Serving) *cluster.Authority {
 	c.Timing = map[string]any{"sweep": "100ms", "max_ttl": "15s"}
 	c.Policy = map[string]any{"version": 1, "rules": []any{map[string]any{"match": "acme/runner-fleet:*", "why": "two runners", "requirement": "capacity", "capacity": 2}}}
 	a, err := cluster.ServeAuthority(s.t.Context(), s.opts, c)
@@ -58,7 +59,7 @@ func (s *stack) serve(c cluster.Serving) *cluster.Authority {
 	return a
 }
 
-func (s *stack) sidecar(node string) *cluster.Sidecar {
+func (s *stack) startSidecar(node string) *cluster.Sidecar {
 	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.authority, cluster.SidecarConfig{Node: node, Session: cluster.Session{
 		TTL: 15 * time.Second, Interval: 500 * time.Millisecond, UncertainAfter: 9 * time.Second, KillGrace: time.Second, Margin: time.Second,
 	}})
@@ -67,8 +68,8 @@ func (s *stack) sidecar(node string) *cluster.Sidecar {
 	return sidecar
 }
 
-// forgeyard runs the command, and returns what it printed with its exit code.
-func (s *stack) forgeyard(args ...string) (string, int) {
+// runForgeyard runs the command, and returns what it printed with its exit code.
+func (s *stack) runForgeyard(args ...string) (string, int) {
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), append([]string{"-c", s.authority.OperatorConfig}, args...)...)
 	out, err := cmd.CombinedOutput()
 	if exit := (*exec.ExitError)(nil); !errors.As(err, &exit) {
@@ -77,8 +78,8 @@ func (s *stack) forgeyard(args ...string) (string, int) {
 	return string(out), cmd.ProcessState.ExitCode()
 }
 
-// get asks an ops port.
-func get(t *testing.T, address, path string) (int, string) {
+// getFromOps asks an ops port.
+func getFromOps(t *testing.T, address, path string) (int, string) {
 	resp, err := http.Get("http://" + address + path)
 	require.NoError(t, err)
 	defer resp.Body.Close()
@@ -87,8 +88,8 @@ func get(t *testing.T, address, path string) (int, string) {
 	return resp.StatusCode, string(body)
 }
 
-// until polls, because a check can only be asked for. try returns what it saw.
-func until(t *testing.T, what string, try func() (seen string, done bool)) {
+// waitUntil polls, because a check can only be asked for. try returns what it saw.
+func waitUntil(t *testing.T, what string, try func() (seen string, done bool)) {
 	t.Helper()
 	var seen string
 	if !poll.Until(2*time.Minute, 100*time.Millisecond, func() (done bool) { seen, done = try(); return done }) {

@@ -38,10 +38,10 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 	up, down := newReceiver(t, key), newReceiver(t, key)
 	up.listen()
 	config := cluster.Serving{PostgresURL: server.URL("postgres"), More: map[string]any{"webhooks": s.writeWebhooks(up, key)}}
-	first := s.serve(config)
+	first := s.startReplica(config)
 	config.Replica, config.Of = 1, first
-	replicas := []*cluster.Authority{first, s.serve(config)}
-	sidecar := s.sidecar("node-a")
+	replicas := []*cluster.Authority{first, s.startReplica(config)}
+	sidecar := s.startSidecar("node-a")
 
 	// The machine may freeze during one of the attempts.
 	fastest := time.Hour
@@ -63,8 +63,8 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 	}
 	began := time.Now()
 	s.blockScope(sidecar, "acme/environment:billing")
-	shown := s.finds("the receiver is down", "warning webhooks: Webhook on-call has failed .*connection refused")
-	s.run("--socket", sidecar.Socket, "run", "--scope", "acme/environment:staging", "--", "true")
+	shown := s.waitForFinding("the receiver is down", "warning webhooks: Webhook on-call has failed .*connection refused")
+	s.mustRun("--socket", sidecar.Socket, "run", "--scope", "acme/environment:staging", "--", "true")
 	shown += awaitMetric(t, first, `concurrency_blocked_scope{scope="acme/environment:billing",state="blocked"} 1`)
 	for _, a := range replicas {
 		require.NoError(t, a.Kill())
@@ -82,7 +82,7 @@ func TestABlockedScopeReachesTheWebhookOnceAndAfterAnOutage(t *testing.T) {
 		back.Sub(began).Round(time.Second), m.received.Sub(back).Round(time.Millisecond))
 
 	// Messages are in order, so a duplicate would arrive before this one.
-	s.run("concurrency", "force-release", m.Scope, "--epoch", m.Epoch, "--accept-unreconciled", "--reason", "checked")
+	s.mustRun("concurrency", "force-release", m.Scope, "--epoch", m.Epoch, "--accept-unreconciled", "--reason", "checked")
 	down.requireMessage("reopened", m.Scope)
 	require.Empty(t, up.messages)
 	s.requireNoSecrets(shown, replicas, secretPath, up.address, down.address, base64.StdEncoding.EncodeToString(key))
@@ -97,13 +97,13 @@ func (s *stack) writeWebhooks(to *receiver, key []byte) []any {
 }
 
 func (s *stack) blockScope(on *cluster.Sidecar, scope string) {
-	out, code := s.forgeyard("--socket", on.Socket, "run", "--scope", scope, "--", "sh", "-c", "kill -9 $$")
+	out, code := s.runForgeyard("--socket", on.Socket, "run", "--scope", scope, "--", "sh", "-c", "kill -9 $$")
 	require.NotZero(s.t, code, out)
 }
 
 func awaitMetric(t *testing.T, a *cluster.Authority, line string) (scrape string) {
-	until(t, line, func() (string, bool) {
-		_, scrape = get(t, a.Ops, "/metrics")
+	waitUntil(t, line, func() (string, bool) {
+		_, scrape = getFromOps(t, a.Ops, "/metrics")
 		return scrape, strings.Contains(scrape, line)
 	})
 	return scrape
@@ -116,7 +116,7 @@ func (s *stack) requireNoSecrets(shown string, replicas []*cluster.Authority, se
 	require.NoError(s.t, err, "%s", out)
 	shown += string(out)
 	for _, a := range replicas {
-		shown += string(read(s.t, a.Log))
+		shown += string(readFile(s.t, a.Log))
 	}
 	require.Contains(s.t, shown, "a webhook delivery failed")
 	for _, secret := range secrets {

@@ -116,8 +116,8 @@ func removeCgroup(t *testing.T, dir string) {
 	}
 }
 
-// try runs a script as root of the container.
-func (c container) try(script string) (output string, err error) {
+// tryScript runs a script as root of the container.
+func (c container) tryScript(script string) (output string, err error) {
 	ctx, cancel := context.WithTimeout(c.Context(), 5*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "nsenter", "--all", "--target", c.leader, "bash", "-euo", "pipefail", "-c", script)
@@ -126,12 +126,12 @@ func (c container) try(script string) (output string, err error) {
 	return string(out), err
 }
 
-// runScript is try for a script that must succeed.
+// runScript is tryScript for a script that must succeed.
 func (c container) runScript(script string) {
 	c.Helper()
-	out, err := c.try(script)
+	out, err := c.tryScript(script)
 	if err != nil {
-		journal, _ := c.try("journalctl --no-pager --lines 40")
+		journal, _ := c.tryScript("journalctl --no-pager --lines 40")
 		c.Fatalf("%s\n%v:\n%s\n%s", script, err, out, journal)
 	}
 }

@@ -14,37 +14,37 @@ func TestAFormerLeaderInAPodCreatesNoPod(t *testing.T) {
 		return
 	}
 	k := startKubernetes(t)
-	k.sh("IMAGE=localhost/forgeyard:1\n" + readKeyCommands(t) +
+	k.runScript("IMAGE=localhost/forgeyard:1\n" + readKeyCommands(t) +
 		"sed -i 's/:deployer/:shop/; s/deploy-/shop-/' values.yaml\n" + readCommands(t, chartGuide, "Install"))
 	k.startControllers()
 
 	const findLeader = `kubectl get lease shop -o 'jsonpath={.spec.holderIdentity}' | cut -d_ -f1 | grep .`
-	first := k.await(findLeader)
-	require.Contains(t, k.operate(`forgeyard concurrency leases`), "controller:"+first)
+	first := k.retryScript(findLeader)
+	require.Contains(t, k.runAsOperator(`forgeyard concurrency leases`), "controller:"+first)
 
-	k.start(`exec kubectl get pods -l app=batch --watch --output-watch-events -o 'jsonpath={.type}{"\n"}' >events`)
-	k.sh(`kubectl create -f - <<-END
+	k.startScript(`exec kubectl get pods -l app=batch --watch --output-watch-events -o 'jsonpath={.type}{"\n"}' >events`)
+	k.runScript(`kubectl create -f - <<-END
 		{"apiVersion": "v1", "kind": "ReplicationController", "metadata": {"name": "batch"}, "spec": {"replicas": 120, "template": {
 		  "metadata": {"labels": {"app": "batch"}}, "spec": {"schedulerName": "none", "containers": [{"name": "batch", "image": "none"}]}}}}
 		END`)
 	// A controller doubles its batches, so the pods 32 to 63 are one.
-	k.await(`for _ in $(seq 100); do [ "$(grep -c ADDED events)" -lt 34 ] || exit 0; sleep 0.1; done; exit 1`)
-	k.sh(`kubectl exec ` + first + ` -c controller -- killall -STOP kube-controller-manager
+	k.retryScript(`for _ in $(seq 100); do [ "$(grep -c ADDED events)" -lt 34 ] || exit 0; sleep 0.1; done; exit 1`)
+	k.runScript(`kubectl exec ` + first + ` -c controller -- killall -STOP kube-controller-manager
 		kubectl scale replicationcontroller batch --replicas 0`)
-	k.await(`[ "$(` + findLeader + `)" != ` + first + ` ] && [ "$(grep -c ADDED events)" = "$(grep -c DELETED events)" ]`)
+	k.retryScript(`[ "$(` + findLeader + `)" != ` + first + ` ] && [ "$(grep -c ADDED events)" = "$(grep -c DELETED events)" ]`)
 
-	before := k.sh(`grep -c ADDED events`)
-	k.sh(`kubectl exec ` + first + ` -c controller -- killall -CONT kube-controller-manager`)
-	k.await(`kubectl get pod ` + first + ` -o 'jsonpath={.status.containerStatuses[0].lastState.terminated}' | grep .`)
-	require.Equal(t, before, k.sh(`grep -c ADDED events`))
-	refusals := strings.Count(k.sh(`kubectl logs `+first+` -c forgeyard-sidecar`), "effect refused")
+	before := k.runScript(`grep -c ADDED events`)
+	k.runScript(`kubectl exec ` + first + ` -c controller -- killall -CONT kube-controller-manager`)
+	k.retryScript(`kubectl get pod ` + first + ` -o 'jsonpath={.status.containerStatuses[0].lastState.terminated}' | grep .`)
+	require.Equal(t, before, k.runScript(`grep -c ADDED events`))
+	refusals := strings.Count(k.runScript(`kubectl logs `+first+` -c forgeyard-sidecar`), "effect refused")
 	require.Positive(t, refusals, "the former leader has not tried to write")
 	t.Logf("the leader was frozen at %s pods; when it woke, it created none, and its sidecar rejected %d writes", before, refusals)
 }
 
 func (k kubernetes) startControllers() {
 	k.Helper()
-	k.sh(setHostAliases + `kubectl create configmap forgeyard-ca --from-file=keys/ca.pem
+	k.runScript(setHostAliases + `kubectl create configmap forgeyard-ca --from-file=keys/ca.pem
 		kubectl create serviceaccount shop
 		sed 's|authority.example.com|forgeyard.forgeyard.svc|' deploy/kubernetes/controller/deployment.yaml | kubectl create -f - --dry-run=client -o json |
 			jq --argjson aliases "$ALIASES" 'if .kind != "Deployment" then . else .spec.template.spec |= (

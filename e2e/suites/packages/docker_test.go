@@ -22,8 +22,8 @@ type docker struct {
 	containers map[string]site   // by name
 }
 
-// follow runs the commands below a heading of a page, and returns what each printed.
-func (d docker) follow(page, heading string) (printed []string) {
+// runPageCommands runs the commands below a heading of a page, and returns what each printed.
+func (d docker) runPageCommands(page, heading string) (printed []string) {
 	d.Helper()
 	for line := range strings.Lines(strings.ReplaceAll(readSection(d.T, page, heading), "\\\n", " ")) {
 		if words := strings.Fields(line); len(words) > 2 && words[0] == "docker" {
@@ -53,14 +53,14 @@ func (d docker) run(verb string, words []string) string {
 	case "exec":
 		s, found := d.containers[rest[0]]
 		require.True(d, found, rest[0])
-		return s.command(d.user(options["--user"][0]), inImage(rest[1:])...)
+		return s.runProgram(d.parseUser(options["--user"][0]), inImage(rest[1:])...)
 	}
 	require.Equal(d, "run", verb)
 	require.Equal(d, "forgeyard", rest[0])
 	files, how := unpackImage(d.T, d.image)
 	s := site{T: d.T, root: files}
 	for _, volume := range options["-v"] {
-		d.mount(s, volume)
+		d.mountVolume(s, volume)
 	}
 	as, command := how.User, how.Cmd
 	if given := options["--user"]; given != nil {
@@ -70,16 +70,16 @@ func (d docker) run(verb string, words []string) string {
 		command = rest[1:]
 	}
 	if options["--detach"] == nil {
-		return s.command(d.user(as), inImage(command)...)
+		return s.runProgram(d.parseUser(as), inImage(command)...)
 	}
 	require.Equal(d, []string{"7400:7400", "7401:7401"}, options["-p"], "sidecars and people come from other machines")
 	d.containers[options["--name"][0]] = s
-	s.await(s.daemon(d.user(as), inImage(command)...), "127.0.0.1:7402")
+	s.waitUntilReady(s.startDaemon(d.parseUser(as), inImage(command)...), "127.0.0.1:7402")
 	return ""
 }
 
-// mount shows a volume in a container. A new one with a name begins as the image's folder.
-func (d docker) mount(s site, volume string) {
+// mountVolume shows a volume in a container. A new one with a name begins as the image's folder.
+func (d docker) mountVolume(s site, volume string) {
 	d.Helper()
 	f := strings.Split(volume, ":")
 	target := s.path(f[1])
@@ -102,8 +102,8 @@ func (d docker) mount(s site, volume string) {
 	}
 }
 
-// user reads the number of a user, and leaves out that of its group, which is the same.
-func (d docker) user(number string) account {
+// parseUser reads the number of a user, and leaves out that of its group, which is the same.
+func (d docker) parseUser(number string) account {
 	d.Helper()
 	number, _, _ = strings.Cut(number, ":")
 	id, err := strconv.ParseUint(number, 10, 32)

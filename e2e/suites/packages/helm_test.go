@@ -29,7 +29,7 @@ func TestHelmChartOnTheEmbeddedStore(t *testing.T) {
 		return
 	}
 	k := startKubernetes(t)
-	k.sh("IMAGE=localhost/forgeyard:1\n" + readKeyCommands(t))
+	k.runScript("IMAGE=localhost/forgeyard:1\n" + readKeyCommands(t))
 	k.installAndRunJob()
 }
 
@@ -44,62 +44,62 @@ func TestHelmChartOnPostgres(t *testing.T) {
 	db, err := pgtest.New(t.Context(), pgtest.Options{Settings: map[string]string{"listen_addresses": "*", "hba_file": rules}})
 	require.NoError(t, err)
 	t.Cleanup(db.Stop)
-	k.sh(fmt.Sprintf("IMAGE=localhost/forgeyard:1 DATABASE_URL=postgres://postgres@$NODE:%d/postgres\n", db.Port) +
+	k.runScript(fmt.Sprintf("IMAGE=localhost/forgeyard:1 DATABASE_URL=postgres://postgres@$NODE:%d/postgres\n", db.Port) +
 		readKeyCommands(t) + readCommands(t, chartGuide, "Use Postgres"))
 	k.installAndRunJob()
-	require.Equal(t, "2 1", k.await(`kubectl -n forgeyard get poddisruptionbudget forgeyard -o 'jsonpath={.status.currentHealthy} {.status.disruptionsAllowed}' | grep '^2'`))
+	require.Equal(t, "2 1", k.retryScript(`kubectl -n forgeyard get poddisruptionbudget forgeyard -o 'jsonpath={.status.currentHealthy} {.status.disruptionsAllowed}' | grep '^2'`))
 }
 
 // installAndRunJob installs the chart, and lets a job hold a scope through the deletion of a pod, a
 // refused upgrade and an accepted one.
 func (k kubernetes) installAndRunJob() {
 	install := readCommands(k.T, chartGuide, "Install")
-	k.sh(`kubectl label namespace forgeyard pod-security.kubernetes.io/enforce=restricted
+	k.runScript(`kubectl label namespace forgeyard pod-security.kubernetes.io/enforce=restricted
 		kubectl -n forgeyard create service clusterip forgeyard-authority --tcp 7400
 		` + install)
-	k.Log(k.operate(readCommands(k.T, chartGuide, "Use it")))
+	k.Log(k.runAsOperator(readCommands(k.T, chartGuide, "Use it")))
 
 	provider := k.startProvider()
 	k.startJob(provider.url)
 	token := provider.awaitToken(k.T)
 	require.NotEmpty(k, token)
 	const epoch = `forgeyard concurrency explain acme/environment:prod -o json | jq -r '"\(.epoch) \(.state)"'`
-	held := k.operate(epoch)
+	held := k.runAsOperator(epoch)
 
 	began := time.Now()
-	k.sh(`kubectl -n forgeyard delete pod forgeyard-0`)
-	k.await(`kubectl -n forgeyard wait --for=condition=Ready pod/forgeyard-0 --timeout=0`)
+	k.runScript(`kubectl -n forgeyard delete pod forgeyard-0`)
+	k.retryScript(`kubectl -n forgeyard wait --for=condition=Ready pod/forgeyard-0 --timeout=0`)
 	k.Logf("the deleted pod was ready again after %.1fs", time.Since(began).Seconds())
 
 	const pods = `kubectl -n forgeyard get pods -l app.kubernetes.io/name=forgeyard-authority -o 'jsonpath={..uid}'`
-	before := k.sh(pods)
-	out, err := k.try(install[:len(install)-1] + " --set config.timing.sweeep=1s")
+	before := k.runScript(pods)
+	out, err := k.tryScript(install[:len(install)-1] + " --set config.timing.sweeep=1s")
 	require.Error(k, err)
 	require.Contains(k, out, "forgeyard-prepare")
-	require.Contains(k, k.sh(`kubectl -n forgeyard describe pods -l job-name=forgeyard-prepare`), "sweeep")
-	require.Equal(k, before, k.sh(pods), "a wrong configuration replaces no replica")
+	require.Contains(k, k.runScript(`kubectl -n forgeyard describe pods -l job-name=forgeyard-prepare`), "sweeep")
+	require.Equal(k, before, k.runScript(pods), "a wrong configuration replaces no replica")
 
-	k.sh(`sed -i 's/^config:$/&\n  quotas: {tenants: [{match: "*", max_leases: 1000000}]}/' values.yaml
+	k.runScript(`sed -i 's/^config:$/&\n  quotas: {tenants: [{match: "*", max_leases: 1000000}]}/' values.yaml
 		` + install + `kubectl -n forgeyard rollout status statefulset/forgeyard`)
-	require.NotEqual(k, before, k.sh(pods))
-	require.Equal(k, held, k.operate(epoch))
+	require.NotEqual(k, before, k.runScript(pods))
+	require.Equal(k, held, k.runAsOperator(epoch))
 
 	close(provider.resume)
 	require.Equal(k, token, provider.awaitToken(k.T), "the job holds the same lease")
-	k.sh(`kubectl wait --for=condition=Complete job/deploy --timeout=5m`)
-	log := k.sh(`kubectl logs job/deploy -c job`)
+	k.runScript(`kubectl wait --for=condition=Complete job/deploy --timeout=5m`)
+	log := k.runScript(`kubectl logs job/deploy -c job`)
 	require.Regexp(k, `after the release: .* 4\d\d `, log)
 	require.Empty(k, provider.tokens, "the last request has not reached the provider")
 	k.Logf("the job wrote with token %s before and after the restarts, and printed:\n%s", token, log)
 }
 
-// operate runs a script of an operator, while a port is forwarded as the guide says.
-func (k kubernetes) operate(script string) string {
+// runAsOperator runs a script of an operator, while a port is forwarded as the guide says.
+func (k kubernetes) runAsOperator(script string) string {
 	k.Helper()
-	defer k.start(`exec kubectl -n forgeyard port-forward service/forgeyard 7401 >port-forward.log 2>&1`)()
+	defer k.startScript(`exec kubectl -n forgeyard port-forward service/forgeyard 7401 >port-forward.log 2>&1`)()
 	const config = "export FORGEYARD_CONFIG=$PWD/keys/operator.yaml\n"
-	k.await(config + "forgeyard concurrency leases")
-	return k.sh(config + script)
+	k.retryScript(config + "forgeyard concurrency leases")
+	return k.runScript(config + script)
 }
 
 // pausingProvider reports the fencing token of each write. It responds to a read when resume is closed.
@@ -148,7 +148,7 @@ const setHostAliases = `ALIASES=$(kubectl get services -A -o json |
 // startJob starts the job of deploy/kubernetes. It writes twice under its lease, and once after the release.
 func (k kubernetes) startJob(provider string) {
 	k.Helper()
-	k.sh(setHostAliases + `PROVIDER=` + provider + `
+	k.runScript(setHostAliases + `PROVIDER=` + provider + `
 		kubectl create configmap forgeyard-ca --from-file=keys/ca.pem
 		sed "s|authority.example.com|forgeyard.forgeyard.svc|; s|http://plans.example.com|$PROVIDER|" deploy/kubernetes/config.yaml | kubectl create -f -
 		work='echo "$FORGEYARD_URL_PLANS" >/run/forgeyard/url
@@ -163,5 +163,5 @@ func (k kubernetes) startJob(provider string) {
 				.containers[0] |= (.image = "localhost/job:1" | .command = ["sh", "-ec", $job] |
 					.env += [{name: "WORK", value: $work}, {name: "PROVIDER", value: $provider}]))' |
 			kubectl create -f -`)
-	k.await(`kubectl logs job/deploy -c job`)
+	k.retryScript(`kubectl logs job/deploy -c job`)
 }

@@ -35,11 +35,11 @@ type kubernetes struct {
 // needCluster skips a test outside the long form, and reports whether this process is to run it.
 func needCluster(t *testing.T) bool {
 	t.Helper()
-	dist(t)
+	distDir(t)
 	if os.Getenv("LONG") == "" || runtime.GOARCH != "amd64" {
 		t.Skip("`make packages packages-test LONG=1` runs it, on amd64")
 	}
-	return alone(t)
+	return rerunInNamespaces(t)
 }
 
 func startKubernetes(t *testing.T) kubernetes {
@@ -49,9 +49,9 @@ func startKubernetes(t *testing.T) kubernetes {
 	k := kubernetes{T: t, dir: shortdir.NewForLogs(t)}
 	k.env = []string{
 		"PATH=" + k.dir + "/job/bin:" + repository + "/bin/clients/bin:/usr/sbin:/sbin:" + os.Getenv("PATH"), "HOME=" + k.dir,
-		"KUBECONFIG=" + k.dir + "/kubeconfig", "REPOSITORY=" + repository, "DIST=" + dist(t), "NODE=" + nodeAddress,
+		"KUBECONFIG=" + k.dir + "/kubeconfig", "REPOSITORY=" + repository, "DIST=" + distDir(t), "NODE=" + nodeAddress,
 	}
-	k.sh(`ln -s "$REPOSITORY/deploy" .
+	k.runScript(`ln -s "$REPOSITORY/deploy" .
 		ip link add uplink type veth peer unused
 		ip address add "$NODE/24" dev uplink
 		ip link set uplink up; ip link set unused up
@@ -61,14 +61,14 @@ func startKubernetes(t *testing.T) kubernetes {
 		kubectl config set-context test --cluster test --user test
 		kubectl config use-context test`)
 	k.buildImages()
-	k.start(`exec unshare --mount --pid --uts --ipc --fork --kill-child --mount-proc "$REPOSITORY/e2e/suites/packages/testdata/cluster.sh" "$NODE" >cluster.log 2>&1`)
-	k.await(`test -e started && kubectl wait --for=condition=Ready node/one --timeout=0 && kubectl get serviceaccount/default configmap/kube-root-ca.crt`)
+	k.startScript(`exec unshare --mount --pid --uts --ipc --fork --kill-child --mount-proc "$REPOSITORY/e2e/suites/packages/testdata/cluster.sh" "$NODE" >cluster.log 2>&1`)
+	k.retryScript(`test -e started && kubectl wait --for=condition=Ready node/one --timeout=0 && kubectl get serviceaccount/default configmap/kube-root-ca.crt`)
 	return k
 }
 
 // buildImages leaves the programs of the packages in job/bin too.
 func (k kubernetes) buildImages() {
-	k.sh(`mkdir -p images job/bin job/tmp job/etc
+	k.runScript(`mkdir -p images job/bin job/tmp job/etc
 		cp "$DIST/forgeyard-image.tar" images/
 		tar -xzf "$DIST/forgeyard-linux-amd64.tar.gz" -C job/bin forgeyard forgeyard-authority
 		mkdir job/busybox; cp /bin/busybox job/busybox/
@@ -90,30 +90,30 @@ func (k kubernetes) buildCommand(ctx context.Context, script string) *exec.Cmd {
 	return cmd
 }
 
-// try runs a script, and returns what it printed.
-func (k kubernetes) try(script string) (string, error) {
+// tryScript runs a script, and returns what it printed.
+func (k kubernetes) tryScript(script string) (string, error) {
 	ctx, cancel := context.WithTimeout(k.Context(), clusterTimeout+time.Minute)
 	defer cancel()
 	out, err := k.buildCommand(ctx, script).CombinedOutput()
 	return strings.TrimSpace(string(out)), err
 }
 
-// sh is try for a script that must succeed.
-func (k kubernetes) sh(script string) string {
+// runScript is tryScript for a script that must succeed.
+func (k kubernetes) runScript(script string) string {
 	k.Helper()
-	out, err := k.try(script)
+	out, err := k.tryScript(script)
 	if err != nil {
 		k.failWithEvents(script, out)
 	}
 	return out
 }
 
-// await repeats a script until it succeeds.
-func (k kubernetes) await(script string) (out string) {
+// retryScript repeats a script until it succeeds.
+func (k kubernetes) retryScript(script string) (out string) {
 	k.Helper()
 	if !poll.Until(clusterTimeout, time.Second, func() bool {
 		var err error
-		out, err = k.try(script)
+		out, err = k.tryScript(script)
 		return err == nil
 	}) {
 		k.failWithEvents(script, out)
@@ -121,8 +121,8 @@ func (k kubernetes) await(script string) (out string) {
 	return out
 }
 
-// start runs a script until the test ends, or stop is called.
-func (k kubernetes) start(script string) (stop func()) {
+// startScript runs a script until the test ends, or stop is called.
+func (k kubernetes) startScript(script string) (stop func()) {
 	k.Helper()
 	ctx, cancel := context.WithCancel(k.Context())
 	cmd := k.buildCommand(ctx, script)
@@ -137,7 +137,7 @@ func (k kubernetes) start(script string) (stop func()) {
 
 func (k kubernetes) failWithEvents(script, out string) {
 	k.Helper()
-	state, _ := k.try(`set +e; tail -n 5 cluster.log; kubectl get pods -A; kubectl events -A --types Warning | tail -n 20
+	state, _ := k.tryScript(`set +e; tail -n 5 cluster.log; kubectl get pods -A; kubectl events -A --types Warning | tail -n 20
 		kubectl get pods -A --no-headers | while read -r space name _; do kubectl -n "$space" logs "$name" --all-containers --prefix --tail 15; done`)
 	k.Fatalf("%s\n%s\n\n%s", script, out, state)
 }

@@ -20,7 +20,7 @@ import (
 // start the units.
 func TestDebianPackagesServe(t *testing.T) {
 	packages := findDebianPackages(t)
-	if !alone(t) {
+	if !rerunInNamespaces(t) {
 		return
 	}
 	files := copyOfThisMachine(t)
@@ -33,28 +33,28 @@ func TestDebianPackagesServe(t *testing.T) {
 		inside = append(inside, name)
 	}
 	asked := playSystemctl(t, files)
-	run(t, "chroot", inside...)
-	run(t, "chroot", inside...) // an upgrade: the operator migrates the database first, and restarts then
+	runProgram(t, "chroot", inside...)
+	runProgram(t, "chroot", inside...) // an upgrade: the operator migrates the database first, and restarts then
 	require.Equal(t, strings.Repeat("daemon-reload\n", 4), asked())
 	for _, name := range []string{"forgeyard-authority", "forgeyard-sidecar"} {
 		// As needrestart reads it, which apt runs after an upgrade.
 		const says = `my $f = shift; eval do { local(@ARGV, $/) = "/etc/needrestart/conf.d/$f.conf"; <> }; die $@ if $@;
 			print map { "$f.service" =~ /$_/ ? $nrconf{override_rc}{$_} : () } keys %{$nrconf{override_rc}}`
-		require.Equal(t, "0", run(t, "chroot", files, "perl", "-e", says, name), "0: it does not restart %s", name)
+		require.Equal(t, "0", runProgram(t, "chroot", files, "perl", "-e", says, name), "0: it does not restart %s", name)
 	}
 	s := site{T: t, root: files, authority: accountOf(t, files, "forgeyard-authority"), sidecar: accountOf(t, files, "forgeyard")}
 	s.hasPrivateFiles()
 	s.hasCompletions()
 
-	url, got := provider(t)
-	s.configure("forgeyard-authority", url)
+	url, got := startProvider(t)
+	s.configureDaemons("forgeyard-authority", url)
 	s.startUnit("forgeyard-authority", "127.0.0.1:7402")
 	s.joinToken()
 	s.startUnit("forgeyard-sidecar", "127.0.0.1:7410")
 	s.protectedRequest(got)
-	build := strings.TrimPrefix(s.command(s.sidecar, "/usr/bin/forgeyard-sidecar", "--version"), "forgeyard-sidecar version ")
-	require.Contains(t, s.command(root(), "/usr/bin/forgeyard", "concurrency", "nodes"), strings.TrimSpace(build))
-	number := regexp.MustCompile(`^\d+\.\d+\.\d+`).FindString(run(t, "dpkg-deb", "--field", packages[0], "Version"))
+	build := strings.TrimPrefix(s.runProgram(s.sidecar, "/usr/bin/forgeyard-sidecar", "--version"), "forgeyard-sidecar version ")
+	require.Contains(t, s.runProgram(rootAccount(), "/usr/bin/forgeyard", "concurrency", "nodes"), strings.TrimSpace(build))
+	number := regexp.MustCompile(`^\d+\.\d+\.\d+`).FindString(runProgram(t, "dpkg-deb", "--field", packages[0], "Version"))
 	require.Regexp(t, `^forgeyard-sidecar/v`+regexp.QuoteMeta(number)+`\b`, build, "package and program have one version")
 
 	s.checkRemoval(asked)
@@ -71,7 +71,7 @@ func (s site) checkRemoval(asked func() string) {
 	for _, unit := range units {
 		require.NoError(s, os.Symlink("/usr/lib/systemd/system/"+unit, filepath.Join(wants, unit)))
 	}
-	run(s.T, "chroot", s.root, "dpkg", "--purge", "forgeyard", "forgeyard-sidecar", "forgeyard-authority")
+	runProgram(s.T, "chroot", s.root, "dpkg", "--purge", "forgeyard", "forgeyard-sidecar", "forgeyard-authority")
 	for _, unit := range units {
 		require.Contains(s, asked(), "stop "+unit)
 		require.NoFileExists(s, filepath.Join(wants, unit))
@@ -87,12 +87,12 @@ func TestDebianPackagesPassLintian(t *testing.T) {
 		t.Skip("needs lintian, which `deploy/deps install packages` installs")
 	}
 	// The commit in the version can make a file name too long.
-	run(t, "lintian", append([]string{"--no-cfg", "--fail-on", "error,warning", "--suppress-tags", "package-has-long-file-name"}, packages...)...)
+	runProgram(t, "lintian", append([]string{"--no-cfg", "--fail-on", "error,warning", "--suppress-tags", "package-has-long-file-name"}, packages...)...)
 }
 
 func findDebianPackages(t *testing.T) []string {
 	t.Helper()
-	packages, err := filepath.Glob(filepath.Join(dist(t), "*_"+runtime.GOARCH+".deb"))
+	packages, err := filepath.Glob(filepath.Join(distDir(t), "*_"+runtime.GOARCH+".deb"))
 	require.NoError(t, err)
 	require.Len(t, packages, 3, "`make packages` builds them")
 	return packages
@@ -100,28 +100,28 @@ func findDebianPackages(t *testing.T) []string {
 
 // What a container runtime does with the image, as the user that the image names.
 func TestImageServes(t *testing.T) {
-	file := filepath.Join(dist(t), "forgeyard-image.tar")
+	file := filepath.Join(distDir(t), "forgeyard-image.tar")
 	if runtime.GOARCH != "amd64" {
-		file = filepath.Join(dist(t), "forgeyard-image-"+runtime.GOARCH+".tar")
+		file = filepath.Join(distDir(t), "forgeyard-image-"+runtime.GOARCH+".tar")
 	}
-	if !alone(t) {
+	if !rerunInNamespaces(t) {
 		return
 	}
 	d := docker{T: t, image: file, volumes: map[string]string{}, containers: map[string]site{}}
-	printed := d.follow("../../../docs/install.md", "In a container")
+	printed := d.runPageCommands("../../../docs/install.md", "In a container")
 	token := printed[len(printed)-1]
 
 	files, how := unpackImage(t, file)
 	require.Equal(t, "65532:65532", how.User)
 	owner := account{uid: 65532, gid: 65532}
 	s := site{T: t, root: files, sidecar: owner}
-	url, got := provider(t)
+	url, got := startProvider(t)
 	ca, err := os.ReadFile(filepath.Join(d.volumes["./config"], "ca.pem"))
 	require.NoError(t, err)
-	s.write("etc/forgeyard/ca.pem", ca, owner)
-	s.write("etc/forgeyard/join.token", []byte(token), owner)
+	s.writeFile("etc/forgeyard/ca.pem", ca, owner)
+	s.writeFile("etc/forgeyard/join.token", []byte(token), owner)
 	s.configureSidecar(url)
-	s.await(s.daemon(owner, "/usr/bin/forgeyard-sidecar", "run", "-c", "/etc/forgeyard/sidecar.yaml"), "127.0.0.1:7410")
+	s.waitUntilReady(s.startDaemon(owner, "/usr/bin/forgeyard-sidecar", "run", "-c", "/etc/forgeyard/sidecar.yaml"), "127.0.0.1:7410")
 	s.protectedRequest(got)
 }
 
@@ -191,10 +191,10 @@ func (s site) hasCompletions() {
 		} {
 			installed, err := os.ReadFile(s.path("usr/share/" + path))
 			require.NoError(s, err)
-			printed := s.command(root(), "/usr/bin/"+program, "completion", shell)
+			printed := s.runProgram(rootAccount(), "/usr/bin/"+program, "completion", shell)
 			require.Equal(s, strings.TrimSpace(printed), strings.TrimSpace(string(installed)), "deploy/pack needs the version of cobra that the programs have")
 		}
-		require.Contains(s, s.command(root(), "/usr/bin/"+program, "__complete", "comp"), "completion\t")
+		require.Contains(s, s.runProgram(rootAccount(), "/usr/bin/"+program, "__complete", "comp"), "completion\t")
 	}
 }
 
@@ -216,8 +216,8 @@ func (s site) startUnit(name, ops string) {
 		require.NoError(s, os.Chown(s.path("run/"+dir), int(as.uid), int(as.gid)))
 	}
 	for _, before := range said["ExecStartPre"] {
-		s.command(as, strings.Fields(before)...)
+		s.runProgram(as, strings.Fields(before)...)
 	}
 	require.Len(s, said["ExecStart"], 1)
-	s.await(s.daemon(as, strings.Fields(said["ExecStart"][0])...), ops)
+	s.waitUntilReady(s.startDaemon(as, strings.Fields(said["ExecStart"][0])...), ops)
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
-// dist is where `make packages` has written to.
-func dist(t *testing.T) string {
+// distDir is where `make packages` has written to.
+func distDir(t *testing.T) string {
 	t.Helper()
 	dir := os.Getenv("FORGEYARD_DIST")
 	if dir == "" {
@@ -28,14 +28,14 @@ func dist(t *testing.T) string {
 	return dir
 }
 
-// alone runs the test again in a process with mounts and a network of its own, and
+// rerunInNamespaces runs the test again in a process with mounts and a network of its own, and
 // reports whether this is that process. What it mounts and where it listens is gone
 // with it.
-func alone(t *testing.T) bool {
+func rerunInNamespaces(t *testing.T) bool {
 	t.Helper()
 	const mark = "FORGEYARD_ALONE"
 	if os.Getenv(mark) != "" {
-		run(t, "ip", "link", "set", "lo", "up")
+		runProgram(t, "ip", "link", "set", "lo", "up")
 		return true
 	}
 	if os.Geteuid() != 0 {
@@ -64,7 +64,7 @@ func readSection(t *testing.T, page, heading string) string {
 	return section
 }
 
-func run(t *testing.T, name string, args ...string) string {
+func runProgram(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.CommandContext(t.Context(), name, args...).CombinedOutput()
 	require.NoError(t, err, "%s %s:\n%s", name, strings.Join(args, " "), out)
@@ -121,13 +121,13 @@ func unpackImage(t *testing.T, file string) (root string, how start) {
 	t.Cleanup(func() { require.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
 	layers := mutate.Extract(image)
 	defer layers.Close()
-	unpack(t, tar.NewReader(layers), dir)
+	unpackTar(t, tar.NewReader(layers), dir)
 	withKernel(t, dir)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "etc/hosts"), []byte("127.0.0.1 localhost\n"), 0o644)) // the runtime's, too
 	return dir, parsed.Config
 }
 
-func unpack(t *testing.T, files *tar.Reader, into string) {
+func unpackTar(t *testing.T, files *tar.Reader, into string) {
 	t.Helper()
 	for {
 		h, err := files.Next()

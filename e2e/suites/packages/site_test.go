@@ -36,25 +36,25 @@ type site struct {
 // account is whom a daemon runs as.
 type account struct{ uid, gid uint32 }
 
-func (a account) enter(root string) *syscall.SysProcAttr {
+func (a account) chrootAttributes(root string) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: a.uid, Gid: a.gid}, Pdeathsig: syscall.SIGKILL}
 }
 
 func (s site) path(name string) string { return filepath.Join(s.root, name) }
 
-// write puts a file where only root and the daemon can read it.
-func (s site) write(name string, text []byte, reader account) {
+// writeFile puts a file where only root and the daemon can read it.
+func (s site) writeFile(name string, text []byte, reader account) {
 	s.Helper()
 	require.NoError(s, os.WriteFile(s.path(name), text, 0o640))
 	require.NoError(s, os.Chown(s.path(name), 0, int(reader.gid)))
 	require.NoError(s, os.Chmod(s.path(name), 0o640))
 }
 
-// command runs a program to its end, as the owner of a daemon would.
-func (s site) command(as account, args ...string) string {
+// runProgram runs a program to its end, as the owner of a daemon would.
+func (s site) runProgram(as account, args ...string) string {
 	s.Helper()
 	cmd := exec.CommandContext(s.Context(), args[0], args[1:]...)
-	cmd.Dir, cmd.SysProcAttr = "/", as.enter(s.root)
+	cmd.Dir, cmd.SysProcAttr = "/", as.chrootAttributes(s.root)
 	var errOut bytes.Buffer
 	cmd.Stderr = &errOut
 	out, err := cmd.Output()
@@ -62,11 +62,11 @@ func (s site) command(as account, args ...string) string {
 	return string(out)
 }
 
-// daemon starts a program that ends with the test.
-func (s site) daemon(as account, args ...string) *cluster.Process {
+// startDaemon starts a program that ends with the test.
+func (s site) startDaemon(as account, args ...string) *cluster.Process {
 	s.Helper()
 	p, err := cluster.Start(cluster.Command{Name: filepath.Base(args[0]), Path: args[0], Args: args[1:], Dir: s.TempDir(), Prepare: func(cmd *exec.Cmd) {
-		cmd.Dir, cmd.SysProcAttr = "/", as.enter(s.root)
+		cmd.Dir, cmd.SysProcAttr = "/", as.chrootAttributes(s.root)
 		cmd.SysProcAttr.Setpgid = true
 	}})
 	require.NoError(s, err)
@@ -74,8 +74,8 @@ func (s site) daemon(as account, args ...string) *cluster.Process {
 	return p
 }
 
-// await asks a daemon until it is ready.
-func (s site) await(p *cluster.Process, ops string) {
+// waitUntilReady asks a daemon until it is ready.
+func (s site) waitUntilReady(p *cluster.Process, ops string) {
 	s.Helper()
 	if !poll.Until(waitTimeout, 20*time.Millisecond, func() bool {
 		if resp, err := http.Get("http://" + ops + "/readyz"); err == nil {
@@ -95,14 +95,14 @@ func (s site) await(p *cluster.Process, ops string) {
 	}
 }
 
-// root is who sets the daemons up.
-func root() account { return account{} }
+// rootAccount is who sets the daemons up.
+func rootAccount() account { return account{} }
 
-// configure does what an operator does: it sets up an authority on the embedded store,
+// configureDaemons does what an operator does: it sets up an authority on the embedded store,
 // for the user that runs it, and a sidecar.
-func (s site) configure(user, provider string) {
+func (s site) configureDaemons(user, provider string) {
 	s.Helper()
-	s.command(root(), "/usr/bin/forgeyard-authority", "init", "--host", "localhost", "--user", user)
+	s.runProgram(rootAccount(), "/usr/bin/forgeyard-authority", "init", "--host", "localhost", "--user", user)
 	s.configureSidecar(provider)
 }
 
@@ -114,18 +114,18 @@ func (s site) configureSidecar(provider string) {
 	require.Contains(s, string(packaged), "authority.internal")
 	filled := strings.ReplaceAll(string(packaged), "authority.internal", "localhost") +
 		"\nops: {listen: 127.0.0.1:7410}\nproviders: [{name: plans, url: \"" + provider + "\"}]\n"
-	s.write("etc/forgeyard/sidecar.yaml", []byte(filled), s.sidecar)
+	s.writeFile("etc/forgeyard/sidecar.yaml", []byte(filled), s.sidecar)
 }
 
 // joinToken lets the sidecar enrol.
 func (s site) joinToken() {
 	s.Helper()
-	token := s.command(root(), "/usr/bin/forgeyard", "token", "create", "--tenant", "acme")
-	s.write("etc/forgeyard/join.token", []byte(token), s.sidecar)
+	token := s.runProgram(rootAccount(), "/usr/bin/forgeyard", "token", "create", "--tenant", "acme")
+	s.writeFile("etc/forgeyard/join.token", []byte(token), s.sidecar)
 }
 
-// provider answers every request, and tells which it got.
-func provider(t *testing.T) (url string, got <-chan *http.Request) {
+// startProvider answers every request, and tells which it got.
+func startProvider(t *testing.T) (url string, got <-chan *http.Request) {
 	t.Helper()
 	requests := make(chan *http.Request, 10)
 	srv := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { requests <- r }))

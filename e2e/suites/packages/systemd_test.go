@@ -17,7 +17,7 @@ var devicesThatNeedTheDropIn = []string{"serial", "usb", "home", "var", "node", 
 
 func TestResetHooks_FailUntilTheDropInIsAdded(t *testing.T) {
 	requireSystemd(t)
-	if !alone(t) {
+	if !rerunInNamespaces(t) {
 		return
 	}
 	lab := startLab(t, "")
@@ -38,7 +38,7 @@ func TestResetHooks_FailUntilTheDropInIsAdded(t *testing.T) {
 
 func TestResetHooks_WorkAfterInitWithDevices(t *testing.T) {
 	requireSystemd(t)
-	if !alone(t) {
+	if !rerunInNamespaces(t) {
 		return
 	}
 	lab := startLab(t, "--devices")
@@ -57,7 +57,7 @@ func TestResetHooks_WorkAfterInitWithDevices(t *testing.T) {
 
 func requireSystemd(t *testing.T) {
 	t.Helper()
-	dist(t)
+	distDir(t)
 	for _, program := range []string{"systemd-nspawn", "node", "adb"} {
 		_, err := exec.LookPath(program)
 		if err != nil && os.Getenv("CI") == "" {
@@ -73,7 +73,7 @@ func startLab(t *testing.T, initFlags string) container {
 	root := copyOfThisMachine(t)
 	files := filepath.Join(root, "opt/lab")
 	require.NoError(t, os.CopyFS(files, os.DirFS("testdata/lab")))
-	run(t, "cp", append(findDebianPackages(t), files)...)
+	runProgram(t, "cp", append(findDebianPackages(t), files)...)
 	lab := bootContainer(t, root)
 	lab.runScript("/opt/lab/prepare.sh")
 	lab.runScript("forgeyard token create --tenant acme | forgeyard-sidecar init " + initFlags)
@@ -96,7 +96,7 @@ func (c container) passReset(device string) {
 // failReset returns what a job is told about the quarantined device.
 func (c container) failReset(device string) string {
 	c.Helper()
-	out, err := c.try(twoJobs(device))
+	out, err := c.tryScript(twoJobs(device))
 	c.Logf("%s: %s", device, out)
 	var exit *exec.ExitError
 	require.ErrorAs(c, err, &exit)

@@ -18,8 +18,8 @@ func TestRefusalsAreTypedAndSayWhatToDo(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "free")
 	socket := s.startSidecar(cluster.SidecarConfig{Node: "node-a"}).Socket
-	epoch := s.startHolder(socket, arguments{"scope": board, "holder": "run:night"}).next("held")
-	s.forgeyard("drain", "acme/device:board-2", "--cause", "maintenance", "--note", "new cable")
+	epoch := s.startHolder(socket, arguments{"scope": board, "holder": "run:night"}).waitForLine("held")
+	s.runForgeyard("drain", "acme/device:board-2", "--cause", "maintenance", "--note", "new cable")
 	busy := board + ` is held by run:night on node node-a with epoch ` + epoch + `. Raise wait`
 	for want, a := range map[string]arguments{
 		`^BusyError refused: ` + busy + `.*\[busy]`:                {"scope": board},
@@ -42,11 +42,11 @@ func TestAnExceptionReleasesCleanlyAndAForkReleasesNothing(t *testing.T) {
 	s := startStack(t, "reconcile")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	holder.next("held")
-	require.Equal(t, "ok", holder.do("fork"))
-	require.Regexp(t, `^Error forked: `, holder.next("check-in-fork"))
+	holder.waitForLine("held")
+	require.Equal(t, "ok", holder.runCommand("fork"))
+	require.Regexp(t, `^Error forked: `, holder.waitForLine("check-in-fork"))
 	require.Regexp(t, `^BusyError`, s.startHolder(node.Socket, arguments{"scope": board}).finish())
-	holder.send("raise")
+	holder.sendCommand("raise")
 	require.Equal(t, "ValueError : the work has failed", holder.finish())
 	require.Equal(t, "released", s.startHolder(node.Socket, arguments{"scope": board}).finish())
 }
@@ -56,7 +56,7 @@ func TestAHoldEndsWithItsProcess(t *testing.T) {
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	holder.next("held")
+	holder.waitForLine("held")
 	require.NoError(t, holder.Kill())
 	require.Equal(t, "released", s.startHolder(node.Socket, arguments{"scope": board, "wait": 600}).finish())
 }
@@ -66,8 +66,8 @@ func TestHold_EndsWithItsProcessAlthoughAForkRuns(t *testing.T) {
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	holder.send("sleep-with-pool")
-	pid, err := strconv.Atoi(holder.next("worker"))
+	holder.sendCommand("sleep-with-pool")
+	pid, err := strconv.Atoi(holder.waitForLine("worker"))
 	require.NoError(t, err)
 	worker, err := os.FindProcess(pid)
 	require.NoError(t, err)
@@ -84,10 +84,10 @@ func TestAPausedHolderLearnsOfAForceReleaseAtTheEndOfItsBlock(t *testing.T) {
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	epoch := holder.next("held")
+	epoch := holder.waitForLine("held")
 	require.NoError(t, holder.Pause())
 	s.forceRelease(epoch, "went home")
-	s.startHolder(node.Socket, arguments{"scope": board, "wait": 600}).next("held")
+	s.startHolder(node.Socket, arguments{"scope": board, "wait": 600}).waitForLine("held")
 	require.NoError(t, holder.input.Close())
 	require.NoError(t, holder.Resume())
 	require.Regexp(t, `^LostError revoked: `+board+` with epoch `+epoch+` was lost: revoked \(.*went home\)`, holder.finish())
@@ -98,12 +98,12 @@ func TestAHoldThatAnotherProcessReleasesIsLost(t *testing.T) {
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	holder.next("held")
+	holder.waitForLine("held")
 	status, err := node.Local().Status(t.Context())
 	require.NoError(t, err)
 	_, err = node.Local().Release(t.Context(), status.GetHolds()[0].GetHoldKey())
 	require.NoError(t, err)
-	require.Regexp(t, `^LostError released: `, holder.do("sleep"))
+	require.Regexp(t, `^LostError released: `, holder.runCommand("sleep"))
 	require.Regexp(t, `^LostError released: `, holder.finish())
 }
 
@@ -112,14 +112,14 @@ func TestASupersededHolderIsToldAndReleasesCleanly(t *testing.T) {
 	const preview = "acme/workflow-group:preview"
 	s := startStack(t, "free")
 	holder := s.startHolder(s.startSidecar(cluster.SidecarConfig{Node: "node-a"}).Socket, arguments{"scope": preview})
-	holder.next("held")
+	holder.waitForLine("held")
 	newer, granted := s.startSidecar(cluster.SidecarConfig{Node: "node-b"}).Local(), make(chan error, 1)
 	go func() {
 		_, err := newer.Acquire(t.Context(), &pb.HoldRequest{Scope: preview, Mode: "cancel-previous", Wait: wholeTimeout()})
 		granted <- err
 	}()
-	require.Regexp(t, `^SupersededError superseded: `+preview+` is superseded by`, holder.do("sleep"))
-	require.Regexp(t, `^SupersededError`, holder.next("on_stop"))
+	require.Regexp(t, `^SupersededError superseded: `+preview+` is superseded by`, holder.runCommand("sleep"))
+	require.Regexp(t, `^SupersededError`, holder.waitForLine("on_stop"))
 	require.Equal(t, "released", holder.finish())
 	require.NoError(t, <-granted)
 }
@@ -137,5 +137,5 @@ os.access = lambda path, mode: tried.append(path)
 print("found", forgeyard._find_socket(), *tried)
 `), 0o600))
 	require.Equal(t, places.UnitSocket+" "+places.UnitSocket+" "+places.StatusSocket+" /run/user/7/forgeyard/sidecar.sock /home/ann/.local/state/forgeyard/sidecar.sock",
-		s.startPython("", "find.py").next("found"))
+		s.startPython("", "find.py").waitForLine("found"))
 }

@@ -15,9 +15,9 @@ func (c console) serveTests(pytest *program, tests int) []uint64 {
 	c.t.Helper()
 	var epochs []uint64
 	for range tests {
-		conn, _, epoch := c.accept(pytest)
+		conn, _, epoch := c.acceptNextTest(pytest)
 		epochs = append(epochs, epoch)
-		resume(c.t, conn)
+		resumeTest(c.t, conn)
 	}
 	return slices.Compact(epochs)
 }

@@ -33,15 +33,15 @@ func prepareOutage(t *testing.T, onUncleanEnd string, grace time.Duration) *outa
 
 func (o *outage) holdWithGrace(scope string) (holder *program, epoch string) {
 	holder = o.startHolder(o.node.Socket, arguments{"scope": scope, "wait": 600, "grace": true})
-	return holder, holder.next("held")
+	return holder, holder.waitForLine("held")
 }
 
 // interruptUntilDeadline returns when a hold that has not asked for the grace is lost.
 func (o *outage) interruptUntilDeadline(interrupt func() error) {
 	plain := o.startHolder(o.node.Socket, arguments{"scope": board + "-plain", "wait": 600})
-	plain.next("held")
+	plain.waitForLine("held")
 	require.NoError(o.t, interrupt())
-	require.Regexp(o.t, `^LostError expired: `, plain.next("on_stop"))
+	require.Regexp(o.t, `^LostError expired: `, plain.waitForLine("on_stop"))
 }
 
 func TestGrace_OutlastsAnOutage(t *testing.T) {
@@ -49,15 +49,15 @@ func TestGrace_OutlastsAnOutage(t *testing.T) {
 	o := prepareOutage(t, "reconcile", 10*time.Minute)
 	writer, epoch := o.holdWithGrace(board)
 	pytest := o.startPython(o.node.Socket, "-m", "pytest", "-s", "-W", "error", "test_outage.py")
-	pytestEpoch := pytest.next("held")
+	pytestEpoch := pytest.waitForLine("held")
 
 	o.interruptUntilDeadline(o.authority.Kill)
-	require.Equal(t, "ok", writer.do("await-uncertain"))
-	writer.send("write")
+	require.Equal(t, "ok", writer.runCommand("await-uncertain"))
+	writer.sendCommand("write")
 	require.Empty(t, o.tokens)
 
 	require.NoError(t, o.authority.Restart(t.Context()))
-	require.Equal(t, "ok", writer.next("write"))
+	require.Equal(t, "ok", writer.waitForLine("write"))
 	require.Equal(t, "released", writer.finish())
 	require.NotContains(t, writer.output(), "on_stop")
 	require.Contains(t, pytest.wait(), " 1 passed in ")
@@ -78,11 +78,11 @@ func TestGrace_OutlastsARestartOfTheSidecarInAnOutage(t *testing.T) {
 	late := o.startHolder(o.node.Socket, arguments{"scope": board + "-late", "wait": shortSession.UncertainAfter.Seconds() + 1})
 	require.Regexp(t, `^UnreachableError `, late.finish())
 	require.False(t, releasing.hasEnded(), releasing.output())
-	writer.send("write")
+	writer.sendCommand("write")
 
 	require.NoError(t, o.authority.Restart(t.Context()))
 	require.Equal(t, "released", releasing.finish())
-	require.Equal(t, "ok", writer.next("write"))
+	require.Equal(t, "ok", writer.waitForLine("write"))
 	require.Equal(t, epoch, <-o.tokens)
 	require.Equal(t, "released", writer.finish())
 }
@@ -93,8 +93,8 @@ func TestGrace_ReleaseReportsASuccessor(t *testing.T) {
 	holder, _ := o.holdWithGrace(board)
 	o.interruptUntilDeadline(o.node.Pause)
 	other := o.startSidecar(cluster.SidecarConfig{Node: "node-b"})
-	o.startHolder(other.Socket, arguments{"scope": board, "wait": 600}).next("held")
-	require.Equal(t, "ok", holder.do("await-uncertain"))
+	o.startHolder(other.Socket, arguments{"scope": board, "wait": 600}).waitForLine("held")
+	require.Equal(t, "ok", holder.runCommand("await-uncertain"))
 
 	require.NoError(t, holder.input.Close())
 	require.NoError(t, o.node.Resume())
@@ -115,7 +115,7 @@ func TestGrace_EndsWithoutAConfirmation(t *testing.T) {
 		o := prepareOutage(t, "free", time.Second)
 		holder, _ := o.holdWithGrace(board)
 		require.NoError(t, o.node.Pause())
-		require.Regexp(t, `^LostError expired: .*session.grace ended without a confirmation`, holder.do("sleep"))
+		require.Regexp(t, `^LostError expired: .*session.grace ended without a confirmation`, holder.runCommand("sleep"))
 	})
 }
 
@@ -132,5 +132,5 @@ func TestGrace_CountsOnlyForAHoldThatHasAsked(t *testing.T) {
 	})}
 	go func() { _ = mock.Serve(listener) }() // it ends with Close
 	t.Cleanup(func() { mock.Close() })
-	require.Regexp(t, `^LostError expired: .*the hard deadline passed`, s.startHolder(socket, arguments{"scope": board}).next("on_stop"))
+	require.Regexp(t, `^LostError expired: .*the hard deadline passed`, s.startHolder(socket, arguments{"scope": board}).waitForLine("on_stop"))
 }

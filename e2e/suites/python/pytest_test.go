@@ -36,8 +36,8 @@ func (s *stack) startLab() (*cluster.Sidecar, console) {
 	}), console{s.t, listener}
 }
 
-// accept waits for the next test. That goes on when it gets a byte.
-func (c console) accept(pytest *program) (conn net.Conn, worker string, epoch uint64) {
+// acceptNextTest waits for the next test. That goes on when it gets a byte.
+func (c console) acceptNextTest(pytest *program) (conn net.Conn, worker string, epoch uint64) {
 	c.t.Helper()
 	require.NoError(c.t, c.listener.SetDeadline(time.Now().Add(waitTimeout)))
 	conn, err := c.listener.Accept()
@@ -48,7 +48,7 @@ func (c console) accept(pytest *program) (conn net.Conn, worker string, epoch ui
 	return conn, worker, epoch
 }
 
-func resume(t *testing.T, conn net.Conn) {
+func resumeTest(t *testing.T, conn net.Conn) {
 	t.Helper()
 	_, err := conn.Write([]byte{1})
 	require.NoError(t, err)
@@ -63,13 +63,13 @@ func TestTwoPytestWorkersShareOneBoard(t *testing.T) {
 	pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "-n", "2", "-v", "test_board.py::test_shares")
 	workers, last := map[string]bool{}, uint64(0)
 	for turn := range 4 {
-		conn, worker, epoch := console.accept(pytest)
+		conn, worker, epoch := console.acceptNextTest(pytest)
 		if turn == 0 {
 			require.Regexp(t, `^test_board.py::test_shares\[\d\]$`, s.awaitQueued(node, 1).GetOwner().GetId())
 		}
 		require.Greater(t, epoch, last)
 		workers[worker], last = true, epoch
-		resume(t, conn)
+		resumeTest(t, conn)
 	}
 	out := pytest.wait()
 	t.Log(out)
@@ -99,9 +99,9 @@ func TestAForceReleaseFailsOnlyTheTestThatHeldTheBoard(t *testing.T) {
 			pytest := s.startPython(node.Socket, "-m", "pytest", "-W", "error", "-n", workers, "--showlocals", "-k", "test_loses", "test_board.py")
 			failing := []string{"while_blocked", "and_ignores_it", "its_connection"}
 			for _, name := range failing {
-				conn, _, epoch := console.accept(pytest)
+				conn, _, epoch := console.acceptNextTest(pytest)
 				if name != "its_connection" {
-					resume(t, conn)
+					resumeTest(t, conn)
 				}
 				s.forceRelease(strconv.FormatUint(epoch, 10), "went home")
 			}

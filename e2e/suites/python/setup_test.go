@@ -40,7 +40,8 @@ var (
 
 func TestMain(m *testing.M) {
 	var err error
-	if scratch, err = os.MkdirTemp("", "forgeyard-python-"); err != nil {
+	scratch, err = os.MkdirTemp("", "forgeyard-python-")
+	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
@@ -110,8 +111,8 @@ func (s *stack) startSidecar(c cluster.SidecarConfig) *cluster.Sidecar {
 	return sidecar
 }
 
-// forgeyard runs the command of operators, and returns its output.
-func (s *stack) forgeyard(args ...string) string {
+// runForgeyard runs the command of operators, and returns its output.
+func (s *stack) runForgeyard(args ...string) string {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(s.opts.Bin, "forgeyard"), append([]string{"concurrency"}, args...)...)
 	cmd.Env = []string{"FORGEYARD_CONFIG=" + s.authority.OperatorConfig}
@@ -122,7 +123,7 @@ func (s *stack) forgeyard(args ...string) string {
 
 func (s *stack) forceRelease(epoch, reason string) {
 	s.t.Helper()
-	s.forgeyard("force-release", board, "--epoch", epoch, "--reason", reason)
+	s.runForgeyard("force-release", board, "--epoch", epoch, "--reason", reason)
 }
 
 // awaitQueued waits until the sidecar has a request at this queue position.
@@ -187,8 +188,8 @@ func (p *program) output() string {
 	return string(text)
 }
 
-// next waits for the next line that begins with a word, and returns the rest of it.
-func (p *program) next(word string) string {
+// waitForLine waits for the next line that begins with a word, and returns the rest of it.
+func (p *program) waitForLine(word string) string {
 	p.t.Helper()
 	pattern := regexp.MustCompile(`(?m)^` + word + ` (.*)\n`)
 	var lines [][]string
@@ -211,17 +212,17 @@ func (p *program) hasEnded() bool {
 	}
 }
 
-func (p *program) send(command string) {
+func (p *program) sendCommand(command string) {
 	p.t.Helper()
 	_, err := io.WriteString(p.input, command+"\n")
 	require.NoError(p.t, err, p.output())
 }
 
-// do runs a command of holder.py, and returns its result.
-func (p *program) do(command string) string {
+// runCommand runs a command of holder.py, and returns its result.
+func (p *program) runCommand(command string) string {
 	p.t.Helper()
-	p.send(command)
-	return p.next(command)
+	p.sendCommand(command)
+	return p.waitForLine(command)
 }
 
 // finish lets holder.py leave its with block, and returns how that ended.
@@ -231,7 +232,7 @@ func (p *program) finish() string {
 	out := p.wait()
 	require.NoError(p.t, p.Err(), out)
 	require.NotContains(p.t, out, "Traceback")
-	return p.next("end")
+	return p.waitForLine("end")
 }
 
 // wait returns the output of the program once it has ended. That must contain no hold key.

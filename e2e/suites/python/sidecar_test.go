@@ -24,7 +24,7 @@ func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
 	s := startStack(t, "reconcile")
 	node, other := s.startSidecar(cluster.SidecarConfig{Node: "node-a"}), s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	epoch := holder.next("held")
+	epoch := holder.waitForLine("held")
 	first := s.startHolder(node.Socket, arguments{"scope": board, "wait": 600})
 	s.awaitQueued(node, 1)
 	second := s.startHolder(other.Socket, arguments{"scope": board, "wait": 600})
@@ -32,15 +32,15 @@ func TestAHoldAndAQueuePositionSurviveRestartsOfTheSidecar(t *testing.T) {
 
 	for _, end := range []func(*cluster.Sidecar) error{(*cluster.Sidecar).Stop, (*cluster.Sidecar).Kill} {
 		require.NoError(t, end(node))
-		require.Equal(t, "ok", holder.do("await-uncertain"))
+		require.Equal(t, "ok", holder.runCommand("await-uncertain"))
 		require.NoError(t, node.Restart(t.Context()))
-		require.Equal(t, "ok", holder.do("await-confirmed"))
-		require.Contains(t, s.forgeyard("leases"), epoch)
+		require.Equal(t, "ok", holder.runCommand("await-confirmed"))
+		require.Contains(t, s.runForgeyard("leases"), epoch)
 		s.awaitQueued(node, 1)
 	}
 
 	require.NoError(t, node.Kill()) // the release has to wait for the next sidecar too
-	require.Equal(t, "ok", holder.do("await-uncertain"))
+	require.Equal(t, "ok", holder.runCommand("await-uncertain"))
 	require.NoError(t, holder.input.Close())
 	require.NoError(t, node.Restart(t.Context()))
 	require.Equal(t, "released", holder.finish())
@@ -55,10 +55,10 @@ func TestASidecarThatDoesNotKnowTheHoldEndsIt(t *testing.T) {
 	s := startStack(t, "free")
 	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
 	holder := s.startHolder(node.Socket, arguments{"scope": board})
-	holder.next("held")
+	holder.waitForLine("held")
 	require.NoError(t, node.Kill())
 	s.startSidecar(cluster.SidecarConfig{Node: "node-b", More: map[string]any{"local": map[string]any{"socket": node.Socket}}})
-	require.Regexp(t, `^LostError restarted: `, holder.do("sleep"))
+	require.Regexp(t, `^LostError restarted: `, holder.runCommand("sleep"))
 }
 
 func TestAFrozenOrDeadSidecarEndsTheHoldByTheClientsClock(t *testing.T) {
@@ -71,23 +71,23 @@ func TestAFrozenOrDeadSidecarEndsTheHoldByTheClientsClock(t *testing.T) {
 			node, other := s.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: shortSession}), s.startSidecar(cluster.SidecarConfig{Node: "node-b"})
 			idle, paused := s.startHolder(node.Socket, arguments{"scope": board + "-idle"}), s.startHolder(node.Socket, arguments{"scope": board})
 			releasing := s.startHolder(node.Socket, arguments{"scope": board + "-releasing"})
-			paused.next("held")
+			paused.waitForLine("held")
 			require.NoError(t, paused.Pause()) // from now on renewals wait in its socket
-			idle.next("held")
-			releasing.next("held")
+			idle.waitForLine("held")
+			releasing.waitForLine("held")
 			require.NoError(t, end(node))
 			require.NoError(t, releasing.input.Close())
-			require.Equal(t, "ok", idle.do("await-uncertain"))
+			require.Equal(t, "ok", idle.runCommand("await-uncertain"))
 
 			_, err := other.Local().Acquire(t.Context(), &pb.HoldRequest{Scope: board, Wait: wholeTimeout()})
 			require.NoError(t, err)
-			paused.send("check")
+			paused.sendCommand("check")
 			require.NoError(t, paused.Resume())
-			if result := paused.next("check"); !strings.HasPrefix(result, "LostError") {
+			if result := paused.waitForLine("check"); !strings.HasPrefix(result, "LostError") {
 				promise.Kept(t, fmt.Errorf("node-b holds the scope, and the check of its former holder says: %s", result))
 			}
 			require.Regexp(t, expired, paused.finish())
-			require.Regexp(t, expired, idle.next("on_stop"))
+			require.Regexp(t, expired, idle.waitForLine("on_stop"))
 			require.Regexp(t, expired, idle.finish())
 			require.Regexp(t, `^UnreachableError .* was not released, and expires`, releasing.finish())
 			t.Log(idle.output())

@@ -41,11 +41,11 @@ type member struct {
 	socket string
 	client *client.Client
 	stop   func()
-	keeps  []*keep
+	keeps  []*controller
 }
 
-// keep is a controller that wants one scope all the time.
-type keep struct {
+// controller wants one scope all the time.
+type controller struct {
 	scope scope.Scope
 	end   func() // stops asking
 
@@ -58,21 +58,21 @@ type keep struct {
 }
 
 // lastGrant is when the newest hold began.
-func (k *keep) lastGrant() time.Time {
+func (k *controller) lastGrant() time.Time {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.granted
 }
 
-// entered is when a state was last entered.
-func (k *keep) entered(s ownership.State) (time.Time, bool) {
+// lastEntered is when a state was last entered.
+func (k *controller) lastEntered(s ownership.State) (time.Time, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	at, ok := k.at[s]
 	return at, ok
 }
 
-func (k *keep) epoch() uint64 {
+func (k *controller) epoch() uint64 {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if k.hold == nil {
@@ -81,23 +81,23 @@ func (k *keep) epoch() uint64 {
 	return uint64(k.hold.Token())
 }
 
-// start runs n sidecars, each with as many kept scopes, and returns when all
+// startFleet runs n sidecars, each with as many kept scopes, and returns when all
 // of them are owned. What it cost to start them together on a crowded machine
 // is not counted.
-func (s *site) start(n, scopes int, session sidecar.SessionConfig) *fleet {
+func (s *site) startFleet(n, scopes int, session sidecar.SessionConfig) *fleet {
 	s.t.Helper()
 	f := &fleet{t: s.t}
 	log := fileLogger(s.t, filepath.Join(s.dir, "sidecars.log"))
 	s.t.Cleanup(f.stop)
 	for i := range n {
-		f.members = append(f.members, s.member(f, fmt.Sprintf("node-%03d", i), session, log))
+		f.members = append(f.members, s.startMember(f, fmt.Sprintf("node-%03d", i), session, log))
 	}
 	for _, m := range f.members {
 		for i := range scopes {
-			m.keep(f.t, fmt.Sprintf("%s-%d", m.node, i))
+			m.startController(f.t, fmt.Sprintf("%s-%d", m.node, i))
 		}
 	}
-	eventually(s.t, 2*time.Minute, "every scope is owned", func() bool { return f.owned() == n*scopes })
+	waitUntil(s.t, 2*time.Minute, "every scope is owned", func() bool { return f.countOwned() == n*scopes })
 	f.uncertain.Store(0)
 	f.lost.Store(0)
 	f.former = s.lostLeases()
@@ -106,7 +106,7 @@ func (s *site) start(n, scopes int, session sidecar.SessionConfig) *fleet {
 
 // stop ends every controller, then every sidecar.
 func (f *fleet) stop() {
-	f.each(func(_ *member, k *keep) { k.end() })
+	f.forEachController(func(_ *member, k *controller) { k.end() })
 	var all errgroup.Group
 	for _, m := range f.members {
 		all.Go(func() error {
@@ -126,7 +126,7 @@ func fileLogger(t *testing.T, path string) *zap.Logger {
 	return zap.New(zapcore.NewCore(zapcore.NewConsoleEncoder(zap.NewDevelopmentEncoderConfig()), zapcore.Lock(out), zap.InfoLevel))
 }
 
-func (s *site) member(f *fleet, node string, session sidecar.SessionConfig, log *zap.Logger) *member {
+func (s *site) startMember(f *fleet, node string, session sidecar.SessionConfig, log *zap.Logger) *member {
 	s.t.Helper()
 	dir := filepath.Join(s.disks, node)
 	require.NoError(s.t, os.MkdirAll(dir, 0o700))
@@ -153,24 +153,24 @@ func (s *site) member(f *fleet, node string, session sidecar.SessionConfig, log 
 	return m
 }
 
-func environment(t testing.TB, name string) scope.Scope {
+func environmentScope(t testing.TB, name string) scope.Scope {
 	t.Helper()
 	s, err := scope.New("acme", scope.Environment, name)
 	require.NoError(t, err)
 	return s
 }
 
-// keep takes a scope, and takes it again whenever it was lost, until the test
+// startController takes a scope, and takes it again whenever it was lost, until the test
 // ends.
-func (m *member) keep(t *testing.T, name string) *keep {
+func (m *member) startController(t *testing.T, name string) *controller {
 	t.Helper()
-	k := &keep{scope: environment(t, name), at: map[ownership.State]time.Time{}}
+	k := &controller{scope: environmentScope(t, name), at: map[ownership.State]time.Time{}}
 	m.keeps = append(m.keeps, k)
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
 	running.Go(func() {
 		for ctx.Err() == nil {
-			m.own(ctx, k)
+			m.holdUntilLost(ctx, k)
 		}
 	})
 	k.end = func() {
@@ -180,10 +180,10 @@ func (m *member) keep(t *testing.T, name string) *keep {
 	return k
 }
 
-func (m *member) own(ctx context.Context, k *keep) {
-	h, err := m.client.Acquire(ctx, k.scope, client.Wait(time.Minute), client.OnEvent(func(e client.Event) { m.event(k, e) }))
+func (m *member) holdUntilLost(ctx context.Context, k *controller) {
+	h, err := m.client.Acquire(ctx, k.scope, client.Wait(time.Minute), client.OnEvent(func(e client.Event) { m.recordEvent(k, e) }))
 	if err != nil {
-		pause(ctx, 100*time.Millisecond)
+		sleep(ctx, 100*time.Millisecond)
 		return
 	}
 	k.mu.Lock()
@@ -204,7 +204,7 @@ func (m *member) own(ctx context.Context, k *keep) {
 	}
 }
 
-func (m *member) event(k *keep, e client.Event) {
+func (m *member) recordEvent(k *controller, e client.Event) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	switch e.State {
@@ -222,7 +222,7 @@ func (m *member) event(k *keep, e client.Event) {
 	k.state, k.at[e.State] = e.State, time.Now()
 }
 
-func pause(ctx context.Context, d time.Duration) {
+func sleep(ctx context.Context, d time.Duration) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
@@ -231,8 +231,8 @@ func pause(ctx context.Context, d time.Duration) {
 	}
 }
 
-// each visits every kept scope.
-func (f *fleet) each(visit func(*member, *keep)) {
+// forEachController visits every kept scope.
+func (f *fleet) forEachController(visit func(*member, *controller)) {
 	for _, m := range f.members {
 		for _, k := range m.keeps {
 			visit(m, k)
@@ -240,10 +240,10 @@ func (f *fleet) each(visit func(*member, *keep)) {
 	}
 }
 
-// owned counts the scopes whose controller has a hold that is owned.
-func (f *fleet) owned() int {
+// countOwned counts the scopes whose controller has a hold that is owned.
+func (f *fleet) countOwned() int {
 	n := 0
-	f.each(func(_ *member, k *keep) {
+	f.forEachController(func(_ *member, k *controller) {
 		k.mu.Lock()
 		defer k.mu.Unlock()
 		if k.hold != nil && k.state == ownership.Owned {
@@ -253,10 +253,10 @@ func (f *fleet) owned() int {
 	return n
 }
 
-// held counts the scopes whose controller has a hold, certain or not.
-func (f *fleet) held() int {
+// countHeld counts the scopes whose controller has a hold, certain or not.
+func (f *fleet) countHeld() int {
 	n := 0
-	f.each(func(_ *member, k *keep) {
+	f.forEachController(func(_ *member, k *controller) {
 		if k.epoch() != 0 {
 			n++
 		}
@@ -267,21 +267,21 @@ func (f *fleet) held() int {
 // epochs are those of all holds, by scope.
 func (f *fleet) epochs() map[string]uint64 {
 	out := map[string]uint64{}
-	f.each(func(_ *member, k *keep) { out[k.scope.String()] = k.epoch() })
+	f.forEachController(func(_ *member, k *controller) { out[k.scope.String()] = k.epoch() })
 	return out
 }
 
-// load lets every member take and release another scope again and again until
+// startLoad lets every member take and release another scope again and again until
 // stop.
-func (f *fleet) load(every time.Duration) (stop func()) {
+func (f *fleet) startLoad(every time.Duration) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running errgroup.Group
 	for _, m := range f.members {
-		s := environment(f.t, "load-"+m.node)
+		s := environmentScope(f.t, "load-"+m.node)
 		running.Go(func() error {
 			for ctx.Err() == nil {
-				m.pair(s)
-				pause(ctx, every)
+				m.acquireAndRelease(s)
+				sleep(ctx, every)
 			}
 			return nil
 		})
@@ -294,8 +294,8 @@ func (f *fleet) load(every time.Duration) (stop func()) {
 	return stop
 }
 
-// pair is brought to its end also when the load stops meanwhile.
-func (m *member) pair(s scope.Scope) {
+// acquireAndRelease finishes even if the load stops meanwhile.
+func (m *member) acquireAndRelease(s scope.Scope) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	began := time.Now()
@@ -334,7 +334,7 @@ func (f *fleet) uplinks() []string {
 	return out
 }
 
-func count(all []string, one string) int {
+func countEqual(all []string, one string) int {
 	n := 0
 	for _, v := range all {
 		if v == one {

@@ -21,7 +21,7 @@ import (
 func graceSession() sidecar.SessionConfig {
 	s := sidecar.DefaultConfig().Session
 	if os.Getenv("LONG") == "" {
-		s = steady()
+		s = steadySession()
 		s.UncertainAfter, s.Interval = 2500*time.Millisecond, 500*time.Millisecond // a stalled machine still has time to pause
 	}
 	s.Grace = 2 * time.Minute
@@ -69,7 +69,7 @@ func (s *site) startTickingJob(name string, at *cluster.Sidecar, prefix []string
 	j.Process, err = cluster.Start(cluster.Command{Name: name, Path: args[0], Args: args[1:], Dir: s.dir})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { j.Kill() })
-	eventually(s.t, 2*time.Minute, name+" has started", func() bool { return len(j.readTicks()) > 0 })
+	waitUntil(s.t, 2*time.Minute, name+" has started", func() bool { return len(j.readTicks()) > 0 })
 	return j
 }
 
@@ -81,7 +81,7 @@ func (j *tickingJob) readTicks() []string {
 // awaitPause returns the number of ticks of the paused command.
 func (j *tickingJob) awaitPause() int {
 	j.t.Helper()
-	eventually(j.t, time.Minute, "the command is paused", func() bool { return strings.Contains(j.Tail(), "the command is killed unless") })
+	waitUntil(j.t, time.Minute, "the command is paused", func() bool { return strings.Contains(j.Tail(), "the command is killed unless") })
 	return len(j.readTicks())
 }
 
@@ -115,13 +115,13 @@ func TestAPausedCommandOutlastsAnOutageOfAllReplicas(t *testing.T) {
 		}
 		began := time.Now()
 		paused := job.awaitPause()
-		elapse(t, outage-time.Since(began))
+		letTimePass(t, outage-time.Since(began))
 		require.Len(t, job.readTicks(), paused, "the command has run without a lease")
 		down := time.Since(began)
 		for _, a := range s.replicas {
 			require.NoError(t, a.Restart(t.Context()))
 		}
-		took := eventually(t, time.Minute, "the command continues", func() bool { return len(job.readTicks()) > paused })
+		took := waitUntil(t, time.Minute, "the command continues", func() bool { return len(job.readTicks()) > paused })
 
 		require.NoError(t, os.WriteFile(job.stop, nil, 0o600))
 		require.Zero(t, job.awaitExitCode())

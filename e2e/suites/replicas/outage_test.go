@@ -20,11 +20,11 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// crash takes Postgres away at once and brings it back after d.
-func (s *site) crash(d time.Duration) {
+// crashPostgres takes Postgres away at once and brings it back after d.
+func (s *site) crashPostgres(d time.Duration) {
 	s.t.Helper()
 	s.postgres.Kill()
-	elapse(s.t, d)
+	letTimePass(s.t, d)
 	require.NoError(s.t, s.postgres.Start(s.t.Context()))
 }
 
@@ -32,16 +32,16 @@ func (s *site) crash(d time.Duration) {
 func TestPostgresStoppedForFiveSecondsLosesNoLease(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	f := s.start(50, 2, lasting())
+	f := s.startFleet(50, 2, longSession())
 	before := f.epochs()
-	stopLoad := f.load(time.Second)
-	s.crash(5 * time.Second)
+	stopLoad := f.startLoad(time.Second)
+	s.crashPostgres(5 * time.Second)
 	pairs := f.pairs.Load()
-	took := eventually(t, time.Minute, "commands are served again", func() bool { return f.pairs.Load() > pairs })
-	elapse(t, 10*time.Second)
+	took := waitUntil(t, time.Minute, "commands are served again", func() bool { return f.pairs.Load() > pairs })
+	letTimePass(t, 10*time.Second)
 	stopLoad()
 	t.Logf("served again %s after Postgres; %d of %d holds were uncertain for a moment", took.Round(time.Millisecond), f.uncertain.Load(), len(before))
-	s.unharmed(f, before)
+	s.requireNoLeaseLost(f, before)
 }
 
 // Postgres is away for two ttl: every hold is uncertain in time and lost at its
@@ -51,17 +51,17 @@ func TestPostgresStoppedForFiveSecondsLosesNoLease(t *testing.T) {
 func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	session := brisk()
+	session := shortSession()
 	session.TTL = 10 * time.Second // who is paused for some seconds sees both states all the same
-	f := s.start(50, 2, session)
+	f := s.startFleet(50, 2, session)
 	before := f.epochs()
-	gone, kept := s.other("node-gone", session)
+	gone, kept := s.startHolderProcess("node-gone", session)
 
 	s.postgres.Kill()
 	began, killed := time.Now(), clock.System().Boot()
-	uncertain := f.entered(began, ownership.Uncertain, session.TTL)
-	lost := f.entered(began, ownership.Lost, session.TTL)
-	f.each(func(_ *member, k *keep) { // when we hear of it depends on the machine
+	uncertain := f.waitForState(began, ownership.Uncertain, session.TTL)
+	lost := f.waitForState(began, ownership.Lost, session.TTL)
+	f.forEachController(func(_ *member, k *controller) { // when we hear of it depends on the machine
 		uncertainAt, deadline := k.deadlines()
 		require.NotZero(t, uncertainAt)
 		require.LessOrEqual(t, uncertainAt.Sub(killed), session.UncertainAfter, "uncertain in time")
@@ -70,49 +70,49 @@ func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 	t.Logf("without Postgres: uncertain after %s to %s, lost after %s to %s (ttl %s)",
 		slices.Min(uncertain), slices.Max(uncertain), slices.Min(lost), slices.Max(lost), session.TTL)
 	require.NoError(t, gone.Kill())
-	elapse(t, 2*session.TTL-time.Since(began))
+	letTimePass(t, 2*session.TTL-time.Since(began))
 	back := time.Now() // the replicas may notice it before we do
 	require.NoError(t, s.postgres.Start(t.Context()))
 
-	next := f.members[1].take(kept)
-	eventually(t, time.Minute, "every other scope is owned again", func() bool { return f.owned() == len(before) })
-	first, last := f.regrants()
+	next := f.members[1].acquireInBackground(kept)
+	waitUntil(t, time.Minute, "every other scope is owned again", func() bool { return f.countOwned() == len(before) })
+	first, last := f.regrantTimes()
 	taken := <-next
 	t.Logf("after Postgres came back: others granted again after %s to %s; what the vanished node held after %s (its ttl and lock delay are %s)",
-		since(back, first), since(back, last), since(back, taken), session.TTL+lockDelay)
+		roundedInterval(back, first), roundedInterval(back, last), roundedInterval(back, taken), session.TTL+lockDelay)
 	require.GreaterOrEqual(t, taken.Sub(back), session.TTL+lockDelay, "the node could have come back until then")
-	f.raised(before)
+	f.requireNewEpochs(before)
 }
 
-// other is a sidecar as a process, that holds a scope.
-func (s *site) other(node string, session sidecar.SessionConfig) (*cluster.Sidecar, scope.Scope) {
+// startHolderProcess starts a sidecar as a process, which holds a scope.
+func (s *site) startHolderProcess(node string, session sidecar.SessionConfig) (*cluster.Sidecar, scope.Scope) {
 	s.t.Helper()
 	other, err := cluster.StartSidecar(s.t.Context(), s.opts, s.replicas[0], cluster.SidecarConfig{
 		Node: node, Session: cluster.Session(session), Addresses: s.addresses(),
 	})
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() { other.Kill() })
-	held := environment(s.t, node)
+	held := environmentScope(s.t, node)
 	got, err := other.Local().Acquire(s.t.Context(), &pb.HoldRequest{Scope: held.String(), Pid: int32(os.Getpid()), Wait: durationpb.New(time.Minute)})
 	require.NoError(s.t, err)
 	require.Equal(s.t, string(ownership.Owned), got.GetState())
 	return other, held
 }
 
-func since(a, b time.Time) time.Duration { return b.Sub(a).Round(10 * time.Millisecond) }
+func roundedInterval(a, b time.Time) time.Duration { return b.Sub(a).Round(10 * time.Millisecond) }
 
-// entered waits until each hold has entered a state since began, and says how
+// waitForState waits until each hold has entered a state since began, and says how
 // long that took.
-func (f *fleet) entered(began time.Time, want ownership.State, within time.Duration) []time.Duration {
+func (f *fleet) waitForState(began time.Time, want ownership.State, within time.Duration) []time.Duration {
 	f.t.Helper()
 	var took []time.Duration
-	eventually(f.t, within+5*time.Second, "every hold is "+string(want), func() bool {
+	waitUntil(f.t, within+5*time.Second, "every hold is "+string(want), func() bool {
 		took = took[:0]
 		all := true
-		f.each(func(_ *member, k *keep) {
-			at, ok := k.entered(want)
+		f.forEachController(func(_ *member, k *controller) {
+			at, ok := k.lastEntered(want)
 			all = all && ok && at.After(began)
-			took = append(took, since(began, at))
+			took = append(took, roundedInterval(began, at))
 		})
 		return all
 	})
@@ -120,17 +120,17 @@ func (f *fleet) entered(began time.Time, want ownership.State, within time.Durat
 }
 
 // deadlines is when the hold was to be uncertain and lost, in its sidecar's words.
-func (k *keep) deadlines() (uncertain, lost boottime.Instant) {
+func (k *controller) deadlines() (uncertain, lost boottime.Instant) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.stated.UncertainAt, k.stated.Deadline
 }
 
-// take waits for a scope that somebody else had.
-func (m *member) take(held scope.Scope) <-chan time.Time {
+// acquireInBackground waits for a scope that somebody else had.
+func (m *member) acquireInBackground(held scope.Scope) <-chan time.Time {
 	granted := make(chan time.Time, 1)
 	go func() {
-		for ctx := m.fleet.t.Context(); ctx.Err() == nil; pause(ctx, 100*time.Millisecond) {
+		for ctx := m.fleet.t.Context(); ctx.Err() == nil; sleep(ctx, 100*time.Millisecond) {
 			if h, err := m.client.Acquire(ctx, held, client.Wait(time.Minute)); err == nil {
 				granted <- time.Now()
 				_, _ = h.Release(context.WithoutCancel(ctx))
@@ -141,9 +141,9 @@ func (m *member) take(held scope.Scope) <-chan time.Time {
 	return granted
 }
 
-// regrants is when the first and the last hold began.
-func (f *fleet) regrants() (first, last time.Time) {
-	f.each(func(_ *member, k *keep) {
+// regrantTimes is when the first and the last hold began.
+func (f *fleet) regrantTimes() (first, last time.Time) {
+	f.forEachController(func(_ *member, k *controller) {
 		granted := k.lastGrant()
 		if first.IsZero() || granted.Before(first) {
 			first = granted
@@ -155,10 +155,10 @@ func (f *fleet) regrants() (first, last time.Time) {
 	return first, last
 }
 
-// raised fails the test unless every hold is a new one.
-func (f *fleet) raised(before map[string]uint64) {
+// requireNewEpochs fails the test unless every hold is a new one.
+func (f *fleet) requireNewEpochs(before map[string]uint64) {
 	f.t.Helper()
-	f.each(func(_ *member, k *keep) { require.Greater(f.t, k.epoch(), before[k.scope.String()]) })
+	f.forEachController(func(_ *member, k *controller) { require.Greater(f.t, k.epoch(), before[k.scope.String()]) })
 }
 
 // FC-41: all sidecars, with ten leases each, lose everything in one
@@ -167,25 +167,25 @@ func (f *fleet) raised(before map[string]uint64) {
 func TestFC41_ThousandsOfBrokenLeasesRecoverUnattendedAfterAnOutage(t *testing.T) {
 	const each = 10
 	s := newSite(t)
-	session := steady()
-	f := s.start(many(), each, session)
+	session := steadySession()
+	f := s.startFleet(fleetSize(), each, session)
 	before := f.epochs()
 	for _, a := range s.replicas {
 		require.NoError(t, a.Kill())
 	}
 	s.postgres.Kill()
-	eventually(t, 2*session.TTL, "every hold is lost", func() bool { return f.held() == 0 })
-	elapse(t, session.TTL)
+	waitUntil(t, 2*session.TTL, "every hold is lost", func() bool { return f.countHeld() == 0 })
+	letTimePass(t, session.TTL)
 	require.NoError(t, s.postgres.Start(t.Context()))
 	back := time.Now()
 	for _, a := range s.replicas {
 		require.NoError(t, a.Restart(t.Context()))
 	}
 	serving := time.Now()
-	connected := eventually(t, time.Minute, "every sidecar is connected", func() bool { return count(f.uplinks(), "") == 0 })
-	eventually(t, 2*time.Minute, "every scope is owned again", func() bool { return f.owned() == len(before) })
-	first, last := f.regrants()
+	connected := waitUntil(t, time.Minute, "every sidecar is connected", func() bool { return countEqual(f.uplinks(), "") == 0 })
+	waitUntil(t, 2*time.Minute, "every scope is owned again", func() bool { return f.countOwned() == len(before) })
+	first, last := f.regrantTimes()
 	t.Logf("%d leases of %d sidecars broken; replicas served after %s, all sidecars were connected %s later; granted again after %s to %s",
-		len(before), many(), since(back, serving), connected.Round(10*time.Millisecond), since(back, first), since(back, last))
-	f.raised(before)
+		len(before), fleetSize(), roundedInterval(back, serving), connected.Round(10*time.Millisecond), roundedInterval(back, first), roundedInterval(back, last))
+	f.requireNewEpochs(before)
 }

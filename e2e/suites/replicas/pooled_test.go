@@ -26,14 +26,14 @@ func pooledSite(t *testing.T) *site {
 	t.Helper()
 	s := newDatabase(t)
 	port := pgtest.Bouncer(t, uint16(s.postgres.Port))
-	s.serve(func(int) cluster.Serving {
-		return cluster.Serving{PostgresURL: s.through(port), ListenURL: s.url}
+	s.startReplicas(func(int) cluster.Serving {
+		return cluster.Serving{PostgresURL: s.postgresURLVia(port), ListenURL: s.url}
 	})
 	return s
 }
 
-// through is Postgres behind something that listens on another port.
-func (s *site) through(port int) string {
+// postgresURLVia returns the URL of Postgres behind something that listens on another port.
+func (s *site) postgresURLVia(port int) string {
 	return strings.Replace(s.url, strconv.Itoa(s.postgres.Port), strconv.Itoa(port), 1)
 }
 
@@ -43,8 +43,8 @@ func (s *site) through(port int) string {
 func TestFC53_FiftyWaitersHoldNoTransaction(t *testing.T) {
 	t.Parallel()
 	s := pooledSite(t)
-	f := s.start(11, 1, lasting())
-	scope := environment(t, "wanted")
+	f := s.startFleet(11, 1, longSession())
+	scope := environmentScope(t, "wanted")
 	held, err := f.members[0].client.Acquire(t.Context(), scope)
 	require.NoError(t, err)
 	granted := make(chan struct{}, 50)
@@ -61,7 +61,7 @@ func TestFC53_FiftyWaitersHoldNoTransaction(t *testing.T) {
 			return err
 		})
 	}
-	elapse(t, time.Second) // all of them have asked
+	letTimePass(t, time.Second) // all of them have asked
 	// By Postgres' clock: the first look, the last, and since when a transaction was open then.
 	var first, last, open time.Time
 	oldest, idle, polls := time.Duration(0), 0, 0
@@ -96,9 +96,9 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	s := pooledSite(t)
 	session := sidecar.DefaultConfig().Session
 	session.Interval = 6 * time.Second
-	f := s.start(12, 1, session)
+	f := s.startFleet(12, 1, session)
 	at := f.uplinks()
-	s.shown(f, at)
+	s.checkShownConnections(f, at)
 	var slowest time.Duration
 	crossed := 0
 	for i, m := range f.members {
@@ -110,7 +110,7 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 		k.mu.Lock()
 		held := k.hold
 		k.mu.Unlock()
-		s.forgeyard("concurrency", "force-release", k.scope.String(), "--epoch", held.Token().String(), "--reason", "test")
+		s.runForgeyard("concurrency", "force-release", k.scope.String(), "--epoch", held.Token().String(), "--reason", "test")
 		began := time.Now()
 		select {
 		case <-held.Context().Done():
@@ -128,16 +128,16 @@ func TestAForceReleaseCrossesReplicas(t *testing.T) {
 	require.Equal(t, len(s.replicas), listeners, "one direct connection for each replica")
 }
 
-// shown compares what the first replica says of every node's connection with
+// checkShownConnections compares what the first replica says of every node's connection with
 // what the nodes say.
-func (s *site) shown(f *fleet, at []string) {
+func (s *site) checkShownConnections(f *fleet, at []string) {
 	s.t.Helper()
 	operatorAPI := map[string]string{}
 	for _, a := range s.replicas {
 		operatorAPI[a.Nodes] = a.People
 	}
 	list := &pb.ListNodesResponse{}
-	require.NoError(s.t, protojson.Unmarshal(s.forgeyard("concurrency", "nodes", "-o", "json"), list))
+	require.NoError(s.t, protojson.Unmarshal(s.runForgeyard("concurrency", "nodes", "-o", "json"), list))
 	want, got := map[string]string{}, map[string]string{}
 	for i, m := range f.members {
 		want[m.node] = operatorAPI[at[i]]
@@ -149,8 +149,8 @@ func (s *site) shown(f *fleet, at []string) {
 	require.Equal(s.t, want, got)
 }
 
-// forgeyard runs the command for users against the first replica.
-func (s *site) forgeyard(args ...string) []byte {
+// runForgeyard runs the command for users against the first replica.
+func (s *site) runForgeyard(args ...string) []byte {
 	s.t.Helper()
 	cmd := exec.CommandContext(s.t.Context(), s.opts.Bin+"/forgeyard", args...)
 	cmd.Env = append(os.Environ(), "FORGEYARD_CONFIG="+s.replicas[0].OperatorConfig)

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// many is how many sidecars the tests of herds run: fewer where other tests
+// fleetSize is how many sidecars the tests of herds run: fewer where other tests
 // share the machine.
-func many() int {
+func fleetSize() int {
 	if os.Getenv("LONG") != "" {
 		return 200
 	}
@@ -22,14 +22,14 @@ func many() int {
 // and no epoch changes.
 func TestRollingRestartOfAllReplicasLosesNoLease(t *testing.T) {
 	s := newSite(t)
-	session := lasting()
-	f := s.start(many(), 1, session)
+	session := longSession()
+	f := s.startFleet(fleetSize(), 1, session)
 	before := f.epochs()
-	stopLoad := f.load(time.Second)
+	stopLoad := f.startLoad(time.Second)
 	for _, way := range []string{"stopped", "killed"} {
-		longest := s.gaps(session.TTL)
+		longest := s.watchRenewalGaps(session.TTL)
 		for _, a := range s.replicas {
-			on := count(f.uplinks(), a.Nodes)
+			on := countEqual(f.uplinks(), a.Nodes)
 			end := a.Stop
 			if way == "killed" {
 				end = a.Kill
@@ -37,13 +37,13 @@ func TestRollingRestartOfAllReplicasLosesNoLease(t *testing.T) {
 			began := time.Now()
 			require.NoError(t, end())
 			down := time.Since(began)
-			moved := eventually(t, 15*time.Second, "all are connected elsewhere", func() bool {
+			moved := waitUntil(t, 15*time.Second, "all are connected elsewhere", func() bool {
 				at := f.uplinks()
-				return count(at, "") == 0 && count(at, a.Nodes) == 0
+				return countEqual(at, "") == 0 && countEqual(at, a.Nodes) == 0
 			})
 			require.NoError(t, a.Restart(t.Context()))
-			t.Logf("%s: %d of %d sidecars moved in %s (the replica took %s to end)", way, on, many(), (down + moved).Round(time.Millisecond), down.Round(time.Millisecond))
-			elapse(t, session.Interval)
+			t.Logf("%s: %d of %d sidecars moved in %s (the replica took %s to end)", way, on, fleetSize(), (down + moved).Round(time.Millisecond), down.Round(time.Millisecond))
+			letTimePass(t, session.Interval)
 		}
 		t.Logf("%s: longest renewal gap %s of ttl %s, uncertain after %s", way, longest().Round(time.Millisecond), session.TTL, session.UncertainAfter)
 	}
@@ -51,14 +51,14 @@ func TestRollingRestartOfAllReplicasLosesNoLease(t *testing.T) {
 	t.Logf("load: %d acquire and release pairs, slowest %s; %d holds were uncertain for a moment",
 		f.pairs.Load(), time.Duration(f.slowest.Load()).Round(time.Millisecond), f.uncertain.Load())
 	require.Zero(t, f.uncertain.Load())
-	s.unharmed(f, before)
+	s.requireNoLeaseLost(f, before)
 }
 
-// unharmed fails the test when a lease was lost.
-func (s *site) unharmed(f *fleet, before map[string]uint64) {
+// requireNoLeaseLost fails the test when a lease was lost.
+func (s *site) requireNoLeaseLost(f *fleet, before map[string]uint64) {
 	s.t.Helper()
 	require.Zero(s.t, f.lost.Load())
-	eventually(s.t, 10*time.Second, "every hold is owned", func() bool { return f.owned() == len(before) })
+	waitUntil(s.t, 10*time.Second, "every hold is owned", func() bool { return f.countOwned() == len(before) })
 	require.Equal(s.t, before, f.epochs())
 	require.Equal(s.t, f.former, s.lostLeases())
 }

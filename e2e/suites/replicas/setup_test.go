@@ -22,30 +22,31 @@ var programs = sync.OnceValues(func() (string, error) {
 	dir := ""
 	if os.Getenv(cluster.EnvBin) == "" {
 		var err error
-		if dir, err = os.MkdirTemp("", "forgeyard-bin-"); err != nil {
+		dir, err = os.MkdirTemp("", "forgeyard-bin-")
+		if err != nil {
 			return "", err
 		}
 	}
 	return cluster.Programs(dir)
 })
 
-// brisk is a session that a test can outwait.
-func brisk() sidecar.SessionConfig {
+// shortSession is a session that a test can outwait.
+func shortSession() sidecar.SessionConfig {
 	return sidecar.SessionConfig{
 		TTL: 6 * time.Second, Interval: time.Second, UncertainAfter: 3 * time.Second, KillGrace: 500 * time.Millisecond, Margin: time.Second,
 	}
 }
 
-// steady is one for hundreds of sidecars that share two cores with their
+// steadySession is one for hundreds of sidecars that share two cores with their
 // authorities: ten seconds is what such a machine can starve nobody for.
-func steady() sidecar.SessionConfig {
+func steadySession() sidecar.SessionConfig {
 	return sidecar.SessionConfig{
 		TTL: 10 * time.Second, Interval: 2 * time.Second, UncertainAfter: 6 * time.Second, KillGrace: time.Second, Margin: time.Second,
 	}
 }
 
-// lasting is one that outlives an outage of seconds, and what a busy machine adds.
-func lasting() sidecar.SessionConfig {
+// longSession is one that outlives an outage of seconds, and what a busy machine adds.
+func longSession() sidecar.SessionConfig {
 	s := sidecar.DefaultConfig().Session
 	s.TTL, s.UncertainAfter, s.Margin = 30*time.Second, 20*time.Second, 4*time.Second
 	return s
@@ -67,7 +68,7 @@ const lockDelay = 2500 * time.Millisecond // the default
 func newSite(t *testing.T) *site {
 	t.Helper()
 	s := newDatabase(t)
-	s.serve(func(int) cluster.Serving { return cluster.Serving{PostgresURL: s.url} })
+	s.startReplicas(func(int) cluster.Serving { return cluster.Serving{PostgresURL: s.url} })
 	return s
 }
 
@@ -94,15 +95,16 @@ func newDatabase(t *testing.T) *site {
 	return s
 }
 
-// serve starts the replicas.
-func (s *site) serve(how func(replica int) cluster.Serving) {
+// startReplicas starts the replicas.
+func (s *site) startReplicas(how func(replica int) cluster.Serving) {
 	s.t.Helper()
 	for i := range 3 {
 		serving := how(i)
 		serving.Policy = map[string]any{
 			"version": 1, "rules": []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}},
 		}
-		if serving.Replica = i; i > 0 {
+		serving.Replica = i
+		if i > 0 {
 			serving.Of = s.replicas[0]
 		}
 		a, err := cluster.ServeAuthority(s.t.Context(), s.opts, serving)
@@ -139,9 +141,9 @@ func (s *site) lostLeases() int {
 	return n
 }
 
-// gaps watches the renewals in Postgres until stop, which returns the longest
+// watchRenewalGaps watches the renewals in Postgres until stop, which returns the longest
 // time that any session went without one.
-func (s *site) gaps(ttl time.Duration) (stop func() time.Duration) {
+func (s *site) watchRenewalGaps(ttl time.Duration) (stop func() time.Duration) {
 	s.t.Helper()
 	conn, err := pgx.Connect(s.t.Context(), s.url)
 	require.NoError(s.t, err)
@@ -171,16 +173,16 @@ func (s *site) gaps(ttl time.Duration) (stop func() time.Duration) {
 	}
 }
 
-// eventually polls until it is true.
-func eventually(t *testing.T, within time.Duration, what string, isTrue func() bool) time.Duration {
+// waitUntil polls until it is true.
+func waitUntil(t *testing.T, within time.Duration, what string, isTrue func() bool) time.Duration {
 	t.Helper()
 	began := time.Now()
 	require.True(t, poll.Until(within, 25*time.Millisecond, isTrue), "not within %s: %s", within, what)
 	return time.Since(began)
 }
 
-// elapse waits for wall time to go by: what is watched is that nothing happens.
-func elapse(t *testing.T, d time.Duration) {
+// letTimePass waits for wall time to go by: what is watched is that nothing happens.
+func letTimePass(t *testing.T, d time.Duration) {
 	t.Helper()
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -25,21 +25,21 @@ func TestFC20_ConnectionsToPostgresThatDiedSilentlyCostNoLease(t *testing.T) {
 	require.NoError(t, err)
 	port, err := strconv.Atoi(text)
 	require.NoError(t, err)
-	s.serve(func(int) cluster.Serving { return cluster.Serving{PostgresURL: s.through(port)} })
+	s.startReplicas(func(int) cluster.Serving { return cluster.Serving{PostgresURL: s.postgresURLVia(port)} })
 	session := sidecar.DefaultConfig().Session
-	f := s.start(12, 2, session)
+	f := s.startFleet(12, 2, session)
 	before := f.epochs()
-	stopLoad := f.load(time.Second)
-	longest := s.gaps(session.TTL)
+	stopLoad := f.startLoad(time.Second)
+	longest := s.watchRenewalGaps(session.TTL)
 	for range 2 {
 		pairs := f.pairs.Load()
 		r.Forget()
-		served := eventually(t, time.Minute, "commands are served again", func() bool { return f.pairs.Load() > pairs+int64(len(f.members)) })
+		served := waitUntil(t, time.Minute, "commands are served again", func() bool { return f.pairs.Load() > pairs+int64(len(f.members)) })
 		t.Logf("commands were served again after %s", served.Round(time.Millisecond))
-		elapse(t, session.TTL)
+		letTimePass(t, session.TTL)
 	}
 	stopLoad()
 	t.Logf("longest renewal gap %s of ttl %s, uncertain after %s; %d of %d holds were uncertain for a moment",
 		longest().Round(time.Millisecond), session.TTL, session.UncertainAfter, f.uncertain.Load(), len(before))
-	s.unharmed(f, before)
+	s.requireNoLeaseLost(f, before)
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/forgeyard/concurrency/sidecar"
 )
 
-// surviving is a steady session whose nodes have found another replica long before
+// failoverSession is a steady session whose nodes have found another replica long before
 // they lose anything.
-func surviving() sidecar.SessionConfig {
-	s := steady()
+func failoverSession() sidecar.SessionConfig {
+	s := steadySession()
 	s.TTL, s.Margin = 15*time.Second, 1500*time.Millisecond
 	return s
 }
@@ -26,27 +26,27 @@ func surviving() sidecar.SessionConfig {
 // then: it accepts connections and does not answer.
 func TestFC07_AStalledReplicaRevokesNothingThatIsLive(t *testing.T) {
 	s := newSite(t)
-	session := surviving()
-	f := s.start(many()/2, 2, session)
+	session := failoverSession()
+	f := s.startFleet(fleetSize()/2, 2, session)
 	before := f.epochs()
-	stopLoad := f.load(time.Second)
-	longest := s.gaps(session.TTL)
+	stopLoad := f.startLoad(time.Second)
+	longest := s.watchRenewalGaps(session.TTL)
 	stalled := s.replicas[0]
-	on := count(f.uplinks(), stalled.Nodes)
+	on := countEqual(f.uplinks(), stalled.Nodes)
 	require.NotZero(t, on)
 	began := time.Now()
 	require.NoError(t, stalled.Pause())
-	moved := eventually(t, session.TTL, "nobody waits for the stalled replica", func() bool { return count(f.uplinks(), stalled.Nodes) == 0 })
-	elapse(t, 3*session.TTL-time.Since(began))
+	moved := waitUntil(t, session.TTL, "nobody waits for the stalled replica", func() bool { return countEqual(f.uplinks(), stalled.Nodes) == 0 })
+	letTimePass(t, 3*session.TTL-time.Since(began))
 	require.NoError(t, stalled.Resume())
 	resumed := time.Now()
-	elapse(t, session.TTL+lockDelay)
+	letTimePass(t, session.TTL+lockDelay)
 	stopLoad()
 	t.Logf("stopped for %s: %d of %d sidecars moved within %s; longest renewal gap %s of ttl %s, uncertain after %s; %d of %d holds were uncertain for a moment",
 		resumed.Sub(began).Round(time.Millisecond), on, len(f.members), moved.Round(time.Millisecond),
 		longest().Round(time.Millisecond), session.TTL, session.UncertainAfter, f.uncertain.Load(), len(before))
 	t.Logf("load: %d pairs, slowest %s", f.pairs.Load(), time.Duration(f.slowest.Load()).Round(time.Millisecond))
-	s.unharmed(f, before)
+	s.requireNoLeaseLost(f, before)
 	require.NoError(t, stalled.Stop(), "it works again, and stops as it should")
 }
 
@@ -62,25 +62,25 @@ func TestAReplicaCutOffFromPostgresIsLeft(t *testing.T) {
 	require.NoError(t, err)
 	port, err := strconv.Atoi(text)
 	require.NoError(t, err)
-	s.serve(func(replica int) cluster.Serving {
+	s.startReplicas(func(replica int) cluster.Serving {
 		if replica == 0 {
-			return cluster.Serving{PostgresURL: s.through(port)}
+			return cluster.Serving{PostgresURL: s.postgresURLVia(port)}
 		}
 		return cluster.Serving{PostgresURL: s.url}
 	})
-	session := surviving()
-	f := s.start(50, 2, session)
+	session := failoverSession()
+	f := s.startFleet(50, 2, session)
 	before := f.epochs()
 	cut := s.replicas[0]
-	on := count(f.uplinks(), cut.Nodes)
+	on := countEqual(f.uplinks(), cut.Nodes)
 	require.NotZero(t, on)
-	longest := s.gaps(session.TTL)
+	longest := s.watchRenewalGaps(session.TTL)
 	r.Silence(relay.ToServer, true)
-	moved := eventually(t, session.TTL, "nobody waits for the replica without Postgres", func() bool { return count(f.uplinks(), cut.Nodes) == 0 })
-	elapse(t, 2*session.TTL)
+	moved := waitUntil(t, session.TTL, "nobody waits for the replica without Postgres", func() bool { return countEqual(f.uplinks(), cut.Nodes) == 0 })
+	letTimePass(t, 2*session.TTL)
 	r.Heal()
-	elapse(t, session.TTL)
+	letTimePass(t, session.TTL)
 	t.Logf("%d of %d sidecars left the replica within %s; longest renewal gap %s of ttl %s, uncertain after %s; %d of %d holds were uncertain for a moment",
 		on, len(f.members), moved.Round(time.Millisecond), longest().Round(time.Millisecond), session.TTL, session.UncertainAfter, f.uncertain.Load(), len(before))
-	s.unharmed(f, before)
+	s.requireNoLeaseLost(f, before)
 }

@@ -16,7 +16,7 @@ import (
 func beginDelayedStop(t *testing.T, a *cluster.Authority) {
 	t.Helper()
 	require.NoError(t, a.Signal(syscall.SIGTERM))
-	eventually(t, time.Minute, "the replica delays its stop", func() bool {
+	waitUntil(t, time.Minute, "the replica delays its stop", func() bool {
 		log, err := os.ReadFile(a.Log)
 		require.NoError(t, err)
 		return strings.Contains(string(log), "the stop waits for the database")

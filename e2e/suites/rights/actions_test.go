@@ -22,12 +22,12 @@ type action struct {
 
 const service = "ConcurrencyService."
 
-// actions run in this order.
-func actions() [][]action {
-	return [][]action{reads(), decisions(), reservations(), administration(), siteActions()}
+// allActions run in this order.
+func allActions() [][]action {
+	return [][]action{readActions(), decisionActions(), reservationActions(), adminActions(), siteActions()}
 }
 
-func reads() []action {
+func readActions() []action {
 	rows := []action{
 		{name: "status", page: "/legend", call: service + "GetStatus", command: "concurrency status", level: anywhere},
 		{name: "doctor", page: "/authority", call: "DoctorService.RunChecks", command: "concurrency doctor", level: anywhere, refusal: "RESULT"},
@@ -47,11 +47,11 @@ func reads() []action {
 		{name: "audit of people", page: "/audit", call: service + "ListAudit", request: `{"actor":"person:admin"}`, command: "concurrency audit --actor admin", lists: "{scope}"},
 		{name: "audit verify", call: "AuditService.VerifyAudit", command: "concurrency audit verify", level: onAllTenants},
 	}
-	return needing(rows, read)
+	return withRole(rows, read)
 }
 
-func decisions() []action {
-	return needing([]action{
+func decisionActions() []action {
+	return withRole([]action{
 		{name: "force-release", page: "POST /force-release?s={scope}&epoch=1&reason=test", call: service + "ForceRelease", refusal: "wrong-epoch",
 			request: `{"command_id":"{new}","scope":"{scope}","epoch":"1","reason":"test"}`, command: "concurrency force-release {scope} --epoch 1 --reason test"},
 		{name: "lower-ordinal", call: service + "LowerOrdinal", refusal: "wrong-ordinal",
@@ -69,9 +69,9 @@ func decisions() []action {
 	}, force)
 }
 
-func reservations() []action {
+func reservationActions() []action {
 	const create, later = service + "CreateReservation", `"starts_at":"{from}","expires_at":"{until}"`
-	rows := needing([]action{
+	rows := withRole([]action{
 		{name: "reserve for oneself", page: "POST /reserve?on={scope}-reserved&from={from}&for=2h", call: create, roles: []string{acquire}, refusal: "conflict",
 			request: `{"command_id":"{new}","on":"{scope}-reserved",` + later + `}`, command: "concurrency reserve {scope}-reserved --from {from} --until {until}"},
 		{name: "reserve for another", page: "POST /reserve?on={scope}-reserved&owner=qa&from={from}&for=2h", call: create, refusal: "conflict",
@@ -94,9 +94,9 @@ func reservations() []action {
 	return rows
 }
 
-func administration() []action {
+func adminActions() []action {
 	const decision = `{"node":"{node}","reason":"test"}`
-	return needing([]action{
+	return withRole([]action{
 		{name: "audit of nodes", call: service + "ListAudit", command: "concurrency audit", level: onAllTenants},
 		{name: "create a join token", call: service + "CreateJoinToken", level: onTenant, request: `{"tenants":["{tenant}"]}`, command: "token create --tenant {tenant}"},
 		{name: "join tokens", call: service + "ListJoinTokens", level: onTenant, command: "token list", lists: "{tenant}"},
@@ -109,7 +109,7 @@ func administration() []action {
 	}, admin)
 }
 
-func needing(rows []action, role string) []action {
+func withRole(rows []action, role string) []action {
 	for i := range rows {
 		rows[i].roles = append(rows[i].roles, role)
 	}

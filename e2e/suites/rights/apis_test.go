@@ -49,10 +49,10 @@ type reply struct {
 
 func allAPIs() []api {
 	return []api{
-		{name: "gRPC", open: overGRPC, expected: caller.expected},
-		{name: "REST", open: func(s *stack) performFunc { return overREST(s, 0) }, expected: caller.expected},
-		{name: "REST by the second route", open: func(s *stack) performFunc { return overREST(s, 1) }, expected: caller.expected},
-		{name: "command line", open: overCommandLine, costly: true, expected: caller.expected},
+		{name: "gRPC", open: overGRPC, expected: caller.expectedVerdict},
+		{name: "REST", open: func(s *stack) performFunc { return overREST(s, 0) }, expected: caller.expectedVerdict},
+		{name: "REST by the second route", open: func(s *stack) performFunc { return overREST(s, 1) }, expected: caller.expectedVerdict},
+		{name: "command line", open: overCommandLine, costly: true, expected: caller.expectedVerdict},
 		{name: "dashboard", open: overDashboard, expected: expectedOnPages},
 	}
 }
@@ -76,7 +76,7 @@ func overGRPC(s *stack) performFunc {
 		if err := protojson.Unmarshal([]byte(cmp.Or(a.request, "{}")), in); err != nil {
 			return reply{}, err
 		}
-		ctx := metadata.AppendToOutgoingContext(s.t.Context(), "authorization", "Bearer "+s.secret(user))
+		ctx := metadata.AppendToOutgoingContext(s.t.Context(), "authorization", "Bearer "+s.tokenOf(user))
 		st := status.Convert(cc.Invoke(ctx, fmt.Sprintf("/%s/%s", call.Parent().FullName(), call.Name()), in, out))
 		return reply{verdicts[st.Code()], st.Message() + protojson.Format(out)}, nil
 	}
@@ -104,7 +104,7 @@ func overREST(s *stack, nth int) performFunc {
 		if err != nil {
 			return reply{}, err
 		}
-		req.Header.Set("Authorization", "Bearer "+s.secret(user))
+		req.Header.Set("Authorization", "Bearer "+s.tokenOf(user))
 		resp, err := client.Do(req)
 		if err != nil {
 			return reply{}, err
@@ -144,7 +144,7 @@ func overCommandLine(s *stack) performFunc {
 		if a.command == "" {
 			return reply{}, errNoWay
 		}
-		code, text := s.as(user, a.command)
+		code, text := s.runAs(user, a.command)
 		switch {
 		case code == 0:
 			return reply{allowed, text}, nil

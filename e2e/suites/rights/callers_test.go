@@ -39,7 +39,7 @@ type caller struct {
 	grants []grant
 }
 
-func callers() []caller {
+func allCallers() []caller {
 	out := []caller{
 		{name: "stranger"},
 		{"oncall-staging", []grant{{read, everywhere}, {force, staging}, {manage, staging}}},
@@ -74,7 +74,7 @@ type target struct {
 	covered       map[level][]reach
 }
 
-func targets() []target {
+func allTargets() []target {
 	of := func(scope, tenant string, itself, some, whole []reach) target {
 		return target{scope, tenant, map[level][]reach{
 			onScope: itself, inTenant: some, onTenant: whole, onAllTenants: {everywhere}, anywhere: {staging, acme, everywhere},
@@ -87,8 +87,8 @@ func targets() []target {
 	}
 }
 
-// has reports whether the caller has one of the roles on the target at a level.
-func (c caller) has(t target, at level, roles ...string) bool {
+// hasRole reports whether the caller has one of the roles on the target at a level.
+func (c caller) hasRole(t target, at level, roles ...string) bool {
 	return slices.ContainsFunc(c.grants, func(g grant) bool {
 		return (g.role == admin || slices.Contains(roles, g.role)) && slices.Contains(t.covered[at], g.on)
 	})
@@ -104,19 +104,19 @@ const (
 	anonymous verdict = "anonymous" // the token is unknown
 )
 
-// expected is the rule of docs/operate/roles.md.
-func (c caller) expected(a action, t target) verdict {
+// expectedVerdict is the rule of docs/operate/roles.md.
+func (c caller) expectedVerdict(a action, t target) verdict {
 	admitted := slices.Concat(a.roles, a.admits)
 	switch {
 	case len(c.grants) == 0:
 		return anonymous
-	case c.has(t, a.level, a.roles...):
+	case c.hasRole(t, a.level, a.roles...):
 		return allowed
-	case !c.has(t, anywhere, admitted...), a.level == onAllTenants, a.neverHides:
+	case !c.hasRole(t, anywhere, admitted...), a.level == onAllTenants, a.neverHides:
 		return denied
-	case slices.Equal(a.roles, []string{admin}) && !c.has(targets()[0], onTenant, admin): // of no whole tenant
+	case slices.Equal(a.roles, []string{admin}) && !c.hasRole(allTargets()[0], onTenant, admin): // of no whole tenant
 		return denied
-	case a.lists == "" && !a.neverDenies && c.has(t, a.level, append(admitted, read)...):
+	case a.lists == "" && !a.neverDenies && c.hasRole(t, a.level, append(admitted, read)...):
 		return denied
 	}
 	return hidden

@@ -15,13 +15,13 @@ import (
 // expectedOnPages differs from the API in two ways. Every page needs the role to read. And a form
 // that asks for a name looks its target up before the role.
 func expectedOnPages(c caller, a action, t target) verdict {
-	want := c.expected(a, t)
+	want := c.expectedVerdict(a, t)
 	switch {
 	case want == anonymous:
 		return want
-	case !c.has(t, anywhere, read):
+	case !c.hasRole(t, anywhere, read):
 		return denied
-	case a.name == "force-release" && !c.has(t, onScope, read), a.name == "revoke a node" && !c.has(t, inTenant, read):
+	case a.name == "force-release" && !c.hasRole(t, onScope, read), a.name == "revoke a node" && !c.hasRole(t, inTenant, read):
 		return hidden
 	}
 	return want
@@ -36,10 +36,10 @@ func overDashboard(s *stack) performFunc {
 		secret string
 	}
 	sessions := map[string]session{}
-	for _, c := range callers() {
+	for _, c := range allCallers() {
 		browser := web.New(s.People, pool)
 		s.t.Cleanup(browser.HTTP.CloseIdleConnections)
-		_ = browser.SignIn(s.t.Context(), s.secret(c.name)) // a stranger stays on the sign-in page
+		_ = browser.SignIn(s.t.Context(), s.tokenOf(c.name)) // a stranger stays on the sign-in page
 		p, err := browser.Get(s.t.Context(), "/legend")
 		require.NoError(s.t, err)
 		sessions[c.name] = session{browser, p.Value("secret")}

@@ -12,10 +12,10 @@ import (
 
 func TestARemovedTokenIsRefusedAfterSIGHUP(t *testing.T) {
 	t.Parallel()
-	s := serve(t, cluster.Serving{})
+	s := startStack(t, cluster.Serving{})
 	reads := grant{read, acme}.config()
-	s.admit(s.token("in-file", reads), s.token("stays", reads))
-	s.reload("people", map[string]any{"tokens": []any{s.token("in-config", reads)}})
+	s.installTokens(s.tokenEntry("in-file", reads), s.tokenEntry("stays", reads))
+	s.reloadSection("people", map[string]any{"tokens": []any{s.tokenEntry("in-config", reads)}})
 	var knocks []performFunc // their connections stay open over the reloads
 	for _, open := range []func(*stack) performFunc{overGRPC, overCommandLine} {
 		knocks = append(knocks, open(s))
@@ -33,13 +33,13 @@ func TestARemovedTokenIsRefusedAfterSIGHUP(t *testing.T) {
 	expect(allowed, "in-file", "in-config", "stays")
 
 	for problem, content := range map[string]any{
-		`people.tokens[0].grants[0].roles: "concurrency.root"`: map[string]any{"people": map[string]any{"tokens": []any{s.token("new", grant{"root", acme}.config())}}},
-		"have the same token": map[string]any{"people": map[string]any{"tokens": []any{s.token("in-config", reads)}}},
+		`people.tokens[0].grants[0].roles: "concurrency.root"`: map[string]any{"people": map[string]any{"tokens": []any{s.tokenEntry("new", grant{"root", acme}.config())}}},
+		"have the same token": map[string]any{"people": map[string]any{"tokens": []any{s.tokenEntry("in-config", reads)}}},
 		"is empty":            "",
 		"peeple":              "peeple: {}",
 	} {
-		s.reload("roles_file", s.write("roles.yaml", content))
-		require.Contains(t, s.metrics(), `forgeyard_rights_refused{part="roles"} 1`)
+		s.reloadSection("roles_file", s.writeFile("roles.yaml", content))
+		require.Contains(t, s.readMetrics(), `forgeyard_rights_refused{part="roles"} 1`)
 		out, err := exec.Command(filepath.Join(bin, "forgeyard-authority"), "check-config", "-c", filepath.Join(filepath.Dir(s.CA), "authority.yaml")).CombinedOutput()
 		require.Error(t, err)
 		require.Contains(t, string(out), problem)
@@ -47,12 +47,12 @@ func TestARemovedTokenIsRefusedAfterSIGHUP(t *testing.T) {
 	require.Contains(t, s.Tail(), "the new roles are invalid: the present ones stay in force")
 	expect(allowed, "in-file", "in-config")
 
-	s.reload("policy", map[string]any{"rules": []any{map[string]any{"match": "acme/*", "force_release_people": 3}}})
-	s.reload("quotas", map[string]any{"nodes": []any{map[string]any{"match": "*", "rate": 0}}})
-	s.admit(s.token("stays", reads))
-	require.Contains(t, s.metrics(), `forgeyard_rights_refused{part="quotas"} 1`+"\n"+`forgeyard_rights_refused{part="roles"} 0`)
+	s.reloadSection("policy", map[string]any{"rules": []any{map[string]any{"match": "acme/*", "force_release_people": 3}}})
+	s.reloadSection("quotas", map[string]any{"nodes": []any{map[string]any{"match": "*", "rate": 0}}})
+	s.installTokens(s.tokenEntry("stays", reads))
+	require.Contains(t, s.readMetrics(), `forgeyard_rights_refused{part="quotas"} 1`+"\n"+`forgeyard_rights_refused{part="roles"} 0`)
 	expect(anonymous, "in-file")
-	s.reload("people", map[string]any{})
+	s.reloadSection("people", map[string]any{})
 	expect(anonymous, "in-config")
 	expect(allowed, "stays")
 	require.NotContains(t, s.Tail(), "need a restart")

@@ -19,14 +19,14 @@ import (
 func siteActions() []action {
 	const service, pattern, request = "SiteService.", `{"pattern":"{scope}"}`, `{"pattern":"{scope}","site":"west","reason":"test"}`
 	const meeting, message = `{"name":"west","address":"127.0.0.1:1","code":"c"}`, `{"letter":"text"}`
-	rows := append(needing([]action{
+	rows := append(withRole([]action{
 		{name: "sites", page: "/sites", call: "ListSites", command: "sites", level: anywhere},
 		{name: "domains", call: "ListDomains", command: "domains", level: anywhere},
 		{name: "domains of a scope", call: "ListDomains", request: pattern, command: "domains {scope}"},
 		{name: "warnings of domains", page: "/sites?compare=now", call: "ListDomainWarnings", level: anywhere},
 		{name: "one domain", call: "GetDomain", request: pattern},
 		{name: "overlap", page: "/overlap?d={scope}", call: "ListOverlap", request: pattern, command: "domains overlap {scope}"},
-	}, read), needing([]action{
+	}, read), withRole([]action{
 		{name: "add a site", call: "AddSite", request: meeting, command: "sites add west 127.0.0.1:1", level: onAllTenants},
 		{name: "join a site", call: "JoinSite", request: meeting, command: "sites join west 127.0.0.1:1 c", level: onAllTenants},
 		{name: "remove a site", call: "RemoveSite", request: `{"name":"west"}`, command: "sites remove west", level: onAllTenants},
@@ -47,7 +47,9 @@ func siteActions() []action {
 			call: "OpenDomains", request: `{"pattern":"{scope}","seen":"test"}`, command: "domains open {scope} --seen test"},
 	}, admin)...)
 	for i := range rows {
-		if rows[i].call, rows[i].neverHides = service+rows[i].call, true; rows[i].refusal == "" {
+		rows[i].call = service + rows[i].call
+		rows[i].neverHides = true
+		if rows[i].refusal == "" {
 			rows[i].refusal = "no-sites"
 		}
 	}
@@ -74,26 +76,26 @@ func twoTenants(t *testing.T, store string) (east, west *stack) {
 	rule := func(tenant string) any {
 		return map[string]any{"match": tenant + "/environment:prod", "why": "test", "max_hold": "1h"}
 	}
-	east, west = serve(t, serving), serve(t, cluster.Serving{More: siteSection(t, "west"), Policy: map[string]any{"version": 1, "rules": []any{rule("acme"), rule("umbrella")}}})
+	east, west = startStack(t, serving), startStack(t, cluster.Serving{More: siteSection(t, "west"), Policy: map[string]any{"version": 1, "rules": []any{rule("acme"), rule("umbrella")}}})
 	next := regexp.MustCompile(`(?m)^  forgeyard (.*)$`)
-	add := next.FindStringSubmatch(east.must("sites add west " + west.People))[1]
-	west.must(next.FindStringSubmatch(east.must(add))[1])
+	add := next.FindStringSubmatch(east.mustRun("sites add west " + west.People))[1]
+	west.mustRun(next.FindStringSubmatch(east.mustRun(add))[1])
 	for _, tenant := range []string{"acme", "umbrella"} {
-		east.node("node-of-"+tenant, tenant).holds(tenant + "/environment:prod")
-		east.must("domains standby " + tenant + "/* --site west --reason for-" + tenant)
-		east.must("domains standby " + tenant + "/device:unused --site west --reason for-" + tenant)
+		east.startNode("node-of-"+tenant, tenant).acquireScope(tenant + "/environment:prod")
+		east.mustRun("domains standby " + tenant + "/* --site west --reason for-" + tenant)
+		east.mustRun("domains standby " + tenant + "/device:unused --site west --reason for-" + tenant)
 	}
-	east.must("domains standby * --site west --reason also-umbrella")
-	east.must("handover umbrella/* --to west --reason umbrella-moves --ignore-policies --no-wait")
-	east.admit(
-		east.token("acme-admin", grant{admin, acme}.config()), east.token("acme-reader", grant{read, acme}.config()),
-		east.token("staging-reader", grant{read, staging}.config()), east.token("all-reader", grant{read, everywhere}.config()),
+	east.mustRun("domains standby * --site west --reason also-umbrella")
+	east.mustRun("handover umbrella/* --to west --reason umbrella-moves --ignore-policies --no-wait")
+	east.installTokens(
+		east.tokenEntry("acme-admin", grant{admin, acme}.config()), east.tokenEntry("acme-reader", grant{read, acme}.config()),
+		east.tokenEntry("staging-reader", grant{read, staging}.config()), east.tokenEntry("all-reader", grant{read, everywhere}.config()),
 	)
 	return east, west
 }
 
-// shown returns all that a user gets from the commands about sites that name no other tenant.
-func (s *stack) shown(user string) string {
+// siteOutputsFor returns all that a user gets from the commands about sites that name no other tenant.
+func (s *stack) siteOutputsFor(user string) string {
 	var all strings.Builder
 	for _, line := range []string{
 		"sites", "domains", "domains *", "domains acme/*", "domains overlap acme/* --since 2020-01-01", "domains overlap * --since 2020-01-01",
@@ -101,7 +103,7 @@ func (s *stack) shown(user string) string {
 		"sites remove west", "domains ask west", "handover * --cancel", "handover acme/* --to north --reason r",
 		"take-over * --down-since 2020-01-01 --reason r --dry-run", "take-over acme/* --down-since 2020-01-01 --reason r --dry-run",
 	} {
-		_, out := s.as(user, line+" -o json") // it has all that the table has
+		_, out := s.runAs(user, line+" -o json") // it has all that the table has
 		fmt.Fprintf(&all, "$ %s\n%s", line, out)
 	}
 	return all.String()
@@ -113,13 +115,13 @@ func TestI10_DomainsOfOtherTenantsAreNotShown(t *testing.T) {
 		t.Run(store, func(t *testing.T) {
 			t.Parallel()
 			east, _ := twoTenants(t, store)
-			east.until(func() bool { return strings.Contains(east.must("domains"), "warning: umbrella/*") })
-			everything := east.shown(root)
+			east.waitUntil(func() bool { return strings.Contains(east.mustRun("domains"), "warning: umbrella/*") })
+			everything := east.siteOutputsFor(root)
 			for _, text := range []string{`"umbrella/*"`, "node-of-umbrella", "umbrella-moves", "also-umbrella", "part in the domain"} {
 				require.Contains(t, everything, text)
 			}
 			for _, user := range []string{"acme-admin", "acme-reader", "staging-reader"} {
-				seen := east.shown(user)
+				seen := east.siteOutputsFor(user)
 				require.Contains(t, seen, `"acme/*"`, user)
 				require.NotContains(t, seen, "umbrella", user)
 				require.Equal(t, user != "staging-reader", strings.Contains(seen, "acme/device:unused"), user)
@@ -137,8 +139,8 @@ func refusesAlike(t *testing.T, east *stack) {
 		"domains X/*", "domains X/device:unused", "domains overlap X/*", "domains open X/* --seen s", "domains standby X/* --none --reason r",
 		"handover X/* --cancel", "handover X/* --to west --reason r", "take-over X/* --down-since 2020-01-01 --reason r", "concurrency audit X/*", "concurrency audit X/device:unused",
 	} {
-		code, used := east.as("acme-admin", strings.ReplaceAll(line, "X", "umbrella"))
-		unusedCode, unused := east.as("acme-admin", strings.ReplaceAll(line, "X", "initech"))
+		code, used := east.runAs("acme-admin", strings.ReplaceAll(line, "X", "umbrella"))
+		unusedCode, unused := east.runAs("acme-admin", strings.ReplaceAll(line, "X", "initech"))
 		require.Equal(t, unusedCode, code, line)
 		require.Equal(t, strings.ReplaceAll(unused, "initech", "umbrella"), used, line)
 	}
@@ -158,7 +160,7 @@ func auditsDomains(t *testing.T, east *stack) {
 		{"all-reader", "*", `umbrella/\*`, `site-added|domain \*`},
 		{root, "", `(?s)domain \*: site west: also-umbrella.*site-added`, "for-acme"},
 	} {
-		code, out := east.as(c.user, "concurrency audit "+c.filter)
+		code, out := east.runAs(c.user, "concurrency audit "+c.filter)
 		require.Zero(t, code, out)
 		require.Regexp(t, c.has, out, c)
 		require.NotRegexp(t, c.lacks, out, c)

@@ -49,16 +49,16 @@ type stack struct {
 	opts cluster.Options
 }
 
-func serve(t *testing.T, serving cluster.Serving) *stack {
+func startStack(t *testing.T, serving cluster.Serving) *stack {
 	t.Helper()
 	dir, err := os.MkdirTemp("/tmp", "fy-") // the path of a socket must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	return (&stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}).replica(serving)
+	return (&stack{t: t, opts: cluster.Options{Bin: bin, Dir: dir}}).startReplica(serving)
 }
 
-// replica starts another authority in the same directory.
-func (s *stack) replica(serving cluster.Serving) *stack {
+// startReplica starts another authority in the same directory.
+func (s *stack) startReplica(serving cluster.Serving) *stack {
 	s.t.Helper()
 	if s.Authority != nil {
 		serving.Replica, serving.Of = 1, s.Authority
@@ -69,15 +69,16 @@ func (s *stack) replica(serving cluster.Serving) *stack {
 	a, err := cluster.ServeAuthority(s.t.Context(), s.opts, serving)
 	require.NoError(s.t, err)
 	s.t.Cleanup(func() {
-		if a.Stop(); s.t.Failed() {
+		a.Stop()
+		if s.t.Failed() {
 			s.t.Log(a.Tail())
 		}
 	})
 	return &stack{t: s.t, Authority: a, opts: s.opts}
 }
 
-// secret returns the token of a person.
-func (s *stack) secret(name string) string {
+// tokenOf returns the token of a person.
+func (s *stack) tokenOf(name string) string {
 	if name != root {
 		return "secret-of-" + name
 	}
@@ -86,12 +87,12 @@ func (s *stack) secret(name string) string {
 	return string(text)
 }
 
-// token returns the entry of a person in people.tokens.
-func (s *stack) token(name string, grants ...map[string]any) map[string]any {
-	return map[string]any{"name": name, "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(s.secret(name)))), "grants": grants}
+// tokenEntry returns the entry of a person in people.tokens.
+func (s *stack) tokenEntry(name string, grants ...map[string]any) map[string]any {
+	return map[string]any{"name": name, "sha256": fmt.Sprintf("%x", sha256.Sum256([]byte(s.tokenOf(name)))), "grants": grants}
 }
 
-func (s *stack) write(name string, content any) string {
+func (s *stack) writeFile(name string, content any) string {
 	s.t.Helper()
 	text, ok := content.(string)
 	if !ok {
@@ -107,17 +108,17 @@ func (s *stack) write(name string, content any) string {
 	return path
 }
 
-// admit puts tokens in force through roles_file.
-func (s *stack) admit(tokens ...any) {
+// installTokens puts tokens in force through roles_file.
+func (s *stack) installTokens(tokens ...any) {
 	s.t.Helper()
-	s.reload("roles_file", s.write("roles.yaml", map[string]any{"people": map[string]any{"tokens": tokens}}))
+	s.reloadSection("roles_file", s.writeFile("roles.yaml", map[string]any{"people": map[string]any{"tokens": tokens}}))
 }
 
-// reload changes a section of the configuration, sends SIGHUP, and waits until the reload has ended.
-func (s *stack) reload(section string, v any) {
+// reloadSection changes a section of the configuration, sends SIGHUP, and waits until the reload has ended.
+func (s *stack) reloadSection(section string, v any) {
 	s.t.Helper()
 	ended := func() (lines string) {
-		for line := range strings.Lines(s.metrics()) {
+		for line := range strings.Lines(s.readMetrics()) {
 			if strings.HasPrefix(line, "forgeyard_policy_reloads_total") {
 				lines += line
 			}
@@ -126,10 +127,10 @@ func (s *stack) reload(section string, v any) {
 	}
 	before := ended()
 	require.NoError(s.t, s.Reconfigure(section, v))
-	s.until(func() bool { return ended() != before })
+	s.waitUntil(func() bool { return ended() != before })
 }
 
-func (s *stack) metrics() string {
+func (s *stack) readMetrics() string {
 	s.t.Helper()
 	resp, err := http.Get("http://" + s.Ops + "/metrics")
 	require.NoError(s.t, err)
@@ -139,13 +140,13 @@ func (s *stack) metrics() string {
 	return string(text)
 }
 
-func (s *stack) until(done func() bool) {
+func (s *stack) waitUntil(done func() bool) {
 	s.t.Helper()
 	require.True(s.t, poll.Until(2*time.Minute, 20*time.Millisecond, done), "it did not happen")
 }
 
-// forgeyard runs the command, and returns its exit code with all that it printed.
-func (s *stack) forgeyard(args ...string) (int, string) {
+// runForgeyard runs the command, and returns its exit code with all that it printed.
+func (s *stack) runForgeyard(args ...string) (int, string) {
 	cmd := exec.CommandContext(s.t.Context(), filepath.Join(bin, "forgeyard"), args...)
 	out, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil {
@@ -154,16 +155,16 @@ func (s *stack) forgeyard(args ...string) (int, string) {
 	return cmd.ProcessState.ExitCode(), string(out)
 }
 
-// as runs the command as a person. line is split at blanks.
-func (s *stack) as(name, line string) (int, string) {
-	config := s.write(name+s.People+".yaml", map[string]any{"address": s.People, "ca": s.CA, "token_file": s.write(name+".token", s.secret(name))})
-	return s.forgeyard(append(strings.Fields(line), "-c", config)...)
+// runAs runs the command as a person. line is split at blanks.
+func (s *stack) runAs(name, line string) (int, string) {
+	config := s.writeFile(name+s.People+".yaml", map[string]any{"address": s.People, "ca": s.CA, "token_file": s.writeFile(name+".token", s.tokenOf(name))})
+	return s.runForgeyard(append(strings.Fields(line), "-c", config)...)
 }
 
-// must runs the command as root, and returns what it printed.
-func (s *stack) must(line string) string {
+// mustRun runs the command as root, and returns what it printed.
+func (s *stack) mustRun(line string) string {
 	s.t.Helper()
-	code, out := s.as(root, line)
+	code, out := s.runAs(root, line)
 	require.Zero(s.t, code, "%s: %s", line, out)
 	return out
 }
@@ -175,7 +176,7 @@ type node struct {
 	socket string
 }
 
-func (s *stack) node(name string, tenants ...string) node {
+func (s *stack) startNode(name string, tenants ...string) node {
 	s.t.Helper()
 	sidecar, err := cluster.StartSidecar(s.t.Context(), s.opts, s.Authority, cluster.SidecarConfig{Node: name, Tenants: tenants, Session: cluster.Session{
 		TTL: 30 * time.Second, Interval: time.Second, UncertainAfter: 20 * time.Second, KillGrace: 2 * time.Second, Margin: 5 * time.Second,
@@ -195,7 +196,7 @@ func (n node) awaitGrant(scope, holder string) (*pb.HoldEvent, error) {
 	})
 }
 
-func (n node) holds(scope string) *pb.HoldEvent {
+func (n node) acquireScope(scope string) *pb.HoldEvent {
 	n.t.Helper()
 	hold, err := n.awaitGrant(scope, "holder")
 	require.NoError(n.t, err)
@@ -203,7 +204,7 @@ func (n node) holds(scope string) *pb.HoldEvent {
 	return hold
 }
 
-func (n node) releases(hold *pb.HoldEvent) {
+func (n node) releaseHold(hold *pb.HoldEvent) {
 	n.t.Helper()
 	_, err := n.Release(n.t.Context(), &pb.LocalReleaseRequest{HoldKey: hold.GetHoldKey()})
 	require.NoError(n.t, err)

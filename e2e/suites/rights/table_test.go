@@ -24,7 +24,7 @@ import (
 func TestEveryCallOfThePeoplesPortHasARow(t *testing.T) {
 	t.Parallel()
 	withoutOperator := []protoreflect.Name{"LocalService", "HoldService", "HeldDeviceService", "OwnerService", "NodeService", "SessionService", "EnrollmentService"}
-	rows := slices.Concat(actions()...)
+	rows := slices.Concat(allActions()...)
 	protoregistry.GlobalFiles.RangeFilesByPackage(wire, func(file protoreflect.FileDescriptor) bool {
 		for i := range file.Services().Len() {
 			s := file.Services().Get(i)
@@ -40,28 +40,28 @@ func TestEveryCallOfThePeoplesPortHasARow(t *testing.T) {
 
 func TestEveryRoleOnEveryActionThroughEveryDoor(t *testing.T) {
 	t.Parallel()
-	s := serve(t, cluster.Serving{})
+	s := startStack(t, cluster.Serving{})
 	var tokens []any
-	for _, c := range callers()[1:] {
+	for _, c := range allCallers()[1:] {
 		var grants []map[string]any
 		for _, g := range c.grants {
 			grants = append(grants, g.config())
 		}
-		tokens = append(tokens, s.token(c.name, grants...))
+		tokens = append(tokens, s.tokenEntry(c.name, grants...))
 	}
-	s.admit(tokens...)
+	s.installTokens(tokens...)
 	table := table{stack: s, root: overGRPC(s), values: map[string]*strings.Replacer{}}
-	nodes := map[string]node{"acme": s.node("node-of-acme", "acme"), "umbrella": s.node("node-of-umbrella", "umbrella")}
-	for _, target := range targets() {
-		table.furnish(target, nodes[target.tenant])
+	nodes := map[string]node{"acme": s.startNode("node-of-acme", "acme"), "umbrella": s.startNode("node-of-umbrella", "umbrella")}
+	for _, target := range allTargets() {
+		table.populateTarget(target, nodes[target.tenant])
 	}
 	knocks := map[string]performFunc{}
 	for _, d := range allAPIs() {
 		knocks[d.name] = d.open(s)
 	}
-	for _, a := range slices.Concat(actions()...) {
+	for _, a := range slices.Concat(allActions()...) {
 		for _, d := range allAPIs() {
-			t.Run(a.name+"/"+d.name, func(t *testing.T) { table.row(t, a, d, knocks[d.name]) })
+			t.Run(a.name+"/"+d.name, func(t *testing.T) { table.checkAction(t, a, d, knocks[d.name]) })
 		}
 	}
 }
@@ -73,8 +73,8 @@ type table struct {
 	values map[string]*strings.Replacer // by the scope of a target
 }
 
-// field performs an action as root, and returns a field of its answer.
-func (b table) field(name, call, request string) string {
+// responseField performs an action as root, and returns a field of its answer.
+func (b table) responseField(name, call, request string) string {
 	r, err := b.root(root, action{call: call, request: request})
 	assert.NoError(b.t, err)
 	assert.Equal(b.t, allowed, r.verdict, r.text)
@@ -84,18 +84,18 @@ func (b table) field(name, call, request string) string {
 	return ""
 }
 
-// furnish gives a target a holder, a waiter, a reservation, a freeze, an idempotency key, and
+// populateTarget gives a target a holder, a waiter, a reservation, a freeze, an idempotency key, and
 // a blocked neighbour with an unknown effect.
-func (b table) furnish(t target, n node) {
+func (b table) populateTarget(t target, n node) {
 	ctx, pid := b.t.Context(), int32(os.Getpid())
-	n.holds(t.scope)
+	n.acquireScope(t.scope)
 	go n.awaitGrant(t.scope, "waiter")
-	blocked := n.holds(t.scope + "-blocked")
+	blocked := n.acquireScope(t.scope + "-blocked")
 	begun, err := n.BeginEffect(ctx, &pb.BeginEffectRequest{HoldKey: blocked.GetHoldKey(), Provider: "helm", Operation: "upgrade", Pid: pid})
 	require.NoError(b.t, err)
 	_, err = n.FinishEffect(ctx, &pb.FinishEffectRequest{HoldKey: blocked.GetHoldKey(), Effect: begun.GetEffect().GetId(), Outcome: "unknown", Reason: "test"})
 	require.NoError(b.t, err)
-	n.releases(blocked)
+	n.releaseHold(blocked)
 	attempt := ulid.Make().String()
 	_, err = n.BeginKey(ctx, &pb.BeginKeyRequest{Name: &pb.IdempotencyKey{Tenant: t.tenant, Operation: "deploy", Subject: "s", Key: attempt}, Content: "c", Pid: pid, Attempt: attempt})
 	require.NoError(b.t, err)
@@ -103,23 +103,23 @@ func (b table) furnish(t target, n node) {
 	in := func(d time.Duration) string { return time.Now().Add(d).UTC().Format(time.RFC3339) }
 	from, until := in(24*time.Hour), in(26*time.Hour)
 	reserve := func(kind, on string) string {
-		return b.field("id", service+"CreateReservation", fmt.Sprintf(`{"command_id":%q,"kind":%q,"on":%q,"why":"test","owner":"qa","starts_at":%q,"expires_at":%q}`,
+		return b.responseField("id", service+"CreateReservation", fmt.Sprintf(`{"command_id":%q,"kind":%q,"on":%q,"why":"test","owner":"qa","starts_at":%q,"expires_at":%q}`,
 			ulid.Make(), kind, on, from, in(25*time.Hour)))
 	}
 	var waiter string
-	b.until(func() bool {
-		waiter = b.field("(?:id|request)", service+"ListWaiters", fmt.Sprintf(`{"scope":%q}`, t.scope))
+	b.waitUntil(func() bool {
+		waiter = b.responseField("(?:id|request)", service+"ListWaiters", fmt.Sprintf(`{"scope":%q}`, t.scope))
 		return waiter != ""
 	})
 	b.values[t.scope] = strings.NewReplacer("{scope}", t.scope, "{tenant}", t.tenant, "{node}", "node-of-"+t.tenant, "{attempt}", attempt, "{waiter}", waiter,
 		"{from}", from, "{until}", until, "{reservation}", reserve("units", t.scope+"-reserved"), "{freeze}", reserve("freeze", t.scope+"-closed-*"))
 }
 
-// filled returns the action with the values of a target, a new command id and a new join token.
-func (b table) filled(a action, t target) action {
+// fillAction returns the action with the values of a target, a new command id and a new join token.
+func (b table) fillAction(a action, t target) action {
 	token := ""
 	if strings.Contains(a.request, "{join token}") {
-		token = b.field("fingerprint", service+"CreateJoinToken", fmt.Sprintf(`{"tenants":[%q]}`, t.tenant))
+		token = b.responseField("fingerprint", service+"CreateJoinToken", fmt.Sprintf(`{"tenants":[%q]}`, t.tenant))
 	}
 	fresh := strings.NewReplacer("{new}", ulid.Make().String(), "{join token}", token)
 	for _, text := range []*string{&a.request, &a.command, &a.page, &a.lists} {
@@ -128,14 +128,14 @@ func (b table) filled(a action, t target) action {
 	return a
 }
 
-// row tries an action for each caller on each target.
-func (b table) row(t *testing.T, a action, d api, through performFunc) {
+// checkAction tries an action for each caller on each target.
+func (b table) checkAction(t *testing.T, a action, d api, through performFunc) {
 	sample := d.costly && os.Getenv("LONG") == ""
 	var cells errgroup.Group
 	cells.SetLimit(8)
 	tried := map[string]bool{}
-	for _, c := range callers() {
-		for _, target := range targets() {
+	for _, c := range allCallers() {
+		for _, target := range allTargets() {
 			want := d.expected(c, a, target)
 			role, _, _ := strings.Cut(c.name, "-")
 			if sample && tried[role+string(want)] {
@@ -143,10 +143,10 @@ func (b table) row(t *testing.T, a action, d api, through performFunc) {
 			}
 			tried[role+string(want)] = true
 			cells.Go(func() error {
-				a := b.filled(a, target)
+				a := b.fillAction(a, target)
 				r, err := through(c.name, a)
 				if err == nil {
-					assert.Equal(t, want, r.judged(a), "%s on %s: %s", c.name, target.scope, r.text)
+					assert.Equal(t, want, r.verdictFor(a), "%s on %s: %s", c.name, target.scope, r.text)
 					assert.Empty(t, c.foreignNames(a, r), "%s on %s: %s", c.name, target.scope, r.text)
 				}
 				return err
@@ -158,8 +158,8 @@ func (b table) row(t *testing.T, a action, d api, through performFunc) {
 	}
 }
 
-// judged returns the verdict of a reply to an action.
-func (r reply) judged(a action) verdict {
+// verdictFor returns the verdict of a reply to an action.
+func (r reply) verdictFor(a action) verdict {
 	namesRole := strings.Contains(r.text, "lacks the role concurrency.")
 	switch {
 	case r.verdict == denied && !namesRole:
@@ -179,8 +179,8 @@ func (r reply) judged(a action) verdict {
 // foreignNames lists the scopes that a reply names although the caller has no role on them, and
 // has not named them itself.
 func (c caller) foreignNames(a action, r reply) (names []string) {
-	for _, t := range targets() {
-		if strings.Contains(r.text, t.scope) && !strings.Contains(a.request, t.scope) && !c.has(t, onScope, read, acquire, manage, force) {
+	for _, t := range allTargets() {
+		if strings.Contains(r.text, t.scope) && !strings.Contains(a.request, t.scope) && !c.hasRole(t, onScope, read, acquire, manage, force) {
 			names = append(names, t.scope)
 		}
 	}

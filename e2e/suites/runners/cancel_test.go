@@ -47,8 +47,8 @@ func TestACancelOnGitLabMakesOpenConnectionsUnknown(t *testing.T) {
 			script.awaitExit()
 			require.Eventually(t, func() bool { return len(script.listProcesses()) == 0 }, waitTimeout, pollInterval)
 			require.True(t, last.start("sh", "-ec", after).awaitExit())
-			require.Contains(t, last.log(), "is released")
-			require.Equal(t, status == "canceled", strings.Contains(last.log(), oneUnknown))
+			require.Contains(t, last.readLog(), "is released")
+			require.Equal(t, status == "canceled", strings.Contains(last.readLog(), oneUnknown))
 			files, err := os.ReadDir(script.path("repo"))
 			require.NoError(t, err)
 			require.Empty(t, files)
@@ -69,8 +69,8 @@ func TestACancelOnGitHubMakesOpenConnectionsUnknown(t *testing.T) {
 			j := s.newJob(t).startWorker([]inputs{{"scope": "acme/environment:" + name}}, step).awaitLog("it waits")
 			end(j)
 			j.awaitExit()
-			require.Contains(t, j.log(), "is released")
-			require.Equal(t, name == "cancel", strings.Contains(j.log(), oneUnknown))
+			require.Contains(t, j.readLog(), "is released")
+			require.Equal(t, name == "cancel", strings.Contains(j.readLog(), oneUnknown))
 		})
 	}
 }
@@ -78,11 +78,11 @@ func TestACancelOnGitHubMakesOpenConnectionsUnknown(t *testing.T) {
 func TestPythonMakesOpenConnectionsUnknownAfterACancel(t *testing.T) {
 	t.Parallel()
 	j := newSiteWithProviders(t).newJob(t)
-	j.env = append(j.env, "PYTHONPATH="+absolute(t, "sidecar/client/python"))
+	j.env = append(j.env, "PYTHONPATH="+absolutePath(t, "sidecar/client/python"))
 	require.True(t, j.start(findProgram(t, "python3"), "-B", "-c", `import forgeyard, socket
 with forgeyard.hold("acme/environment:prod") as h, socket.create_connection(h.addresses["echo"].split(":")) as c:
     c.sendall(b"v41\n")
     c.recv(100)
     h.note_cancel()`).awaitExit())
-	require.Contains(t, j.log(), oneUnknown)
+	require.Contains(t, j.readLog(), oneUnknown)
 }

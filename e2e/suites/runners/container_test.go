@@ -89,10 +89,10 @@ with forgeyard.hold(os.environ["S"]) as h:
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			j, scope := s.newJob(t), "acme/environment:"+name
-			j.env = append(j.env, "S="+scope, "PYTHONPATH="+absolute(t, "sidecar/client/python"))
+			j.env = append(j.env, "S="+scope, "PYTHONPATH="+absolutePath(t, "sidecar/client/python"))
 			require.True(t, j.startWithOwnNetwork(script).awaitExit())
-			require.Contains(t, j.log(), "v41 has a token: true\nv41 is echoed\n")
-			require.NotContains(t, j.log(), "network")
+			require.Contains(t, j.readLog(), "v41 has a token: true\nv41 is echoed\n")
+			require.NotContains(t, j.readLog(), "network")
 			s.requireFree(t, scope)
 		})
 	}
@@ -108,10 +108,10 @@ func TestI5_AContainerIsFencedLikeTheMachine(t *testing.T) {
 		cat <&3 || true
 		put stale || true
 		(talk stale) || true`).awaitLog("first is echoed\nepoch ")
-	epoch := regexp.MustCompile(`(?m)^epoch (\d+)`).FindStringSubmatch(j.log())[1]
-	s.forgeyard(t, s.runner, 0, "concurrency", "force-release", "acme/environment:prod", "--epoch", epoch, "--reason", "test", "--config", s.authority.OperatorConfig)
+	epoch := regexp.MustCompile(`(?m)^epoch (\d+)`).FindStringSubmatch(j.readLog())[1]
+	s.runForgeyard(t, s.runner, 0, "concurrency", "force-release", "acme/environment:prod", "--epoch", epoch, "--reason", "test", "--config", s.authority.OperatorConfig)
 	require.True(t, j.awaitExit())
-	require.NotRegexp(t, "(intruder|stale) (has a token|is echoed)", j.log())
+	require.NotRegexp(t, "(intruder|stale) (has a token|is echoed)", j.readLog())
 }
 
 func TestARunInAContainerOutlivesARestartOfTheSidecar(t *testing.T) {
@@ -136,12 +136,12 @@ func TestAJobInAContainerLearnsWhatItCannotReach(t *testing.T) {
 
 	j := s.newJob(t).startContainer("mount -t tmpfs none " + filepath.Join(s.runner.DataDir(), "holds") + run)
 	require.True(t, j.awaitExit())
-	require.Regexp(t, `socket of provider "console" is not in .* Mount .*/holds into the container.*\nit runs`, j.log())
+	require.Regexp(t, `socket of provider "console" is not in .* Mount .*/holds into the container.*\nit runs`, j.readLog())
 
 	j = s.newJob(t).startWithOwnNetwork(`python3 -m http.server --bind 127.0.0.1 ` + port + ` >/dev/null 2>&1 &
 		until (: <>/dev/tcp/127.0.0.1/` + port + `) 2>/dev/null; do sleep 0.1; done` + run)
 	require.True(t, j.awaitExit())
-	require.Regexp(t, `another network than its sidecar.*address already in use.*\nit runs`, j.log())
+	require.Regexp(t, `another network than its sidecar.*address already in use.*\nit runs`, j.readLog())
 }
 
 // readRecipe returns the block of a guide that contains a text.
@@ -199,8 +199,8 @@ func TestRecipeForHostedRunners_FailsAtOnceIfItsSidecarIsRefused(t *testing.T) {
 	j.startContainer(readRecipe(t, "kubernetes.md", "forgeyard-sidecar run") + "true").awaitExit()
 
 	require.Equal(t, 116, j.cmd.ProcessState.ExitCode())
-	require.Contains(t, j.log(), "has exited before it was ready")
-	require.Contains(t, j.log(), "join token unknown")
+	require.Contains(t, j.readLog(), "has exited before it was ready")
+	require.Contains(t, j.readLog(), "join token unknown")
 }
 
 func TestRecipeForHostedRunners_InstallsBothPrograms(t *testing.T) {
@@ -235,7 +235,7 @@ func TestTheRecipeForContainersPassesACancelOn(t *testing.T) {
 	inOwnFolder := strings.NewReplacer("/tmp/", j.path("tmp")+"/")
 	j.start("sh", "-ec", inOwnFolder.Replace(steps[0][1])).awaitLog(holding)
 	require.True(t, s.newJob(t).start("sh", "-ec", inOwnFolder.Replace(steps[1][1])).awaitExit())
-	require.Contains(t, j.log(), "cleaned up")
+	require.Contains(t, j.readLog(), "cleaned up")
 	require.False(t, j.awaitExit())
 	s.requireFree(t, "acme/environment:prod")
 }

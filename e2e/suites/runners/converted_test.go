@@ -39,8 +39,8 @@ func newConvertedSite(t *testing.T, system, text string) (*site, conversion) {
 	return s, c
 }
 
-// step returns the printed step whose title begins with the text, with a command in its place.
-func (c conversion) step(t *testing.T, title, command string) (step any) {
+// findStep returns the printed step whose title begins with the text, with a command in its place.
+func (c conversion) findStep(t *testing.T, title, command string) (step any) {
 	t.Helper()
 	for _, j := range c.Jobs {
 		if strings.HasPrefix(j.Job, title) {
@@ -70,14 +70,14 @@ func (j *job) startWorkflow(runID string, jobs keys) *job {
 		job.(keys)["runs-on"] = "self-hosted"
 	}
 	j.writeYAML("repo/.github/workflows/ci.yml", keys{"on": "push", "jobs": jobs})
-	j.commit()
+	j.createRepository()
 	return j.runAct("--env", "GITHUB_REPOSITORY=acme/shop", "--env", "GITHUB_RUN_ID="+runID)
 }
 
 func (j *job) startPipeline(id string, jobs keys) *job {
 	j.t.Helper()
 	j.writeYAML("repo/.gitlab-ci.yml", jobs)
-	j.commit()
+	j.createRepository()
 	return j.runGitLab("--variable", "CI_PROJECT_PATH=acme/shop", "--variable", "CI_PIPELINE_ID="+id)
 }
 
@@ -103,9 +103,9 @@ func TestAConvertedWorkflowFreesItsScope(t *testing.T) {
 	s, c := newConvertedSite(t, "github", "concurrency: prod\njobs: {plan: {steps: [{run: x}]}, apply: {needs: plan, steps: [{run: x}]}}")
 	requireChainFreesItsScope(t, s, "acme/workflow-group:github:group+acme/shop+prod", func(j *job, id string) *job {
 		return j.startWorkflow(id, keys{
-			"plan":  keys{"steps": c.step(t, "job plan", "true")},
-			"apply": keys{"needs": "plan", "steps": append([]any{keys{"run": middleWork}}, c.step(t, "job apply", "true").([]any)...)},
-			"last":  keys{"needs": []string{"plan", "apply"}, "if": "always()", "steps": c.step(t, "a new job that needs all other jobs, with `if: always()`", "")},
+			"plan":  keys{"steps": c.findStep(t, "job plan", "true")},
+			"apply": keys{"needs": "plan", "steps": append([]any{keys{"run": middleWork}}, c.findStep(t, "job apply", "true").([]any)...)},
+			"last":  keys{"needs": []string{"plan", "apply"}, "if": "always()", "steps": c.findStep(t, "a new job that needs all other jobs, with `if: always()`", "")},
 		})
 	})
 }
@@ -116,9 +116,9 @@ func TestAConvertedGitLabPipelineFreesItsScope(t *testing.T) {
 	s, c := newConvertedSite(t, "gitlab", "deploy: {resource_group: prod, trigger: {project: acme/infra, strategy: depend}}")
 	requireChainFreesItsScope(t, s, "acme/custom:gitlab:group+acme/shop+prod", func(j *job, id string) *job {
 		return j.startPipeline(id, keys{
-			"first":  c.step(t, "a new job that job deploy needs", ""),
+			"first":  c.findStep(t, "a new job that job deploy needs", ""),
 			"deploy": keys{"needs": []string{"first"}, "script": []string{middleWork}},
-			"last":   withKeys(c.step(t, "a new job that needs job deploy", ""), keys{"needs": []string{"deploy"}, "when": "always"}),
+			"last":   withKeys(c.findStep(t, "a new job that needs job deploy", ""), keys{"needs": []string{"deploy"}, "when": "always"}),
 		})
 	})
 }
@@ -143,12 +143,14 @@ func TestOnlyANewerRunReplacesAConvertedJob(t *testing.T) {
 		t.Run(system, func(t *testing.T) {
 			t.Parallel()
 			s, converted := newConvertedSite(t, system, c.file)
-			start := func(id string) *job { return c.start(s.newJob(t), id, converted.step(t, "job publish", wrappedWork)) }
+			start := func(id string) *job {
+				return c.start(s.newJob(t), id, converted.findStep(t, "job publish", wrappedWork))
+			}
 			running := start("102").awaitLog(holding)
 			older := start("101")
 			require.False(t, older.awaitExit())
-			require.Contains(t, older.log(), "higher ordinal 102")
-			require.NotRegexp(t, startedWork, older.log())
+			require.Contains(t, older.readLog(), "higher ordinal 102")
+			require.NotRegexp(t, startedWork, older.readLog())
 			newer := start("103")
 			newer.finishWork(0)
 			require.True(t, newer.awaitExit())

@@ -41,6 +41,6 @@ func TestSIGHUPDuringTheStartEndsNoServer(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, pipe.Close())
 		j.awaitExit()
-		require.Contains(t, j.log(), "unknown_key", program)
+		require.Contains(t, j.readLog(), "unknown_key", program)
 	}
 }

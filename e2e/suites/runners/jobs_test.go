@@ -38,7 +38,7 @@ func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 				}
 				s.requireFree(t, scope)
 				if name != "kill" && runner+"/"+name != "gitlab/cancel" { // gitlab-ci-local runs no after_script then
-					require.Contains(t, j.log(), scope+" is released")
+					require.Contains(t, j.readLog(), scope+" is released")
 				}
 			})
 		}
@@ -53,7 +53,7 @@ func TestAScopeIsHeldUntilItsJobEnds(t *testing.T) {
 			holder.finishWork(0)
 			require.True(t, holder.awaitExit(), "its release fails if the lease has ended before")
 			s.requireFree(t, scope)
-			require.NotContains(t, waiter.log(), holding)
+			require.NotContains(t, waiter.readLog(), holding)
 		})
 	}
 }
@@ -76,7 +76,7 @@ func TestACancelOnGitHubLetsTheCommandCleanUp(t *testing.T) {
 			j := s.newJob(t).startWorker(uses, line).awaitLog(holding)
 			j.signal(syscall.SIGINT)
 			require.False(t, j.awaitExit())
-			require.Contains(t, j.log(), "cleaned up")
+			require.Contains(t, j.readLog(), "cleaned up")
 			s.requireFree(t, scope)
 		})
 	}
@@ -123,7 +123,7 @@ func TestThePostStepFailsAfterALostLease(t *testing.T) {
 	t.Parallel()
 	j := newSite(t).newJob(t).startWorker([]inputs{{"scope": "acme/environment:prod", "for": "1ms"}}, "while forgeyard run --scope acme/environment:prod -- true; do sleep 0.1; done")
 	require.False(t, j.awaitExit())
-	require.Contains(t, j.log(), "had ended before")
+	require.Contains(t, j.readLog(), "had ended before")
 }
 
 func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
@@ -142,7 +142,7 @@ func TestAGitLabJobKeepsItsOwnScripts(t *testing.T) {
 	s.requireHeld(t, "acme/environment:shared")
 	j.finishWork(0)
 	require.True(t, j.awaitExit())
-	require.Regexp(t, `(?s)after: [^\n]*acme/environment:eu.*acme/environment:eu is released`, j.log())
+	require.Regexp(t, `(?s)after: [^\n]*acme/environment:eu.*acme/environment:eu is released`, j.readLog())
 	s.requireFree(t, "acme/environment:shared")
 }
 
@@ -150,8 +150,8 @@ func TestAGitLabJobWithoutItsScopeDoesNotRun(t *testing.T) {
 	t.Parallel()
 	j := newSite(t).newJob(t).startGitLab(inputs{"scope": "prod"}, nil)
 	require.False(t, j.awaitExit())
-	require.Contains(t, j.log(), `"prod"`)
-	require.NotContains(t, j.log(), "> holds with epoch")
+	require.Contains(t, j.readLog(), `"prod"`)
+	require.NotContains(t, j.readLog(), "> holds with epoch")
 }
 
 func TestAGitLabLeaseEndsWithTheTimeoutOfItsJob(t *testing.T) {
@@ -168,6 +168,6 @@ func TestAGitLabLeaseEndsWithTheTimeoutOfItsJob(t *testing.T) {
 		j.env = append(j.env, started, "CI_JOB_ID="+name, "FORGEYARD_JOB_SCOPE=acme/environment:"+name, "FORGEYARD_JOB_WAIT=1h")
 		j.env = append(j.env, strings.Fields(c.variables)...)
 		require.True(t, j.start("sh", "-ec", before).awaitExit())
-		require.Regexp(t, "for at most "+c.lasts, j.log())
+		require.Regexp(t, "for at most "+c.lasts, j.readLog())
 	}
 }

@@ -79,8 +79,8 @@ func newSiteWith(t *testing.T, startAuthority func(cluster.Options) (*cluster.Au
 
 var longSession = cluster.Session{TTL: time.Minute, Interval: 10 * time.Second, UncertainAfter: 30 * time.Second, KillGrace: 10 * time.Second, Margin: 13 * time.Second}
 
-// forgeyard runs the command at a sidecar, and demands an exit code.
-func (s *site) forgeyard(t *testing.T, at *cluster.Sidecar, code int, args ...string) {
+// runForgeyard runs the command at a sidecar, and demands an exit code.
+func (s *site) runForgeyard(t *testing.T, at *cluster.Sidecar, code int, args ...string) {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), filepath.Join(s.bin, "forgeyard"), args...)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + at.Socket}
@@ -90,13 +90,13 @@ func (s *site) forgeyard(t *testing.T, at *cluster.Sidecar, code int, args ...st
 
 func (s *site) requireHeld(t *testing.T, scope string) {
 	t.Helper()
-	s.forgeyard(t, s.other, busy, "run", "--scope", scope, "--", "true")
+	s.runForgeyard(t, s.other, busy, "run", "--scope", scope, "--", "true")
 }
 
 // requireFree waits for less than the TTL of a session, so only a release passes.
 func (s *site) requireFree(t *testing.T, scope string) {
 	t.Helper()
-	s.forgeyard(t, s.other, 0, "run", "--scope", scope, "--wait", "45s", "--", "true")
+	s.runForgeyard(t, s.other, 0, "run", "--scope", scope, "--wait", "45s", "--", "true")
 }
 
 // job is a runner with one job, in a folder of its own.
@@ -116,13 +116,13 @@ func (s *site) newJob(t *testing.T) *job {
 		require.NoError(t, os.Mkdir(j.path(folder), 0o700))
 	}
 	j.env = []string{
-		"PATH=" + strings.Join([]string{s.bin, absolute(t, "bin/runners/bin"), os.Getenv("PATH")}, ":"), "HOME=" + j.dir, "TMPDIR=" + j.path("tmp"),
+		"PATH=" + strings.Join([]string{s.bin, absolutePath(t, "bin/runners/bin"), os.Getenv("PATH")}, ":"), "HOME=" + j.dir, "TMPDIR=" + j.path("tmp"),
 		"FORGEYARD_SOCKET=" + s.runner.Socket, "CODE=" + j.path("code"), "NO_COLOR=1", "ACT_DISABLE_VERSION_CHECK=1",
 	}
 	return j
 }
 
-func absolute(t *testing.T, inRepository string) string {
+func absolutePath(t *testing.T, inRepository string) string {
 	t.Helper()
 	path, err := filepath.Abs(root + inRepository)
 	require.NoError(t, err)
@@ -132,7 +132,7 @@ func absolute(t *testing.T, inRepository string) string {
 // findProgram skips the test without the program, unless CI=true.
 func findProgram(t *testing.T, name string) string {
 	t.Helper()
-	for _, candidate := range []string{absolute(t, "bin/runners/bin/"+name), name} {
+	for _, candidate := range []string{absolutePath(t, "bin/runners/bin/"+name), name} {
 		if path, err := exec.LookPath(candidate); err == nil {
 			return path
 		}
@@ -153,8 +153,8 @@ func (j *job) writeYAML(name string, v any) {
 	require.NoError(j.t, os.WriteFile(j.path(name), text, 0o600))
 }
 
-// commit creates the repository of the job, with its files and with folders of deploy/.
-func (j *job) commit(folders ...string) {
+// createRepository creates the repository of the job, with its files and with folders of deploy/.
+func (j *job) createRepository(folders ...string) {
 	j.t.Helper()
 	for _, folder := range folders {
 		require.NoError(j.t, os.CopyFS(j.path("repo/"+folder), os.DirFS(root+"deploy/"+folder)))
@@ -183,7 +183,7 @@ func (j *job) start(program string, args ...string) *job {
 		_ = j.cmd.Process.Kill() // most have ended
 		<-j.gone
 		if j.t.Failed() {
-			j.t.Log(j.log())
+			j.t.Log(j.readLog())
 		}
 		require.EventuallyWithT(j.t, func(t *assert.CollectT) { assert.Empty(t, j.listProcesses()) }, waitTimeout, pollInterval)
 	})
@@ -203,14 +203,14 @@ func (j *job) listProcesses() (commands []string) {
 	return commands
 }
 
-func (j *job) log() string {
+func (j *job) readLog() string {
 	text, _ := os.ReadFile(j.path("log")) // empty before the start
 	return string(text)
 }
 
 func (j *job) awaitLog(text string) *job {
 	j.t.Helper()
-	require.EventuallyWithT(j.t, func(t *assert.CollectT) { assert.Contains(t, j.log(), text) }, waitTimeout, pollInterval)
+	require.EventuallyWithT(j.t, func(t *assert.CollectT) { assert.Contains(t, j.readLog(), text) }, waitTimeout, pollInterval)
 	return j
 }
 
@@ -258,7 +258,7 @@ func (j *job) startWorker(uses []inputs, scripts ...string) *job {
 	}
 	encoded, err := json.Marshal(complete)
 	require.NoError(j.t, err)
-	args := []string{absolute(j.t, "e2e/suites/runners/testdata/worker.mjs"), absolute(j.t, "deploy/github-action"), string(encoded)}
+	args := []string{absolutePath(j.t, "e2e/suites/runners/testdata/worker.mjs"), absolutePath(j.t, "deploy/github-action"), string(encoded)}
 	return j.start(findProgram(j.t, "node"), append(args, scripts...)...)
 }
 
@@ -268,7 +268,7 @@ func (j *job) startAct(with inputs) *job {
 		"runs-on": "self-hosted",
 		"steps":   []any{map[string]any{"uses": "actions/checkout@v4"}, map[string]any{"uses": "./github-action", "with": with}, map[string]any{"run": work}},
 	}}})
-	j.commit("github-action")
+	j.createRepository("github-action")
 	return j.runAct()
 }
 
@@ -285,7 +285,7 @@ func (j *job) startGitLab(with inputs, keys map[string]any) *job {
 	j.writeYAML("repo/.gitlab-ci.yml", map[string]any{
 		"include": []any{map[string]any{"local": "gitlab/templates/lease.yml", "inputs": with}}, "deploy": deploy,
 	})
-	j.commit("gitlab")
+	j.createRepository("gitlab")
 	return j.runGitLab("deploy")
 }
 

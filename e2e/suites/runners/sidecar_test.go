@@ -66,7 +66,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 		t.Parallel()
 		j, with := s.newHostedJob(t, "", s.authority.JoinTokenFile)
 		require.True(t, j.startWorker([]inputs{with, with}, "forgeyard run --scope acme/environment:later -- true").awaitExit())
-		require.Equal(t, 1, strings.Count(j.log(), "a sidecar runs already"))
+		require.Equal(t, 1, strings.Count(j.readLog(), "a sidecar runs already"))
 		require.Empty(t, j.sidecarFiles("data"))
 	})
 	t.Run("invalid configuration", func(t *testing.T) {
@@ -74,7 +74,7 @@ func TestTheActionStartsASidecarWhereNoneRuns(t *testing.T) {
 		j, with := s.newHostedJob(t, "acme/environment:invalid", "")
 		j.writeYAML("sidecar.yaml", map[string]any{"authorty": "x"})
 		require.False(t, j.startWorker([]inputs{with}, work).awaitExit())
-		require.Regexp(t, `::error::sidecar-config .*has not become ready.*authorty`, j.log())
+		require.Regexp(t, `::error::sidecar-config .*has not become ready.*authorty`, j.readLog())
 		require.Empty(t, j.sidecarFiles("log"))
 	})
 }
@@ -113,14 +113,14 @@ func TestTheActionJoinsWithTheIdentityTokenOfTheJob(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 	j.finishWork(0)
 	require.True(t, j.awaitExit())
-	require.Contains(t, j.log(), "deployer-77-")
-	require.Contains(t, j.log(), "::add-mask::"+token+"\n")
-	require.Equal(t, 1, strings.Count(j.log(), token))
+	require.Contains(t, j.readLog(), "deployer-77-")
+	require.Contains(t, j.readLog(), "::add-mask::"+token+"\n")
+	require.Equal(t, 1, strings.Count(j.readLog(), token))
 	require.Empty(t, j.sidecarFiles("join.token"))
 
 	for bearer, message := range map[string]string{"": `add "id-token: write"`, "wrong": "status 403"} {
 		j := start(bearer)
 		require.False(t, j.awaitExit())
-		require.Contains(t, j.log(), message)
+		require.Contains(t, j.readLog(), message)
 	}
 }

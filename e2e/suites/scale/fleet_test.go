@@ -22,7 +22,7 @@ const (
 	heirs        = 100 // requests that wait for scopes of the fleet when it dies
 )
 
-func leased(node, i int) string { return fmt.Sprintf("acme/environment:service-%05d-%d", node, i) }
+func leasedScope(node, i int) string { return fmt.Sprintf("acme/environment:service-%05d-%d", node, i) }
 
 // BenchmarkFleet connects 10,000 nodes with ten leases each, and watches them renew. Then all nodes
 // vanish at once, and it measures how the authority recovers their leases.
@@ -33,19 +33,19 @@ func BenchmarkFleet(b *testing.B) {
 	f := &fleet{site: startSite(b), name: humanize.Comma(int64(nodes)) + " sidecars"}
 	alive, vanish := context.WithCancel(b.Context())
 	defer vanish()
-	f.connect(alive, nodes)
+	f.connectNodes(alive, nodes)
 	require.NoError(b, f.Each(func(node int, n *crowd.Node) (err error) {
 		for i := 0; i < leasesOfNode && err == nil; i++ {
-			_, err = n.Hold(leased(node, i), n.Name)
+			_, err = n.Hold(leasedScope(node, i), n.Name)
 		}
 		return err
 	}))
 	if os.Getenv("LONG") != "" {
-		f.watch(5 * time.Minute)
+		f.measureRenewals(5 * time.Minute)
 	} else {
-		f.watch(30 * time.Second)
+		f.measureRenewals(30 * time.Second)
 	}
-	f.recover(vanish)
+	f.measureRecovery(vanish)
 }
 
 type fleet struct {
@@ -54,75 +54,75 @@ type fleet struct {
 	name string
 }
 
-// connect reports what the authority allocates for a node without leases.
-func (f *fleet) connect(ctx context.Context, nodes int) {
-	ownBefore, liveBefore := f.memory("alone-heap")
+// connectNodes reports what the authority allocates for a node without leases.
+func (f *fleet) connectNodes(ctx context.Context, nodes int) {
+	ownBefore, liveBefore := f.readMemory("alone-heap")
 	var err error
 	f.Crowd, err = crowd.Gather(ctx, f.authority, crowd.Config{Nodes: nodes, TTL: ttl, Interval: interval})
 	require.NoError(f.b, err)
 	<-time.After(interval) // each has renewed
-	own, live := f.memory("fleet-heap")
-	report(f.b, f.name+": KB of heap and stacks of the authority for each", (live-liveBefore)/1e3/float64(nodes), measure.AtMost(75))
-	report(f.b, f.name+": the same with garbage that is not collected yet", (own-ownBefore)/1e3/float64(nodes), measure.Target{})
+	own, live := f.readMemory("fleet-heap")
+	reportFigure(f.b, f.name+": KB of heap and stacks of the authority for each", (live-liveBefore)/1e3/float64(nodes), measure.AtMost(75))
+	reportFigure(f.b, f.name+": the same with garbage that is not collected yet", (own-ownBefore)/1e3/float64(nodes), measure.Target{})
 }
 
-// watch reports what renewals cost. No lease may be lost meanwhile.
-func (f *fleet) watch(length time.Duration) {
+// measureRenewals reports what renewals cost. No lease may be lost meanwhile.
+func (f *fleet) measureRenewals(length time.Duration) {
 	updates := func() (all, heapOnly float64) {
 		const from = "::float8 FROM pg_stat_user_tables WHERE relname = 'session'"
-		return f.number("SELECT n_tup_upd" + from), f.number("SELECT n_tup_hot_upd" + from)
+		return f.queryNumber("SELECT n_tup_upd" + from), f.queryNumber("SELECT n_tup_hot_upd" + from)
 	}
 	defer debug.SetGCPercent(debug.SetGCPercent(-1)) // real nodes do not share one garbage collector
 	all, heapOnly := updates()
-	authority, postgres := f.used()
+	authority, postgres := f.cpuTimes()
 	f.TakeDelays()
-	written := f.profile("fleet", length)
+	written := f.startProfile("fleet", length)
 	<-time.After(length)
 	delays := f.TakeDelays()
-	authorityAfter, postgresAfter := f.used()
+	authorityAfter, postgresAfter := f.cpuTimes()
 	allAfter, heapOnlyAfter := updates()
 	written()
 
 	name := fmt.Sprintf("%s with ten leases each, %.0f s: ", f.name, length.Seconds())
-	lost := float64(leasesOfNode*len(f.Nodes)) - f.number("SELECT count(*)::float8 FROM lease WHERE state = 'live'")
-	report(f.b, name+"leases lost", lost, measure.AtMost(0))
-	report(f.b, name+"cores of authority and Postgres", float64(authorityAfter-authority+postgresAfter-postgres)/float64(length), measure.AtMost(1.2))
-	report(f.b, name+"cores of Postgres alone", float64(postgresAfter-postgres)/float64(length), measure.Target{})
-	report(f.b, name+"p50 of a heartbeat, ms", 1e3*measure.Percentile(delays, 50).Seconds(), measure.AtMost(25))
-	report(f.b, name+"p99 of a heartbeat, ms", 1e3*measure.Percentile(delays, 99).Seconds(), measure.Target{})
-	report(f.b, name+"slowest heartbeat, ms", 1e3*measure.Percentile(delays, 100).Seconds(), measure.AtMost(3000))
-	report(f.b, name+"heap-only updates of sessions, %", 100*(heapOnlyAfter-heapOnly)/(allAfter-all), measure.AtLeast(95))
+	lost := float64(leasesOfNode*len(f.Nodes)) - f.queryNumber("SELECT count(*)::float8 FROM lease WHERE state = 'live'")
+	reportFigure(f.b, name+"leases lost", lost, measure.AtMost(0))
+	reportFigure(f.b, name+"cores of authority and Postgres", float64(authorityAfter-authority+postgresAfter-postgres)/float64(length), measure.AtMost(1.2))
+	reportFigure(f.b, name+"cores of Postgres alone", float64(postgresAfter-postgres)/float64(length), measure.Target{})
+	reportFigure(f.b, name+"p50 of a heartbeat, ms", 1e3*measure.Percentile(delays, 50).Seconds(), measure.AtMost(25))
+	reportFigure(f.b, name+"p99 of a heartbeat, ms", 1e3*measure.Percentile(delays, 99).Seconds(), measure.Target{})
+	reportFigure(f.b, name+"slowest heartbeat, ms", 1e3*measure.Percentile(delays, 100).Seconds(), measure.AtMost(3000))
+	reportFigure(f.b, name+"heap-only updates of sessions, %", 100*(heapOnlyAfter-heapOnly)/(allAfter-all), measure.AtLeast(95))
 	require.Zero(f.b, lost)
 	require.Zero(f.b, f.Failed.Load(), "heartbeats that failed")
 }
 
-// recover lets the nodes vanish while another node waits for some of their scopes. The times count
+// measureRecovery lets the nodes vanish while another node waits for some of their scopes. The times count
 // from the moment at which a lease may be granted again: the end of its session, and the lock delay.
-func (f *fleet) recover(vanish func()) {
-	survivor := f.gather("survivor", 1).Nodes[0]
+func (f *fleet) measureRecovery(vanish func()) {
+	survivor := f.connectCrowd("survivor", 1).Nodes[0]
 	for i := range heirs {
-		_, err := survivor.Wait(leased(i*len(f.Nodes)/heirs, 0), fmt.Sprint("heir-", i))
+		_, err := survivor.Wait(leasedScope(i*len(f.Nodes)/heirs, 0), fmt.Sprint("heir-", i))
 		require.NoError(f.b, err)
 	}
 	vanish()
 	<-time.After(ttl - interval)
-	written := f.profile("dead", 10*time.Second)
-	await(f.b, "leases of dead nodes remain", func() bool {
+	written := f.startProfile("dead", 10*time.Second)
+	waitUntil(f.b, "leases of dead nodes remain", func() bool {
 		<-time.After(sweep) // the question must not keep Postgres busy
-		return f.number("SELECT count(*)::float8 FROM lease WHERE state <> 'ended' AND node <> $1", survivor.Name) == 0
+		return f.queryNumber("SELECT count(*)::float8 FROM lease WHERE state <> 'ended' AND node <> $1", survivor.Name) == 0
 	})
 	written()
-	await(f.b, "waiters were not served", func() bool {
-		return f.number("SELECT count(*)::float8 FROM lease WHERE node = $1", survivor.Name) == heirs
+	waitUntil(f.b, "waiters were not served", func() bool {
+		return f.queryNumber("SELECT count(*)::float8 FROM lease WHERE node = $1", survivor.Name) == heirs
 	})
 
 	const granted = `(extract(epoch FROM next.acquired_at - s.expires_at))::float8 FROM lease next
 		JOIN lease dead ON dead.scope_id = next.scope_id AND dead.node <> next.node JOIN session s ON s.id = dead.session WHERE next.node = $1`
 	const ended = `SELECT extract(epoch FROM max(l.ended_at) - min(s.expires_at))::float8 FROM lease l JOIN session s ON s.id = l.session WHERE l.node <> $1`
-	late := func(query string) float64 { return f.number(query, survivor.Name) - lockDelay.Seconds() }
+	late := func(query string) float64 { return f.queryNumber(query, survivor.Name) - lockDelay.Seconds() }
 	name := humanize.Comma(int64(leasesOfNode*len(f.Nodes))) + " leases of dead nodes: "
-	report(f.b, name+"seconds until the first waiter is granted", late("SELECT min"+granted), measure.AtMost(sweep.Seconds()))
-	report(f.b, name+"seconds until the last of 100 waiters is granted", late("SELECT max"+granted), measure.Target{})
-	report(f.b, name+"seconds until all have ended", late(ended), measure.AtMost(60))
+	reportFigure(f.b, name+"seconds until the first waiter is granted", late("SELECT min"+granted), measure.AtMost(sweep.Seconds()))
+	reportFigure(f.b, name+"seconds until the last of 100 waiters is granted", late("SELECT max"+granted), measure.Target{})
+	reportFigure(f.b, name+"seconds until all have ended", late(ended), measure.AtMost(60))
 	require.GreaterOrEqual(f.b, late("SELECT min"+granted), 0.0, "a scope was granted before the lock delay was over")
 }

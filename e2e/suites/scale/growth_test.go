@@ -21,30 +21,30 @@ const (
 	turn        = 2 * sweep // so that each turn bears its share of the background work
 )
 
-// repeated is an operation on a site.
-type repeated struct {
+// repeatedOperation is an operation on a site.
+type repeatedOperation struct {
 	*site
 	do func() error
 }
 
-// cost returns the processor time of authority and Postgres for one operation, with their background work.
-func (r repeated) cost() float64 {
-	authority, postgres := r.used()
+// measureCost returns the processor time of authority and Postgres for one operation, with their background work.
+func (r repeatedOperation) measureCost() float64 {
+	authority, postgres := r.cpuTimes()
 	operations := 0
 	for began := time.Now(); time.Since(began) < turn; operations++ {
 		require.NoError(r.b, r.do())
 	}
-	authorityAfter, postgresAfter := r.used()
+	authorityAfter, postgresAfter := r.cpuTimes()
 	return (authorityAfter - authority + postgresAfter - postgres).Seconds() / float64(operations)
 }
 
-// growth lets two sites take turns. It returns the median of the large one's cost divided by the small one's.
-func growth(name string, small, large repeated) float64 {
+// measureGrowth lets two sites take turns. It returns the median of the large one's cost divided by the small one's.
+func measureGrowth(name string, small, large repeatedOperation) float64 {
 	var ratios []float64
 	for round := range rounds {
-		before := small.cost()
-		written := large.profile(fmt.Sprint(name, "-", round), turn)
-		ratios = append(ratios, large.cost()/before)
+		before := small.measureCost()
+		written := large.startProfile(fmt.Sprint(name, "-", round), turn)
+		ratios = append(ratios, large.measureCost()/before)
 		written()
 	}
 	return measure.Median(ratios)
@@ -52,12 +52,12 @@ func growth(name string, small, large repeated) float64 {
 
 // BenchmarkScopes acquires and releases a scope that is picked at random among a thousand, and among a million.
 func BenchmarkScopes(b *testing.B) {
-	among := func(scopes int) repeated {
+	among := func(scopes int) repeatedOperation {
 		s := startSite(b)
 		s.addScopes(scopes)
-		n := s.gather("runner", 1).Nodes[0]
-		return repeated{s, func() error {
-			ref, err := n.Hold(known(rand.N(scopes)), n.Name)
+		n := s.connectCrowd("runner", 1).Nodes[0]
+		return repeatedOperation{s, func() error {
+			ref, err := n.Hold(knownScope(rand.N(scopes)), n.Name)
 			if err != nil {
 				return err
 			}
@@ -65,16 +65,16 @@ func BenchmarkScopes(b *testing.B) {
 		}}
 	}
 	small, large := among(1_000), among(1_000_000)
-	report(b, "1,000,000 scopes: processor time of acquire and release, 1,000 = 1", growth("scopes", small, large), measure.AtMost(1.3))
-	require.EqualValues(b, 1_000_000, large.number("SELECT count(*)::float8 FROM scope"), "the authority has used the rows that were there")
+	reportFigure(b, "1,000,000 scopes: processor time of acquire and release, 1,000 = 1", measureGrowth("scopes", small, large), measure.AtMost(1.3))
+	require.EqualValues(b, 1_000_000, large.queryNumber("SELECT count(*)::float8 FROM scope"), "the authority has used the rows that were there")
 }
 
-func known(i int) string { return fmt.Sprintf("acme/environment:known-%07d", i) }
+func knownScope(i int) string { return fmt.Sprintf("acme/environment:known-%07d", i) }
 
 // addScopes writes the rows of free scopes. The authority would take minutes for a million.
 func (s *site) addScopes(scopes int) {
 	rows := pgx.CopyFromSlice(scopes, func(i int) ([]any, error) {
-		sc, err := scope.Parse(known(i))
+		sc, err := scope.Parse(knownScope(i))
 		id := sc.ID()
 		return []any{id[:], sc.String(), 0, "open", ""}, err
 	})
@@ -89,12 +89,12 @@ func (s *site) addScopes(scopes int) {
 // BenchmarkWaiters passes a scope on while ten requests wait for it, and while ten thousand do. One
 // operation is a release, the claim of the next holder, and a new request at the end of the queue.
 func BenchmarkWaiters(b *testing.B) {
-	behind := func(waiters int) repeated {
+	behind := func(waiters int) repeatedOperation {
 		s := startSite(b)
-		return repeated{s, s.lineUp(waiters).handOn}
+		return repeatedOperation{s, s.lineUp(waiters).handOn}
 	}
 	small, large := behind(10), behind(manyWaiters)
-	report(b, "10,000 waiters of one scope: processor time of a hand-on, 10 = 1", growth("waiters", small, large), measure.AtMost(2))
+	reportFigure(b, "10,000 waiters of one scope: processor time of a hand-on, 10 = 1", measureGrowth("waiters", small, large), measure.AtMost(2))
 }
 
 // queue is the holder of a scope, and the requests that wait for it in their order.
@@ -112,18 +112,18 @@ type request struct {
 
 // lineUp spreads the requests over ten nodes.
 func (s *site) lineUp(waiters int) *queue {
-	nodes := s.gather("runner", 10).Nodes
+	nodes := s.connectCrowd("runner", 10).Nodes
 	q := &queue{holder: nodes[0]}
 	var err error
 	q.lease, err = q.holder.Hold(target, "first")
 	require.NoError(s.b, err)
 	for i := range waiters {
-		require.NoError(s.b, q.join(nodes[i%len(nodes)]))
+		require.NoError(s.b, q.enqueue(nodes[i%len(nodes)]))
 	}
 	return q
 }
 
-func (q *queue) join(n *crowd.Node) error {
+func (q *queue) enqueue(n *crowd.Node) error {
 	q.asked++
 	id, err := n.Wait(target, fmt.Sprint("next-", q.asked))
 	q.waiting = append(q.waiting, request{n, id})
@@ -140,5 +140,5 @@ func (q *queue) handOn() error {
 	if err := q.holder.Claim(q.lease); err != nil {
 		return err
 	}
-	return q.join(q.holder)
+	return q.enqueue(q.holder)
 }

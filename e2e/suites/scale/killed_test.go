@@ -34,8 +34,8 @@ func BenchmarkKilled(b *testing.B) {
 	for range 100 {
 		delays = append(delays, takeOver(b, s.startRun(sockets["holder"]), waiter))
 	}
-	report(b, "killed holder: ms until a waiter on another node holds the scope, p50", 1e3*measure.Percentile(delays, 50).Seconds(), measure.Target{})
-	report(b, "killed holder: the same, p99", 1e3*measure.Percentile(delays, 99).Seconds(), measure.AtMost(100))
+	reportFigure(b, "killed holder: ms until a waiter on another node holds the scope, p50", 1e3*measure.Percentile(delays, 50).Seconds(), measure.Target{})
+	reportFigure(b, "killed holder: the same, p99", 1e3*measure.Percentile(delays, 99).Seconds(), measure.AtMost(100))
 }
 
 // startRun blocks until the command of a run has started.

@@ -14,15 +14,15 @@ import (
 // BenchmarkGate reports the admission of one request.
 func BenchmarkGate(b *testing.B) {
 	out := benchmarkOf(b, "sidecar/gate", "Admit$")
-	report(b, "gate: ns of an admission", figure(b, out, "Admit", "ns/op"), measure.AtMost(400))
-	report(b, "gate: allocations of an admission", figure(b, out, "Admit", "allocs/op"), measure.AtMost(0))
+	reportFigure(b, "gate: ns of an admission", medianFigure(b, out, "Admit", "ns/op"), measure.AtMost(400))
+	reportFigure(b, "gate: allocations of an admission", medianFigure(b, out, "Admit", "allocs/op"), measure.AtMost(0))
 }
 
 // BenchmarkEmbeddedStore reports what batches gain on SQLite. One caller has one transaction for each call.
 func BenchmarkEmbeddedStore(b *testing.B) {
 	out := benchmarkOf(b, "authority/internal/engine", "AcquireRelease/sqlite/callers=(1|256)$")
-	gain := figure(b, out, "callers=256", "pairs/s") / figure(b, out, "callers=1", "pairs/s")
-	report(b, "embedded store, 256 callers: pairs a second, one transaction for each call = 1", gain, measure.AtLeast(20))
+	gain := medianFigure(b, out, "callers=256", "pairs/s") / medianFigure(b, out, "callers=1", "pairs/s")
+	reportFigure(b, "embedded store, 256 callers: pairs a second, one transaction for each call = 1", gain, measure.AtLeast(20))
 }
 
 // benchmarkOf runs benchmarks of another package, three times each, and returns their output.
@@ -32,8 +32,8 @@ func benchmarkOf(b *testing.B, pkg, pattern string) string {
 	return string(out)
 }
 
-// figure returns the median of a unit in the lines of one benchmark.
-func figure(b *testing.B, out, name, unit string) float64 {
+// medianFigure returns the median of a unit in the lines of one benchmark.
+func medianFigure(b *testing.B, out, name, unit string) float64 {
 	var values []float64
 	for _, m := range regexp.MustCompile(name+`\b.*\s([\d.]+) `+unit).FindAllStringSubmatch(out, -1) {
 		value, err := strconv.ParseFloat(m[1], 64)

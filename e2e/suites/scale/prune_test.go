@@ -107,7 +107,7 @@ func startPruningLoad(b *testing.B, bin, postgresURL string) *pruningLoad {
 func (l *pruningLoad) grantUntil(end time.Time) error {
 	return l.nodes.Each(func(i int, n *crowd.Node) error {
 		for time.Now().Before(end) {
-			ref, err := n.Hold(known(i), n.Name)
+			ref, err := n.Hold(knownScope(i), n.Name)
 			if err != nil {
 				return err
 			}
@@ -150,10 +150,10 @@ func (l *pruningLoad) watchRows(store string, length time.Duration) {
 	middlePeak, lastPeak := slices.Max(rows[third:2*third]), slices.Max(rows[2*third:])
 	l.b.Logf("rows every 3 s: %v", rows)
 	name := fmt.Sprintf("%s for %s with a retention of %s: ", store, length, shortRetention)
-	report(l.b, name+"leases a second", float64(l.pairs.Load())/length.Seconds(), measure.AtLeast(200))
-	report(l.b, name+"most rows in the last third, middle third = 1", float64(lastPeak)/float64(middlePeak), measure.AtMost(1.3))
-	report(l.b, name+"most rows older than "+maxKept.String(), float64(slices.Max(overdue)), measure.AtMost(0))
-	report(l.b, name+"slowest heartbeat in seconds", slices.Max(l.nodes.TakeDelays()).Seconds(), measure.AtMost(1))
+	reportFigure(l.b, name+"leases a second", float64(l.pairs.Load())/length.Seconds(), measure.AtLeast(200))
+	reportFigure(l.b, name+"most rows in the last third, middle third = 1", float64(lastPeak)/float64(middlePeak), measure.AtMost(1.3))
+	reportFigure(l.b, name+"most rows older than "+maxKept.String(), float64(slices.Max(overdue)), measure.AtMost(0))
+	reportFigure(l.b, name+"slowest heartbeat in seconds", slices.Max(l.nodes.TakeDelays()).Seconds(), measure.AtMost(1))
 	require.Zero(l.b, l.nodes.Failed.Load(), "heartbeats that have failed")
 	require.Zero(l.b, slices.Min(overdue[2*third:]), "pruning stays behind")
 }

@@ -20,8 +20,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// report adds a row to the table.
-func report(b *testing.B, figure string, value float64, target measure.Target) {
+// reportFigure adds a row to the table.
+func reportFigure(b *testing.B, figure string, value float64, target measure.Target) {
 	b.ReportMetric(0, "ns/op") // it says nothing here
 	table = append(table, append([]string{figure}, target.Cells(value)...))
 }

@@ -38,30 +38,30 @@ const (
 // memory after it (its own, and with the pages of files that it has mapped) and the
 // size of the file; and the memory with a thousand calls open.
 func BenchmarkSidecar(b *testing.B) {
-	w := start(b)
+	w := startWorld(b)
 	file := filepath.Join(w.sidecar.DataDir(), "journal.db")
-	w.weigh(b, "new", file)
+	w.measureRestart(b, "new", file)
 
 	require.NoError(b, w.sidecar.Stop())
-	fill(b, file)
-	w.weigh(b, "full", file)
-	w.calls(b, "full")
+	fillJournal(b, file)
+	w.measureRestart(b, "full", file)
+	w.measureOpenCalls(b, "full")
 
 	require.NoError(b, w.sidecar.Stop())
-	expire(b, file)
-	b.ReportMetric(megabytes(b, file), "expired-file-MB")
-	w.weigh(b, "compacted", file)
+	expireEffects(b, file)
+	b.ReportMetric(fileMegabytes(b, file), "expired-file-MB")
+	w.measureRestart(b, "compacted", file)
 	b.ReportMetric(0, "ns/op") // says nothing here
 }
 
 // BenchmarkMemory reports the resident memory of a sidecar: idle, with a thousand leases, and with a
 // thousand calls that are open.
 func BenchmarkMemory(b *testing.B) {
-	c := &callers{b: b, world: start(b)}
-	report(b, "one sidecar, idle: resident MB", c.memory(b, "idle"), measure.AtMost(25))
-	c.hold(1000)
-	report(b, "one sidecar, 1,000 leases: resident MB", c.memory(b, "leases"), measure.AtMost(30))
-	report(b, "one sidecar, 1,000 open calls: resident MB", start(b).calls(b, "new"), measure.AtMost(80))
+	c := &callers{b: b, world: startWorld(b)}
+	reportFigure(b, "one sidecar, idle: resident MB", c.reportMemory(b, "idle"), measure.AtMost(25))
+	c.acquireLeases(1000)
+	reportFigure(b, "one sidecar, 1,000 leases: resident MB", c.reportMemory(b, "leases"), measure.AtMost(30))
+	reportFigure(b, "one sidecar, 1,000 open calls: resident MB", startWorld(b).measureOpenCalls(b, "new"), measure.AtMost(80))
 }
 
 // world is a sidecar before a provider that does not answer until it is told to.
@@ -71,9 +71,9 @@ type world struct {
 	answer  chan struct{}
 }
 
-func start(b *testing.B) *world {
+func startWorld(b *testing.B) *world {
 	b.Helper()
-	opts := workplace(b)
+	opts := newClusterOptions(b)
 	a, err := cluster.ServeAuthority(b.Context(), opts, cluster.Serving{Policy: map[string]any{"version": 1}})
 	require.NoError(b, err)
 	b.Cleanup(func() { a.Stop() })
@@ -92,8 +92,8 @@ func start(b *testing.B) *world {
 	return w
 }
 
-// weigh restarts the sidecar.
-func (w *world) weigh(b *testing.B, when, file string) {
+// measureRestart restarts the sidecar.
+func (w *world) measureRestart(b *testing.B, when, file string) {
 	b.Helper()
 	require.NoError(b, w.sidecar.Stop())
 	began := time.Now()
@@ -103,12 +103,12 @@ func (w *world) weigh(b *testing.B, when, file string) {
 		s, err := w.sidecar.Local().Status(b.Context())
 		return err == nil && s.GetState() == "confirmed"
 	}, time.Minute, 100*time.Millisecond)
-	w.memory(b, when)
-	b.ReportMetric(megabytes(b, file), when+"-file-MB")
+	w.reportMemory(b, when)
+	b.ReportMetric(fileMegabytes(b, file), when+"-file-MB")
 }
 
-// calls opens a thousand, and lets them end. It returns the resident memory while they were open.
-func (w *world) calls(b *testing.B, when string) (residentMB float64) {
+// measureOpenCalls opens a thousand, and lets them end. It returns the resident memory while they were open.
+func (w *world) measureOpenCalls(b *testing.B, when string) (residentMB float64) {
 	b.Helper()
 	hold, err := w.sidecar.Local().Acquire(b.Context(), &pb.HoldRequest{Scope: target, Holder: &pb.Holder{Kind: "run", Id: "scale"}, Pid: int32(os.Getpid())})
 	require.NoError(b, err)
@@ -132,7 +132,7 @@ func (w *world) calls(b *testing.B, when string) (residentMB float64) {
 			b.Fatal("a call has ended before the provider answered: ", err)
 		}
 	}
-	residentMB = w.memory(b, fmt.Sprintf("%s-%d-open", when, open))
+	residentMB = w.reportMemory(b, fmt.Sprintf("%s-%d-open", when, open))
 	close(w.answer)
 	running.Wait()
 	_, err = w.sidecar.Local().Release(b.Context(), hold.GetHoldKey())
@@ -140,8 +140,8 @@ func (w *world) calls(b *testing.B, when string) (residentMB float64) {
 	return residentMB
 }
 
-// memory reports what the kernel says of the process.
-func (w *world) memory(b *testing.B, when string) (residentMB float64) {
+// reportMemory reports what the kernel says of the process.
+func (w *world) reportMemory(b *testing.B, when string) (residentMB float64) {
 	b.Helper()
 	m, err := measure.MemoryOf(w.sidecar.PID())
 	require.NoError(b, err)
@@ -150,7 +150,7 @@ func (w *world) memory(b *testing.B, when string) (residentMB float64) {
 	return m.Resident / 1e6
 }
 
-func megabytes(b *testing.B, file string) float64 {
+func fileMegabytes(b *testing.B, file string) float64 {
 	b.Helper()
 	info, err := os.Stat(file)
 	require.NoError(b, err)
@@ -164,8 +164,8 @@ func openJournal(b *testing.B, file string, keep int) *journal.Journal {
 	return j
 }
 
-// fill makes effects as a sidecar does, half of them with a caller's key.
-func fill(b *testing.B, file string) {
+// fillJournal makes effects as a sidecar does, half of them with a caller's key.
+func fillJournal(b *testing.B, file string) {
 	b.Helper()
 	s, err := scope.Parse(target)
 	require.NoError(b, err)
@@ -197,8 +197,8 @@ func fill(b *testing.B, file string) {
 	require.NoError(b, j.Close())
 }
 
-// expire keeps a thousand of them.
-func expire(b *testing.B, file string) {
+// expireEffects keeps a thousand of them.
+func expireEffects(b *testing.B, file string) {
 	b.Helper()
 	j := openJournal(b, file, open)
 	for range settled / 100 { // at least so many go with each commit

@@ -33,8 +33,8 @@ func defaultSession() cluster.Session {
 	return cluster.Session{TTL: ttl, Interval: interval, UncertainAfter: 9 * time.Second, KillGrace: 3 * time.Second, Margin: time.Second}
 }
 
-// workplace returns the programs, and a folder that is removed with the benchmark.
-func workplace(b *testing.B) cluster.Options {
+// newClusterOptions returns the programs, and a folder that is removed with the benchmark.
+func newClusterOptions(b *testing.B) cluster.Options {
 	dir, err := os.MkdirTemp("", "fy-scale-") // a socket's path must be short
 	require.NoError(b, err)
 	b.Cleanup(func() { os.RemoveAll(dir) })
@@ -69,7 +69,7 @@ func startSiteBehindRelay(b *testing.B) *site {
 }
 
 func startSiteAt(b *testing.B, urlOf func(*site) string) *site {
-	s := &site{b: b, opts: workplace(b)}
+	s := &site{b: b, opts: newClusterOptions(b)}
 	var err error
 	s.postgres, err = pgtest.New(b.Context(), pgtest.Options{Settings: map[string]string{"shared_buffers": "128MB"}}) // as Debian installs it
 	require.NoError(b, err)
@@ -88,21 +88,21 @@ func startSiteAt(b *testing.B, urlOf func(*site) string) *site {
 	return s
 }
 
-// gather connects nodes that live as long as the benchmark.
-func (s *site) gather(prefix string, nodes int) *crowd.Crowd {
+// connectCrowd connects nodes that live as long as the benchmark.
+func (s *site) connectCrowd(prefix string, nodes int) *crowd.Crowd {
 	c, err := crowd.Gather(s.b.Context(), s.authority, crowd.Config{Prefix: prefix, Nodes: nodes, TTL: ttl, Interval: interval})
 	require.NoError(s.b, err)
 	return c
 }
 
-// number returns the result of a query.
-func (s *site) number(query string, args ...any) (n float64) {
+// queryNumber returns the result of a query.
+func (s *site) queryNumber(query string, args ...any) (n float64) {
 	require.NoError(s.b, s.db.QueryRow(s.b.Context(), query, args...).Scan(&n), query)
 	return n
 }
 
-// used returns the processor time of the authority and of Postgres so far.
-func (s *site) used() (authority, postgres time.Duration) {
+// cpuTimes returns the processor time of the authority and of Postgres so far.
+func (s *site) cpuTimes() (authority, postgres time.Duration) {
 	authority, err := measure.TreeTime(s.authority.Process.PID())
 	require.NoError(s.b, err)
 	postgres, err = measure.TreeTime(s.postgres.PID())
@@ -120,8 +120,8 @@ func (s *site) profilePath(name string) string {
 	return filepath.Join(dir, name+".pprof")
 }
 
-// profile starts a CPU profile of the authority, if profiles were asked for. wait blocks until it is written.
-func (s *site) profile(name string, length time.Duration) (wait func()) {
+// startProfile starts a CPU profile of the authority, if profiles were asked for. wait blocks until it is written.
+func (s *site) startProfile(name string, length time.Duration) (wait func()) {
 	path := s.profilePath(name)
 	if path == "" {
 		return func() {}
@@ -131,8 +131,8 @@ func (s *site) profile(name string, length time.Duration) (wait func()) {
 	return func() { require.NoError(s.b, <-written) }
 }
 
-// memory returns the bytes that the authority has allocated, and those of them that are not garbage.
-func (s *site) memory(name string) (own, live float64) {
+// readMemory returns the bytes that the authority has allocated, and those of them that are not garbage.
+func (s *site) readMemory(name string) (own, live float64) {
 	m, err := measure.MemoryOf(s.authority.Process.PID())
 	require.NoError(s.b, err)
 	live, profile, err := measure.LiveMemory(s.b.Context(), s.authority.Ops)
@@ -143,7 +143,7 @@ func (s *site) memory(name string) (own, live float64) {
 	return m.Own, live
 }
 
-// await asks every 100 ms until something is so.
-func await(b *testing.B, what string, so func() bool) {
+// waitUntil asks every 100 ms until something is so.
+func waitUntil(b *testing.B, what string, so func() bool) {
 	require.True(b, poll.Until(waitTimeout, 100*time.Millisecond, so), what)
 }

@@ -25,15 +25,15 @@ func failOverDuringUpgrade(t *testing.T, from release) *site {
 	way, err := relay.New(address(primary))
 	require.NoError(t, err)
 	t.Cleanup(way.Close)
-	m := installed(t, from, "postgres://postgres@"+way.Addr+"/postgres?sslmode=disable")
-	m.installs("forgeyard-authority", m.new)
+	m := installRelease(t, from, "postgres://postgres@"+way.Addr+"/postgres?sslmode=disable")
+	m.installProgram("forgeyard-authority", m.new)
 	require.NoError(t, m.replicas[0].Stop())
 	require.NoError(t, m.replicas[0].Restart(t.Context()))
 	standby, err := pgtest.New(t.Context(), pgtest.Options{Basebackup: primary})
 	require.NoError(t, err)
 	t.Cleanup(standby.Stop)
 	standby.Kill() // it follows no more
-	s := m.works()
+	s := m.startJobs()
 
 	primary.Kill()
 	require.NoError(t, standby.Start(t.Context()))
@@ -47,22 +47,22 @@ func failOverDuringUpgrade(t *testing.T, from release) *site {
 func TestAFailoverInTheMiddleOfAnUpgradeMakesNoSecondOwner(t *testing.T) {
 	t.Parallel()
 	s := failOverDuringUpgrade(t, firstRelease(t))
-	s.holder.ends(115)
-	require.Greater(t, s.next.says("epoch "), s.epoch, "both have 18 digits")
+	s.holder.requireExit(115)
+	require.Greater(t, s.next.waitForLine("epoch "), s.epoch, "both have 18 digits")
 	s.next.goesOn("after the failover")
 	require.NoError(t, s.next.in.Close())
-	s.next.ends(0)
+	s.next.requireExit(0)
 	promise.Kept(t, provider.Judge(s.provider.Log(), true))
 }
 
 func TestFailover_DuringAnUpgradeEndsNoJob(t *testing.T) {
 	t.Parallel()
 	s := failOverDuringUpgrade(t, previousRelease(t))
-	tick := time.NewTicker(patient().TTL / 3)
+	tick := time.NewTicker(productionSession().TTL / 3)
 	defer tick.Stop()
 	for range 4 { // by then a lease that was lost has ended
 		<-tick.C
 		s.goesOn("after the failover")
 	}
-	s.ends()
+	s.finishJobs()
 }

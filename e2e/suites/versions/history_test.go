@@ -21,26 +21,26 @@ var errNoHistory = errors.New("this copy of the sources lacks the commit of a re
 // findCommit makes sure that the repository at root has the commit, and fetches it for a
 // shallow clone.
 func findCommit(ctx context.Context, root, commit string) error {
-	above, err := git(ctx, root, "rev-parse", "--show-prefix")
+	above, err := runGit(ctx, root, "rev-parse", "--show-prefix")
 	if err == nil && above != "" {
 		err = errors.New("it is a part of another repository")
 	}
 	if err != nil {
 		return fmt.Errorf("%w: no git repository (%w). Clone the repository to run this test", errNoHistory, err)
 	}
-	if _, err := git(ctx, root, "cat-file", "-e", commit+"^{commit}"); err == nil {
+	if _, err := runGit(ctx, root, "cat-file", "-e", commit+"^{commit}"); err == nil {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	if _, err := git(ctx, root, "fetch", "--quiet", "--depth", "1", "origin", commit); err != nil {
+	if _, err := runGit(ctx, root, "fetch", "--quiet", "--depth", "1", "origin", commit); err != nil {
 		return fmt.Errorf("%w: %w. Run `git fetch --unshallow` to get it", errNoHistory, err)
 	}
 	return nil
 }
 
-// git returns what a git command prints.
-func git(ctx context.Context, dir string, args ...string) (string, error) {
+// runGit returns what a git command prints.
+func runGit(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := exec.CommandContext(ctx, "git", args...)
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "GIT_TERMINAL_PROMPT=0", "LC_ALL=C")

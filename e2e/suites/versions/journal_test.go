@@ -12,15 +12,15 @@ func TestTheOldSidecarRefusesAJournalThatWasLeftWithALog(t *testing.T) {
 	t.Parallel()
 	const script = `curl -sS -o /dev/null -w 'status %{http_code} replayed:%header{idempotent-replayed}\n' \
 		-X PUT -H "Idempotency-Key: $KEY" -d plan "$FORGEYARD_URL_PLANS/plans/$KEY"`
-	m := installed(t, firstRelease(t), "")
+	m := installRelease(t, firstRelease(t), "")
 	node := m.nodes[0]
 	put := func(key string) string {
-		j := m.by(m.old).starts(node, prod, "KEY="+key+"; "+script, "--wait", "5m")
-		defer j.ends(0)
-		return j.says("status ")
+		j := m.userWith(m.old).startJob(node, prod, "KEY="+key+"; "+script, "--wait", "5m")
+		defer j.requireExit(0)
+		return j.waitForLine("status ")
 	}
 	start := func(v version) error {
-		m.installs("forgeyard-sidecar", v)
+		m.installProgram("forgeyard-sidecar", v)
 		return node.Restart(t.Context())
 	}
 	require.NoError(t, stopWhole(node))

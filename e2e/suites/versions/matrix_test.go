@@ -26,9 +26,9 @@ rules:
   - {match: "acme/release-channel:*", why: "somebody has to look", on_unclean_end: reconcile}
 `
 
-// session outlives what a busy machine keeps a process waiting, and ends soon enough for
+// shortSession outlives what a busy machine keeps a process waiting, and ends soon enough for
 // a test.
-func session() cluster.Session {
+func shortSession() cluster.Session {
 	return cluster.Session{TTL: 10 * time.Second, Interval: time.Second, UncertainAfter: 6 * time.Second, KillGrace: time.Second, Margin: time.Second}
 }
 
@@ -51,7 +51,7 @@ func TestEveryPairOfVersionsTellsTheWholeStory(t *testing.T) {
 }
 
 func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
-	old, new := versions(t, from)
+	old, new := buildVersions(t, from)
 	for _, authority := range []version{old, new} {
 		t.Run(authority.name+" authority", func(t *testing.T) {
 			t.Parallel()
@@ -71,7 +71,7 @@ func testEveryPairOfVersionsTellsTheWholeStory(t *testing.T, from release) {
 						srv := httptest.NewServer(p.provider)
 						t.Cleanup(srv.Close)
 						p.url = srv.URL
-						p.story()
+						p.runScenario()
 						promise.Kept(t, provider.Judge(p.provider.Log(), true))
 					})
 				}
@@ -88,30 +88,30 @@ func startDev(t *testing.T, v version, dir string) *cluster.Authority {
 	return a
 }
 
-// enrols starts a sidecar with a join token of its own.
-func (p *pair) enrols(node string) *cluster.Sidecar {
+// enrollNode starts a sidecar with a join token of its own.
+func (p *pair) enrollNode(node string) *cluster.Sidecar {
 	p.t.Helper()
 	token := filepath.Join(p.opts.Dir, p.name+"-"+node+".token")
-	require.NoError(p.t, os.WriteFile(token, []byte(p.must("token", "create", "--tenant", "acme")), 0o600))
+	require.NoError(p.t, os.WriteFile(token, []byte(p.mustRun("token", "create", "--tenant", "acme")), 0o600))
 	a := *p.authority
 	a.JoinTokenFile = token
 	s, err := cluster.StartSidecar(p.t.Context(), p.opts, &a, cluster.SidecarConfig{
-		Node: p.name + "-" + node, Session: session(), Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
+		Node: p.name + "-" + node, Session: shortSession(), Providers: []cluster.Provider{{Name: "plans", URL: p.url}},
 	})
 	require.NoError(p.t, err)
 	p.t.Cleanup(func() { s.Kill() })
 	return s
 }
 
-func (p *pair) scope(name string) string { return "acme/environment:" + p.name + "-" + name }
+func (p *pair) scopeName(name string) string { return "acme/environment:" + p.name + "-" + name }
 
-// put is a line of a script that sends a protected change.
-func put(plan string) string {
+// putCommand is a line of a script that sends a protected change.
+func putCommand(plan string) string {
 	return fmt.Sprintf(`curl -fsS -X PUT -d %s "$FORGEYARD_URL_PLANS/plans/it"`, plan)
 }
 
-func (p *pair) story() {
-	first, second := p.enrols("a"), p.enrols("b")
+func (p *pair) runScenario() {
+	first, second := p.enrollNode("a"), p.enrollNode("b")
 	heir := p.losesNode(first, second)
 	p.takesTurns(first)
 	p.releasesByForce(first)
@@ -126,34 +126,34 @@ func (p *pair) story() {
 // has the scope.
 func (p *pair) losesNode(first, second *cluster.Sidecar) (heir func()) {
 	p.t.Helper()
-	scope := p.scope("lost")
-	lost := p.starts(second, scope, `echo "epoch $FORGEYARD_EPOCH"; read go`)
-	before := lost.says("epoch ")
+	scope := p.scopeName("lost")
+	lost := p.startJob(second, scope, `echo "epoch $FORGEYARD_EPOCH"; read go`)
+	before := lost.waitForLine("epoch ")
 	require.NoError(p.t, second.Kill())
-	next := p.starts(first, scope, `echo "epoch $FORGEYARD_EPOCH"`, "--wait", "5m")
+	next := p.startJob(first, scope, `echo "epoch $FORGEYARD_EPOCH"`, "--wait", "5m")
 	return func() {
-		require.Greater(p.t, next.says("epoch "), before, "both have 18 digits")
-		next.ends(0)
-		lost.ends(115)
+		require.Greater(p.t, next.waitForLine("epoch "), before, "both have 18 digits")
+		next.requireExit(0)
+		lost.requireExit(115)
 	}
 }
 
 // takesTurns: one run writes, one waits and writes after it, and one gives up.
 func (p *pair) takesTurns(node *cluster.Sidecar) {
 	p.t.Helper()
-	scope := p.scope("prod")
-	one := p.starts(node, scope, put("one")+`; echo written; read go; `+put("more"))
-	one.says("written")
-	two := p.starts(node, scope, put("two"), "--wait", "5m")
-	p.waits(scope, 1)
-	three := p.starts(node, scope, put("three"), "--wait", "5m")
-	p.waits(scope, 2)
+	scope := p.scopeName("prod")
+	one := p.startJob(node, scope, putCommand("one")+`; echo written; read go; `+putCommand("more"))
+	one.waitForLine("written")
+	two := p.startJob(node, scope, putCommand("two"), "--wait", "5m")
+	p.waitForWaiters(scope, 1)
+	three := p.startJob(node, scope, putCommand("three"), "--wait", "5m")
+	p.waitForWaiters(scope, 2)
 	require.NoError(p.t, three.cmd.Process.Signal(syscall.SIGINT))
-	three.ends(130)
-	p.waits(scope, 1)
+	three.requireExit(130)
+	p.waitForWaiters(scope, 1)
 	one.goesOn("")
-	one.ends(0)
-	two.ends(0)
+	one.requireExit(0)
+	two.requireExit(0)
 	var bodies []string
 	for _, e := range p.provider.Log() {
 		require.True(p.t, e.Accepted)
@@ -167,44 +167,44 @@ func (p *pair) takesTurns(node *cluster.Sidecar) {
 func (p *pair) releasesByForce(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := "acme/release-channel:" + p.name
-	hangs := p.starts(node, scope, `curl -sS -X PUT -d half "$FORGEYARD_URL_PLANS/plans/half?answer=lost" || true; echo "epoch $FORGEYARD_EPOCH"; read go`)
-	epoch := hangs.says("epoch ")
-	p.must("concurrency", "force-release", scope, "--epoch", epoch, "--reason", "it hangs")
-	require.Contains(p.t, hangs.ends(115), "it hangs")
-	p.starts(node, scope, "true").ends(118)
-	require.Contains(p.t, p.must("concurrency", "blocked"), scope)
-	p.must("concurrency", "reconcile", scope, "--reason", "to look")
+	hangs := p.startJob(node, scope, `curl -sS -X PUT -d half "$FORGEYARD_URL_PLANS/plans/half?answer=lost" || true; echo "epoch $FORGEYARD_EPOCH"; read go`)
+	epoch := hangs.waitForLine("epoch ")
+	p.mustRun("concurrency", "force-release", scope, "--epoch", epoch, "--reason", "it hangs")
+	require.Contains(p.t, hangs.requireExit(115), "it hangs")
+	p.startJob(node, scope, "true").requireExit(118)
+	require.Contains(p.t, p.mustRun("concurrency", "blocked"), scope)
+	p.mustRun("concurrency", "reconcile", scope, "--reason", "to look")
 	resolve := []string{"concurrency", "resolve", scope, "--reopen", "the plan is there"}
-	for _, line := range strings.Split(p.must("concurrency", "evidence", scope), "\n") {
+	for _, line := range strings.Split(p.mustRun("concurrency", "evidence", scope), "\n") {
 		if id, rest, _ := strings.Cut(line, " "); len(id) == idLength && strings.Contains(rest, " unknown ") {
 			resolve = append(resolve, "--effect", id, "--outcome", "succeeded", "--seen", "the plan is there")
 		}
 	}
-	p.must(resolve...)
-	next := p.starts(node, scope, `echo "epoch $FORGEYARD_EPOCH"`, "--wait", "1m")
-	require.Greater(p.t, next.says("epoch "), epoch, "both have 18 digits")
-	next.ends(0)
-	require.Contains(p.t, p.must("concurrency", "audit", scope), "it hangs")
+	p.mustRun(resolve...)
+	next := p.startJob(node, scope, `echo "epoch $FORGEYARD_EPOCH"`, "--wait", "1m")
+	require.Greater(p.t, next.waitForLine("epoch "), epoch, "both have 18 digits")
+	next.requireExit(0)
+	require.Contains(p.t, p.mustRun("concurrency", "audit", scope), "it hangs")
 }
 
 // checkViews: each view has what the node holds.
 func (p *pair) checkViews(node *cluster.Sidecar) {
 	p.t.Helper()
-	scope := p.scope("prod")
-	holder := p.starts(node, scope, put("seen")+`; echo written; read go`, "--holder", "deployment:web-41")
-	holder.says("written")
+	scope := p.scopeName("prod")
+	holder := p.startJob(node, scope, putCommand("seen")+`; echo written; read go`, "--holder", "deployment:web-41")
+	holder.waitForLine("written")
 	for _, view := range []string{"leases", "explain " + scope, "leases --scope " + scope} {
-		out := p.must(append([]string{"concurrency"}, strings.Fields(view)...)...)
+		out := p.mustRun(append([]string{"concurrency"}, strings.Fields(view)...)...)
 		require.Contains(p.t, out, "web-41", view)
 	}
 	for _, view := range []string{"concurrency nodes", "concurrency effects --scope " + scope, "sidecar status --socket " + node.Socket} {
-		require.Contains(p.t, p.must(strings.Fields(view)...), node.Node, view)
+		require.Contains(p.t, p.mustRun(strings.Fields(view)...), node.Node, view)
 	}
 	for _, view := range []string{"status", "reservations", "idempotency", "audit"} {
-		p.must("concurrency", view)
+		p.mustRun("concurrency", view)
 	}
 	holder.goesOn("")
-	holder.ends(0)
+	holder.requireExit(0)
 }
 
 // decidesByTenant names what the first release does not know. Its authority would ignore it,
@@ -216,23 +216,23 @@ func (p *pair) decidesByTenant(node *cluster.Sidecar) {
 	}
 	for want, command := range map[string][]string{
 		"not found": {"nodes", "revoke", node.Node, "--tenant", "globex", "--reason", "stolen"},
-		"not":       {"resolve", p.scope("prod"), "--without", node.Node, "--reason", "it burned", "--reopen", "all is well"},
+		"not":       {"resolve", p.scopeName("prod"), "--without", node.Node, "--reason", "it burned", "--reopen", "all is well"},
 	} {
 		if p.server.isFirstRelease {
 			want = "upgrade the authority"
 		}
-		out, err := p.does(append([]string{"concurrency"}, command...)...)
+		out, err := p.tryCommand(append([]string{"concurrency"}, command...)...)
 		require.Error(p.t, err, out)
 		require.Contains(p.t, out, want)
 	}
-	p.starts(node, p.scope("prod"), "true").ends(0)
+	p.startJob(node, p.scopeName("prod"), "true").requireExit(0)
 }
 
 // runsOnce: whoever repeats a request gets the exit code of the first.
 func (p *pair) runsOnce(node *cluster.Sidecar) {
 	p.t.Helper()
 	for range 2 {
-		out, err := p.does("once", "--socket", node.Socket, "--operation", "acme/publish", "--subject", p.name, "--key", "1", "--", "sh", "-c", "exit 3")
+		out, err := p.tryCommand("once", "--socket", node.Socket, "--operation", "acme/publish", "--subject", p.name, "--key", "1", "--", "sh", "-c", "exit 3")
 		var ended *exec.ExitError
 		require.ErrorAs(p.t, err, &ended, out)
 		require.Equal(p.t, 3, ended.ExitCode(), out)
@@ -244,15 +244,15 @@ func (p *pair) runsOnce(node *cluster.Sidecar) {
 func (p *pair) isKilled(node *cluster.Sidecar) {
 	p.t.Helper()
 	scope := "acme/release-channel:" + p.name + "-killed"
-	killed := p.starts(node, scope, "echo started; read go")
+	killed := p.startJob(node, scope, "echo started; read go")
 	if !p.command.isFirstRelease && p.sidecar.isFirstRelease {
-		require.Contains(p.t, killed.says("forgeyard: "), "Upgrade the sidecar")
+		require.Contains(p.t, killed.waitForLine("forgeyard: "), "Upgrade the sidecar")
 	}
-	killed.says("started")
+	killed.waitForLine("started")
 	require.NoError(p.t, killed.cmd.Process.Kill())
 	code := 0
 	if !p.command.isFirstRelease && !p.sidecar.isFirstRelease {
 		code = 118
 	}
-	p.starts(node, scope, "true", "--wait", "1m").ends(code)
+	p.startJob(node, scope, "true", "--wait", "1m").requireExit(code)
 }

@@ -63,11 +63,11 @@ func TestMove_TakesTheStoreOfEachReleaseUnderARunningJob(t *testing.T) {
 
 func testMoveUnderARunningJob(t *testing.T, from release) {
 	url := pgtest.Database(t)
-	s := installedWithSession(t, from, "", cluster.LongSession()).works() // not every release has a grace
+	s := installedWithSession(t, from, "", cluster.LongSession()).startJobs() // not every release has a grace
 	a, files := s.replicas[0], filesOf(s.replicas[0])
-	s.by(s.old).must("concurrency", "freeze", "acme/environment:frozen-*", "--reason", "release week", "--until", "2h")
-	s.by(s.old).must("token", "create", "--tenant", "acme")
-	before := readRecords(s.by(s.old))
+	s.userWith(s.old).mustRun("concurrency", "freeze", "acme/environment:frozen-*", "--reason", "release week", "--until", "2h")
+	s.userWith(s.old).mustRun("token", "create", "--tenant", "acme")
+	before := readRecords(s.userWith(s.old))
 
 	files.setStore(t, map[string]any{"kind": "postgres", "url": url})
 	out, err := files.moveCommand(t, s.new.bin).CombinedOutput()
@@ -76,17 +76,17 @@ func testMoveUnderARunningJob(t *testing.T, from release) {
 	require.NoError(t, a.Stop())
 	out, err = files.moveCommand(t, s.new.bin).CombinedOutput()
 	require.NoError(t, err, "%s", out)
-	s.installs("forgeyard-authority", s.new)
+	s.installProgram("forgeyard-authority", s.new)
 	require.NoError(t, a.Resurrect(t.Context()))
 
-	after := readRecords(s.by(s.old))
+	after := readRecords(s.userWith(s.old))
 	for command, said := range before {
 		missing := slices.DeleteFunc(said, func(line string) bool { return slices.Contains(after[command], line) })
 		require.Empty(t, missing, command)
 	}
 	s.goesOn("on Postgres")
-	s.ends()
-	s.by(s.new).must("audit", "verify")
+	s.finishJobs()
+	s.userWith(s.new).mustRun("audit", "verify")
 	out, err = files.moveCommand(t, s.new.bin).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "already moved")
@@ -94,7 +94,7 @@ func testMoveUnderARunningJob(t *testing.T, from release) {
 	require.NoError(t, a.Stop())
 	files.setStore(t, map[string]any{"kind": "sqlite", "path": files.store})
 	require.ErrorContains(t, a.Resurrect(t.Context()), "was moved to Postgres")
-	s.installs("forgeyard-authority", s.old)
+	s.installProgram("forgeyard-authority", s.old)
 	require.ErrorContains(t, a.Resurrect(t.Context()), "the file has 999999")
 }
 
@@ -106,13 +106,13 @@ func TestMove_ResumesAJobThatWasPausedBeyondItsTTL(t *testing.T) {
 	a, err := cluster.ServeAuthority(t.Context(), opts, cluster.Serving{Policy: map[string]any{"version": 1}})
 	require.NoError(t, err)
 	t.Cleanup(func() { a.Stop() })
-	session := patient()
+	session := productionSession()
 	session.Grace = 2 * time.Minute
 	node, err := cluster.StartSidecar(t.Context(), opts, a, cluster.SidecarConfig{Node: "node-a", Session: session})
 	require.NoError(t, err)
 	t.Cleanup(func() { node.Kill() })
-	j := user{t, version{bin: bin}, a}.starts(node, prod, "echo started; read line", "--wait", "1m")
-	j.says("started")
+	j := user{t, version{bin: bin}, a}.startJob(node, prod, "echo started; read line", "--wait", "1m")
+	j.waitForLine("started")
 
 	require.NoError(t, a.Stop())
 	files := filesOf(a)
@@ -125,7 +125,7 @@ func TestMove_ResumesAJobThatWasPausedBeyondItsTTL(t *testing.T) {
 	}, waitTimeout, 50*time.Millisecond)
 	require.NoError(t, a.Resurrect(t.Context()))
 	j.goesOn("")
-	j.ends(0)
+	j.requireExit(0)
 }
 
 // changingField matches the fields that are computed for each read.
@@ -137,7 +137,7 @@ func readRecords(u user) map[string][]string {
 	for _, command := range []string{
 		"concurrency leases --ended", "concurrency waiters --ended", "concurrency reservations --ended", "concurrency audit", "token list",
 	} {
-		for line := range strings.Lines(u.must(append(strings.Fields(command), "-o", "json")...)) {
+		for line := range strings.Lines(u.mustRun(append(strings.Fields(command), "-o", "json")...)) {
 			line = strings.Trim(line, " ,\n")
 			if !changingField.MatchString(line) {
 				said[command] = append(said[command], line)

@@ -43,20 +43,20 @@ func TestRollingUpgrade_LosesNoJob(t *testing.T) {
 	u.startQueues()
 	useOldestRecords := u.makeRecords()
 
-	u.installs("forgeyard-authority", u.new)
-	u.step(func() { u.restartReplica(0) })
+	u.installProgram("forgeyard-authority", u.new)
+	u.replaceAndCheck(func() { u.restartReplica(0) })
 	u.makeRecords()() // each replica reads what the other has stored
 	u.requireOldNodesShown(from)
-	u.step(func() { u.restartReplica(1) })
+	u.replaceAndCheck(func() { u.restartReplica(1) })
 
-	u.installs("forgeyard-sidecar", u.new)
+	u.installProgram("forgeyard-sidecar", u.new)
 	for _, node := range u.nodes {
-		u.step(func() {
+		u.replaceAndCheck(func() {
 			require.NoError(t, node.Stop())
 			require.NoError(t, node.Restart(t.Context()))
 		})
 	}
-	u.awaitWrites(time.Now().Add(patient().UncertainAfter)) // by then a job that did not attach again has lost its hold
+	u.awaitWrites(time.Now().Add(productionSession().UncertainAfter)) // by then a job that did not attach again has lost its hold
 
 	useOldestRecords()
 	u.finishQueues()
@@ -84,21 +84,21 @@ type queue struct {
 
 func newRollingUpgrade(t *testing.T, from release) *rollingUpgrade {
 	t.Helper()
-	m := installed(t, from, pgtest.Database(t))
+	m := installRelease(t, from, pgtest.Database(t))
 	// The other nodes move to the second replica when the first one stops. This one comes back, so
 	// that both versions serve nodes at the same time.
 	m.addNode("node-c", m.replicas[0].Nodes)
 	return &rollingUpgrade{machine: m, stopFile: filepath.Join(m.opts.Dir, "stop")}
 }
 
-// step replaces one process, and checks that all jobs and records are as before.
-func (u *rollingUpgrade) step(replace func()) {
+// replaceAndCheck replaces one process, and checks that all jobs and records are as before.
+func (u *rollingUpgrade) replaceAndCheck(replace func()) {
 	u.t.Helper()
 	useRecords := u.makeRecords()
 	replace()
 	u.awaitWrites(time.Now())
 	for _, q := range u.queues {
-		u.by(u.new).waits(q.scope, len(q.waiters))
+		u.userWith(u.new).waitForWaiters(q.scope, len(q.waiters))
 	}
 	useRecords()
 }
@@ -112,8 +112,8 @@ func (u *rollingUpgrade) restartReplica(i int) {
 // requireOldNodesShown: the new replica names the release of a node that reports only a commit.
 func (u *rollingUpgrade) requireOldNodesShown(from release) {
 	u.t.Helper()
-	require.Contains(u.t, u.by(u.new).must("nodes"), "forgeyard-sidecar/v"+from.version+" (")
-	report, _ := u.by(u.new).does("doctor") // its exit code says that there are warnings
+	require.Contains(u.t, u.userWith(u.new).mustRun("nodes"), "forgeyard-sidecar/v"+from.version+" (")
+	report, _ := u.userWith(u.new).tryCommand("doctor") // its exit code says that there are warnings
 	require.Contains(u.t, report, "forgeyard-authority/v"+from.version+" (")
 	require.NotContains(u.t, report, "more than one release older")
 }
@@ -123,14 +123,14 @@ func (u *rollingUpgrade) newScope(kind string) string {
 	return fmt.Sprintf("acme/custom:%s-%03d", kind, u.scopes)
 }
 
-func (u *rollingUpgrade) start(command version, node *cluster.Sidecar, scope, script string, flags ...string) *job {
+func (u *rollingUpgrade) startJob(command version, node *cluster.Sidecar, scope, script string, flags ...string) *job {
 	u.t.Helper()
 	u.started++
-	return u.by(command).starts(node, scope, script, flags...)
+	return u.userWith(command).startJob(node, scope, script, flags...)
 }
 
-// finish waits for the end of a job, and counts it.
-func (u *rollingUpgrade) finish(j *job) {
+// finishJob waits for the end of a job, and counts it.
+func (u *rollingUpgrade) finishJob(j *job) {
 	u.t.Helper()
 	u.finishWith(j, 0)
 }
@@ -146,18 +146,18 @@ func (u *rollingUpgrade) finishWith(j *job, want int) (output string) {
 	return output
 }
 
-// run runs a job that writes once, and returns its epoch.
-func (u *rollingUpgrade) run(command version, node *cluster.Sidecar, scope string, flags ...string) uint64 {
+// runJob runs a job that writes once, and returns its epoch.
+func (u *rollingUpgrade) runJob(command version, node *cluster.Sidecar, scope string, flags ...string) uint64 {
 	u.t.Helper()
-	j := u.start(command, node, scope, writeOnce, flags...)
+	j := u.startJob(command, node, scope, writeOnce, flags...)
 	epoch := readEpoch(j)
-	u.finish(j)
+	u.finishJob(j)
 	return epoch
 }
 
 func readEpoch(j *job) uint64 {
 	j.t.Helper()
-	epoch, err := strconv.ParseUint(j.says("epoch "), 10, 64)
+	epoch, err := strconv.ParseUint(j.waitForLine("epoch "), 10, 64)
 	require.NoError(j.t, err)
 	return epoch
 }
@@ -175,12 +175,12 @@ func (u *rollingUpgrade) startQueues() {
 
 func (u *rollingUpgrade) startQueue(scope string, node int) {
 	u.t.Helper()
-	q := queue{scope: scope, holder: u.start(u.old, u.nodes[node], scope, fmt.Sprintf(writeUntil, u.stopFile))}
+	q := queue{scope: scope, holder: u.startJob(u.old, u.nodes[node], scope, fmt.Sprintf(writeUntil, u.stopFile))}
 	q.epoch = readEpoch(q.holder)
 	for place := 1; place < len(u.nodes); place++ {
 		other := u.nodes[(node+place)%len(u.nodes)]
-		q.waiters = append(q.waiters, u.start(u.old, other, scope, writeOnce, "--wait", "10m"))
-		u.by(u.old).waits(scope, place)
+		q.waiters = append(q.waiters, u.startJob(u.old, other, scope, writeOnce, "--wait", "10m"))
+		u.userWith(u.old).waitForWaiters(scope, place)
 	}
 	u.queues = append(u.queues, q)
 }
@@ -211,13 +211,13 @@ func (u *rollingUpgrade) finishQueues() {
 	u.t.Helper()
 	require.NoError(u.t, os.WriteFile(u.stopFile, nil, 0o600))
 	for _, q := range u.queues {
-		u.finish(q.holder)
+		u.finishJob(q.holder)
 		last := q.epoch
 		for _, waiter := range q.waiters {
 			epoch := readEpoch(waiter)
 			assert.Greater(u.t, epoch, last, q.scope)
 			last = epoch
-			u.finish(waiter)
+			u.finishJob(waiter)
 		}
 	}
 }
@@ -244,11 +244,11 @@ func (u *rollingUpgrade) makeRecords() (use func()) {
 func (u *rollingUpgrade) makeKeep(node, other *cluster.Sidecar) (use func()) {
 	u.t.Helper()
 	scope := u.newScope("kept")
-	plan := u.run(u.old, node, scope, "--lineage", scope, "--keep-for", "1h")
+	plan := u.runJob(u.old, node, scope, "--lineage", scope, "--keep-for", "1h")
 	return func() {
 		u.t.Helper()
-		u.by(u.new).starts(other, scope, "true").ends(exitBusy)
-		require.Greater(u.t, u.run(u.new, other, scope, "--lineage", scope, "--if-kept"), plan)
+		u.userWith(u.new).startJob(other, scope, "true").requireExit(exitBusy)
+		require.Greater(u.t, u.runJob(u.new, other, scope, "--lineage", scope, "--if-kept"), plan)
 	}
 }
 
@@ -257,14 +257,14 @@ func (u *rollingUpgrade) makeKeep(node, other *cluster.Sidecar) (use func()) {
 func (u *rollingUpgrade) makeGivenBackLease(node, other *cluster.Sidecar) (use func()) {
 	u.t.Helper()
 	scope := u.newScope("given-back")
-	j := u.start(u.old, node, scope, writeLater, "--lineage", scope, "--keep-for", "1h")
+	j := u.startJob(u.old, node, scope, writeLater, "--lineage", scope, "--keep-for", "1h")
 	epoch := readEpoch(j)
-	u.by(u.old).must("give-back", "--socket", other.Socket, "--scope", scope, "--lineage", scope)
+	u.userWith(u.old).mustRun("give-back", "--socket", other.Socket, "--scope", scope, "--lineage", scope)
 	return func() {
 		u.t.Helper()
 		j.goesOn("")
 		require.Contains(u.t, u.finishWith(j, exitRefused), "is not kept")
-		require.Greater(u.t, u.run(u.new, other, scope, "--wait", "30s"), epoch)
+		require.Greater(u.t, u.runJob(u.new, other, scope, "--wait", "30s"), epoch)
 	}
 }
 
@@ -274,9 +274,9 @@ func (u *rollingUpgrade) makeDelegation(node, other *cluster.Sidecar) (use func(
 	scope, before := u.delegateScope(node)
 	return func() {
 		u.t.Helper()
-		after := u.run(u.new, node, scope, "--wait", "30s")
+		after := u.runJob(u.new, node, scope, "--wait", "30s")
 		require.Greater(u.t, after, before)
-		require.Greater(u.t, u.run(u.new, other, scope, "--wait", "30s"), after)
+		require.Greater(u.t, u.runJob(u.new, other, scope, "--wait", "30s"), after)
 	}
 }
 
@@ -284,10 +284,10 @@ func (u *rollingUpgrade) makeDelegation(node, other *cluster.Sidecar) (use func(
 func (u *rollingUpgrade) delegateScope(node *cluster.Sidecar) (scope string, epoch uint64) {
 	u.t.Helper()
 	scope = u.newScope("delegated")
-	u.run(u.old, node, scope)
+	u.runJob(u.old, node, scope)
 	isDelegated := poll.Until(waitTimeout, time.Millisecond, func() bool {
-		epoch = u.run(u.old, node, scope, "--wait", "30s")
-		return strings.Contains(u.by(u.old).must("explain", scope), "is delegated to node "+node.Node)
+		epoch = u.runJob(u.old, node, scope, "--wait", "30s")
+		return strings.Contains(u.userWith(u.old).mustRun("explain", scope), "is delegated to node "+node.Node)
 	})
 	require.True(u.t, isDelegated, scope)
 	return scope, epoch

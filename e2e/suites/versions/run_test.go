@@ -24,8 +24,8 @@ type user struct {
 	authority *cluster.Authority
 }
 
-// does runs `forgeyard` to its end and returns what it printed.
-func (u user) does(args ...string) (string, error) {
+// tryCommand runs `forgeyard` to its end and returns what it printed.
+func (u user) tryCommand(args ...string) (string, error) {
 	ctx, cancel := context.WithTimeout(u.t.Context(), waitTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, filepath.Join(u.command.bin, "forgeyard"), args...)
@@ -34,19 +34,19 @@ func (u user) does(args ...string) (string, error) {
 	return string(out), err
 }
 
-// must is does for what has to work.
-func (u user) must(args ...string) string {
+// mustRun is tryCommand for what has to work.
+func (u user) mustRun(args ...string) string {
 	u.t.Helper()
-	out, err := u.does(args...)
+	out, err := u.tryCommand(args...)
 	require.NoError(u.t, err, "%s forgeyard %s: %s", u.command.name, strings.Join(args, " "), out)
 	return out
 }
 
-// waits until so many requests wait for the scope.
-func (u user) waits(scope string, want int) {
+// waitForWaiters blocks until so many requests wait for the scope.
+func (u user) waitForWaiters(scope string, want int) {
 	u.t.Helper()
 	require.Eventually(u.t, func() bool {
-		return strings.Count(u.must("concurrency", "waiters", "--scope", scope), scope) == want
+		return strings.Count(u.mustRun("concurrency", "waiters", "--scope", scope), scope) == want
 	}, waitTimeout, 50*time.Millisecond)
 }
 
@@ -58,8 +58,8 @@ type job struct {
 	out *bufio.Scanner
 }
 
-// starts begins a run on a node and returns at once.
-func (u user) starts(node *cluster.Sidecar, scope, script string, flags ...string) *job {
+// startJob begins a run on a node and returns at once.
+func (u user) startJob(node *cluster.Sidecar, scope, script string, flags ...string) *job {
 	u.t.Helper()
 	args := append([]string{"run", "--socket", node.Socket, "--scope", scope}, flags...)
 	j := &job{t: u.t, cmd: exec.Command(filepath.Join(u.command.bin, "forgeyard"), append(args, "--", "sh", "-ec", script)...)}
@@ -79,8 +79,8 @@ func (u user) starts(node *cluster.Sidecar, scope, script string, flags ...strin
 	return j
 }
 
-// says waits for a line that begins with the text, and returns the rest of it.
-func (j *job) says(text string) string {
+// waitForLine waits for a line that begins with the text, and returns the rest of it.
+func (j *job) waitForLine(text string) string {
 	j.t.Helper()
 	var heard []string
 	for j.out.Scan() {
@@ -112,8 +112,8 @@ func (j *job) wait() (code int, said string) {
 	return j.cmd.ProcessState.ExitCode(), strings.Join(heard, "\n")
 }
 
-// ends is wait for a run that must exit with this code.
-func (j *job) ends(want int) string {
+// requireExit is wait for a run that must exit with this code.
+func (j *job) requireExit(want int) string {
 	j.t.Helper()
 	code, said := j.wait()
 	require.Equal(j.t, want, code, said)

@@ -41,7 +41,8 @@ const atOnce = "12"
 func TestMain(m *testing.M) {
 	flag.Parse()
 	dir, err := os.MkdirTemp("", "forgeyard-versions-")
-	if scratch = dir; err == nil {
+	scratch = dir
+	if err == nil {
 		err = flag.Set("test.parallel", atOnce)
 	}
 	if err != nil {
@@ -53,9 +54,9 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// versions returns the programs of a release and those of this tree. It skips
+// buildVersions returns the programs of a release and those of this tree. It skips
 // the test where the sources of the release are not to be had, unless CI is set.
-func versions(t *testing.T, from release) (old, new version) {
+func buildVersions(t *testing.T, from release) (old, new version) {
 	t.Helper()
 	newBin, err := newPrograms()
 	require.NoError(t, err)

@@ -20,69 +20,69 @@ func (m *machine) becomesSite(name string, v version) {
 	m.t.Helper()
 	a := m.replicas[0]
 	require.NoError(m.t, a.Stop())
-	m.installs("forgeyard-authority", v)
+	m.installProgram("forgeyard-authority", v)
 	require.NoError(m.t, a.Reconfigure("site", a.SiteSection(name)))
 	require.NoError(m.t, a.Restart(m.t.Context()))
 }
 
-// introduction is the address and the code of a site.
-func (m *machine) introduction() (address, code string) {
+// addressAndCode is the address and the code of a site.
+func (m *machine) addressAndCode() (address, code string) {
 	m.t.Helper()
 	var own struct{ Code string }
-	require.NoError(m.t, json.Unmarshal([]byte(m.by(m.new).must("sites", "-o", "json")), &own))
+	require.NoError(m.t, json.Unmarshal([]byte(m.userWith(m.new).mustRun("sites", "-o", "json")), &own))
 	return "https://" + m.replicas[0].People, own.Code
 }
 
-// insists repeats a command until it works.
-func (u user) insists(args ...string) {
+// retryCommand repeats a command until it works.
+func (u user) retryCommand(args ...string) {
 	u.t.Helper()
 	require.EventuallyWithT(u.t, func(t *assert.CollectT) {
-		out, err := u.does(args...)
+		out, err := u.tryCommand(args...)
 		require.NoError(t, err, out)
 	}, waitTimeout, 500*time.Millisecond)
 }
 
-// joins makes m, which is the site west, one of the sites of east.
-func (m *machine) joins(east *machine) {
+// joinSite makes m, which is the site west, one of the sites of east.
+func (m *machine) joinSite(east *machine) {
 	m.t.Helper()
-	address, code := m.introduction()
-	east.by(m.new).insists("sites", "add", "west", address, "--code", code)
-	address, code = east.introduction()
-	m.by(m.new).insists("sites", "join", "east", address, code)
+	address, code := m.addressAndCode()
+	east.userWith(m.new).retryCommand("sites", "add", "west", address, "--code", code)
+	address, code = east.addressAndCode()
+	m.userWith(m.new).retryCommand("sites", "join", "east", address, code)
 }
 
 // The first release knows no sites, and would grant every scope.
 func TestAnOldAuthorityNeverServesASite(t *testing.T) {
 	t.Parallel()
-	east, west := installed(t, firstRelease(t), pgtest.Database(t)), installed(t, firstRelease(t), "")
+	east, west := installRelease(t, firstRelease(t), pgtest.Database(t)), installRelease(t, firstRelease(t), "")
 	old := east.replicas[1]
-	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: patient()})
+	onOld, err := cluster.StartSidecar(t.Context(), east.opts, old, cluster.SidecarConfig{Node: "node-c", Session: productionSession()})
 	require.NoError(t, err)
 	t.Cleanup(func() { onOld.Kill() })
 	east.becomesSite("east", east.new)
 	west.becomesSite("west", west.new)
 
-	address, code := west.introduction()
-	east.by(east.old).starts(onOld, prod, "true", "--wait", "1m").ends(0)
+	address, code := west.addressAndCode()
+	east.userWith(east.old).startJob(onOld, prod, "true", "--wait", "1m").requireExit(0)
 	require.EventuallyWithT(t, func(c *assert.CollectT) { // a replica that has just started refuses for another reason
-		out, _ := east.by(east.new).does("sites", "add", "west", address, "--code", code)
+		out, _ := east.userWith(east.new).tryCommand("sites", "add", "west", address, "--code", code)
 		require.Contains(c, out, "a replica of east has an older program")
 	}, waitTimeout, 500*time.Millisecond)
 
 	require.NoError(t, old.Pause()) // after ten seconds it counts as stopped
-	west.joins(east)
-	east.by(east.new).insists("handover", "acme/*", "--to", "west", "--reason", "it is closer")
+	west.joinSite(east)
+	east.userWith(east.new).retryCommand("handover", "acme/*", "--to", "west", "--reason", "it is closer")
 	require.NoError(t, old.Resume())
-	if out, err := east.by(east.old).does("run", "--socket", onOld.Socket, "--scope", prod, "--wait", "5s", "--", "true"); err == nil {
+	if out, err := east.userWith(east.old).tryCommand("run", "--socket", onOld.Socket, "--scope", prod, "--wait", "5s", "--", "true"); err == nil {
 		promise.Kept(t, errors.New("an old replica that had stood still has granted a scope of west: "+out))
 	}
 
 	require.NoError(t, old.Kill())
-	east.installs("forgeyard-authority", east.old)
+	east.installProgram("forgeyard-authority", east.old)
 	require.ErrorContains(t, old.Restart(t.Context()), "this program knows no sites")
 
 	require.NoError(t, west.replicas[0].Stop())
-	west.installs("forgeyard-authority", west.old)
+	west.installProgram("forgeyard-authority", west.old)
 	require.NoError(t, west.replicas[0].Reconfigure("site", nil))
 	require.ErrorContains(t, west.replicas[0].Restart(t.Context()), "use a newer program")
 }
@@ -94,47 +94,47 @@ func TestOldSidecarsWorkThroughAHandover(t *testing.T) {
 }
 
 func testOldSidecarsWorkThroughAHandover(t *testing.T, from release) {
-	east, west := installed(t, from, "").works(), installed(t, from, "")
+	east, west := installRelease(t, from, "").startJobs(), installRelease(t, from, "")
 	east.becomesSite("east", east.new)
 	west.becomesSite("west", west.new)
-	west.joins(east.machine)
+	west.joinSite(east.machine)
 	east.goesOn("at a site")
-	require.Contains(t, west.by(west.old).starts(west.nodes[0], prod, "true", "--wait", "1m").ends(117), "belongs to site east")
+	require.Contains(t, west.userWith(west.old).startJob(west.nodes[0], prod, "true", "--wait", "1m").requireExit(117), "belongs to site east")
 
 	handover := []string{"handover", "acme/*", "--to", "west", "--reason", "it is closer"}
-	east.by(east.new).insists(append(handover, "--no-wait")...)
+	east.userWith(east.new).retryCommand(append(handover, "--no-wait")...)
 	east.holder.goesOn("during the handover")
-	require.Equal(t, east.epoch, east.holder.says("written "))
+	require.Equal(t, east.epoch, east.holder.waitForLine("written "))
 	require.NoError(t, east.holder.in.Close())
-	east.holder.ends(0)
-	require.Contains(t, east.next.ends(117), "belongs to site west")
-	east.by(east.new).insists(handover...)
+	east.holder.requireExit(0)
+	require.Contains(t, east.next.requireExit(117), "belongs to site west")
+	east.userWith(east.new).retryCommand(handover...)
 
-	heir := west.by(west.old).starts(west.nodes[0], prod, put("west")+`; echo "epoch $FORGEYARD_EPOCH"`, "--wait", "1m")
-	require.Greater(t, heir.says("epoch "), east.epoch, "both have 18 digits")
-	heir.ends(0)
+	heir := west.userWith(west.old).startJob(west.nodes[0], prod, putCommand("west")+`; echo "epoch $FORGEYARD_EPOCH"`, "--wait", "1m")
+	require.Greater(t, heir.waitForLine("epoch "), east.epoch, "both have 18 digits")
+	heir.requireExit(0)
 	promise.Kept(t, provider.Judge(append(east.provider.Log(), west.provider.Log()...), true))
 }
 
 // Sites are upgraded one after the other.
 func TestHandover_WorksBetweenAnUpgradedSiteAndAnOldOne(t *testing.T) {
 	t.Parallel()
-	east, west := installed(t, previousRelease(t), ""), installed(t, previousRelease(t), "")
+	east, west := installRelease(t, previousRelease(t), ""), installRelease(t, previousRelease(t), "")
 	east.becomesSite("east", east.new)
 	west.becomesSite("west", west.old)
-	west.joins(east)
+	west.joinSite(east)
 
 	var last uint64
 	for _, move := range []struct {
 		from, to *machine
 		name     string
 	}{{east, west, "west"}, {west, east, "east"}} {
-		move.from.by(east.new).insists("handover", "acme/*", "--to", move.name, "--reason", "it is closer")
-		j := move.to.by(east.old).starts(move.to.nodes[0], prod, writeOnce, "--wait", "1m")
+		move.from.userWith(east.new).retryCommand("handover", "acme/*", "--to", move.name, "--reason", "it is closer")
+		j := move.to.userWith(east.old).startJob(move.to.nodes[0], prod, writeOnce, "--wait", "1m")
 		epoch := readEpoch(j)
-		j.ends(0)
+		j.requireExit(0)
 		require.Greater(t, epoch, last)
 		last = epoch
-		move.from.by(east.old).starts(move.from.nodes[0], prod, "true", "--wait", "1m").ends(exitRefused)
+		move.from.userWith(east.old).startJob(move.from.nodes[0], prod, "true", "--wait", "1m").requireExit(exitRefused)
 	}
 }

@@ -35,32 +35,32 @@ type machine struct {
 	plansURL string // of the provider
 }
 
-func (m *machine) installs(program string, v version) {
+func (m *machine) installProgram(program string, v version) {
 	m.t.Helper()
 	link := filepath.Join(m.opts.Bin, program)
 	require.NoError(m.t, os.RemoveAll(link))
 	require.NoError(m.t, os.Symlink(filepath.Join(v.bin, program), link))
 }
 
-// by is a person or a job with the command of one version.
-func (m *machine) by(v version) user { return user{t: m.t, command: v, authority: m.replicas[0]} }
+// userWith returns a user or a job with the command of one version.
+func (m *machine) userWith(v version) user { return user{t: m.t, command: v, authority: m.replicas[0]} }
 
-// installed is a site of an old release: one authority on the embedded store, or two on Postgres, and
+// installRelease installs a site of an old release: one authority on the embedded store, or two on Postgres, and
 // two nodes.
-func installed(t *testing.T, from release, postgres string) *machine {
+func installRelease(t *testing.T, from release, postgres string) *machine {
 	t.Helper()
-	return installedWithSession(t, from, postgres, patient())
+	return installedWithSession(t, from, postgres, productionSession())
 }
 
 func installedWithSession(t *testing.T, from release, postgres string, session cluster.Session) *machine {
 	t.Helper()
 	m := &machine{t: t, provider: provider.New(), session: session}
-	m.old, m.new = versions(t, from)
+	m.old, m.new = buildVersions(t, from)
 	dir := shortdir.NewForLogs(t)
 	m.opts = cluster.Options{Bin: filepath.Join(dir, "bin"), Dir: dir}
 	require.NoError(t, os.Mkdir(m.opts.Bin, 0o700))
-	m.installs("forgeyard-authority", m.old)
-	m.installs("forgeyard-sidecar", m.old)
+	m.installProgram("forgeyard-authority", m.old)
+	m.installProgram("forgeyard-sidecar", m.old)
 	rules := []any{map[string]any{"match": "acme/*", "why": "scenarios", "on_unclean_end": "free"}}
 	if from.version == previousRelease(t).version {
 		rules = append(rules, map[string]any{"match": "acme/custom:delegated-*", "why": "scenarios", "on_unclean_end": "free", "delegate": "1m"})
@@ -94,8 +94,8 @@ func (m *machine) addNode(name string, addresses ...string) {
 	m.nodes = append(m.nodes, s)
 }
 
-// patient is the session of production, which outlives restarts.
-func patient() cluster.Session {
+// productionSession is the session of production, which outlives restarts.
+func productionSession() cluster.Session {
 	return cluster.Session{TTL: 15 * time.Second, Interval: time.Second, UncertainAfter: 9 * time.Second, KillGrace: 2 * time.Second, Margin: 2 * time.Second}
 }
 
@@ -108,14 +108,14 @@ type site struct {
 
 const prod = "acme/environment:prod"
 
-func (m *machine) works() *site {
+func (m *machine) startJobs() *site {
 	m.t.Helper()
 	// A sidecar that has just started refuses calls until the authority has confirmed the lease.
 	const script = `echo "epoch $FORGEYARD_EPOCH"; while read plan; do
 		until curl -fsS -X PUT -d "$plan" "$FORGEYARD_URL_PLANS/plans/it"; do sleep 0.2; done; echo "written $FORGEYARD_EPOCH"; done`
-	s := &site{machine: m, holder: m.by(m.old).starts(m.nodes[0], prod, script)}
-	s.epoch = s.holder.says("epoch ")
-	s.next = m.by(m.old).starts(m.nodes[1], prod, script, "--wait", "5m")
+	s := &site{machine: m, holder: m.userWith(m.old).startJob(m.nodes[0], prod, script)}
+	s.epoch = s.holder.waitForLine("epoch ")
+	s.next = m.userWith(m.old).startJob(m.nodes[1], prod, script, "--wait", "5m")
 	s.goesOn("at first")
 	return s
 }
@@ -125,21 +125,21 @@ func (m *machine) works() *site {
 func (s *site) goesOn(when string) {
 	s.t.Helper()
 	s.holder.goesOn(when)
-	require.Equal(s.t, s.epoch, s.holder.says("written "), when)
+	require.Equal(s.t, s.epoch, s.holder.waitForLine("written "), when)
 	for i, v := range []version{s.old, s.new} {
-		s.by(v).waits(prod, 1)
-		s.by(v).starts(s.nodes[i], "acme/environment:other", "true", "--wait", "1m").ends(0)
+		s.userWith(v).waitForWaiters(prod, 1)
+		s.userWith(v).startJob(s.nodes[i], "acme/environment:other", "true", "--wait", "1m").requireExit(0)
 	}
 }
 
-// ends lets both runs end, one after the other.
-func (s *site) ends() {
+// finishJobs lets both runs end, one after the other.
+func (s *site) finishJobs() {
 	s.t.Helper()
 	require.NoError(s.t, s.holder.in.Close())
-	s.holder.ends(0)
-	require.Greater(s.t, s.next.says("epoch "), s.epoch, "both have 18 digits")
+	s.holder.requireExit(0)
+	require.Greater(s.t, s.next.waitForLine("epoch "), s.epoch, "both have 18 digits")
 	require.NoError(s.t, s.next.in.Close())
-	s.next.ends(0)
+	s.next.requireExit(0)
 	promise.Kept(s.t, provider.Judge(s.provider.Log(), true))
 }
 
@@ -152,7 +152,7 @@ func (s *site) restartsNodes(end func(*cluster.Sidecar) error) {
 	}
 }
 
-func stop(s *cluster.Sidecar) error { return s.Stop() }
+func stopSidecar(s *cluster.Sidecar) error { return s.Stop() }
 
 // stopWhole also ends the process that keeps the sockets for calls open, as systemd does when a
 // service is stopped and not restarted. The old version would find its port taken.
@@ -180,9 +180,9 @@ func TestReplicasAreUpgradedOneByOneAndBack(t *testing.T) {
 }
 
 func testReplicasAreUpgradedOneByOneAndBack(t *testing.T, from release) {
-	s := installed(t, from, pgtest.Database(t)).works()
+	s := installRelease(t, from, pgtest.Database(t)).startJobs()
 	rolls := func(v version) {
-		s.installs("forgeyard-authority", v)
+		s.installProgram("forgeyard-authority", v)
 		for _, a := range s.replicas {
 			require.NoError(t, a.Stop())
 			require.NoError(t, a.Restart(t.Context())) // after `migrate`
@@ -190,15 +190,15 @@ func testReplicasAreUpgradedOneByOneAndBack(t *testing.T, from release) {
 		}
 	}
 	rolls(s.new)
-	s.installs("forgeyard-sidecar", s.new)
-	s.restartsNodes(stop)
+	s.installProgram("forgeyard-sidecar", s.new)
+	s.restartsNodes(stopSidecar)
 	s.goesOn("with new sidecars")
 
-	s.installs("forgeyard-sidecar", s.old)
+	s.installProgram("forgeyard-sidecar", s.old)
 	s.restartsNodes(stopWhole)
 	s.goesOn("with old sidecars again")
 	rolls(s.old)
-	s.ends()
+	s.finishJobs()
 }
 
 // The embedded store migrates when the new authority starts. The old one refuses a migrated file,
@@ -209,24 +209,24 @@ func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 }
 
 func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
-	s := installed(t, from, "").works()
+	s := installRelease(t, from, "").startJobs()
 	a := s.replicas[0]
 	store, backup := filepath.Join(s.opts.Dir, "authority", "store"), filepath.Join(s.opts.Dir, "backup")
 	require.NoError(t, a.Stop())
 	require.NoError(t, os.CopyFS(backup, os.DirFS(store)))
-	s.installs("forgeyard-authority", s.new)
+	s.installProgram("forgeyard-authority", s.new)
 	require.NoError(t, a.Restart(t.Context()))
 	s.goesOn("with the new authority")
-	s.installs("forgeyard-sidecar", s.new)
-	s.restartsNodes(stop)
+	s.installProgram("forgeyard-sidecar", s.new)
+	s.restartsNodes(stopSidecar)
 	s.goesOn("with new sidecars")
-	s.installs("forgeyard-sidecar", s.old)
+	s.installProgram("forgeyard-sidecar", s.old)
 	s.restartsNodes(stopWhole)
 	s.goesOn("with old sidecars again")
 
 	require.NoError(t, a.Stop())
 	wasMigrated := embeddedSchema(t, store) > embeddedSchema(t, backup)
-	s.installs("forgeyard-authority", s.old)
+	s.installProgram("forgeyard-authority", s.old)
 	if wasMigrated || from.isFirst {
 		require.ErrorContains(t, a.Restart(t.Context()), "use a newer program")
 	} else {
@@ -234,17 +234,17 @@ func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
 		s.goesOn("with the old authority on an unchanged schema")
 		require.NoError(t, a.Stop())
 	}
-	s.installs("forgeyard-authority", s.new)
+	s.installProgram("forgeyard-authority", s.new)
 	require.NoError(t, a.Restart(t.Context()))
 	s.goesOn("after the old authority has opened the file")
 
 	require.NoError(t, a.Stop())
 	require.NoError(t, os.RemoveAll(store))
 	require.NoError(t, os.CopyFS(store, os.DirFS(backup)))
-	s.installs("forgeyard-authority", s.old)
+	s.installProgram("forgeyard-authority", s.old)
 	require.NoError(t, a.Restart(t.Context()))
-	s.holder.ends(115)
-	require.Greater(t, s.next.says("epoch "), s.epoch, "both have 18 digits")
+	s.holder.requireExit(115)
+	require.Greater(t, s.next.waitForLine("epoch "), s.epoch, "both have 18 digits")
 }
 
 // embeddedSchema returns the schema of the embedded store in dir. It opens a copy, to change nothing.
@@ -269,14 +269,14 @@ func TestTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T) {
 func testTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T, from release) {
 	const script = `trap 'exit 9' TERM; echo "epoch $FORGEYARD_EPOCH"; while read plan; do
 		curl -fsS -X PUT -d "$plan" "$FORGEYARD_URL_PLANS/plans/$$" || exit 8; echo "written $FORGEYARD_EPOCH"; done`
-	m := installed(t, from, "")
+	m := installRelease(t, from, "")
 	node, epochs := m.nodes[0], map[*job]string{}
 	for i := range 10 {
-		j := m.by(m.old).starts(node, fmt.Sprint(prod, "-", i), script)
-		epochs[j] = j.says("epoch ")
+		j := m.userWith(m.old).startJob(node, fmt.Sprint(prod, "-", i), script)
+		epochs[j] = j.waitForLine("epoch ")
 	}
 	replace := func(v version, end func(*cluster.Sidecar) error) {
-		m.installs("forgeyard-sidecar", v)
+		m.installProgram("forgeyard-sidecar", v)
 		require.NoError(t, end(node))
 		require.NoError(t, node.Restart(t.Context()))
 		require.Eventually(t, func() bool {
@@ -285,19 +285,19 @@ func testTenJobsDoNotNoticeANewSidecarOrTheOldOneAgain(t *testing.T, from releas
 		}, waitTimeout, 20*time.Millisecond)
 		tick := time.NewTicker(2 * time.Second)
 		defer tick.Stop()
-		for range patient().UncertainAfter/(2*time.Second) + 2 { // by then a job that did not attach again has lost its hold
+		for range productionSession().UncertainAfter/(2*time.Second) + 2 { // by then a job that did not attach again has lost its hold
 			for j, epoch := range epochs {
 				j.goesOn(v.name)
-				require.Equal(t, epoch, j.says("written "))
+				require.Equal(t, epoch, j.waitForLine("written "))
 			}
 			<-tick.C
 		}
 	}
-	replace(m.new, stop)
+	replace(m.new, stopSidecar)
 	replace(m.old, stopWhole)
 	for j := range epochs {
 		require.NoError(t, j.in.Close())
-		require.Empty(t, j.ends(0))
+		require.Empty(t, j.requireExit(0))
 	}
 	promise.Kept(t, provider.Judge(m.provider.Log(), true))
 }
