@@ -91,6 +91,22 @@ func TestCommandHasTheTerminalAndCannotBeSuspendedUnderItsHold(t *testing.T) {
 	require.Equal(t, 9, o.cmd.ProcessState.ExitCode())
 }
 
+func TestSuspend_IsUndoneForAProcessThatStopsAfterTheCommandHasEnded(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	self, err := os.Executable()
+	require.NoError(t, err)
+	const child = `stop() { kill $PPID; while kill -0 $1 2>/dev/null; do :; done; kill -TSTP $$; echo continued; exit; }
+		trap "stop $1" INT; trap 'echo resumed' CONT; echo ready; while :; do :; done`
+	o := startOnTerminal(t, self, "run", "--socket", s.Socket, "--scope", prod, "--", "sh", "-c", `sh -c "$1" sh $PPID; :`, "sh", child)
+	o.see("ready")
+	o.types("\x1a")
+	o.see("resumed")
+	o.types("\x03")
+	o.see("continued")
+	require.Error(t, o.cmd.Wait())
+}
+
 func TestRunInTheBackgroundLeavesTheTerminalToTheShell(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, slow())

@@ -145,10 +145,11 @@ func (g *Group) lendTerminalLocked() bool {
 }
 
 // resumeRepeatedly continues a program that has handled the signal first and stopped itself later, as ssh
-// and less do. If it is no child of a supervisor, nothing reports that.
+// and less do. If it is no child of a supervisor, nothing reports that. A process that is being forked can also
+// get the stop and miss the CONT. Both may outlive the command.
 func (g *Group) resumeRepeatedly() {
 	for pause := 50 * time.Millisecond; pause < 30*time.Second; pause *= 4 {
-		if !g.isRunningAfter(pause) {
+		if !isOpenAfter(g.done, pause) {
 			return
 		}
 		g.mu.Lock()
@@ -169,7 +170,7 @@ func (g *Group) awaitForeground() {
 		default:
 		}
 	}
-	for g.isRunningAfter(foregroundPollInterval) {
+	for isOpenAfter(g.exited, foregroundPollInterval) {
 		g.mu.Lock()
 		lent := g.lendTerminalLocked()
 		g.mu.Unlock()
@@ -179,12 +180,12 @@ func (g *Group) awaitForeground() {
 	}
 }
 
-// isRunningAfter waits, and returns false as soon as the command has ended.
-func (g *Group) isRunningAfter(pause time.Duration) bool {
+// isOpenAfter waits for the pause. It returns false as soon as ended is closed.
+func isOpenAfter(ended <-chan struct{}, pause time.Duration) bool {
 	timer := clock.System().NewTimer(pause)
 	defer timer.Stop()
 	select {
-	case <-g.exited:
+	case <-ended:
 		return false
 	case <-timer.C():
 		return true
