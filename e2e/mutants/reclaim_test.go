@@ -31,6 +31,7 @@ func reclaimRules() []mutant {
 		{"a reclaimed lease makes no keep", "shared/lease/reclaim.go", `l.setMark(markReclaimed, "")`, "", story("reclaim-forgets-a-give-back")},
 		{"a reclaimable lease counts as held", "shared/lease/reclaim.go", " && !l.IsReclaimable() }", " }", story("reclaim-superseded-by-an-older-job")},
 		{"a node that has connected since a failover is waited for", "authority/internal/coordinator/reports.go", " && n.SeenAt.Before(loss.StoredUntil)", "", storyBreaks("reports-of-a-node-that-came-back", "I6")},
+		{"a clock step makes no node dead before a failover", "authority/internal/engine/register.go", "!e.wasClockSteppedLately()", "true", story("reports-after-a-clock-step")},
 		{"nobody waits for a node that was dead before a failover", "authority/internal/coordinator/reports.go", " && !w.wasDeadBefore(r)", "", story("reports-of-a-node-that-was-dead")},
 		{"a scope that a failover has lost waits for no dead node", "shared/lease/unseen.go", "r.ForgottenAt = f.DataLoss.At", "", story("reports-on-a-scope-that-was-lost")},
 		{"a node that was alive at a failover is waited for", "authority/internal/coordinator/reports.go", "s.ExpiresAt.Before(loss.StoredUntil)", "s.ExpiresAt.Before(loss.At)", storyBreaks("reports-of-a-node-that-died-too", "I6")},

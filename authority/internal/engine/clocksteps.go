@@ -85,3 +85,14 @@ func (e *Engine) earliestRenewalTime(ctx context.Context) (time.Time, error) {
 	e.history.mu.Unlock()
 	return earliest, e.storeClockStep(ctx)
 }
+
+// recentStep is longer than what a short data loss can lose, together with the time until it is declared.
+const recentStep = time.Hour
+
+// wasClockSteppedLately reports whether a stored history that ends minutes ago can have sessions from before a step.
+func (e *Engine) wasClockSteppedLately() bool {
+	h := &e.history
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.steppedAt != 0 && e.opts.Clock.Boot().Sub(h.steppedAt) < h.longest+recentStep
+}

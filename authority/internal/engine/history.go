@@ -36,6 +36,7 @@ type history struct {
 	reclaimsIn   epoch.Generation // store.Standing.ReclaimsIn
 	markerFailed bool             // the restore marker does not work
 	stepped      bool             // the store's clock was stepped, and the queues are due by the former one
+	steppedAt    boottime.Instant // when the last such step was seen; zero: none was
 	pausing      epoch.Generation // the generation whose pause after a data loss the store still records; 0: none
 	cause        storeclock.Cause // of the expiry pause
 	until        boottime.Instant // when the pause for that cause ends
@@ -208,7 +209,10 @@ func (e *Engine) recordPauseLocked(cause storeclock.Cause) {
 		e.history.cause = cause
 		e.history.until = at.Add(e.history.watch.Remaining(at))
 	}
-	e.history.stepped = e.history.stepped || cause == storeclock.Stepped
+	if cause == storeclock.Stepped {
+		e.history.stepped = true
+		e.history.steppedAt = at
+	}
 	e.metrics.pauses.WithLabelValues(string(cause)).Inc()
 	log := e.opts.Log.Warn
 	if cause == storeclock.Start { // every start has one
