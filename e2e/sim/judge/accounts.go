@@ -9,7 +9,10 @@ func (j *Judge) CheckCovers(node string, hasCover func(lease string) bool) {
 		return
 	}
 	for _, g := range j.grants {
-		if g.lease.Node == node && g.needsCover() && !hasCover(g.lease.ID) {
+		if g.lease.Node != node || j.lostCovers[g.lease.ID] {
+			continue
+		}
+		if g.needsCover() && !hasCover(g.lease.ID) {
 			j.Break("account", "%s cannot account for a lease that is live or has expired, although it has lost no file", node)
 		}
 	}
@@ -32,4 +35,12 @@ func (j *Judge) NoteClone(node string) {
 		j.clonedNodes = map[string]bool{}
 	}
 	j.clonedNodes[node] = true
+}
+
+// NoteLostCover notes that a cover was in a file that its node has lost. Its request may still be on its way.
+func (j *Judge) NoteLostCover(lease string) {
+	if j.lostCovers == nil {
+		j.lostCovers = map[string]bool{}
+	}
+	j.lostCovers[lease] = true
 }

@@ -39,6 +39,7 @@ type Judge struct {
 	hooks        hooks
 	inventories  []inventory // oldest first
 	clonedNodes  map[string]bool
+	lostCovers   map[string]bool // by lease id
 
 	hasLostHistory bool // by a restore or a failover that no recovery has undone
 	losses

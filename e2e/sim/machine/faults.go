@@ -93,6 +93,9 @@ func (m *Machine) stepClock(by time.Duration) {
 // wipeFile sets a damaged file aside. Receipts survive in a file of their own.
 func (m *Machine) wipeFile(cacheFile bool) {
 	if cacheFile {
+		for _, cover := range m.disk.cache.Covers {
+			m.judge.NoteLostCover(cover.Lease)
+		}
 		m.disk.cache = Cache{Receipts: m.disk.synced.Receipts}
 		m.disk.synced, m.disk.cacheLostAt = m.disk.cache.Clone(), m.clocks.Now()
 		m.judge.Wiped(m.settings.Name, judge.Cache)
