@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -84,6 +85,22 @@ func (e *Engine) knownDataLoss(st store.Standing) *lease.DataLoss {
 		return nil
 	}
 	return st.DataLoss
+}
+
+// longestCutOff is how long a node may be silent and still be expected back. The commits that a failover has
+// lost can contain its return, and a grant to it.
+const longestCutOff = 10 * time.Minute
+
+// findDeadNodeCutoff returns the time before which a session must have expired, so that a short data loss does
+// not wait for its node. It returns zero if every node is awaited.
+func (e *Engine) findDeadNodeCutoff(storedUntil time.Time) time.Time {
+	if storedUntil.IsZero() {
+		return time.Time{}
+	}
+	if e.wasClockSteppedLately() { // the sessions of live nodes look expired until they are renewed
+		return time.Time{}
+	}
+	return storedUntil.Add(-longestCutOff)
 }
 
 func shortLossOf(d *lease.DataLoss) ShortLoss {

@@ -88,9 +88,7 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	known := e.History().Identity
 	failed := e.members.failedRecovery()
 	inc.MayReclaim = failed.Partial.MayReclaim && e.domains.Last().Domains == ""
-	if !e.wasClockSteppedLately() { // after a step, the sessions of live nodes look expired until they are renewed
-		inc.StoredUntil = failed.Partial.StoredUntil
-	}
+	inc.StoredUntil = e.findDeadNodeCutoff(failed.Partial.StoredUntil)
 	inc.NeedsOperator = inc.NeedsOperator || e.restrictions.isRecoveryManual()
 	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
 		f := e.buildFacts(l, lease.Pause{Whole: true})

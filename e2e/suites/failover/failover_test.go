@@ -132,12 +132,19 @@ func TestAJobOutlastsAShortFailoverThatLosesItsGrantAndAReplica(t *testing.T) {
 	f.finishJobs()
 }
 
-// awaitExpiryOfDeadRunner returns when that runner no longer counts as alive at the last sweep.
+// awaitExpiryOfDeadRunner returns when that runner counts as dead in a failover. That takes ten minutes after
+// its session has expired, so the test moves its times into the past.
 func (f *fleet) awaitExpiryOfDeadRunner() {
 	waitUntil(f.t, "the session of the dead runner has expired", func() bool {
 		n, err := f.db.queryInt(f.t.Context(), `SELECT count(*) FROM session WHERE node = 'dead' AND expires_at < (SELECT min(renewed_at) FROM incarnation)`)
 		return err == nil && n == 1
 	})
+	n, err := f.db.queryInt(f.t.Context(), `WITH
+		sessions AS (UPDATE session SET expires_at = expires_at - interval '10 minutes' WHERE node = 'dead' RETURNING 1),
+		nodes AS (UPDATE node SET seen_at = seen_at - interval '10 minutes' WHERE split_part(name, '@', 1) = 'dead' RETURNING 1)
+		SELECT (SELECT count(*) FROM sessions) + (SELECT count(*) FROM nodes)`)
+	require.NoError(f.t, err)
+	require.EqualValues(f.t, 2, n)
 }
 
 func (f *fleet) killReplicaAndPrimary(primary, standby *member) {
