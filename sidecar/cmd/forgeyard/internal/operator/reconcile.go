@@ -35,7 +35,9 @@ func newReconcileCommand(a *cli.App) *cobra.Command {
 	var keep time.Duration
 	cmd := &cobra.Command{
 		Use: "reconcile <scope>", Short: "Claim a blocked scope while you check it, and show the evidence",
-		Long: "Claim a blocked scope, and print the evidence. The claim has a new epoch, which\n" +
+		Long: "`forgeyard reopen` needs no claim. Use this command only to keep other operators\n" +
+			"from reopening the scope during a long check.\n\n" +
+			"Claim a blocked scope, and print the evidence. The claim has a new epoch, which\n" +
 			"fences all former holders. Check the provider, then record the outcome of each\n" +
 			"effect with `forgeyard resolve`. A quarantined scope needs the role\n" +
 			"concurrency.admin. The claim ends after --for.",
@@ -75,7 +77,8 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 			"--reopen TEXT describes the state that you found, and opens the scope. It is\n" +
 			"rejected while an effect is not resolved. After a failover of the database it is\n" +
 			"also rejected while a node has not reported its effects. If a node will never\n" +
-			"report, name it with --without NODE --reason TEXT.",
+			"report, name it with --without NODE --reason TEXT.\n\n" +
+			"Without a claim, use `forgeyard reopen`.",
 		Example: "  forgeyard resolve acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider' --reopen 'version 41 runs everywhere'",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -113,6 +116,13 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
+func checkOutcome(outcome string) error {
+	if outcome != "succeeded" && outcome != "failed" && outcome != "unknown" {
+		return cmdline.Usagef("--outcome %q: must be succeeded, failed or unknown", outcome)
+	}
+	return nil
+}
+
 // buildResolutions joins the flags that belong together.
 func buildResolutions(effects, outcomes, seen []string) ([]*pb.Resolution, error) {
 	if len(effects) != len(outcomes) || len(effects) != len(seen) {
@@ -120,8 +130,8 @@ func buildResolutions(effects, outcomes, seen []string) ([]*pb.Resolution, error
 	}
 	var out []*pb.Resolution
 	for i, id := range effects {
-		if outcomes[i] != "succeeded" && outcomes[i] != "failed" && outcomes[i] != "unknown" {
-			return nil, cmdline.Usagef("--outcome %q: must be succeeded, failed or unknown", outcomes[i])
+		if err := checkOutcome(outcomes[i]); err != nil {
+			return nil, err
 		}
 		if seen[i] == "" {
 			return nil, cmdline.Usagef("--seen \"\": must describe what you found")

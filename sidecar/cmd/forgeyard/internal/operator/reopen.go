@@ -32,6 +32,8 @@ type reopenRun struct {
 	before      time.Time
 	resolutions []*pb.Resolution
 
+	listed  []*pb.ClosedState // the closed scopes that the arguments match
+	chosen  *pb.Effect        // gets the outcome if --effect is omitted
 	checked []*pb.CheckedScope
 	skipped map[string]bool // match a pattern, and must be checked one by one
 	silent  []string        // nodes whose reports the checked scopes wait for
@@ -41,13 +43,14 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	r := &reopenRun{skipped: map[string]bool{}}
 	cmd := &cobra.Command{
 		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked",
-		Long: "Record what you have checked, and reopen blocked scopes. It needs no claim. A pattern\n" +
-			"matches only scopes that had no request in flight. Name a scope with unknown outcomes by\n" +
-			"itself, with --effect and --outcome for each request. `forgeyard blocked`\n" +
-			"prints both commands.\n\n" +
-			"Each scope succeeds or fails separately. The exit code is 118 if one of them stays closed.",
-		Example: "  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'\n" +
-			"  forgeyard reopen acme/environment:prod --effect 01J.. --outcome failed --seen 'no deployment 42 at the provider'",
+		Long: "Record what you have checked, and reopen blocked scopes.\n\n" +
+			"If one effect of the scope has an unknown outcome, give --outcome. If several have, give\n" +
+			"--effect and --outcome for each. `forgeyard blocked` lists them. Add --epoch if the scope\n" +
+			"may have been reopened and blocked again since your check.\n\n" +
+			"A pattern matches only scopes that had no request in flight. Each scope succeeds or fails\n" +
+			"separately. The exit code is 118 if one of them stays closed.",
+		Example: "  forgeyard reopen acme/environment:prod --outcome failed --seen 'no deployment 42 at the provider'\n" +
+			"  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if r.endsRecovery {
 				return cmdline.NoArgs(cmd, args)
@@ -65,8 +68,8 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
-	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of an effect with an unknown outcome; can be repeated")
-	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "its outcome: succeeded, failed, or unknown, which keeps its key refused")
+	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of an effect with an unknown outcome, needed only if there are several; can be repeated")
+	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "outcome of the effect: succeeded, failed, or unknown, which keeps its key refused")
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
 	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`, with * as a wildcard")
@@ -95,6 +98,11 @@ func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, conn grpc.Clie
 	if err != nil {
 		return err
 	}
+	if r.omitsEffectID() {
+		if err := r.chooseOnlyEffect(a, args); err != nil {
+			return err
+		}
+	}
 	r.without, err = expandWithout(a, r.without, r.silent)
 	if err != nil {
 		return err
@@ -113,9 +121,9 @@ func (r *reopenRun) checkArguments(args []string) (err error) {
 		return cmdline.Usagef(`scope "": must be a scope or a pattern; '*' stands for all that had no request in flight`)
 	case strings.TrimSpace(r.seen) == "":
 		return cmdline.Usagef("--seen %q: must say what you have checked", r.seen)
-	case (len(args) > 1 || strings.Contains(args[0], "*")) && (r.epoch != "" || len(r.effects) > 0):
+	case !namesOneScope(args) && (r.epoch != "" || len(r.effects) > 0):
 		return cmdline.Usagef("--epoch and --effect belong to one scope: name only that scope, without *")
-	case len(r.effects) != len(r.outcomes):
+	case len(r.effects) > 0 && len(r.effects) != len(r.outcomes):
 		return cmdline.Usagef("--effect is given %d times and --outcome %d times: each effect needs its outcome", len(r.effects), len(r.outcomes))
 	}
 	if r.epoch != "" {
@@ -128,12 +136,16 @@ func (r *reopenRun) checkArguments(args []string) (err error) {
 			return cmdline.Usagef("--closed-before %w", err)
 		}
 	}
+	if r.omitsEffectID() {
+		return checkOutcome(r.outcomes[0])
+	}
 	r.resolutions, err = buildResolutions(r.effects, r.outcomes, slices.Repeat([]string{r.seen}, len(r.effects)))
 	return err
 }
 
 // findScopes turns the arguments into scopes with their epochs.
 func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClient, args []string) error {
+	r.listed, r.checked, r.chosen = nil, nil, nil // after a redirect, drop what the first site has listed
 	for _, arg := range args {
 		list, err := cli.ReadPages(ctx, cli.Pages{}, &pb.ListBlockedRequest{Scope: arg}, c.ListBlocked)
 		if err != nil {
@@ -147,6 +159,7 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 			}
 			r.silent = append(r.silent, silent...)
 		}
+		r.listed = append(r.listed, list.GetScopes()...)
 		for _, s := range list.GetScopes() {
 			late := !r.before.IsZero() && !s.GetClosure().GetSince().AsTime().Before(r.before)
 			if late || strings.Contains(arg, "*") && !s.GetClosure().GetClean() {
@@ -198,6 +211,7 @@ func (r *reopenRun) printResults(a *cli.App, got *pb.ReopenScopesResponse) error
 			g.Row(s.GetScope(), show.Yes(s.GetOpen(), "open", "refused"), formatReopenDetail(s.GetAnswer()))
 		}
 	})
+	r.printEffectResult(a, got)
 	a.Say("open: %d, refused: %d, left out: %d%s", len(got.GetScopes())-refused, refused, len(r.skipped),
 		show.Yes(len(r.skipped) > 0, "; `forgeyard blocked` says what those need", ""))
 	if err == nil && refused > 0 {
