@@ -33,7 +33,7 @@ const effectHelpEnd = `Exit code of the command, and outcome of the effect:
 A command that was ended by a signal, or because the scope was lost, has an unknown outcome.
 
 A later run does not repeat an unknown effect. With the policy ` + "`reconcile`" + `, it keeps the
-scope blocked until an operator resolves it. With other policies, check the service and then
+scope blocked until an operator reopens it. With other policies, check the service and then
 continue with a new key.
 
 The command's environment, beside that of the run:
