@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -135,6 +136,7 @@ func allAuditTopics() []auditTopic {
 			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
 			{"node-enrolled", "enrolled the node"}, {"join-token-made", "made a join token"}, {"join-token-revoked", "revoked a join token"},
 		}},
+		{"rejected writes", [][2]string{{coordinator.ActionWriteRejected, "rejected a stale write to"}}},
 		{"sites and domains", siteActionPhrases()},
 	}
 }

@@ -47,6 +47,7 @@ func Cases() []Case {
 		queueCases(), waitingCases(), idempotencyCases(), usageCases(), listCases(), healthCases(), auditCases(), refusalCases(), orderCases(),
 		summaryCases(), siteCases(), replicationCases(), servedTimeCases(), clockStepCases(), webhookCases(), dataLossCases(),
 		resetHookCases(),
+		leaseMarkCases(),
 	} {
 		all = append(all, part...)
 	}

@@ -36,6 +36,8 @@ type Situation struct {
 	Promises []reservation.Reservation // alive, with the freezes that cover it
 	Pending  []lease.PendingForce      // wait for a second operator
 	Closure  *Closure                  // nil: it is open
+
+	Rejections []lease.Audit // the first stale writes of the latest leases that had one, the newest first
 }
 
 // Situation reads a scope for a user.
@@ -54,6 +56,9 @@ func (c *Coordinator) Situation(ctx context.Context, p access.Person, text strin
 		return Situation{}, err
 	}
 	s.Promises = x.Promises
+	if err := c.addRejections(ctx, ViewOf(p), &s); err != nil {
+		return Situation{}, err
+	}
 	if s.Pending, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Situation{}, err
 	}

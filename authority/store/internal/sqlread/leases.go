@@ -71,11 +71,17 @@ func leaseToRow(l *lease.Lease) LeaseRow {
 		Lease: *l, scopeID: id[:], scope: l.Scope.String(), holder: store.EncodeHolder(l.Holder),
 		epoch: int64(l.Epoch), ordinal: int64(l.Ordinal),
 	}
-	if len(l.Marks) > 0 {
-		text, _ := json.Marshal(l.Marks) // a map of texts always encodes
-		row.marks = string(text)
-	}
+	row.marks = EncodeMarks(l.Marks)
 	return row
+}
+
+// EncodeMarks returns the value of the column marks. Equal marks have equal values.
+func EncodeMarks(marks lease.Marks) string {
+	if len(marks) == 0 {
+		return ""
+	}
+	text, _ := json.Marshal(marks) // a map of texts always encodes
+	return string(text)
 }
 
 func leaseFromRow(r *LeaseRow) (_ lease.Lease, err error) {

@@ -23,6 +23,155 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ReportRejectedWritesRequest struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Leases        []*RejectedWrites      `protobuf:"bytes,1,rep,name=leases,proto3" json:"leases,omitempty"` // at most 64
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportRejectedWritesRequest) Reset() {
+	*x = ReportRejectedWritesRequest{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportRejectedWritesRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportRejectedWritesRequest) ProtoMessage() {}
+
+func (x *ReportRejectedWritesRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportRejectedWritesRequest.ProtoReflect.Descriptor instead.
+func (*ReportRejectedWritesRequest) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ReportRejectedWritesRequest) GetLeases() []*RejectedWrites {
+	if x != nil {
+		return x.Leases
+	}
+	return nil
+}
+
+type ReportRejectedWritesResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Retry         []string               `protobuf:"bytes,1,rep,name=retry,proto3" json:"retry,omitempty"` // ids of the leases whose totals are to be reported again later
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportRejectedWritesResponse) Reset() {
+	*x = ReportRejectedWritesResponse{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportRejectedWritesResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportRejectedWritesResponse) ProtoMessage() {}
+
+func (x *ReportRejectedWritesResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportRejectedWritesResponse.ProtoReflect.Descriptor instead.
+func (*ReportRejectedWritesResponse) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *ReportRejectedWritesResponse) GetRetry() []string {
+	if x != nil {
+		return x.Retry
+	}
+	return nil
+}
+
+// RejectedWrites counts the writes that were rejected because their lease was lost, superseded or ended.
+type RejectedWrites struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Lease         *LeaseRef              `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Total         uint64                 `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"`
+	First         string                 `protobuf:"bytes,3,opt,name=first,proto3" json:"first,omitempty"` // describes the first of them for users, in at most 400 bytes
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RejectedWrites) Reset() {
+	*x = RejectedWrites{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RejectedWrites) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RejectedWrites) ProtoMessage() {}
+
+func (x *RejectedWrites) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RejectedWrites.ProtoReflect.Descriptor instead.
+func (*RejectedWrites) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *RejectedWrites) GetLease() *LeaseRef {
+	if x != nil {
+		return x.Lease
+	}
+	return nil
+}
+
+func (x *RejectedWrites) GetTotal() uint64 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
+func (x *RejectedWrites) GetFirst() string {
+	if x != nil {
+		return x.First
+	}
+	return ""
+}
+
 type VouchRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Lease         *LeaseRef              `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
@@ -32,7 +181,7 @@ type VouchRequest struct {
 
 func (x *VouchRequest) Reset() {
 	*x = VouchRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -44,7 +193,7 @@ func (x *VouchRequest) String() string {
 func (*VouchRequest) ProtoMessage() {}
 
 func (x *VouchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -57,7 +206,7 @@ func (x *VouchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchRequest.ProtoReflect.Descriptor instead.
 func (*VouchRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{0}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *VouchRequest) GetLease() *LeaseRef {
@@ -77,7 +226,7 @@ type VouchResponse struct {
 
 func (x *VouchResponse) Reset() {
 	*x = VouchResponse{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -89,7 +238,7 @@ func (x *VouchResponse) String() string {
 func (*VouchResponse) ProtoMessage() {}
 
 func (x *VouchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -102,7 +251,7 @@ func (x *VouchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VouchResponse.ProtoReflect.Descriptor instead.
 func (*VouchResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{1}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *VouchResponse) GetToken() string {
@@ -128,7 +277,7 @@ type RenewCertificateRequest struct {
 
 func (x *RenewCertificateRequest) Reset() {
 	*x = RenewCertificateRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -140,7 +289,7 @@ func (x *RenewCertificateRequest) String() string {
 func (*RenewCertificateRequest) ProtoMessage() {}
 
 func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -153,7 +302,7 @@ func (x *RenewCertificateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateRequest.ProtoReflect.Descriptor instead.
 func (*RenewCertificateRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{2}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *RenewCertificateRequest) GetCsrDer() []byte {
@@ -173,7 +322,7 @@ type RenewCertificateResponse struct {
 
 func (x *RenewCertificateResponse) Reset() {
 	*x = RenewCertificateResponse{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -185,7 +334,7 @@ func (x *RenewCertificateResponse) String() string {
 func (*RenewCertificateResponse) ProtoMessage() {}
 
 func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -198,7 +347,7 @@ func (x *RenewCertificateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewCertificateResponse.ProtoReflect.Descriptor instead.
 func (*RenewCertificateResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *RenewCertificateResponse) GetCertificateChainDer() [][]byte {
@@ -224,7 +373,7 @@ type OpenRequest struct {
 
 func (x *OpenRequest) Reset() {
 	*x = OpenRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -236,7 +385,7 @@ func (x *OpenRequest) String() string {
 func (*OpenRequest) ProtoMessage() {}
 
 func (x *OpenRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -249,7 +398,7 @@ func (x *OpenRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenRequest.ProtoReflect.Descriptor instead.
 func (*OpenRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{4}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *OpenRequest) GetFrames() []*UpFrame {
@@ -268,7 +417,7 @@ type OpenResponse struct {
 
 func (x *OpenResponse) Reset() {
 	*x = OpenResponse{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -280,7 +429,7 @@ func (x *OpenResponse) String() string {
 func (*OpenResponse) ProtoMessage() {}
 
 func (x *OpenResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -293,7 +442,7 @@ func (x *OpenResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OpenResponse.ProtoReflect.Descriptor instead.
 func (*OpenResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{5}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *OpenResponse) GetFrames() []*DownFrame {
@@ -328,7 +477,7 @@ type UpFrame struct {
 
 func (x *UpFrame) Reset() {
 	*x = UpFrame{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -340,7 +489,7 @@ func (x *UpFrame) String() string {
 func (*UpFrame) ProtoMessage() {}
 
 func (x *UpFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -353,7 +502,7 @@ func (x *UpFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpFrame.ProtoReflect.Descriptor instead.
 func (*UpFrame) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{6}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *UpFrame) GetSeq() uint64 {
@@ -571,7 +720,7 @@ type DownFrame struct {
 
 func (x *DownFrame) Reset() {
 	*x = DownFrame{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -583,7 +732,7 @@ func (x *DownFrame) String() string {
 func (*DownFrame) ProtoMessage() {}
 
 func (x *DownFrame) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -596,7 +745,7 @@ func (x *DownFrame) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DownFrame.ProtoReflect.Descriptor instead.
 func (*DownFrame) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{7}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *DownFrame) GetSeq() uint64 {
@@ -812,7 +961,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -824,7 +973,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -837,7 +986,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{8}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Fault) GetMessage() string {
@@ -905,7 +1054,7 @@ type Register struct {
 
 func (x *Register) Reset() {
 	*x = Register{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -917,7 +1066,7 @@ func (x *Register) String() string {
 func (*Register) ProtoMessage() {}
 
 func (x *Register) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -930,7 +1079,7 @@ func (x *Register) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Register.ProtoReflect.Descriptor instead.
 func (*Register) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Register) GetProtocolMin() uint32 {
@@ -1063,7 +1212,7 @@ type ResetHook struct {
 
 func (x *ResetHook) Reset() {
 	*x = ResetHook{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1075,7 +1224,7 @@ func (x *ResetHook) String() string {
 func (*ResetHook) ProtoMessage() {}
 
 func (x *ResetHook) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1088,7 +1237,7 @@ func (x *ResetHook) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ResetHook.ProtoReflect.Descriptor instead.
 func (*ResetHook) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ResetHook) GetMatch() string {
@@ -1125,7 +1274,7 @@ type Registered struct {
 
 func (x *Registered) Reset() {
 	*x = Registered{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1137,7 +1286,7 @@ func (x *Registered) String() string {
 func (*Registered) ProtoMessage() {}
 
 func (x *Registered) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1150,7 +1299,7 @@ func (x *Registered) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Registered.ProtoReflect.Descriptor instead.
 func (*Registered) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Registered) GetCode() string {
@@ -1254,7 +1403,7 @@ type Heartbeat struct {
 
 func (x *Heartbeat) Reset() {
 	*x = Heartbeat{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1266,7 +1415,7 @@ func (x *Heartbeat) String() string {
 func (*Heartbeat) ProtoMessage() {}
 
 func (x *Heartbeat) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1279,7 +1428,7 @@ func (x *Heartbeat) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Heartbeat.ProtoReflect.Descriptor instead.
 func (*Heartbeat) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *Heartbeat) GetSession() string {
@@ -1341,7 +1490,7 @@ type HeartbeatAnswer struct {
 
 func (x *HeartbeatAnswer) Reset() {
 	*x = HeartbeatAnswer{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1353,7 +1502,7 @@ func (x *HeartbeatAnswer) String() string {
 func (*HeartbeatAnswer) ProtoMessage() {}
 
 func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1366,7 +1515,7 @@ func (x *HeartbeatAnswer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HeartbeatAnswer.ProtoReflect.Descriptor instead.
 func (*HeartbeatAnswer) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *HeartbeatAnswer) GetCode() string {
@@ -1430,7 +1579,7 @@ type FetchSet struct {
 
 func (x *FetchSet) Reset() {
 	*x = FetchSet{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1442,7 +1591,7 @@ func (x *FetchSet) String() string {
 func (*FetchSet) ProtoMessage() {}
 
 func (x *FetchSet) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1455,7 +1604,7 @@ func (x *FetchSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FetchSet.ProtoReflect.Descriptor instead.
 func (*FetchSet) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *FetchSet) GetSession() string {
@@ -1510,7 +1659,7 @@ type LeaseSet struct {
 
 func (x *LeaseSet) Reset() {
 	*x = LeaseSet{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1671,7 @@ func (x *LeaseSet) String() string {
 func (*LeaseSet) ProtoMessage() {}
 
 func (x *LeaseSet) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1684,7 @@ func (x *LeaseSet) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseSet.ProtoReflect.Descriptor instead.
 func (*LeaseSet) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LeaseSet) GetSession() string {
@@ -1626,7 +1775,7 @@ type Ended struct {
 
 func (x *Ended) Reset() {
 	*x = Ended{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1638,7 +1787,7 @@ func (x *Ended) String() string {
 func (*Ended) ProtoMessage() {}
 
 func (x *Ended) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1651,7 +1800,7 @@ func (x *Ended) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ended.ProtoReflect.Descriptor instead.
 func (*Ended) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Ended) GetLease() *Lease {
@@ -1699,7 +1848,7 @@ type Command struct {
 
 func (x *Command) Reset() {
 	*x = Command{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1711,7 +1860,7 @@ func (x *Command) String() string {
 func (*Command) ProtoMessage() {}
 
 func (x *Command) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1724,7 +1873,7 @@ func (x *Command) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Command.ProtoReflect.Descriptor instead.
 func (*Command) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Command) GetCommandId() string {
@@ -2016,7 +2165,7 @@ type LostGrant struct {
 
 func (x *LostGrant) Reset() {
 	*x = LostGrant{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2028,7 +2177,7 @@ func (x *LostGrant) String() string {
 func (*LostGrant) ProtoMessage() {}
 
 func (x *LostGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2041,7 +2190,7 @@ func (x *LostGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LostGrant.ProtoReflect.Descriptor instead.
 func (*LostGrant) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *LostGrant) GetLease() *Lease {
@@ -2122,7 +2271,7 @@ type Acquire struct {
 
 func (x *Acquire) Reset() {
 	*x = Acquire{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2134,7 +2283,7 @@ func (x *Acquire) String() string {
 func (*Acquire) ProtoMessage() {}
 
 func (x *Acquire) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2147,7 +2296,7 @@ func (x *Acquire) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Acquire.ProtoReflect.Descriptor instead.
 func (*Acquire) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Acquire) GetScope() string {
@@ -2387,7 +2536,7 @@ type News struct {
 
 func (x *News) Reset() {
 	*x = News{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2399,7 +2548,7 @@ func (x *News) String() string {
 func (*News) ProtoMessage() {}
 
 func (x *News) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2412,7 +2561,7 @@ func (x *News) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use News.ProtoReflect.Descriptor instead.
 func (*News) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *News) GetVersion() *SetVersion {
@@ -2450,7 +2599,7 @@ type Ask struct {
 
 func (x *Ask) Reset() {
 	*x = Ask{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2462,7 +2611,7 @@ func (x *Ask) String() string {
 func (*Ask) ProtoMessage() {}
 
 func (x *Ask) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2475,7 +2624,7 @@ func (x *Ask) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ask.ProtoReflect.Descriptor instead.
 func (*Ask) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Ask) GetScope() string {
@@ -2525,7 +2674,7 @@ type Cancel struct {
 
 func (x *Cancel) Reset() {
 	*x = Cancel{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2537,7 +2686,7 @@ func (x *Cancel) String() string {
 func (*Cancel) ProtoMessage() {}
 
 func (x *Cancel) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2550,7 +2699,7 @@ func (x *Cancel) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cancel.ProtoReflect.Descriptor instead.
 func (*Cancel) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Cancel) GetRequest() string {
@@ -2578,7 +2727,7 @@ type LeaseRef struct {
 
 func (x *LeaseRef) Reset() {
 	*x = LeaseRef{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2590,7 +2739,7 @@ func (x *LeaseRef) String() string {
 func (*LeaseRef) ProtoMessage() {}
 
 func (x *LeaseRef) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2603,7 +2752,7 @@ func (x *LeaseRef) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseRef.ProtoReflect.Descriptor instead.
 func (*LeaseRef) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *LeaseRef) GetScope() string {
@@ -2637,7 +2786,7 @@ type RenewLease struct {
 
 func (x *RenewLease) Reset() {
 	*x = RenewLease{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2649,7 +2798,7 @@ func (x *RenewLease) String() string {
 func (*RenewLease) ProtoMessage() {}
 
 func (x *RenewLease) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2662,7 +2811,7 @@ func (x *RenewLease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RenewLease.ProtoReflect.Descriptor instead.
 func (*RenewLease) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *RenewLease) GetLease() *LeaseRef {
@@ -2704,7 +2853,7 @@ type Release struct {
 
 func (x *Release) Reset() {
 	*x = Release{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2716,7 +2865,7 @@ func (x *Release) String() string {
 func (*Release) ProtoMessage() {}
 
 func (x *Release) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2729,7 +2878,7 @@ func (x *Release) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Release.ProtoReflect.Descriptor instead.
 func (*Release) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Release) GetLease() *LeaseRef {
@@ -2824,7 +2973,7 @@ type Use struct {
 
 func (x *Use) Reset() {
 	*x = Use{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2836,7 +2985,7 @@ func (x *Use) String() string {
 func (*Use) ProtoMessage() {}
 
 func (x *Use) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2849,7 +2998,7 @@ func (x *Use) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Use.ProtoReflect.Descriptor instead.
 func (*Use) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *Use) GetLease() *LeaseRef {
@@ -2905,7 +3054,7 @@ type ConvertUse struct {
 
 func (x *ConvertUse) Reset() {
 	*x = ConvertUse{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2917,7 +3066,7 @@ func (x *ConvertUse) String() string {
 func (*ConvertUse) ProtoMessage() {}
 
 func (x *ConvertUse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2930,7 +3079,7 @@ func (x *ConvertUse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ConvertUse.ProtoReflect.Descriptor instead.
 func (*ConvertUse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ConvertUse) GetDelegation() *LeaseRef {
@@ -2957,7 +3106,7 @@ type ReportUses struct {
 
 func (x *ReportUses) Reset() {
 	*x = ReportUses{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2969,7 +3118,7 @@ func (x *ReportUses) String() string {
 func (*ReportUses) ProtoMessage() {}
 
 func (x *ReportUses) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2982,7 +3131,7 @@ func (x *ReportUses) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportUses.ProtoReflect.Descriptor instead.
 func (*ReportUses) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *ReportUses) GetUses() []*Use {
@@ -3003,7 +3152,7 @@ type GiveBack struct {
 
 func (x *GiveBack) Reset() {
 	*x = GiveBack{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3015,7 +3164,7 @@ func (x *GiveBack) String() string {
 func (*GiveBack) ProtoMessage() {}
 
 func (x *GiveBack) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3028,7 +3177,7 @@ func (x *GiveBack) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBack.ProtoReflect.Descriptor instead.
 func (*GiveBack) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *GiveBack) GetScope() string {
@@ -3056,7 +3205,7 @@ type DrainDevice struct {
 
 func (x *DrainDevice) Reset() {
 	*x = DrainDevice{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3068,7 +3217,7 @@ func (x *DrainDevice) String() string {
 func (*DrainDevice) ProtoMessage() {}
 
 func (x *DrainDevice) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3081,7 +3230,7 @@ func (x *DrainDevice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DrainDevice.ProtoReflect.Descriptor instead.
 func (*DrainDevice) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *DrainDevice) GetLease() *LeaseRef {
@@ -3110,7 +3259,7 @@ type Cleaned struct {
 
 func (x *Cleaned) Reset() {
 	*x = Cleaned{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3122,7 +3271,7 @@ func (x *Cleaned) String() string {
 func (*Cleaned) ProtoMessage() {}
 
 func (x *Cleaned) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3135,7 +3284,7 @@ func (x *Cleaned) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Cleaned.ProtoReflect.Descriptor instead.
 func (*Cleaned) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *Cleaned) GetRelease() *Release {
@@ -3168,7 +3317,7 @@ type LeaseResult struct {
 
 func (x *LeaseResult) Reset() {
 	*x = LeaseResult{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3180,7 +3329,7 @@ func (x *LeaseResult) String() string {
 func (*LeaseResult) ProtoMessage() {}
 
 func (x *LeaseResult) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3193,7 +3342,7 @@ func (x *LeaseResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LeaseResult.ProtoReflect.Descriptor instead.
 func (*LeaseResult) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LeaseResult) GetLease() *LeaseRef {
@@ -3235,7 +3384,7 @@ type CloseSession struct {
 
 func (x *CloseSession) Reset() {
 	*x = CloseSession{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3247,7 +3396,7 @@ func (x *CloseSession) String() string {
 func (*CloseSession) ProtoMessage() {}
 
 func (x *CloseSession) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3260,7 +3409,7 @@ func (x *CloseSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CloseSession.ProtoReflect.Descriptor instead.
 func (*CloseSession) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *CloseSession) GetNothingLeftIn() uint64 {
@@ -3284,7 +3433,7 @@ type Account struct {
 
 func (x *Account) Reset() {
 	*x = Account{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3296,7 +3445,7 @@ func (x *Account) String() string {
 func (*Account) ProtoMessage() {}
 
 func (x *Account) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3309,7 +3458,7 @@ func (x *Account) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Account.ProtoReflect.Descriptor instead.
 func (*Account) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *Account) GetLease() *LeaseRef {
@@ -3346,7 +3495,7 @@ type Resolve struct {
 
 func (x *Resolve) Reset() {
 	*x = Resolve{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3358,7 +3507,7 @@ func (x *Resolve) String() string {
 func (*Resolve) ProtoMessage() {}
 
 func (x *Resolve) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3371,7 +3520,7 @@ func (x *Resolve) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolve.ProtoReflect.Descriptor instead.
 func (*Resolve) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *Resolve) GetLease() *LeaseRef {
@@ -3416,7 +3565,7 @@ type Confirm struct {
 
 func (x *Confirm) Reset() {
 	*x = Confirm{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3428,7 +3577,7 @@ func (x *Confirm) String() string {
 func (*Confirm) ProtoMessage() {}
 
 func (x *Confirm) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[36]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3441,7 +3590,7 @@ func (x *Confirm) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Confirm.ProtoReflect.Descriptor instead.
 func (*Confirm) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{36}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *Confirm) GetSession() string {
@@ -3481,7 +3630,7 @@ type EvidenceQuery struct {
 
 func (x *EvidenceQuery) Reset() {
 	*x = EvidenceQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3493,7 +3642,7 @@ func (x *EvidenceQuery) String() string {
 func (*EvidenceQuery) ProtoMessage() {}
 
 func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[37]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3506,7 +3655,7 @@ func (x *EvidenceQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceQuery.ProtoReflect.Descriptor instead.
 func (*EvidenceQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{37}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *EvidenceQuery) GetScope() string {
@@ -3529,7 +3678,7 @@ type BlockedQuery struct {
 
 func (x *BlockedQuery) Reset() {
 	*x = BlockedQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3541,7 +3690,7 @@ func (x *BlockedQuery) String() string {
 func (*BlockedQuery) ProtoMessage() {}
 
 func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[38]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3554,7 +3703,7 @@ func (x *BlockedQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedQuery.ProtoReflect.Descriptor instead.
 func (*BlockedQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{38}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *BlockedQuery) GetKinds() []string {
@@ -3588,7 +3737,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3600,7 +3749,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[39]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3613,7 +3762,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{39}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -3643,7 +3792,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3655,7 +3804,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[40]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3668,7 +3817,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{40}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -3768,7 +3917,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3780,7 +3929,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[41]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3793,7 +3942,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{41}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -3838,7 +3987,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3850,7 +3999,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3863,7 +4012,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -3910,7 +4059,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3922,7 +4071,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3935,7 +4084,7 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{46}
 }
 
 type BlockedScopes struct {
@@ -3949,7 +4098,7 @@ type BlockedScopes struct {
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3961,7 +4110,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3974,7 +4123,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{44}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -4002,7 +4151,15 @@ var File_forgeyard_concurrency_v1_session_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
-	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a&forgeyard/concurrency/v1/request.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"H\n" +
+	"&forgeyard/concurrency/v1/session.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a$forgeyard/concurrency/v1/owner.proto\x1a&forgeyard/concurrency/v1/request.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"_\n" +
+	"\x1bReportRejectedWritesRequest\x12@\n" +
+	"\x06leases\x18\x01 \x03(\v2(.forgeyard.concurrency.v1.RejectedWritesR\x06leases\"4\n" +
+	"\x1cReportRejectedWritesResponse\x12\x14\n" +
+	"\x05retry\x18\x01 \x03(\tR\x05retry\"v\n" +
+	"\x0eRejectedWrites\x128\n" +
+	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\x04R\x05total\x12\x14\n" +
+	"\x05first\x18\x03 \x01(\tR\x05first\"H\n" +
 	"\fVouchRequest\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\"]\n" +
 	"\rVouchResponse\x12\x14\n" +
@@ -4319,11 +4476,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\rBlockedScopes\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x06scopes\x12:\n" +
 	"\x04idle\x18\xe8\a \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x04idle\x12\x1c\n" +
-	"\tmay_check\x18\xe9\a \x01(\rR\bmayCheck2\xc0\x02\n" +
+	"\tmay_check\x18\xe9\a \x01(\rR\bmayCheck2\xc8\x03\n" +
 	"\x0eSessionService\x12Y\n" +
 	"\x04Open\x12%.forgeyard.concurrency.v1.OpenRequest\x1a&.forgeyard.concurrency.v1.OpenResponse(\x010\x01\x12y\n" +
 	"\x10RenewCertificate\x121.forgeyard.concurrency.v1.RenewCertificateRequest\x1a2.forgeyard.concurrency.v1.RenewCertificateResponse\x12X\n" +
-	"\x05Vouch\x12&.forgeyard.concurrency.v1.VouchRequest\x1a'.forgeyard.concurrency.v1.VouchResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\x05Vouch\x12&.forgeyard.concurrency.v1.VouchRequest\x1a'.forgeyard.concurrency.v1.VouchResponse\x12\x85\x01\n" +
+	"\x14ReportRejectedWrites\x125.forgeyard.concurrency.v1.ReportRejectedWritesRequest\x1a6.forgeyard.concurrency.v1.ReportRejectedWritesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_session_proto_rawDescOnce sync.Once
@@ -4337,187 +4495,194 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
-	(*VouchRequest)(nil),             // 0: forgeyard.concurrency.v1.VouchRequest
-	(*VouchResponse)(nil),            // 1: forgeyard.concurrency.v1.VouchResponse
-	(*RenewCertificateRequest)(nil),  // 2: forgeyard.concurrency.v1.RenewCertificateRequest
-	(*RenewCertificateResponse)(nil), // 3: forgeyard.concurrency.v1.RenewCertificateResponse
-	(*OpenRequest)(nil),              // 4: forgeyard.concurrency.v1.OpenRequest
-	(*OpenResponse)(nil),             // 5: forgeyard.concurrency.v1.OpenResponse
-	(*UpFrame)(nil),                  // 6: forgeyard.concurrency.v1.UpFrame
-	(*DownFrame)(nil),                // 7: forgeyard.concurrency.v1.DownFrame
-	(*Fault)(nil),                    // 8: forgeyard.concurrency.v1.Fault
-	(*Register)(nil),                 // 9: forgeyard.concurrency.v1.Register
-	(*ResetHook)(nil),                // 10: forgeyard.concurrency.v1.ResetHook
-	(*Registered)(nil),               // 11: forgeyard.concurrency.v1.Registered
-	(*Heartbeat)(nil),                // 12: forgeyard.concurrency.v1.Heartbeat
-	(*HeartbeatAnswer)(nil),          // 13: forgeyard.concurrency.v1.HeartbeatAnswer
-	(*FetchSet)(nil),                 // 14: forgeyard.concurrency.v1.FetchSet
-	(*LeaseSet)(nil),                 // 15: forgeyard.concurrency.v1.LeaseSet
-	(*Ended)(nil),                    // 16: forgeyard.concurrency.v1.Ended
-	(*Command)(nil),                  // 17: forgeyard.concurrency.v1.Command
-	(*LostGrant)(nil),                // 18: forgeyard.concurrency.v1.LostGrant
-	(*Acquire)(nil),                  // 19: forgeyard.concurrency.v1.Acquire
-	(*News)(nil),                     // 20: forgeyard.concurrency.v1.News
-	(*Ask)(nil),                      // 21: forgeyard.concurrency.v1.Ask
-	(*Cancel)(nil),                   // 22: forgeyard.concurrency.v1.Cancel
-	(*LeaseRef)(nil),                 // 23: forgeyard.concurrency.v1.LeaseRef
-	(*RenewLease)(nil),               // 24: forgeyard.concurrency.v1.RenewLease
-	(*Release)(nil),                  // 25: forgeyard.concurrency.v1.Release
-	(*Use)(nil),                      // 26: forgeyard.concurrency.v1.Use
-	(*ConvertUse)(nil),               // 27: forgeyard.concurrency.v1.ConvertUse
-	(*ReportUses)(nil),               // 28: forgeyard.concurrency.v1.ReportUses
-	(*GiveBack)(nil),                 // 29: forgeyard.concurrency.v1.GiveBack
-	(*DrainDevice)(nil),              // 30: forgeyard.concurrency.v1.DrainDevice
-	(*Cleaned)(nil),                  // 31: forgeyard.concurrency.v1.Cleaned
-	(*LeaseResult)(nil),              // 32: forgeyard.concurrency.v1.LeaseResult
-	(*CloseSession)(nil),             // 33: forgeyard.concurrency.v1.CloseSession
-	(*Account)(nil),                  // 34: forgeyard.concurrency.v1.Account
-	(*Resolve)(nil),                  // 35: forgeyard.concurrency.v1.Resolve
-	(*Confirm)(nil),                  // 36: forgeyard.concurrency.v1.Confirm
-	(*EvidenceQuery)(nil),            // 37: forgeyard.concurrency.v1.EvidenceQuery
-	(*BlockedQuery)(nil),             // 38: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),             // 39: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),       // 40: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),             // 41: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),          // 42: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),           // 43: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),            // 44: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),      // 45: google.protobuf.Duration
-	(*CheckOwnerRequest)(nil),        // 46: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*ExplainRequest)(nil),           // 47: forgeyard.concurrency.v1.ExplainRequest
-	(*Answer)(nil),                   // 48: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                 // 49: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                  // 50: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),       // 51: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*ExplainResponse)(nil),          // 52: forgeyard.concurrency.v1.ExplainResponse
-	(*IdempotencyAnswer)(nil),        // 53: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                  // 54: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),               // 55: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                   // 56: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),             // 57: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),    // 58: google.protobuf.Timestamp
-	(*Lease)(nil),                    // 59: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                  // 60: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                   // 61: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),               // 62: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),           // 63: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),              // 64: forgeyard.concurrency.v1.ClosedState
+	(*ReportRejectedWritesRequest)(nil),  // 0: forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	(*ReportRejectedWritesResponse)(nil), // 1: forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	(*RejectedWrites)(nil),               // 2: forgeyard.concurrency.v1.RejectedWrites
+	(*VouchRequest)(nil),                 // 3: forgeyard.concurrency.v1.VouchRequest
+	(*VouchResponse)(nil),                // 4: forgeyard.concurrency.v1.VouchResponse
+	(*RenewCertificateRequest)(nil),      // 5: forgeyard.concurrency.v1.RenewCertificateRequest
+	(*RenewCertificateResponse)(nil),     // 6: forgeyard.concurrency.v1.RenewCertificateResponse
+	(*OpenRequest)(nil),                  // 7: forgeyard.concurrency.v1.OpenRequest
+	(*OpenResponse)(nil),                 // 8: forgeyard.concurrency.v1.OpenResponse
+	(*UpFrame)(nil),                      // 9: forgeyard.concurrency.v1.UpFrame
+	(*DownFrame)(nil),                    // 10: forgeyard.concurrency.v1.DownFrame
+	(*Fault)(nil),                        // 11: forgeyard.concurrency.v1.Fault
+	(*Register)(nil),                     // 12: forgeyard.concurrency.v1.Register
+	(*ResetHook)(nil),                    // 13: forgeyard.concurrency.v1.ResetHook
+	(*Registered)(nil),                   // 14: forgeyard.concurrency.v1.Registered
+	(*Heartbeat)(nil),                    // 15: forgeyard.concurrency.v1.Heartbeat
+	(*HeartbeatAnswer)(nil),              // 16: forgeyard.concurrency.v1.HeartbeatAnswer
+	(*FetchSet)(nil),                     // 17: forgeyard.concurrency.v1.FetchSet
+	(*LeaseSet)(nil),                     // 18: forgeyard.concurrency.v1.LeaseSet
+	(*Ended)(nil),                        // 19: forgeyard.concurrency.v1.Ended
+	(*Command)(nil),                      // 20: forgeyard.concurrency.v1.Command
+	(*LostGrant)(nil),                    // 21: forgeyard.concurrency.v1.LostGrant
+	(*Acquire)(nil),                      // 22: forgeyard.concurrency.v1.Acquire
+	(*News)(nil),                         // 23: forgeyard.concurrency.v1.News
+	(*Ask)(nil),                          // 24: forgeyard.concurrency.v1.Ask
+	(*Cancel)(nil),                       // 25: forgeyard.concurrency.v1.Cancel
+	(*LeaseRef)(nil),                     // 26: forgeyard.concurrency.v1.LeaseRef
+	(*RenewLease)(nil),                   // 27: forgeyard.concurrency.v1.RenewLease
+	(*Release)(nil),                      // 28: forgeyard.concurrency.v1.Release
+	(*Use)(nil),                          // 29: forgeyard.concurrency.v1.Use
+	(*ConvertUse)(nil),                   // 30: forgeyard.concurrency.v1.ConvertUse
+	(*ReportUses)(nil),                   // 31: forgeyard.concurrency.v1.ReportUses
+	(*GiveBack)(nil),                     // 32: forgeyard.concurrency.v1.GiveBack
+	(*DrainDevice)(nil),                  // 33: forgeyard.concurrency.v1.DrainDevice
+	(*Cleaned)(nil),                      // 34: forgeyard.concurrency.v1.Cleaned
+	(*LeaseResult)(nil),                  // 35: forgeyard.concurrency.v1.LeaseResult
+	(*CloseSession)(nil),                 // 36: forgeyard.concurrency.v1.CloseSession
+	(*Account)(nil),                      // 37: forgeyard.concurrency.v1.Account
+	(*Resolve)(nil),                      // 38: forgeyard.concurrency.v1.Resolve
+	(*Confirm)(nil),                      // 39: forgeyard.concurrency.v1.Confirm
+	(*EvidenceQuery)(nil),                // 40: forgeyard.concurrency.v1.EvidenceQuery
+	(*BlockedQuery)(nil),                 // 41: forgeyard.concurrency.v1.BlockedQuery
+	(*WaitingQuery)(nil),                 // 42: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),           // 43: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),                 // 44: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),              // 45: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),               // 46: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),                // 47: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),          // 48: google.protobuf.Duration
+	(*CheckOwnerRequest)(nil),            // 49: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*ExplainRequest)(nil),               // 50: forgeyard.concurrency.v1.ExplainRequest
+	(*Answer)(nil),                       // 51: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                     // 52: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                      // 53: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),           // 54: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*ExplainResponse)(nil),              // 55: forgeyard.concurrency.v1.ExplainResponse
+	(*IdempotencyAnswer)(nil),            // 56: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                      // 57: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),                   // 58: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                       // 59: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),                 // 60: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),        // 61: google.protobuf.Timestamp
+	(*Lease)(nil),                        // 62: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                      // 63: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                       // 64: forgeyard.concurrency.v1.Holder
+	(*Resolution)(nil),                   // 65: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),               // 66: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),                  // 67: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
-	23,  // 0: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	45,  // 1: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
-	6,   // 2: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
-	7,   // 3: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
-	9,   // 4: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
-	12,  // 5: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
-	17,  // 6: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
-	14,  // 7: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
-	36,  // 8: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
-	37,  // 9: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
-	38,  // 10: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	39,  // 11: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	46,  // 12: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	47,  // 13: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
-	40,  // 14: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	11,  // 15: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	13,  // 16: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	48,  // 17: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	15,  // 18: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
-	8,   // 19: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	49,  // 20: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	44,  // 21: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	50,  // 22: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	20,  // 23: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	51,  // 24: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	52,  // 25: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
-	53,  // 26: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	45,  // 27: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	45,  // 28: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	54,  // 29: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	45,  // 30: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	10,  // 31: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
-	55,  // 32: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	45,  // 33: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	45,  // 34: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	55,  // 35: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	56,  // 36: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	57,  // 37: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	55,  // 38: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	45,  // 39: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	58,  // 40: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	55,  // 41: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	45,  // 42: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	59,  // 43: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	16,  // 44: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	59,  // 45: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	50,  // 46: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	59,  // 47: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	60,  // 48: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	19,  // 49: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	23,  // 50: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	24,  // 51: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	25,  // 52: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	33,  // 53: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	34,  // 54: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	35,  // 55: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	22,  // 56: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	31,  // 57: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	29,  // 58: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	32,  // 59: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	23,  // 60: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	30,  // 61: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
-	27,  // 62: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
-	28,  // 63: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
-	18,  // 64: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
-	59,  // 65: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
-	61,  // 66: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	21,  // 67: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	45,  // 68: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	25,  // 69: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	45,  // 70: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	19,  // 71: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
-	45,  // 72: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	55,  // 73: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	48,  // 74: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	23,  // 75: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	45,  // 76: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	23,  // 77: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	56,  // 78: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	45,  // 79: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	23,  // 80: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	61,  // 81: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
-	45,  // 82: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
-	23,  // 83: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
-	26,  // 84: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
-	26,  // 85: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
-	23,  // 86: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	25,  // 87: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	23,  // 88: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	23,  // 89: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	56,  // 90: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	23,  // 91: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	62,  // 92: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	23,  // 93: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	56,  // 94: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	63,  // 95: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	41,  // 96: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	42,  // 97: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	43,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	64,  // 99: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	64,  // 100: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,   // 101: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	2,   // 102: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	0,   // 103: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	5,   // 104: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	3,   // 105: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	1,   // 106: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	104, // [104:107] is the sub-list for method output_type
-	101, // [101:104] is the sub-list for method input_type
-	101, // [101:101] is the sub-list for extension type_name
-	101, // [101:101] is the sub-list for extension extendee
-	0,   // [0:101] is the sub-list for field type_name
+	2,   // 0: forgeyard.concurrency.v1.ReportRejectedWritesRequest.leases:type_name -> forgeyard.concurrency.v1.RejectedWrites
+	26,  // 1: forgeyard.concurrency.v1.RejectedWrites.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	26,  // 2: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48,  // 3: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	9,   // 4: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
+	10,  // 5: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
+	12,  // 6: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
+	15,  // 7: forgeyard.concurrency.v1.UpFrame.heartbeat:type_name -> forgeyard.concurrency.v1.Heartbeat
+	20,  // 8: forgeyard.concurrency.v1.UpFrame.command:type_name -> forgeyard.concurrency.v1.Command
+	17,  // 9: forgeyard.concurrency.v1.UpFrame.fetch_set:type_name -> forgeyard.concurrency.v1.FetchSet
+	39,  // 10: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
+	40,  // 11: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
+	41,  // 12: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
+	42,  // 13: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	49,  // 14: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	50,  // 15: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
+	43,  // 16: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	14,  // 17: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	16,  // 18: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	51,  // 19: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	18,  // 20: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	11,  // 21: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
+	52,  // 22: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	47,  // 23: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	53,  // 24: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	23,  // 25: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	54,  // 26: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	55,  // 27: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
+	56,  // 28: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	48,  // 29: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	48,  // 30: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	57,  // 31: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	48,  // 32: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	13,  // 33: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
+	58,  // 34: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	48,  // 35: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	48,  // 36: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	58,  // 37: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	59,  // 38: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	60,  // 39: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	58,  // 40: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	48,  // 41: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	61,  // 42: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	58,  // 43: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	48,  // 44: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	62,  // 45: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	19,  // 46: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	62,  // 47: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	53,  // 48: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	62,  // 49: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	63,  // 50: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	22,  // 51: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	26,  // 52: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	27,  // 53: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	28,  // 54: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	36,  // 55: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	37,  // 56: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	38,  // 57: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	25,  // 58: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	34,  // 59: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	32,  // 60: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	35,  // 61: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	26,  // 62: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	33,  // 63: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	30,  // 64: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
+	31,  // 65: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
+	21,  // 66: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
+	62,  // 67: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
+	64,  // 68: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	24,  // 69: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	48,  // 70: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	28,  // 71: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	48,  // 72: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	22,  // 73: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
+	48,  // 74: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	58,  // 75: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 76: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	26,  // 77: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48,  // 78: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	26,  // 79: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 80: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	48,  // 81: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	26,  // 82: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	64,  // 83: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
+	48,  // 84: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
+	26,  // 85: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
+	29,  // 86: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
+	29,  // 87: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
+	26,  // 88: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	28,  // 89: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	26,  // 90: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	26,  // 91: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 92: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	26,  // 93: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	65,  // 94: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	26,  // 95: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 96: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	66,  // 97: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	44,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	45,  // 99: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	46,  // 100: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	67,  // 101: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	67,  // 102: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
+	7,   // 103: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	5,   // 104: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	3,   // 105: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	0,   // 106: forgeyard.concurrency.v1.SessionService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	8,   // 107: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	6,   // 108: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	4,   // 109: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	1,   // 110: forgeyard.concurrency.v1.SessionService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	107, // [107:111] is the sub-list for method output_type
+	103, // [103:107] is the sub-list for method input_type
+	103, // [103:103] is the sub-list for extension type_name
+	103, // [103:103] is the sub-list for extension extendee
+	0,   // [0:103] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -4530,7 +4695,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 	file_forgeyard_concurrency_v1_lease_proto_init()
 	file_forgeyard_concurrency_v1_owner_proto_init()
 	file_forgeyard_concurrency_v1_request_proto_init()
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[6].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[9].OneofWrappers = []any{
 		(*UpFrame_Register)(nil),
 		(*UpFrame_Heartbeat)(nil),
 		(*UpFrame_Command)(nil),
@@ -4543,7 +4708,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*UpFrame_Explain)(nil),
 		(*UpFrame_Idempotency)(nil),
 	}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[7].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[10].OneofWrappers = []any{
 		(*DownFrame_Registered)(nil),
 		(*DownFrame_Heartbeat)(nil),
 		(*DownFrame_Answer)(nil),
@@ -4557,7 +4722,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*DownFrame_Explain)(nil),
 		(*DownFrame_Idempotency)(nil),
 	}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[17].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[20].OneofWrappers = []any{
 		(*Command_Acquire)(nil),
 		(*Command_Claim)(nil),
 		(*Command_Renew)(nil),
@@ -4575,9 +4740,9 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*Command_ReportUses)(nil),
 		(*Command_ReclaimLostGrant)(nil),
 	}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[21].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[40].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[22].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[24].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[43].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -4588,7 +4753,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   45,
+			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

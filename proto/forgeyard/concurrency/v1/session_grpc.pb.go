@@ -19,9 +19,10 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SessionService_Open_FullMethodName             = "/forgeyard.concurrency.v1.SessionService/Open"
-	SessionService_RenewCertificate_FullMethodName = "/forgeyard.concurrency.v1.SessionService/RenewCertificate"
-	SessionService_Vouch_FullMethodName            = "/forgeyard.concurrency.v1.SessionService/Vouch"
+	SessionService_Open_FullMethodName                 = "/forgeyard.concurrency.v1.SessionService/Open"
+	SessionService_RenewCertificate_FullMethodName     = "/forgeyard.concurrency.v1.SessionService/RenewCertificate"
+	SessionService_Vouch_FullMethodName                = "/forgeyard.concurrency.v1.SessionService/Vouch"
+	SessionService_ReportRejectedWrites_FullMethodName = "/forgeyard.concurrency.v1.SessionService/ReportRejectedWrites"
 )
 
 // SessionServiceClient is the client API for SessionService service.
@@ -42,6 +43,9 @@ type SessionServiceClient interface {
 	// Vouch states a lease of the node in a signed token, for guards that believe
 	// no other (package signed). An authority without a key does not implement it.
 	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
+	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
+	// A repeated report changes nothing. An older authority does not implement it.
+	ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error)
 }
 
 type sessionServiceClient struct {
@@ -85,6 +89,16 @@ func (c *sessionServiceClient) Vouch(ctx context.Context, in *VouchRequest, opts
 	return out, nil
 }
 
+func (c *sessionServiceClient) ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportRejectedWritesResponse)
+	err := c.cc.Invoke(ctx, SessionService_ReportRejectedWrites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // SessionServiceServer is the server API for SessionService service.
 // All implementations must embed UnimplementedSessionServiceServer
 // for forward compatibility.
@@ -103,6 +117,9 @@ type SessionServiceServer interface {
 	// Vouch states a lease of the node in a signed token, for guards that believe
 	// no other (package signed). An authority without a key does not implement it.
 	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
+	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
+	// A repeated report changes nothing. An older authority does not implement it.
+	ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error)
 	mustEmbedUnimplementedSessionServiceServer()
 }
 
@@ -121,6 +138,9 @@ func (UnimplementedSessionServiceServer) RenewCertificate(context.Context, *Rene
 }
 func (UnimplementedSessionServiceServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
+}
+func (UnimplementedSessionServiceServer) ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportRejectedWrites not implemented")
 }
 func (UnimplementedSessionServiceServer) mustEmbedUnimplementedSessionServiceServer() {}
 func (UnimplementedSessionServiceServer) testEmbeddedByValue()                        {}
@@ -186,6 +206,24 @@ func _SessionService_Vouch_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
+func _SessionService_ReportRejectedWrites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportRejectedWritesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(SessionServiceServer).ReportRejectedWrites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: SessionService_ReportRejectedWrites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(SessionServiceServer).ReportRejectedWrites(ctx, req.(*ReportRejectedWritesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // SessionService_ServiceDesc is the grpc.ServiceDesc for SessionService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -200,6 +238,10 @@ var SessionService_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Vouch",
 			Handler:    _SessionService_Vouch_Handler,
+		},
+		{
+			MethodName: "ReportRejectedWrites",
+			Handler:    _SessionService_ReportRejectedWrites_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{
