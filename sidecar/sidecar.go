@@ -32,6 +32,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
@@ -56,6 +57,7 @@ type Sidecar struct {
 	cache         *cache.Cache
 	journal       *journal.Journal
 	gate          *gate.Gate
+	staleWrites   *stale.Counter
 	keeper        *keeper.Keeper
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck
@@ -111,6 +113,7 @@ func (s *Sidecar) buildComponents() error {
 		return err
 	}
 	s.gate = gate.New(s.clock)
+	s.staleWrites = stale.NewCounter()
 	if s.former, err = s.loadFormerTargets(); err != nil {
 		return err
 	}
@@ -140,7 +143,7 @@ func (s *Sidecar) buildComponents() error {
 	s.forward, err = forward.New(forward.Config{
 		Node: s.cfg.Node, Providers: slices.Concat(to.raw, s.buildPerHoldProviders(to.perHold), read), Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, Dir: s.cfg.socketDir(), Listen: s.sockets.Listen, Tracer: s.traces.Tracer(),
-		MaxPause: s.cfg.maxPause(), CheckTarget: s.former.checkProvider, Named: s.buildNamedProviders(to.http, read),
+		MaxPause: s.cfg.maxPause(), CheckTarget: s.former.checkProvider, Named: s.buildNamedProviders(to.http, read), Stale: s.staleWrites,
 	})
 	return err
 }
@@ -209,7 +212,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	return proxy.New(proxy.Config{
 		Node: s.cfg.Node, Providers: providers, Gate: s.gate, Journal: s.journal, Confirmer: s.keeper, Signer: &s.signer, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Watchdog: s.watchdog, TTL: s.cfg.Session.TTL, CallLimit: s.cfg.Proxy.CallLimit, BodyLimit: s.cfg.Proxy.BodyLimit, SpoolDir: s.cfg.DataDir, Tracer: s.traces.Tracer(),
-		MaxPause: s.cfg.maxPause(), CheckTarget: s.former.checkProvider,
+		MaxPause: s.cfg.maxPause(), CheckTarget: s.former.checkProvider, Stale: s.staleWrites,
 		ServeNamed: func(w http.ResponseWriter, r *http.Request) { s.forward.ServeNamed(w, r) }, // that is made later
 	})
 }
@@ -248,6 +251,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	core.Go(func() error { return s.once.Run(inner) })
 	core.Go(func() error { s.watchClockSteps(inner); return nil })
 	core.Go(func() error { s.watchdog.Run(inner); return nil })
+	core.Go(func() error { s.staleWrites.Run(inner, s.clock, up); return nil })
 	core.Go(func() error { return cred.Run(inner, up, up.Reregister) })
 	outer, stopOuter := context.WithCancel(ctx)
 	defer stopOuter()
@@ -283,6 +287,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	}
 	err = servers.Wait()
 	s.passSocketsToNextProcess()
+	s.reportLastStaleWrites(inner)
 	s.closeSession(inner)
 	stopInner()
 	return errors.Join(err, core.Wait())
@@ -371,7 +376,7 @@ func (s *Sidecar) newAttemptTracker(up *uplink.Uplink) (*once.Attempts, error) {
 
 func (s *Sidecar) newDeclaredEffects() *declared.Effects {
 	return declared.New(declared.Config{
-		Gate: s.gate, Journal: s.journal, Clock: s.clock, Log: s.log, Registerer: s.reg,
+		Gate: s.gate, Stale: s.staleWrites, Journal: s.journal, Clock: s.clock, Log: s.log, Registerer: s.reg,
 		Intents: egress.Intents{Node: s.cfg.Node, Journal: s.journal, Confirmer: s.keeper, Log: s.log, Tracer: s.traces.Tracer(), TTL: s.cfg.Session.TTL},
 	})
 }

@@ -8,7 +8,7 @@ import (
 // Torture lists the guards that the torture suite must miss when they are removed.
 func Torture() []Guard {
 	return []Guard{
-		{"gate-check", "sidecar/gate/gate.go", "return checkAdmission(&t, p.gate.clock.Boot())", "_ = t\n\treturn nil"},
+		{"gate-check", "sidecar/gate/gate.go", "refused := checkAdmission(&t, p.gate.clock.Boot())", "_ = t\n\tvar refused *Refusal"},
 		{"cut-pause", "shared/lease/acquire.go", "if left == 0 {", "if true {"},
 		{"lock-delay", "shared/lease/facts.go", "!f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)", "!f.isDeadlinePending(s.ExpiresAt, f.maxDeadlineAhead(s))"},
 		{"drain-wait", "shared/lease/settle.go", "return f.isSessionPauseOver(s, wait) && !f.isDeadlinePending(l.DrainUntil.Add(wait), f.maxDeadlineAhead(s)+wait)", "return wait >= 0"},

@@ -45,6 +45,14 @@ func (c *leaseCounters) assignLease(h *hold, lease string, restored bool) {
 	h.counter.Store(next)
 }
 
+// isShared reports whether another hold has the lease of h.
+func (c *leaseCounters) isShared(h *hold) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	counter := h.counter.Load()
+	return counter != nil && counter.holds > 1
+}
+
 // CountAdmitted returns how many requests Admit has passed under a lease. known is false if no hold
 // has the lease, or if it is older than this process.
 func (g *Gate) CountAdmitted(lease string) (n int64, known bool) {

@@ -25,6 +25,7 @@ type Gate struct {
 
 	counters leaseCounters
 	verdicts verdictWaiters
+	ended    endedHolds
 }
 
 // New returns a gate without holds: nothing is admitted.
@@ -36,6 +37,7 @@ func New(c clock.Clock) *Gate {
 	}
 	g.counters.byLease = map[string]*leaseCounter{}
 	g.verdicts.byHold = map[ownership.Key]map[chan struct{}]bool{}
+	g.ended.slots = map[ownership.Key]int{}
 	g.Trust(node.Trust{})
 	return g
 }
@@ -49,7 +51,7 @@ type Permit struct {
 }
 
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
-// caller must call Done on the Permit, once.
+// caller must call Done on the Permit, once. Check the user of the caller first: a refusal names the holder.
 func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) { return g.admit(key, false) }
 
 // AdmitOrDefer is Admit for a request that can wait. It also returns a Permit if the refusal is one for which
@@ -60,7 +62,7 @@ func (g *Gate) AdmitOrDefer(key ownership.Key) (Permit, *Refusal) { return g.adm
 func (g *Gate) admit(key ownership.Key, canWait bool) (Permit, *Refusal) {
 	h := g.findHold(key)
 	if h == nil {
-		return Permit{}, noHoldRefusal()
+		return Permit{}, g.missingHoldRefusal(key)
 	}
 	h.inFlight.Add(1) // before the check that decides
 	p := Permit{gate: g, key: key, hold: h}
@@ -92,9 +94,13 @@ func (g *Gate) AdmitRead(key ownership.Key) (ownership.Term, *Refusal) {
 func (p Permit) Check() *Refusal {
 	t, ok := p.gate.currentTerm(p.hold)
 	if !ok {
-		return noHoldRefusal()
+		return p.gate.missingHoldRefusal(p.key)
 	}
-	return checkAdmission(&t, p.gate.clock.Boot())
+	refused := checkAdmission(&t, p.gate.clock.Boot())
+	if refused != nil {
+		p.gate.addLossDetail(refused, p.hold)
+	}
+	return refused
 }
 
 // CheckRunning reports whether a started request may continue. It may while the hold is Uncertain

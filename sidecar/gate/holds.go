@@ -2,6 +2,7 @@ package gate
 
 import (
 	"sync/atomic"
+	"time"
 
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -12,6 +13,7 @@ type hold struct {
 	entry    atomic.Pointer[node.Entry] // nil: forgotten
 	inFlight atomic.Int64
 	counter  atomic.Pointer[leaseCounter] // nil: it has no lease
+	lostAt   atomic.Pointer[time.Time]    // nil: it was not published as Lost
 }
 
 // Publish adds holds, or replaces their entries. Calls of Publish, Trust and Forget must not overlap.
@@ -23,6 +25,9 @@ func (g *Gate) Publish(entries ...node.Entry) {
 			g.holds.Store(e.Term.Key, h)
 		}
 		g.counters.assignLease(h, e.Term.Lease, e.Restored)
+		if e.Term.State == ownership.Lost {
+			h.lostAt.Store(new(g.lossTime(h, &e.Term)))
+		}
 		h.entry.Store(&e)
 		g.verdicts.wakeHold(e.Term.Key)
 	}
@@ -34,8 +39,9 @@ func (g *Gate) Trust(t node.Trust) {
 	g.verdicts.wakeAll()
 }
 
-// Forget drops a hold.
+// Forget drops a hold. The gate keeps only what CheckEnded tells of it.
 func (g *Gate) Forget(key ownership.Key) {
+	g.rememberEnd(g.findHold(key)) // first, so that a writer always finds the user of the hold
 	if h, ok := g.holds.LoadAndDelete(key); ok {
 		h.(*hold).entry.Store(nil)
 		g.counters.assignLease(h.(*hold), "", false)

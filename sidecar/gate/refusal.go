@@ -59,8 +59,11 @@ type Refusal struct {
 	Effect string // id, where an intent was recorded
 	// Unanswered says that the request needs a response of the authority, and that none has come.
 	Unanswered bool
+	// HoldEnded says that the key is of a hold that the gate only remembers. Term then has no key and no deadlines.
+	HoldEnded bool
 
 	mayWait bool
+	isLost  bool
 }
 
 // MayWait reports whether the request lacks only a confirmation of its hold, and the hold has a grace. It is
@@ -87,7 +90,7 @@ func uncertainRefusal(t *ownership.Term) *Refusal {
 }
 
 func lostRefusal(t *ownership.Term) *Refusal {
-	r := &Refusal{Code: CodeLost, Term: *t}
+	r := &Refusal{Code: CodeLost, Term: *t, isLost: true}
 	switch {
 	case t.Reason == ownership.Superseded || t.Successor != nil:
 		r.Code = CodeSuperseded

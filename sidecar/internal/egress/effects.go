@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -22,9 +23,11 @@ type Effects struct {
 	Clock   clock.Clock
 	Keys    *Keys // nil where effects have no key
 	Metrics Metrics
-	Success zapcore.Level // of the log line of an effect that succeeded; zero is info
+	Stale   *stale.Counter // nil: stale writes are not counted
+	Success zapcore.Level  // of the log line of an effect that succeeded; zero is info
 
-	parent string // see Within
+	parent  string // see Within
+	request httpRequest
 }
 
 // RunningEffect is an effect that has begun. Call End, then Done. Call AppendOutcome between End
@@ -42,7 +45,7 @@ type RunningEffect struct {
 }
 
 // Refuse records an effect that does not begin: in the log, in the metrics and, if its hold is
-// known, in the journal.
+// known, in the journal. A flood of stale writes is only counted.
 func (x Effects) Refuse(e effect.Effect, why *gate.Refusal) {
 	var span tracing.Span
 	if !why.Term.Scope.IsZero() { // a caller without a hold writes no span
@@ -53,8 +56,9 @@ func (x Effects) Refuse(e effect.Effect, why *gate.Refusal) {
 
 func (x Effects) recordRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) {
 	e = x.withHoldAndID(why.Term, e)
-	x.logAndCountRefusal(span, e, why)
-	if !e.Scope.IsZero() && e.Provider != "" {
+	isLogged := x.logAndCountRefusal(span, e, why)
+	hasHold := !e.Scope.IsZero() && !why.HoldEnded
+	if isLogged && hasHold && e.Provider != "" {
 		x.Journal.Refuse(e, string(why.Code))
 	}
 }
@@ -151,16 +155,24 @@ func (x Effects) withHoldAndID(t ownership.Term, e effect.Effect) effect.Effect 
 }
 
 // logAndCountRefusal logs and counts a refusal, and ends its span.
-func (x Effects) logAndCountRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) {
+func (x Effects) logAndCountRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) (isLogged bool) {
 	endFenceSpan(span, e, notSent, why)
 	x.Metrics.Refused.WithLabelValues(string(why.Code)).Inc()
+	staleWrites := x.countStaleWrite(e, why)
+	if !isRecorded(staleWrites) {
+		return false
+	}
 	fields := []zap.Field{
 		zap.String("code", string(why.Code)), zap.String("detail", why.Detail), zap.String("node", x.Node),
 		zap.String("provider", e.Provider), zap.String("operation", e.Operation),
 	}
 	if !e.Scope.IsZero() {
 		fields = append(fields, zap.Stringer("scope", e.Scope), zap.Stringer("epoch", e.Epoch),
-			zap.String("state", string(why.Term.State)), zap.String("lease", e.Lease))
+			zap.String("state", string(why.Term.State)), zap.String("lease", e.Lease), zap.Stringer("holder", why.Term.Holder))
+	}
+	if staleWrites > 0 {
+		fields = append(fields, zap.Uint64("rejected_writes", staleWrites))
 	}
 	x.Log.Warn("effect refused", fields...)
+	return true
 }

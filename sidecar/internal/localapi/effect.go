@@ -25,7 +25,7 @@ type Declared interface {
 func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*pb.BeginEffectResponse, error) {
 	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
-		return nil, toStatus(err)
+		return nil, toStatus(v.rejectEndedEffect(ctx, key, r, err))
 	}
 	peer, err := peerFromContext(ctx)
 	if err != nil {

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -32,6 +33,7 @@ type Journal interface {
 // Config is what Effects need.
 type Config struct {
 	Gate       *gate.Gate
+	Stale      *stale.Counter // nil: stale writes are not counted
 	Journal    Journal
 	Intents    egress.Intents
 	Clock      clock.Clock
@@ -60,7 +62,7 @@ type runningEffect struct {
 // New returns Effects with none running.
 func New(cfg Config) *Effects {
 	return &Effects{cfg: cfg, running: map[string]*runningEffect{}, begins: map[string]chan struct{}{}, lifecycle: egress.Effects{
-		Intents: cfg.Intents, Clock: cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer),
+		Intents: cfg.Intents, Clock: cfg.Clock, Keys: egress.NewKeys(cfg.Journal, cfg.Clock), Metrics: egress.NewMetrics(cfg.Registerer), Stale: cfg.Stale,
 	}}
 }
 

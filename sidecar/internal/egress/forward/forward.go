@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -37,6 +38,7 @@ type Config struct {
 	// Named are the names of the HTTP providers, with connect:// URLs. Only confined jobs reach them so.
 	Named      []Provider
 	Gate       *gate.Gate
+	Stale      *stale.Counter // nil: stale writes are not counted
 	Journal    Journal
 	Confirmer  egress.Confirmer
 	Clock      clock.Clock

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -66,4 +67,5 @@ func TestAProxySettingTellsOfTheLoss(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, string(said), "HTTP/1.1 412")
 	require.Contains(t, string(said), "was lost (revoked); nothing was sent")
+	require.EqualValues(t, 2, b.stale.Count(b.hold.Term, stale.Write{}), "the connection was the first stale write")
 }

@@ -92,6 +92,8 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 	to := destination{key: key, scope: t.Scope, uid: t.UID, provider: ProxyName, network: "tcp", isConnect: true, isNamed: true}
 	if refused == nil {
 		refused = to.checkCallerUser(tcp)
+	} else {
+		refused = f.explainEndedHold(tcp, key, refused)
 	}
 	if refused == nil {
 		to.targets, to.others = f.listNamed(t)
@@ -128,4 +130,16 @@ func (p Provider) checkMayPassUnread() *gate.Refusal {
 		Code:   gate.CodeRouteDenied,
 		Detail: "the sidecar cannot read TLS to provider " + p.Name + ", and would skip " + p.SkippedCheck + ". Set `intercept: true` for it, or use its base URL",
 	}
+}
+
+// explainEndedHold returns the refusal that names the end of a hold, if the caller is its user, and else noHold.
+func (f *Forwarder) explainEndedHold(caller socketConn, key ownership.Key, noHold *gate.Refusal) *gate.Refusal {
+	ended := f.cfg.Gate.CheckEnded(key)
+	if ended == nil {
+		return noHold
+	}
+	if refused := (destination{uid: ended.Term.UID}).checkCallerUser(caller); refused != nil {
+		return noHold
+	}
+	return ended
 }

@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -36,6 +37,7 @@ type bench struct {
 	forward *forward.Forwarder
 	hold    node.Entry
 	stop    func()
+	stale   *stale.Counter
 }
 
 // setup forwards to a device at url, which all scopes may use.
@@ -69,8 +71,10 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 // start runs a forwarder, as a process would.
 func (b *bench) start(p forward.Provider) {
 	var err error
+	b.stale = stale.NewCounter()
 	b.forward, err = forward.New(forward.Config{
-		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
+		Stale: b.stale,
+		Node:  "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
 		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
 	})
 	require.NoError(b.t, err)

@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -104,6 +105,7 @@ type Config struct {
 	Node       string
 	Providers  []Provider
 	Gate       *gate.Gate
+	Stale      *stale.Counter // nil: stale writes are not counted
 	Journal    Journal
 	Confirmer  egress.Confirmer
 	Signer     TokenSigner // for providers that require signed tokens

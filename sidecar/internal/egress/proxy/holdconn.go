@@ -93,6 +93,11 @@ func newConnContext(ctx context.Context, c net.Conn) context.Context {
 // the hold were checked before.
 func (p *Proxy) isFromHoldUser(r *http.Request, key ownership.Key) bool {
 	hold, noHold := p.cfg.Gate.AdmitRead(key)
+	if noHold != nil {
+		if ended := p.cfg.Gate.CheckEnded(key); ended != nil { // its refusal names scope and holder
+			hold, noHold = ended.Term, nil
+		}
+	}
 	lookUpUID, needsCheck := r.Context().Value(userKey{}).(uidLookup)
 	if noHold != nil || !needsCheck {
 		return true

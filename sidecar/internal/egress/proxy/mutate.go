@@ -11,7 +11,6 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -91,7 +90,7 @@ func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate
 		permit.Done()
 		return refused
 	}
-	life, earlier, refused := p.effects.WithTraceParent(tracing.ParentOf(r)).Begin(permit, e, repeat)
+	life, earlier, refused := p.effectsFor(r, s.call).Begin(permit, e, repeat)
 	switch {
 	case egress.CanWait(refused):
 		return refused

@@ -71,6 +71,7 @@ func New(cfg Config) (*Proxy, error) {
 			Clock:   cfg.Clock,
 			Keys:    egress.NewKeys(cfg.Journal, cfg.Clock),
 			Metrics: egress.NewMetrics(cfg.Registerer),
+			Stale:   cfg.Stale,
 			// A success is in the journal and the metrics, and the caller would have to wait for its log line.
 			Success: zapcore.DebugLevel,
 		},
@@ -211,6 +212,8 @@ type call struct {
 	isFromController bool // see FixedTarget.IsAPIServer
 }
 
+func (c call) isFencedWrite() bool { return c.op.Fenced() && c.op.Kind == route.Mutation }
+
 // ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodConnect && r.Header.Get(control.HoldKeyHeader) != "" && p.cfg.ServeNamed != nil {
@@ -222,7 +225,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		p.rejectRequest(w, r, c, refused)
 		return
 	}
-	if c.op.Fenced() && c.op.Kind == route.Mutation {
+	if c.isFencedWrite() {
 		p.handleMutation(w, r, c)
 		return
 	}

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,7 +25,7 @@ func (p *Proxy) handleRead(w http.ResponseWriter, r *http.Request, c call) {
 		return
 	}
 	if _, refused := p.cfg.Gate.AdmitRead(c.key); refused != nil {
-		p.rejectRequest(w, r, c, refused)
+		p.rejectRequest(w, r, c, cmp.Or(p.cfg.Gate.CheckEnded(c.key), refused))
 		return
 	}
 	p.forwardRead(w, r, c)

@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -102,9 +103,14 @@ func refusalTitle(c gate.Code) string {
 
 // rejectRequest records a request that is not sent, and writes its refusal.
 func (p *Proxy) rejectRequest(w http.ResponseWriter, r *http.Request, c call, why *gate.Refusal) {
-	p.effects.WithTraceParent(tracing.ParentOf(r)).Refuse(c.newEffect(r), why)
+	p.effectsFor(r, c).Refuse(c.newEffect(r), why)
 	p.drainGRPCRetryBody(w, r)
 	p.writeRefusal(w, r, why)
+}
+
+// effectsFor returns the lifecycle for the effect of one request.
+func (p *Proxy) effectsFor(r *http.Request, c call) egress.Effects {
+	return p.effects.WithTraceParent(tracing.ParentOf(r)).WithRequest(r.Method, c.path, c.isFencedWrite())
 }
 
 func (c call) newEffect(r *http.Request) effect.Effect {

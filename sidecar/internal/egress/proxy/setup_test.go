@@ -30,6 +30,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -58,6 +59,7 @@ type options struct {
 	scopes scope.Patterns
 	signed []route.Signature
 	limits int
+	stale  *stale.Counter
 	rules  route.Outcomes
 	form   errorform.Form // optionsFromProfile leaves it empty, so that requireRefusal finds the problem document
 	free   func(*os.File) (int64, error)
@@ -110,6 +112,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 		Node:       "n1",
 		Providers:  append([]proxy.Provider{provider}, o.more...),
 		Gate:       b.gate,
+		Stale:      o.stale,
 		Journal:    j,
 		Confirmer:  confirmer(o.confirm),
 		Signer:     o.signer,

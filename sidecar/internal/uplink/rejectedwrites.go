@@ -1,0 +1,35 @@
+package uplink
+
+import (
+	"context"
+	"fmt"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+)
+
+var _ stale.Authority = (*Uplink)(nil)
+
+// ReportRejectedWrites implements stale.Authority. It does not wait for a connection. If the authority does not
+// know the call or rejects the report, the totals count as taken, because a retry would not help.
+func (u *Uplink) ReportRejectedWrites(ctx context.Context, totals []stale.Total) (retry []string, err error) {
+	c, err := u.awaitConn(ctx, false)
+	if err != nil {
+		return nil, fmt.Errorf("report rejected writes: %w", err)
+	}
+	request := &pb.ReportRejectedWritesRequest{}
+	for _, t := range totals {
+		ref := &pb.LeaseRef{Scope: t.Scope.String(), Lease: t.Lease, Epoch: uint64(t.Epoch)}
+		request.Leases = append(request.Leases, &pb.RejectedWrites{Lease: ref, Total: t.Writes, First: t.First})
+	}
+	response, err := c.calls.ReportRejectedWrites(ctx, request)
+	switch status.Code(err) {
+	case codes.OK, codes.Unimplemented, codes.InvalidArgument:
+		return response.GetRetry(), nil
+	default:
+		return nil, fmt.Errorf("report rejected writes: %w", err)
+	}
+}
