@@ -89,7 +89,7 @@ func New(cfg Config) (*Forwarder, error) {
 	f := &Forwarder{
 		cfg: cfg, named: orderNamed(cfg.Providers, cfg.Named), listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
-			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer),
+			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer), Stale: cfg.Stale,
 		},
 	}
 	if cfg.Listen == nil {
