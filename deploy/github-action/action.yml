@@ -20,7 +20,7 @@ inputs:
     description: The start of the node name of that sidecar
     default: github-
   job-status:
-    description: Tells the post step of a cancel. Do not set it
+    description: Tells the post step how the job has ended. Do not set it
     default: ${{ job.status }}
 outputs:
   cause:

@@ -1,15 +1,137 @@
 package lease
 
-import "time"
+import (
+	"maps"
+	"strconv"
+	"time"
+)
 
 // The marks of this file only tell users what happened. No rule reads them.
+const (
+	// markWaited says how long the job waited for its grant, as time.Duration prints it.
+	markWaited Mark = "waited"
+	// markResult is the JobStatus that the holder has reported.
+	markResult Mark = "result"
+	// markExitCode is the exit code of a command that failed.
+	markExitCode Mark = "exit-code"
+	// markSentWrites is the number of writes that the sidecar has sent under the lease.
+	markSentWrites Mark = "sent-writes"
+	// markRejectedWrites is the number of stale writes that the sidecar has rejected.
+	markRejectedWrites Mark = "rejected-writes"
+)
 
-// markWaited says how long the job waited for its grant, as time.Duration prints it.
-const markWaited Mark = "waited"
+// JobStatus says whether the work under a lease has succeeded. It is empty if the holder did not say.
+type JobStatus string
+
+// The statuses that a holder can report.
+const (
+	JobSucceeded JobStatus = "succeeded"
+	JobFailed    JobStatus = "failed"
+)
+
+// IsKnown reports whether s is a status of this release.
+func (s JobStatus) IsKnown() bool { return s == JobSucceeded || s == JobFailed }
+
+// JobResult is how the work under a lease has ended. The zero value is an unknown result.
+type JobResult struct {
+	Status   JobStatus
+	ExitCode int // of a command that failed; 0: there is none
+}
+
+// String returns "succeeded", "failed", "failed (exit 3)" or "unknown".
+func (r JobResult) String() string {
+	switch {
+	case !r.Status.IsKnown():
+		return "unknown"
+	case r.Status == JobFailed && r.ExitCode != 0:
+		return "failed (exit " + strconv.Itoa(r.ExitCode) + ")"
+	}
+	return string(r.Status)
+}
+
+// WriteCount is a number of writes. The zero value is an unknown number.
+type WriteCount struct {
+	N     uint64
+	Known bool
+}
+
+// String returns the number, or "unknown".
+func (c WriteCount) String() string {
+	if !c.Known {
+		return "unknown"
+	}
+	return strconv.FormatUint(c.N, 10)
+}
 
 // Waited returns how long the job waited for its grant. It is 0 if the job did not wait, or an earlier
 // release has granted the lease.
 func (l Lease) Waited() time.Duration {
 	waited, _ := time.ParseDuration(l.Marks[markWaited]) // 0 without the mark
 	return waited
+}
+
+// MarkWaited returns l with the time that its job has waited for the grant.
+func (l Lease) MarkWaited(waited time.Duration) Lease {
+	l.Marks = l.Marks.with(markWaited, waited.String())
+	return l
+}
+
+// HasJob reports whether a job works under l. A keep, a delegation and the claim of an operator have no
+// result and no writes of their own.
+func (l Lease) HasJob() bool { return !l.isSessionless() && !l.IsDelegation() }
+
+// JobResult returns the result that the holder has reported with its release.
+func (l Lease) JobResult() JobResult {
+	status := JobStatus(l.Marks[markResult])
+	if !status.IsKnown() {
+		return JobResult{}
+	}
+	code, _ := strconv.Atoi(l.Marks[markExitCode]) // 0 without the mark
+	return JobResult{Status: status, ExitCode: code}
+}
+
+// SentWrites returns the number of writes that the sidecar has reported with the release.
+func (l Lease) SentWrites() WriteCount {
+	n, err := strconv.ParseUint(l.Marks[markSentWrites], 10, 64)
+	if err != nil {
+		return WriteCount{}
+	}
+	return WriteCount{N: n, Known: true}
+}
+
+// RejectedWrites returns the number of stale writes that the sidecar has rejected and reported.
+func (l Lease) RejectedWrites() uint64 {
+	n, _ := strconv.ParseUint(l.Marks[markRejectedWrites], 10, 64) // 0 without the mark
+	return n
+}
+
+// markJobEnd stores what a release says about the job. What is unknown gets no mark.
+func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
+	isReported := result.Status.IsKnown() || sent.Known
+	if !isReported || !l.HasJob() {
+		return
+	}
+	marks := Marks{}
+	maps.Copy(marks, l.Marks)
+	if result.Status.IsKnown() {
+		marks[markResult] = string(result.Status)
+	}
+	if result.Status == JobFailed && result.ExitCode != 0 {
+		marks[markExitCode] = strconv.Itoa(result.ExitCode)
+	}
+	if sent.Known {
+		marks[markSentWrites] = sent.String()
+	}
+	l.Marks = marks
+}
+
+// SplitHistory separates the marks that only tell users what happened from the others.
+func (m Marks) SplitHistory() (history, others Marks) {
+	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites}
+	for _, mark := range historyMarks {
+		if value, found := m[mark]; found {
+			history = history.with(mark, value)
+		}
+	}
+	return history, m.without(historyMarks...)
 }

@@ -36,10 +36,13 @@ func (m Marks) with(mark Mark, value string) Marks {
 	return out
 }
 
-// without returns a copy that has none of the marks.
+// without returns m without the marks. It copies m only if that has one of them.
 func (m Marks) without(marks ...Mark) Marks {
 	if len(m) == 0 {
 		return nil
+	}
+	if !slices.ContainsFunc(marks, m.has) {
+		return m
 	}
 	out := maps.Clone(m)
 	for _, mark := range marks {
@@ -49,6 +52,11 @@ func (m Marks) without(marks ...Mark) Marks {
 		return nil
 	}
 	return out
+}
+
+func (m Marks) has(mark Mark) bool {
+	_, found := m[mark]
+	return found
 }
 
 func (l Lease) hasMark(mark Mark) bool {

@@ -21,6 +21,9 @@ type ReleaseRequest struct {
 	Quiescence Quiescence
 	Succeeded  bool // the operation did what it was for: older ones are outdated from now on
 	Unfenced   bool // the sidecar admitted no request of the job. It changes only EndDetail
+
+	Result     JobResult  // only shown to users
+	SentWrites WriteCount // the same
 }
 
 // Release ends the lease that r names. The holder's quiescence receipt waives the lock delay
@@ -57,6 +60,7 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (C
 		}
 	}
 	l.clearSurvivors()
+	l.markJobEnd(r.Result, r.SentWrites)
 	how := endDetails{
 		by:        "node " + s.Node,
 		unknown:   r.Quiescence.Unknown,

@@ -124,8 +124,18 @@ func Heir() Option { return func(o *options) { o.request.Heir = true } }
 type Ending func(*pb.LocalReleaseRequest)
 
 // Succeeded records that the work has succeeded. Requests with a lower Ordinal are refused
-// from then on.
+// from then on. The history of the scope shows the result.
 func Succeeded() Ending { return func(r *pb.LocalReleaseRequest) { r.Succeeded = true } }
+
+// Failed records in the history of the scope that the work has failed. exitCode is that of a command, or 0
+// if there is none. Without Succeeded or Failed the result is unknown. A sidecar of an earlier release
+// ignores it.
+func Failed(exitCode int) Ending {
+	return func(r *pb.LocalReleaseRequest) {
+		r.Result = string(lease.JobFailed)
+		r.ExitCode = int32(exitCode)
+	}
+}
 
 // CancelledAt records when the work was told to end, as by a signal. The raw connections and tunnels that
 // were open at one of these times get an unknown outcome, because their remote work may go on. A sidecar of

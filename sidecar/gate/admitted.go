@@ -11,6 +11,7 @@ type leaseCounter struct {
 	restored bool // an earlier process may have admitted more
 	holds    int  // guarded by the mutex of leaseCounters
 	admitted atomic.Int64
+	sent     atomic.Int64 // the writes among them that were sent
 }
 
 // leaseCounters has a counter for each lease that a hold names. The counts are only shown to users.

@@ -59,7 +59,15 @@ func (k *Keeper) countEffects(c node.Count) node.Counted {
 		n, known := gate.CountAdmitted(c.Lease)
 		counted.Unfenced = known && n == 0
 	}
+	if gate, ok := k.cfg.Gate.(writeCounter); ok {
+		counted.SentWrites.N, counted.SentWrites.Known = gate.CountSentWrites(c.Lease)
+	}
 	return counted
+}
+
+// writeCounter is a Gate that counts the writes which were sent under a lease.
+type writeCounter interface {
+	CountSentWrites(lease string) (n uint64, known bool)
 }
 
 // admissionCounter is a Gate that counts the requests which it has admitted under a lease.

@@ -109,6 +109,8 @@ type Ending struct {
 	// NoWait says that the caller does not wait for the authority's response. The release may then wait
 	// a moment for another message, so that one transaction decides both.
 	NoWait bool
+	// Result is how the work has ended. It is only shown to users.
+	Result lease.JobResult
 }
 
 // Held is one hold with what belongs to its caller.

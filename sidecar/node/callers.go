@@ -4,6 +4,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -69,7 +70,10 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 		n.suspension.deferRelease(named, e)
 		return
 	}
+	result := e.Result
+	e.Result = lease.JobResult{} // a retry that adds only a result is still bare
 	for _, h := range named.holdsForKey() {
+		h.recordJobResult(result)
 		isBareRetry := h.activity == finished && e == (Ending{}) // it must not erase the options of the first release
 		if h.stage <= silencing && !isBareRetry {
 			h.activity = finished

@@ -84,7 +84,8 @@ type ReleaseCommand struct {
 	Ending
 	KeepFor time.Duration // the scope stays with the lineage of the lease; 0: it does not
 
-	Unfenced bool // a command or the steps of a job had the lease, and the gate admitted no request
+	Unfenced   bool // a command or the steps of a job had the lease, and the gate admitted no request
+	SentWrites lease.WriteCount
 
 	Delegation lease.DelegationRequest
 }

@@ -100,7 +100,8 @@ type (
 		Unknown int             // effects without an outcome
 		Left    []effect.Effect // those, and settled ones that the authority may believe open
 
-		Unfenced bool // the gate is known to have admitted no request under the lease
+		Unfenced   bool // the gate is known to have admitted no request under the lease
+		SentWrites lease.WriteCount
 	}
 	// ResetEnded answers Work.Reset: nothing of the hook runs any more, or a Search finds what does.
 	ResetEnded struct {

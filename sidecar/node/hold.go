@@ -64,6 +64,10 @@ type endState struct {
 	graceUntil      boottime.Instant // by then this process has read a release that arrived while it was paused
 	callerLeft      bool             // the caller needs to learn nothing more
 	waitingRelease  *Ending          // its caller has asked for it while the hold was suspended
+
+	// These are for the history of the scope. They are not stored, so a restart makes them unknown.
+	jobResult  lease.JobResult
+	sentWrites lease.WriteCount
 }
 
 func (h *hold) isRenewed() bool { return h.reliance == renewed }

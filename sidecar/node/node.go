@@ -197,6 +197,7 @@ func (n *Node) dispatchEffectCount(c Counted) {
 	case toRelease:
 		n.withHold(c.Of.hold, func(h *hold) {
 			h.unfenced = c.Unfenced
+			h.sentWrites = c.SentWrites
 			n.releases.onEffectsCounted(h, q)
 		})
 	case toGiveBack:

@@ -75,6 +75,7 @@ func (n *releases) onWorkStopped(h *hold) {
 		}
 		h.markNotKept("another hold of the same operation still has the scope")
 		n.sharing.passOnSuccess(h, other)
+		h.passOnJobResult(other)
 		n.finishRelease(h)
 	case n.session.id != "":
 		n.awaitOutcomes(h)
@@ -139,6 +140,8 @@ func (n *releases) sendRelease(h *hold, q lease.Quiescence) {
 	c.Succeeded = c.Succeeded || h.sharerSucceeded
 	hadCommandOrSteps := h.request.Binding.Work != "" || h.request.Binding.Detach > 0
 	c.Unfenced = h.unfenced && !h.shared && hadCommandOrSteps
+	c.Result = h.jobResult
+	c.SentWrites = h.sentWrites
 	if h.keeps {
 		c.KeepFor = h.request.KeepFor
 	}

@@ -43,6 +43,9 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 			overview.Draining, overview.Cleaning, overview.Claimed, stateEnded),
 	}
 	v := view{Template: "leases", Nav: "leases", Shape: fixedShape, Data: &data}
+	if data.State.Chosen == stateEnded && r.Value("as") == "csv" {
+		return d.exportEndedLeases(r)
+	}
 	if data.State.Chosen == stateEnded {
 		v.Shape = "" // counting them is too much work to repeat at every change
 		return v, d.loadEndedLeases(r, &data)
@@ -60,13 +63,17 @@ func (d *Dashboard) showLeasesPage(r *request) (view, error) {
 	return v, err
 }
 
-// loadEndedLeases asks the store, which takes a search with * for a pattern of scopes.
-func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
+// endedLeasesQuery returns the query for the store, which takes a search with * for a pattern of scopes.
+func (r *request) endedLeasesQuery() operator.LeaseQuery {
 	q := operator.LeaseQuery{State: stateEnded, Node: r.Value("node"), Search: strings.Trim(r.Value("q"), "*"), Page: r.storePageRequest()}
 	if _, err := scope.ParsePattern(r.Value("q")); err == nil {
 		q.Scope, q.Search = r.Value("q"), ""
 	}
-	found, err := d.Operator.Leases(r.Context(), r.Person, q)
+	return q
+}
+
+func (d *Dashboard) loadEndedLeases(r *request, data *leasesData) error {
+	found, err := d.Operator.Leases(r.Context(), r.Person, r.endedLeasesQuery())
 	for _, row := range found.Rows {
 		data.Ended = append(data.Ended, row.Lease)
 	}
@@ -104,10 +111,17 @@ func writeLeasesCSV(w io.Writer, rows []*overview.Held) error {
 		l := h.Lease
 		record := []string{string(h.State), h.Of.Name, l.Holder.String(), l.Node, l.Epoch.Short(),
 			l.AcquiredAt.UTC().Format(time.RFC3339), strconv.Itoa(len(h.Of.Queue)), l.Origin.By, l.Origin.Link}
+		records = append(records, record)
+	}
+	return writeEscapedCSV(w, records)
+}
+
+// writeEscapedCSV writes records for a spreadsheet. It escapes their cells in place.
+func writeEscapedCSV(w io.Writer, records [][]string) error {
+	for _, record := range records {
 		for i, text := range record {
 			record[i] = escapeCSVCell(text)
 		}
-		records = append(records, record)
 	}
 	if _, err := io.WriteString(w, "\uFEFF"); err != nil { // without the mark, Excel does not read UTF-8
 		return err

@@ -68,6 +68,10 @@ spec:
         elif [ "${CI_JOB_STATUS:-}" = canceled ]; then
           export FORGEYARD_CANCELLED_AT=now
         fi
+        case "${CI_JOB_STATUS:-}" in
+          success) export FORGEYARD_RESULT=succeeded ;;
+          failed) export FORGEYARD_RESULT=failed ;;
+        esac
         forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID"
       )
       forgeyard_release

@@ -134,6 +134,17 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
 
 
+def _describe_result(error: BaseException | None) -> _Message:
+    """Return the fields of a release for a block that has ended with this exception, or with none."""
+    if isinstance(error, GeneratorExit):  # a generator was closed inside the block, which says nothing about the work
+        return {}
+    if error is None or (isinstance(error, SystemExit) and error.code in (None, 0)):
+        return {"succeeded": True}
+    if isinstance(error, SystemExit) and isinstance(error.code, int):
+        return {"result": "failed", "exit_code": error.code % 256}
+    return {"result": "failed"}
+
+
 def _add_to_no_proxy(base_urls: dict[str, str]) -> None:
     """Keep urllib, requests and child processes from sending the hold key to a company's HTTP proxy."""
     if not any(os.environ.get(name) for name in ("http_proxy", "HTTP_PROXY", "all_proxy", "ALL_PROXY")):
@@ -291,6 +302,8 @@ class Hold:
         self._pid, self._started_at = os.getpid(), _read_clock()
         self._claimed = ""  # the last lease that was claimed
         self._cancelled_at: list[str] = []
+        self._result: _Message = {}  # the fields of the release that say how the block has ended
+        self._reports_result = True
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
@@ -543,11 +556,17 @@ class Hold:
         request = {"hold_key": self._event["hold_key"]}
         if self._cancelled_at:
             request["cancelled_at"] = self._cancelled_at[:_MAX_CANCELS]
+        result = self._result if self._reports_result else {}
         while True:
             try:
-                return self._sidecar.call("/v1/release", request)
+                return self._sidecar.call("/v1/release", {**request, **result})
             except _UnknownHoldError:
                 return {"state": "lost", "detail": "the sidecar had ended the hold before its release"}
+            except RefusedError:
+                if "result" not in result:
+                    raise
+                result = {}  # a sidecar before 0.4 rejects the field
+                continue
             except UnreachableError:
                 if self._closed:  # by _expire_if_due
                     raise self._sidecar.build_unreachable_error(f"{self.scope} was not released, and expires") from None
@@ -559,7 +578,8 @@ class Hold:
             self._sidecar.close()
             self._changed.notify_all()
 
-    def _finish(self) -> None:
+    def _finish(self, error: BaseException | None = None) -> None:
+        self._result = _describe_result(error)
         if os.getpid() != self._pid:  # a fork that leaves the block must not end the hold of its parent
             return
         try:
@@ -612,12 +632,12 @@ def hold(
         held._acquire()
         _add_to_no_proxy(held.base_urls)
         yield held
-    except KeyboardInterrupt:
+    except KeyboardInterrupt as error:
         with contextlib.suppress(Error):  # the user wants the program to end, whatever became of the hold
-            held._finish()
+            held._finish(error)
         raise
-    except BaseException:
-        held._finish()
+    except BaseException as error:
+        held._finish(error)
         raise
     held._finish()
 
@@ -636,6 +656,7 @@ class _FixtureHolds:
     def acquire(self, scope: str, *, wait: float = 600, **options: Any) -> Hold:
         options.setdefault("holder", self._holder)
         self.holds.append(self._stack.enter_context(hold(scope, wait=wait, on_stop=self._interrupt_test, **options)))
+        self.holds[-1]._reports_result = False  # a fixture ends without an exception, also after a failed test
         return self.holds[-1]
 
     def release(self) -> None:

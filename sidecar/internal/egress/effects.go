@@ -90,8 +90,15 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 		return nil, nil, refused
 	}
 	x.Metrics.Running.Inc()
+	if !e.IsKilledCommand() { // that effect only records the end of the job
+		permit.AddSentWrites(1)
+	}
 	return &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}, nil, nil
 }
+
+// MarkUnsent takes the effect out of the sent writes of its lease, because none of its bytes has left.
+// Call it at most once, before End.
+func (l *RunningEffect) MarkUnsent() { l.Permit.AddSentWrites(-1) }
 
 // MarkComplete must succeed before the last byte of an Incomplete effect is sent. It waits for the disk.
 func (l *RunningEffect) MarkComplete() error {

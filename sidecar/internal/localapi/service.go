@@ -208,8 +208,12 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 			return nil, toStatus(&inputError{"hand_on_to", id, "must be the ULID of a request that waits"})
 		}
 	}
+	result, err := parseJobResult(r)
+	if err != nil {
+		return nil, toStatus(err)
+	}
 	var n node.Notice
-	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait()}
+	e := node.Ending{Succeeded: r.GetSucceeded(), HandOnTo: r.GetHandOnTo(), NoWait: r.GetNoWait(), Result: result}
 	key, term, err := v.findCallerTerm(ctx, r.GetHoldKey())
 	if err == nil {
 		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())

@@ -26,6 +26,8 @@ func (c *Coordinator) Cleaned(ctx context.Context, caller Caller, r Ref, e Endin
 	sum := coordinator.Digest("cleaned", e.digestFields(r.Session, r.Scope, r.Lease, r.Epoch, e.Quiescence.Unknown, e.Succeeded, failed))
 	return c.runScopeCommand(ctx, caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
 		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: lease.Released, Quiescence: e.Quiescence, Succeeded: e.Succeeded}
+		release.Result = e.Result
+		release.SentWrites = e.SentWrites
 		return e.addKeepToRelease(r, decide.Cleaned(s, lease.CleanedRequest{ReleaseRequest: release, Failed: failed}))
 	})
 }

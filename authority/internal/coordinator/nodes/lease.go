@@ -69,6 +69,10 @@ type Ending struct {
 	Unfenced   bool          `json:"-"` // the sidecar admitted no request. Not in the digest: a retry after a restart lacks it
 
 	Delegation lease.DelegationRequest `json:"-"` // not in the digest, because an older replica ignores it
+
+	// These are only shown to users. They are not in the digest: a retry after a restart lacks them.
+	Result     lease.JobResult  `json:"-"`
+	SentWrites lease.WriteCount `json:"-"`
 }
 
 // Release ends a lease on its holder's quiescence receipt.
@@ -92,6 +96,8 @@ func (c *Coordinator) PlanRelease(caller Caller, r Ref, e Ending) Plan {
 	sum := coordinator.Digest("release", e.digestFields(r.Session, r.Scope, r.Lease, r.Epoch, e.Why, e.Quiescence.Unknown, e.Succeeded, e.HandOnTo))
 	p := c.planScopeCommand(caller, r.Request, r.Scope, sum, func(s scope.Scope) decide.Action {
 		release := lease.ReleaseRequest{Ref: r.toLeaseRef(), Why: e.Why, Quiescence: e.Quiescence, Succeeded: e.Succeeded, Unfenced: e.Unfenced}
+		release.Result = e.Result
+		release.SentWrites = e.SentWrites
 		if e.HandOnTo != "" {
 			return decide.HandOn(s, release, e.HandOnTo)
 		}

@@ -268,9 +268,10 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 	asks := w.LeaseAsks()
 	steps := make([]validatedChange, len(asks))
 	answers := make([]lease.Answer, len(asks))
+	waited := s.measureWait(f, w)
 	for i, a := range asks {
 		var refused *lease.Answer
-		steps[i], refused = s.planGrant(f, a.Scope, holder, w.Request(a))
+		steps[i], refused = s.planGrant(f, a.Scope, holder, w.Request(a), waited)
 		if refused != nil {
 			s.refuseWaiter(f, w, *refused)
 			return
@@ -291,7 +292,7 @@ func (s *txState) grantAllScopes(f lease.Facts, w waitqueue.Waiter) {
 }
 
 // planGrant computes the grant of one scope without applying it, or returns the refusal.
-func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session, r lease.AcquireRequest) (validatedChange, *lease.Answer) {
+func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session, r lease.AcquireRequest, waited time.Duration) (validatedChange, *lease.Answer) {
 	c := s.buildCase(Action{Scope: sc})
 	c.Sessions[holder.ID] = holder
 	ch, a := f.Grant(s.policyOf(sc), c, holder, r)
@@ -309,6 +310,7 @@ func (s *txState) planGrant(f lease.Facts, sc scope.Scope, holder lease.Session,
 	s.addListing(f, &ch, a.Lease)
 	s.addUnlistedMarks(f, &ch, a.Lease)
 	addParallelMark(s.policyOf(sc), &ch, a.Lease)
+	addWaitedMark(waited, &ch, a.Lease)
 	return s.validateChange(sc, c, ch, a)
 }
 

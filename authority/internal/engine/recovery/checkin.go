@@ -109,7 +109,7 @@ func (w Witness) CheckIn(c Config, r store.Roster) (after store.Roster, changed 
 	in.Lost = in.Lost.mapLeases(omitLegacyMarks)
 	in.Lost = in.Lost.omitUnchangedLowerings()
 	var trailer []byte
-	in.Lost, trailer = in.Lost.detachListings()
+	in.Lost, trailer = in.Lost.detachTrailer()
 	text, err := json.Marshal(in)
 	if err != nil {
 		return r, nil, fmt.Errorf("encode the check-in: %w", err)
@@ -207,6 +207,6 @@ func decodeCheckIn(text string) (in checkIn, err error) {
 	if err := decoder.Decode(&in); err != nil {
 		return checkIn{}, err
 	}
-	in.Lost, err = in.Lost.mapLeases(restoreLegacyMarks).attachListings(decoder)
+	in.Lost, err = in.Lost.mapLeases(restoreLegacyMarks).attachTrailer(decoder)
 	return in, err
 }

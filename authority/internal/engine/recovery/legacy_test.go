@@ -135,3 +135,17 @@ func addJSONFields(fields map[string]bool, path string, of reflect.Type) {
 		fields[path] = true
 	}
 }
+
+func TestCheckIn_HasHistoryMarksOnlyWhereRelease03DoesNotRead(t *testing.T) {
+	t.Parallel()
+	history := lease.Marks{"waited": "2s", "result": "failed", "exit-code": "3", "sent-writes": "1", "rejected-writes": "2"}
+	for _, others := range []lease.Marks{{"given-back": "node a"}, {"given-back": "node a", "listing": "of the lease"}} {
+		maps.Copy(others, history)
+		l := givenBackLease(t, others)
+		text := checkInWith(t, l)
+		requireLeaseInCheckIn(t, text, l)
+		var read json.RawMessage
+		require.NoError(t, json.NewDecoder(strings.NewReader(text)).Decode(&read))
+		require.NotContains(t, string(read), "marks")
+	}
+}

@@ -146,6 +146,8 @@ func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	return nodes.Ending{
 		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
 		Unfenced: m.GetUnfenced(), Delegation: lease.DelegationRequest{LeaseID: m.GetDelegation(), Uses: int(m.GetDelegatedUses())},
+		Result:     lease.JobResult{Status: lease.JobStatus(m.GetResult()), ExitCode: int(m.GetExitCode())},
+		SentWrites: lease.WriteCount{N: m.GetSentWrites(), Known: m != nil && m.SentWrites != nil},
 	}, err
 }
 

@@ -981,7 +981,11 @@ type LocalReleaseRequest struct {
 	NoWait   bool   `protobuf:"varint,1000,opt,name=no_wait,json=noWait,proto3" json:"no_wait,omitempty"` // answer when the release is on its way to the authority
 	// When the work was told to end, as by a signal; at most 100 times. Raw connections and tunnels that
 	// were open then get an unknown outcome.
-	CancelledAt   []*timestamppb.Timestamp `protobuf:"bytes,1001,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
+	CancelledAt []*timestamppb.Timestamp `protobuf:"bytes,1001,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
+	// How the work ended, for the history of the scope: succeeded or failed. It changes no decision. If it
+	// is empty, the result is unknown, unless succeeded is true.
+	Result        string `protobuf:"bytes,1002,opt,name=result,proto3" json:"result,omitempty"`
+	ExitCode      int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1049,6 +1053,20 @@ func (x *LocalReleaseRequest) GetCancelledAt() []*timestamppb.Timestamp {
 		return x.CancelledAt
 	}
 	return nil
+}
+
+func (x *LocalReleaseRequest) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
+func (x *LocalReleaseRequest) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
 }
 
 type LocalClaimRequest struct {
@@ -2954,14 +2972,16 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
-	"\x10_fenced_requests\"\xc6\x01\n" +
+	"\x10_fenced_requests\"\xfd\x01\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
 	"\n" +
 	"hand_on_to\x18\x03 \x01(\tR\bhandOnTo\x12\x18\n" +
 	"\ano_wait\x18\xe8\a \x01(\bR\x06noWait\x12>\n" +
-	"\fcancelled_at\x18\xe9\a \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\".\n" +
+	"\fcancelled_at\x18\xe9\a \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\x12\x17\n" +
+	"\x06result\x18\xea\a \x01(\tR\x06result\x12\x1c\n" +
+	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +

@@ -2698,6 +2698,10 @@ type Release struct {
 	// older authority releases without one.
 	Delegation    string `protobuf:"bytes,1002,opt,name=delegation,proto3" json:"delegation,omitempty"`
 	DelegatedUses uint32 `protobuf:"varint,1003,opt,name=delegated_uses,json=delegatedUses,proto3" json:"delegated_uses,omitempty"`
+	// The next three fields are only shown to users.
+	Result        string  `protobuf:"bytes,1004,opt,name=result,proto3" json:"result,omitempty"`                                  // succeeded or failed; empty: the holder did not say
+	ExitCode      int32   `protobuf:"varint,1005,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`             // of a command that failed; 0: there is none
+	SentWrites    *uint64 `protobuf:"varint,1006,opt,name=sent_writes,json=sentWrites,proto3,oneof" json:"sent_writes,omitempty"` // absent if the sidecar does not know the number
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2805,6 +2809,27 @@ func (x *Release) GetDelegation() string {
 func (x *Release) GetDelegatedUses() uint32 {
 	if x != nil {
 		return x.DelegatedUses
+	}
+	return 0
+}
+
+func (x *Release) GetResult() string {
+	if x != nil {
+		return x.Result
+	}
+	return ""
+}
+
+func (x *Release) GetExitCode() int32 {
+	if x != nil {
+		return x.ExitCode
+	}
+	return 0
+}
+
+func (x *Release) GetSentWrites() uint64 {
+	if x != nil && x.SentWrites != nil {
+		return *x.SentWrites
 	}
 	return 0
 }
@@ -4224,7 +4249,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"RenewLease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x121\n" +
-	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\xa7\x03\n" +
+	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\x95\x04\n" +
 	"\aRelease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12'\n" +
@@ -4239,7 +4264,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"delegation\x18\xea\a \x01(\tR\n" +
 	"delegation\x12&\n" +
-	"\x0edelegated_uses\x18\xeb\a \x01(\rR\rdelegatedUses\"\xe6\x01\n" +
+	"\x0edelegated_uses\x18\xeb\a \x01(\rR\rdelegatedUses\x12\x17\n" +
+	"\x06result\x18\xec\a \x01(\tR\x06result\x12\x1c\n" +
+	"\texit_code\x18\xed\a \x01(\x05R\bexitCode\x12%\n" +
+	"\vsent_writes\x18\xee\a \x01(\x04H\x00R\n" +
+	"sentWrites\x88\x01\x01B\x0e\n" +
+	"\f_sent_writes\"\xe6\x01\n" +
 	"\x03Use\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -4577,6 +4607,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[19].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[21].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[25].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[40].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),

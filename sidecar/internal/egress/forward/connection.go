@@ -104,6 +104,9 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	c := &connection{f: f, dest: w, permit: permit, caller: caller}
 	dialed, err := c.dialAndForward()
 	state, reason := c.classifyOutcome(err)
+	if c.written == 0 {
+		life.MarkUnsent()
+	}
 	life.End(state, reason, 0, zap.Int64("sent_bytes", c.written))
 	life.AppendOutcome()
 	if !dialed {

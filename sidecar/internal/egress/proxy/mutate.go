@@ -128,6 +128,7 @@ func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request) {
 		Term:   s.life.Permit.Term(),
 		Effect: s.life.Effect.ID,
 	}
+	s.life.MarkUnsent()
 	s.life.End(effect.Failed, "not-sent: the sidecar stops", 0)
 	s.life.AppendOutcome()
 	s.life.Done()

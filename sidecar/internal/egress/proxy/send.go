@@ -134,6 +134,9 @@ func (s *mutation) recordOutcome() {
 		reason = "abandoned, because it leaves nothing that others use: " + reason
 		status = 0
 	}
+	if s.attempt.Sent == effect.NotSent {
+		s.life.MarkUnsent()
+	}
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
 	s.settleEarlierAttempts()
 	s.wantsProbe = s.state == effect.Unknown && s.shouldProbe()

@@ -81,11 +81,16 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 }
 
 func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
-	return &pb.Release{
+	out := &pb.Release{
 		Lease: ToRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
 		Left: wire.ToEffects(r.Left, nodeName), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
 		KeepFor: optionalDuration(r.KeepFor), Unfenced: r.Unfenced, Delegation: r.Delegation.LeaseID, DelegatedUses: uint32(r.Delegation.Uses),
+		Result: string(r.Result.Status), ExitCode: int32(r.Result.ExitCode),
 	}
+	if r.SentWrites.Known {
+		out.SentWrites = new(r.SentWrites.N)
+	}
+	return out
 }
 
 func toReportUses(uses []lease.Use) *pb.ReportUses {

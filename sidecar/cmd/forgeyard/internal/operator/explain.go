@@ -94,13 +94,14 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 	}
 	if recent := r.GetRecent(); len(recent) > 0 {
 		g.Line("\nformer leases:")
-		g.Row("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")
+		g.Row(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
 			why := l.GetEndReason()
 			if l.GetEndDetail() != "" {
 				why += ": " + l.GetEndDetail()
 			}
-			g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l))
+			cells := []any{show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), why, l.GetEndedBy(), formatUnknownEffectCount(l)}
+			g.Row(withHistoryCells(l, cells...)...)
 		}
 	}
 	if audit := r.GetAudit(); len(audit) > 0 {

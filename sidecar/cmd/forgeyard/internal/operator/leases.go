@@ -2,6 +2,7 @@ package operator
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -16,7 +17,8 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "leases", Short: "List the leases with their holders",
 		Long: "List the leases with their holders, newest first. EXPIRES IN is how long a lease would\n" +
-			"last if its node stopped renewing it now. It does not say when the scope becomes free.",
+			"last if its node stopped renewing it now. It does not say when the scope becomes free.\n" +
+			"A list with ended leases also shows the result of each job, its wait and its writes.",
 	}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
@@ -32,7 +34,12 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 }
 
 func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
-	origins.writeHeader(g, "SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE")
+	showsHistory := slices.ContainsFunc(rows, func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) })
+	titles := []any{"SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE"}
+	if showsHistory {
+		titles = withHistoryTitles(titles...)
+	}
+	origins.writeHeader(g, titles...)
 	for _, r := range rows {
 		l := r.GetLease()
 		alive, expires := show.Yes(r.GetAlive(), "yes", "no"), show.Span(r.GetExpiresIn())
@@ -42,7 +49,11 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
-		origins.writeRow(g, l.GetOrigin(), l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt()))
+		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
+		if showsHistory {
+			cells = withHistoryCells(l, cells...)
+		}
+		origins.writeRow(g, l.GetOrigin(), cells...)
 	}
 }
 

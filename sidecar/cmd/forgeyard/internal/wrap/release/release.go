@@ -18,6 +18,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -38,7 +39,10 @@ In an outage of the authority, a suspended lease is released only when the autho
 confirmed it. The command waits for that until the end of the sidecar's session.grace.
 
 After a cancel of the job, set FORGEYARD_CANCELLED_AT to now, or to @FILE for the time at which
-that file was written. Raw connections that were open then get an unknown outcome.`
+that file was written. Raw connections that were open then get an unknown outcome.
+
+For the history of the scope, set FORGEYARD_RESULT to succeeded, failed or an exit code. Without
+it and without --succeeded, the result of the job is unknown.`
 
 const helpEnd = `Exit codes:
   0     the scopes are released, or nothing was acquired and --succeeded is not given
@@ -54,6 +58,7 @@ type releaseRun struct {
 	app         *cli.App
 	lineage     string
 	succeeded   bool
+	result      lease.JobResult // for the history of the scope
 	cancelledAt []*timestamppb.Timestamp
 	reported    map[string]bool // by lease; the response for the first scope of a set repeats the others
 	repeats     map[string]bool // by key; holds of a repeated `forgeyard acquire`, whose end is not that of the lease
@@ -84,6 +89,9 @@ func (r *releaseRun) dialAndRelease(ctx context.Context) error {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: "--lineage: must be given, because " + wrap.LineageVariable + " of `forgeyard acquire` is not set"}
 	}
 	r.cancelledAt = readCancelTimes(r.app)
+	if !r.succeeded {
+		r.result = readJobResult(r.app)
+	}
 	r.grace = wrap.GraceWait{Say: r.app.Say, Delayed: "the release"}
 	c, err := client.Dial(r.app.Socket)
 	if err == nil {
@@ -201,6 +209,7 @@ func (r *releaseRun) checkNoLeaseLost(own, all []*pb.HoldEvent) error {
 func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.HoldEvent, others []*pb.HoldEvent) error {
 	control.Flush(ctx, control.ParseAddresses(slices.Collect(maps.Values(h.GetAddresses()))))
 	request := &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Succeeded: r.succeeded && r.lost == nil, CancelledAt: r.cancelledAt}
+	wrap.WithResult(r.result)(request)
 	var last *pb.HoldEvent
 	send := func(ctx context.Context) (err error) {
 		last, err = c.API().Release(ctx, request)

@@ -39,7 +39,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
-		unknown, err := h.Release(ctx, append(how, client.CancelledAt(r.cancelTimes...))...)
+		unknown, err := h.Release(ctx, append(how, client.CancelledAt(r.cancelTimes...), wrap.WithResult(r.result))...)
 		r.status.Unknown = unknown
 		released <- err
 	}()

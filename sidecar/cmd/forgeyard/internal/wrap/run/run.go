@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -57,13 +58,14 @@ type scopeRun struct {
 	network     *confine.Network // of the command; nil without a namespace of its own
 	sshFolder   sshmux.Folder
 	status      Status
-	job         ownership.Job // that it asks for; empty: it has inherited none
-	parent      string        // secret: the key of the hold in which the run is nested; empty: none
-	awaited     bool          // the sidecar knows of the command, and waits for its end
-	killed      bool          // the command, because the hold had ended
-	cancelTimes []time.Time   // at which the last command was told to end
-	unkept      error         // why the release has made no keep, if the sidecar has said so
-	releaseErr  error         // of the release
+	job         ownership.Job   // that it asks for; empty: it has inherited none
+	parent      string          // secret: the key of the hold in which the run is nested; empty: none
+	awaited     bool            // the sidecar knows of the command, and waits for its end
+	killed      bool            // the command, because the hold had ended
+	cancelTimes []time.Time     // at which the last command was told to end
+	result      lease.JobResult // for the history of the scope
+	unkept      error           // why the release has made no keep, if the sidecar has said so
+	releaseErr  error           // of the release
 	checker     checker
 	grace       wrap.GraceWait // before the start of the command
 }
@@ -139,6 +141,7 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	fencedBefore := r.countFencedRequests(hold.Context(), at.Client)
 	group, err := r.startCommand(hold, parts, at, signals)
 	if err != nil {
+		r.result.Status = lease.JobFailed
 		r.releaseHold(ctx, hold, signals)
 		return r.finishNotStarted(err)
 	}
@@ -154,6 +157,7 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		return r.finishLost(err)
 	}
 	code := wrap.CodeOfWork(group, r.killed)
+	r.result = judgeCommand(err, cmp.Or(group.Code(), code))
 	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, hold, code)
 	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)

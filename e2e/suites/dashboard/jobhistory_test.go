@@ -1,0 +1,35 @@
+package dashboard_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/client"
+)
+
+func TestEndedLease_ShowsItsResultInPagesAndCSV(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	node := s.startNode("node-a", "", steadySession())
+	h := s.acquireScopes(node, "deployment:web-6", prod)
+	release := &pb.LocalReleaseRequest{HoldKey: h.GetHoldKey(), Result: "broken"}
+	c, err := client.Dial(node.Socket)
+	require.NoError(t, err)
+	defer c.Close()
+	_, err = c.API().Release(t.Context(), release)
+	require.ErrorContains(t, err, "must be succeeded, failed or empty")
+	release.Result = "failed"
+	release.ExitCode = 3
+	_, err = c.API().Release(t.Context(), release)
+	require.NoError(t, err)
+
+	v := s.newVisitor()
+	v.press(v.open("/leases"), "Sign in", "token", s.adminToken())
+	for _, path := range []string{"/scope?s=" + prod, "/leases?state=ended", "/job?id=" + h.GetLease()} {
+		require.Contains(t, v.waitForText(path, "failed (exit 3)").Text(), "0 sent", path)
+	}
+	require.Contains(t, v.open("/leases?state=ended&as=csv").HTML, ",released,failed,3,0.000,0,0\n")
+}

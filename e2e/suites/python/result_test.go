@@ -1,0 +1,25 @@
+package python_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+func TestHold_ReportsHowItsBlockEnded(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, "free")
+	node := s.startSidecar(cluster.SidecarConfig{Node: "node-a"})
+	failing := s.startHolder(node.Socket, arguments{"scope": board})
+	failing.waitForLine("held")
+	failing.sendCommand("raise")
+	failing.finish()
+	require.Regexp(t, ` failed +- +0 +0\n`, s.runForgeyard("leases", "--ended"))
+
+	succeeding := s.startHolder(node.Socket, arguments{"scope": board})
+	succeeding.waitForLine("held")
+	succeeding.finish()
+	require.Regexp(t, ` succeeded +- +0 +0\n`, s.runForgeyard("leases", "--ended"))
+}

@@ -1,0 +1,50 @@
+package scenario_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
+	t.Parallel()
+	const (
+		write   = `curl -sf -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/a"`
+		read    = `curl -s "$FORGEYARD_URL_PLANS/plans/a"`
+		acquire = `eval "$(forgeyard acquire --scope $S --for 1h)"; `
+	)
+	q := startQueue(t, "sqlite")
+	for name, c := range map[string]struct {
+		script string
+		code   int
+		cells  string // result, wait, sent and rejected writes
+	}{
+		"success": {`forgeyard run --scope $S sh -c '` + write + `;` + read + `;` + write + `'`, 0, `succeeded +- +2 +0`},
+		"failure": {`forgeyard run --scope $S sh -c 'exit 3'`, 3, `failed \(exit 3\) +- +0 +0`},
+		"nested":  {`forgeyard run --scope $S sh -c "forgeyard run --scope $S false; true"`, 0, `succeeded +- +0 +0`},
+		"silent":  {acquire + `forgeyard release`, 0, `unknown +- +0 +0`},
+		"flag":    {acquire + `forgeyard release --succeeded`, 0, `succeeded +- +0 +0`},
+		"trap":    {acquire + `trap 'FORGEYARD_RESULT=$? forgeyard release' EXIT; exit 4`, 4, `failed \(exit 4\) +- +0 +0`},
+		"typo":    {acquire + `FORGEYARD_RESULT=ok forgeyard release`, 0, `unknown +- +0 +0`},
+	} {
+		s := "acme/environment:" + name
+		q.b.runAsJob(q.nodes[0], c.code, "S="+s+"; "+c.script)
+		q.b.waitForOutput([]string{"leases", "--ended", "--scope", s}, " "+c.cells+`\n`)
+		require.Regexp(t, " "+c.cells+`\n`, q.b.runAsOperator("concurrency", "explain", s), name)
+	}
+}
+
+func TestEndedLease_HasItsWaitInTheQueue(t *testing.T) {
+	t.Parallel()
+	const prod = "acme/environment:prod"
+	q := startQueue(t, "sqlite")
+	first := q.acquire(0, q.parseScope(prod))
+	second := q.startRun(1, "", "--scope", prod, "--wait", "1h")
+	second.waitUntilQueued()
+	require.NotContains(t, q.b.runAsOperator("leases", "--ended", "-o", "json"), `"waited"`)
+
+	_, err := first.Release(t.Context())
+	require.NoError(t, err)
+	second.waitUntilStarted()
+	require.Contains(t, q.b.runAsOperator("leases", "--state", "live", "-o", "json"), `"waited"`)
+}
