@@ -105,6 +105,12 @@ func (l Lease) RejectedWrites() uint64 {
 	return n
 }
 
+// MarkRejectedWrites returns l with the number of its stale writes.
+func (l Lease) MarkRejectedWrites(total uint64) Lease {
+	l.Marks = l.Marks.with(markRejectedWrites, strconv.FormatUint(total, 10))
+	return l
+}
+
 // markJobEnd stores what a release says about the job. What is unknown gets no mark.
 func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
 	isReported := result.Status.IsKnown() || sent.Known

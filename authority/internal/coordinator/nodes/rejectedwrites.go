@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"math"
-	"strconv"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
@@ -91,19 +89,16 @@ func (r RejectedWrites) isForOwnLease(caller Caller, l lease.Lease) bool {
 }
 
 func (r RejectedWrites) markLease(ctx context.Context, db store.LeaseMarks, l lease.Lease) error {
-	stored, _ := strconv.ParseUint(l.Marks[coordinator.MarkRejectedWrites], 10, 64) // 0 without the mark
+	stored := l.RejectedWrites()
 	total := min(r.Total, math.MaxInt32)
 	if total <= stored {
 		return nil
 	}
-	marks := lease.Marks{}
-	maps.Copy(marks, l.Marks)
-	marks[coordinator.MarkRejectedWrites] = strconv.FormatUint(total, 10)
 	var lines []lease.Audit
 	if stored == 0 {
 		lines = append(lines, r.toAuditLine(l))
 	}
-	return db.MarkEndedLease(ctx, l, marks, lines)
+	return db.MarkEndedLease(ctx, l, l.MarkRejectedWrites(total).Marks, lines)
 }
 
 func (r RejectedWrites) toAuditLine(l lease.Lease) lease.Audit {

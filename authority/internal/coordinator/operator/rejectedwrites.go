@@ -14,7 +14,7 @@ const maxShownRejections = 5
 func (c *Coordinator) addRejections(ctx context.Context, v View, s *Situation) error {
 	marked := 0
 	for _, l := range s.Past {
-		if l.Marks[coordinator.MarkRejectedWrites] != "" {
+		if l.RejectedWrites() > 0 {
 			marked++
 		}
 	}
