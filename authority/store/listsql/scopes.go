@@ -20,3 +20,11 @@ func (d Dialect) Ordinals(columns string, of store.Selection, after scope.ID, li
 	where := allOf(sqlCondition(`ordinal <> 0`), sqlCondition(`id > ?`, after[:]), d.matchesSelection(`name`, of))
 	return List{parts: []Query{d.buildQuery(`SELECT `+columns+` FROM scope`, where, ` ORDER BY id`)}, limit: limit}
 }
+
+// ScopesAfter is Scopes without a text, for the page that follows a name.
+func (d Dialect) ScopesAfter(columns string, of store.Selection, after string, limit int) (List, Query) {
+	name := fmt.Sprintf(d.Unsorted, `name`)
+	all := allOf(sqlCondition(`epoch > 0`), d.matchesSelection(`name`, of))
+	rows := d.buildQuery(`SELECT `+columns+` FROM scope`, allOf(all, sqlCondition(name+` > ?`, after)), ` ORDER BY `+name)
+	return List{parts: []Query{rows}, limit: limit}, d.buildQuery(`SELECT count(*) FROM scope`, all, ``)
+}

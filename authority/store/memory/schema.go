@@ -27,6 +27,9 @@ type records struct {
 	refusals  refusalLog
 	webhooks  map[string]store.WebhookCursor
 
+	trendSums   map[store.TrendKey]store.TrendFigures
+	trendCursor string
+
 	nodesWithHooks *partialIndex[nodeRow] // admitted ones
 
 	scopes       *table[scope.Scope, lease.Record]
@@ -67,6 +70,7 @@ func newRecords(a authorityRow) *records {
 		authority: a,
 		refusals:  newRefusalLog(),
 		webhooks:  map[string]store.WebhookCursor{},
+		trendSums: map[store.TrendKey]store.TrendFigures{},
 		replicas:  newTable(func(r *replicaRow) string { return r.id }, strings.Compare, shallowCopy),
 		notes:     newTable(func(n *noteRow) string { return n.incarnation }, strings.Compare, shallowCopy),
 		commands:  newTable(func(c *commandRow) string { return c.key }, strings.Compare, cloneCommand),
@@ -148,6 +152,8 @@ func (r *records) clone() *records {
 	c.reservations.addAllFrom(r.reservations)
 	c.changes.addAllFrom(r.changes)
 	maps.Copy(c.webhooks, r.webhooks)
+	maps.Copy(c.trendSums, r.trendSums)
+	c.trendCursor = r.trendCursor
 	c.audit, c.refusals = r.audit.clone(), r.refusals.clone()
 	return c
 }

@@ -46,7 +46,7 @@ func Cases() []Case {
 		evidenceCases(), setCases(), sweepCases(), tokenCases(), nodeCases(), readCases(), faultCases(), reservationCases(),
 		queueCases(), waitingCases(), idempotencyCases(), usageCases(), listCases(), healthCases(), auditCases(), refusalCases(), orderCases(),
 		summaryCases(), siteCases(), replicationCases(), servedTimeCases(), clockStepCases(), webhookCases(), dataLossCases(),
-		resetHookCases(),
+		resetHookCases(), trendCases(),
 	} {
 		all = append(all, part...)
 	}

@@ -1,0 +1,74 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+var _ store.Trends = (*Store)(nil)
+
+const (
+	moveTrendCursor = `INSERT INTO trend_cursor (id, body) SELECT 1, ?2 WHERE ?1 = (` + sqlread.TrendCursorQuery + `)
+		ON CONFLICT (id) DO UPDATE SET body = excluded.body`
+
+	addTrendSum = sqlread.InsertTrendSums + `VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)` + sqlread.OnTrendConflict
+)
+
+// LeasesEndedIn implements store.Trends.
+func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
+	return queryRows(ctx, s.read, sqlread.NewLeaseScanner(), `SELECT `+sqlread.LeaseColumns+` FROM lease l INDEXED BY lease_tombstone
+		WHERE l.state = 'ended' AND l.ended_at >= ? AND l.ended_at < ? ORDER BY l.ended_at LIMIT ?`, toMicros(from), toMicros(until), limit)
+}
+
+// TrendCursor implements store.Trends.
+func (s *Store) TrendCursor(ctx context.Context) (string, error) {
+	return sqlread.FirstOrZero(queryRows(ctx, s.read, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
+}
+
+// AddTrendSums implements store.Trends.
+func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (isAdded bool, _ error) {
+	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		result, err := tx.ExecContext(ctx, moveTrendCursor, old, next)
+		if err != nil {
+			return translateError(err)
+		}
+		moved, err := result.RowsAffected()
+		if err != nil || moved == 0 {
+			return translateError(err)
+		}
+		for _, r := range sums {
+			_, err := tx.ExecContext(ctx, addTrendSum, r.Width, r.Start, r.Scope, r.Grants, r.Waits, r.WaitedMillis, r.HeldMillis, r.BlockedMillis, r.FailedResets)
+			if err != nil {
+				return translateError(err)
+			}
+		}
+		isAdded = true
+		return nil
+	})
+	return isAdded && err == nil, err
+}
+
+// TrendSums implements store.Trends.
+func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, err error) {
+	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
+		cursor, err = sqlread.FirstOrZero(queryRows(ctx, tx, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
+		if err != nil {
+			return err
+		}
+		sums, err = newQueryRunner(ctx, tx, sqlread.ScanTrendSum)(listDialect().TrendSums(q))
+		return err
+	})
+	return sums, cursor, err
+}
+
+// PruneTrendSums implements store.Trends.
+func (s *Store) PruneTrendSums(ctx context.Context, width, before int64, limit int) error {
+	_, err := s.execWrite(ctx, `DELETE FROM trend_sum WHERE (width, start, scope) IN
+		(SELECT width, start, scope FROM trend_sum WHERE width = ? AND start < ? LIMIT ?)`, width, before, limit)
+	return err
+}

@@ -1,0 +1,113 @@
+package storetest
+
+import (
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+func trendCases() []Case {
+	return []Case{
+		{"trends: sums are added, grouped, selected and pruned", testTrendSumsAreGrouped},
+		{"trends: of several writers with the same cursor, one adds its sums", testTrendSumsAreAddedOnce},
+		{"trends: ended leases are listed by their end", testLeasesEndedIn},
+		{"trends: the list of scopes continues after a name", testScopesAfter},
+	}
+}
+
+// requireOptional skips the case for a store that lacks an optional interface.
+func requireOptional[T any](t *testing.T, b *Bench) T {
+	optional, ok := b.Store.(T)
+	if !ok {
+		t.Skip("the store lacks this optional interface")
+	}
+	return optional
+}
+
+// newTrendSum returns n times a row whose figures all differ.
+func newTrendSum(width, start int64, scope string, n int64) store.TrendSum {
+	return store.TrendSum{
+		TrendKey:     store.TrendKey{Width: width, Start: start, Scope: scope},
+		TrendFigures: store.TrendFigures{Grants: n, Waits: 2 * n, WaitedMillis: 3 * n, HeldMillis: n << 33, BlockedMillis: 5 * n, FailedResets: 6 * n},
+	}
+}
+
+func testTrendSumsAreGrouped(t *testing.T, b *Bench) {
+	trends := requireOptional[store.Trends](t, b)
+	rows := []store.TrendSum{newTrendSum(10, 0, "a/x", 1), newTrendSum(10, 10, "a/x", 2), newTrendSum(10, 10, "b/y", 4), newTrendSum(5, 10, "a/x", 8)}
+	for _, step := range [][2]string{{"", "first"}, {"first", "second"}} {
+		isAdded, err := trends.AddTrendSums(t.Context(), step[0], step[1], rows)
+		require.NoError(t, err)
+		require.True(t, isAdded)
+	}
+	requireSums := func(q store.TrendQuery, want ...store.TrendSum) {
+		sums, cursor, err := trends.TrendSums(t.Context(), q)
+		require.NoError(t, err)
+		require.Equal(t, "second", cursor)
+		require.ElementsMatch(t, want, sums)
+	}
+	requireSums(store.TrendQuery{Width: 10}, newTrendSum(0, 0, "", 2), newTrendSum(0, 10, "", 12))
+	requireSums(store.TrendQuery{Width: 10, From: 10, Scopes: store.Selection{{"a/*"}}}, newTrendSum(0, 10, "", 4))
+	requireSums(store.TrendQuery{Width: 10, ByScope: true}, newTrendSum(0, 0, "a/x", 6), newTrendSum(0, 0, "b/y", 8))
+	requireSums(store.TrendQuery{Width: 10, Scopes: store.Selection{{}}})
+
+	require.NoError(t, trends.PruneTrendSums(t.Context(), 10, 10, 100))
+	requireSums(store.TrendQuery{Width: 10}, newTrendSum(0, 10, "", 12))
+	requireSums(store.TrendQuery{Width: 5}, newTrendSum(0, 10, "", 16))
+}
+
+func testTrendSumsAreAddedOnce(t *testing.T, b *Bench) {
+	trends := requireOptional[store.Trends](t, b)
+	for _, step := range [][2]string{{"lost", "wrong"}, {"", "first"}, {"first", "second"}, {"", "wrong"}} {
+		var writers sync.WaitGroup
+		for range 3 {
+			writers.Go(func() {
+				_, err := trends.AddTrendSums(t.Context(), step[0], step[1], []store.TrendSum{newTrendSum(10, 0, "a/x", 1)})
+				assert.NoError(t, err)
+			})
+		}
+		writers.Wait()
+	}
+	sums, _, err := trends.TrendSums(t.Context(), store.TrendQuery{Width: 10})
+	require.NoError(t, err)
+	require.Equal(t, []store.TrendSum{newTrendSum(0, 0, "", 2)}, sums)
+	cursor, err := trends.TrendCursor(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, "second", cursor)
+}
+
+func testLeasesEndedIn(t *testing.T, b *Bench) {
+	trends := requireOptional[store.Trends](t, b)
+	s := b.openSession(t, "n1", MaxTTL)
+	b.acquireAndClaim(t, scopeNamed(t, "held"), s)
+	b.endLease(t, b.acquireAndClaim(t, scopeNamed(t, "ended"), s), s, true)
+
+	ended, err := trends.LeasesEndedIn(t.Context(), time.Unix(0, 0), b.Start.Now.Add(time.Hour), 10)
+	require.NoError(t, err)
+	require.Len(t, ended, 1)
+	at := ended[0].EndedAt
+	before, err := trends.LeasesEndedIn(t.Context(), time.Unix(0, 0), at, 10)
+	require.NoError(t, err)
+	require.Empty(t, before)
+	exact, err := trends.LeasesEndedIn(t.Context(), at, at.Add(time.Microsecond), 10)
+	require.NoError(t, err)
+	require.Equal(t, ended, exact)
+}
+
+func testScopesAfter(t *testing.T, b *Bench) {
+	pages := requireOptional[store.ScopePages](t, b)
+	s := b.openSession(t, "n1", MaxTTL)
+	for _, name := range []string{"eu-d", "us-a", "eu-b", "eu-a", "eu-c"} {
+		b.acquireAndClaim(t, scopeNamed(t, name), s)
+	}
+	found, total, err := pages.ScopesAfter(t.Context(), store.Selection{{"acme/environment:eu-*"}}, "acme/environment:eu-a", 2)
+	require.NoError(t, err)
+	require.Equal(t, 4, total)
+	require.Len(t, found, 2)
+	require.Equal(t, []string{"eu-b", "eu-c"}, []string{found[0].Scope.Name(), found[1].Scope.Name()})
+}
