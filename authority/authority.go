@@ -195,8 +195,10 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 		running: a.cfg, policies: policies, rights: rights, reloaded: c.RecheckQueues, recall: c.RecallAfterReload,
 		log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry),
 	}
+	maintenance := sweeper.NewMaintenance(c)
 	return components{engine: e, core: c, site: site, servers: apiServers, notifier: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
-		Maintainer: sweeper.NewMaintenance(c), Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
+		Maintainer: maintenance, SumTrends: maintenance.SumTrends,
+		Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
 		Log: a.log.Named("sweeper"), Metrics: a.registry,
 	})}, nil
 }

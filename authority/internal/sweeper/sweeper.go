@@ -28,6 +28,7 @@ const collectEvery = 5
 // Config of a Sweeper.
 type Config struct {
 	Maintainer Maintainer
+	SumTrends  func(context.Context) error // runs after each round of pruning; nil: nothing does
 	Clock      clock.Clock
 	Every      time.Duration
 	PruneEvery time.Duration // while pruning is not behind
@@ -115,6 +116,9 @@ func (s *Sweeper) runPrune(ctx context.Context) {
 	s.runRound(ctx, "prune", s.cfg.Maintainer.Prune)
 	if s.cfg.Maintainer.IsBehind() {
 		s.rounds.WithLabelValues("prune-behind").Inc()
+	}
+	if s.cfg.SumTrends != nil {
+		s.runRound(ctx, "sum-trends", s.cfg.SumTrends)
 	}
 }
 
