@@ -12,6 +12,8 @@ http:
       get: "/v1/concurrency/leases"
     - selector: forgeyard.concurrency.v1.DeviceService.ListDevices
       get: "/v1/concurrency/devices"
+    - selector: forgeyard.concurrency.v1.ScopeService.ListScopes
+      get: "/v1/concurrency/scopes"
     - selector: forgeyard.concurrency.v1.ConcurrencyService.ListNodes
       get: "/v1/concurrency/nodes"
     - selector: forgeyard.concurrency.v1.ConcurrencyService.ListEffects

@@ -46,6 +46,7 @@ func (c Config) serviceRegistrations() []registration {
 		newRegistration[pb.ConcurrencyServiceServer](concurrency, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
 		newRegistration[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),
 		newRegistration[pb.DeviceServiceServer](&DeviceService{Coordinator: c.Operator}, pb.RegisterDeviceServiceServer, pb.RegisterDeviceServiceHandlerServer),
+		newRegistration[pb.ScopeServiceServer](&ScopeService{Coordinator: c.Operator}, pb.RegisterScopeServiceServer, pb.RegisterScopeServiceHandlerServer),
 		newRegistration[pb.DoctorServiceServer](&DoctorService{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
 		newRegistration[pb.AuditServiceServer](&AuditService{Coordinator: c.Operator}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
 		newRegistration[pb.RequestServiceServer](&RequestService{Coordinator: c.Operator}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),

@@ -21,7 +21,7 @@ func AddCommands(a *cli.App, root *cobra.Command) {
 	prefix := cli.NewParentCommand("concurrency", "Optional prefix of the operator commands, such as leases and explain")
 	addTaskGroups(a, prefix)
 	root.AddCommand(prefix)
-	cmdline.AddCommandGroup(root, inspectGroup, newDevicesCommand(a))
+	cmdline.AddCommandGroup(root, inspectGroup, newScopesCommand(a), newDevicesCommand(a))
 	cmdline.AddCommandGroup(root, nodesGroup, newTokenCommand(a))
 }
 
