@@ -32,6 +32,7 @@ func readActions() []action {
 		{name: "status", page: "/legend", call: service + "GetStatus", command: "concurrency status", level: anywhere},
 		{name: "doctor", page: "/authority", call: "DoctorService.RunChecks", command: "concurrency doctor", level: anywhere, refusal: "RESULT"},
 		{name: "devices", page: "/devices", call: "DeviceService.ListDevices", command: "devices", level: anywhere},
+		{name: "scopes", page: "/scopes", call: "ScopeService.ListScopes", command: "scopes", lists: "{scope}"},
 		{name: "leases", page: "/leases", call: service + "ListLeases", command: "concurrency leases", lists: "{scope}"},
 		{name: "waiters", page: "/waiting", call: service + "ListWaiters", command: "concurrency waiters", lists: "{scope}"},
 		{name: "effects", page: "/calls", call: service + "ListEffects", command: "concurrency effects", lists: "{scope}"},

@@ -1,0 +1,82 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/trends"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// LabelTrend is the figures of the devices that have one label.
+type LabelTrend struct {
+	Name, Value string // both are empty for all devices
+	Devices     int
+	store.TrendFigures
+}
+
+// ScopeTrends returns the figures of the scopes that the user reads, of a scope or a pattern. The empty
+// pattern selects all.
+func (c *Coordinator) ScopeTrends(ctx context.Context, p access.Person, pattern string, period trends.Period) (trends.Report, error) {
+	of, err := selectReadableScopes(p, pattern)
+	if err != nil {
+		return trends.Report{}, err
+	}
+	return c.readTrends(ctx, trends.Query{Scopes: of, Period: period})
+}
+
+// DeviceTrends returns the figures of the devices that the user reads: first of all of them, then for each
+// label of the present inventory.
+func (c *Coordinator) DeviceTrends(ctx context.Context, p access.Person, period trends.Period) (trends.Report, []LabelTrend, error) {
+	of, err := selectReadableScopes(p, "")
+	if err != nil {
+		return trends.Report{}, nil, err
+	}
+	report, err := c.readTrends(ctx, trends.Query{Scopes: of.And("*/" + string(scope.Device) + ":*"), Period: period, ByScope: true})
+	if err != nil {
+		return trends.Report{}, nil, err
+	}
+	devices := c.FindDevices(p, func(*inventory.Device) bool { return true })
+	return report, groupByLabel(devices, report.Scopes), nil
+}
+
+func (c *Coordinator) readTrends(ctx context.Context, q trends.Query) (trends.Report, error) {
+	err := input.CheckFilter("period", q.Period, []trends.Period{trends.Day, trends.Week, trends.Month})
+	if err != nil {
+		return trends.Report{}, err
+	}
+	st, hasTrends := c.cfg.Store.(trends.Store)
+	if !hasTrends {
+		return trends.Report{}, &input.Error{Field: "period", Value: string(q.Period), Problem: "this kind of store keeps no trends"}
+	}
+	return trends.History{Store: st}.Read(ctx, c.StoreNow(), q)
+}
+
+func groupByLabel(devices []*inventory.Device, byScope map[string]store.TrendFigures) []LabelTrend {
+	rows := []LabelTrend{{}}
+	rowOf := map[[2]string]int{}
+	for _, d := range devices {
+		figures := byScope[d.Scope.String()]
+		rows[0].addDevice(figures)
+		for name, value := range d.Labels.All() {
+			label := [2]string{name, value}
+			if rowOf[label] == 0 {
+				rowOf[label] = len(rows)
+				rows = append(rows, LabelTrend{Name: name, Value: value})
+			}
+			rows[rowOf[label]].addDevice(figures)
+		}
+	}
+	slices.SortFunc(rows, func(a, b LabelTrend) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Value, b.Value)) })
+	return rows
+}
+
+func (t *LabelTrend) addDevice(figures store.TrendFigures) {
+	t.Devices++
+	t.TrendFigures = t.TrendFigures.Plus(figures)
+}

@@ -1,0 +1,163 @@
+package dashboard
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
+	"github.com/forgeyard/concurrency/authority/internal/trends"
+	"github.com/forgeyard/concurrency/authority/store"
+)
+
+// trendFigures are figures as a page shows them.
+type trendFigures struct {
+	Grants, Waits, FailedResets int
+	Waited, Held, Blocked       totalTime
+}
+
+func newTrendFigures(f store.TrendFigures) trendFigures {
+	return trendFigures{
+		Grants: int(f.Grants), Waits: int(f.Waits), FailedResets: int(f.FailedResets),
+		Waited: totalTime(f.WaitedMillis), Held: totalTime(f.HeldMillis), Blocked: totalTime(f.BlockedMillis),
+	}
+}
+
+// MeanWait returns the mean wait of the jobs that waited.
+func (f trendFigures) MeanWait() totalTime { return f.Waited / totalTime(max(f.Waits, 1)) }
+
+// totalTime is a sum of times in milliseconds. A time.Duration cannot hold a month of 10,000 leases.
+type totalTime int64
+
+// String prints long times in hours, because "40 days" reads oddly for the sum of a week.
+func (t totalTime) String() string {
+	const hour = totalTime(time.Hour / time.Millisecond)
+	switch {
+	case t == 0:
+		return "0"
+	case t >= 48*hour:
+		return words.Number(int(t/hour)) + " h"
+	}
+	return words.Span(time.Duration(t) * time.Millisecond)
+}
+
+func (t totalTime) toSeconds() float64 { return float64(t) / 1000 }
+
+// trendPeriod is what both pages of trends say about their time.
+type trendPeriod struct {
+	trends.Report
+	Choice filterSelect
+}
+
+func (r *request) readPeriod() trends.Period {
+	return cmp.Or(trends.Period(r.Value("period")), trends.Week)
+}
+
+func newTrendPeriod(r *request, report trends.Report) trendPeriod {
+	choice := newFilterSelect(r, "Period", "period", trends.Day, trends.Week, trends.Month)
+	choice.Chosen = string(r.readPeriod())
+	return trendPeriod{Report: report, Choice: choice}
+}
+
+// IsBehind reports whether the latest figures may be too low.
+func (p trendPeriod) IsBehind() bool { return p.CompleteUntil.Before(p.Until) }
+
+func (p trendPeriod) describeForExport() map[string]any {
+	return map[string]any{"period": p.Choice.Chosen, "from": p.From, "until": p.Until, "complete_until": p.CompleteUntil}
+}
+
+type trendsData struct {
+	Period trendPeriod
+	Unit   string // of a bucket
+	Total  trendFigures
+	Rows   []trendRow // the newest first
+	Charts []barChart
+}
+
+type trendRow struct {
+	Label string
+	trendFigures
+}
+
+// barChart has one bar for each bucket. Its lengths are in percent, so it needs no script and no style.
+type barChart struct {
+	Title, Class string
+	Total, Peak  totalTime
+	First, Last  string // the labels of the axis
+	Bars         []chartBar
+}
+
+type chartBar struct {
+	X, Y, Width, Height string
+	Label               string
+	Value               totalTime
+}
+
+func (d *Dashboard) showTrendsPage(r *request) (view, error) {
+	report, err := d.Operator.ScopeTrends(r.Context(), r.Person, r.readScopePattern(), r.readPeriod())
+	if err != nil {
+		return view{}, err
+	}
+	data := trendsData{Period: newTrendPeriod(r, report), Unit: "day"}
+	if r.wantsExport() {
+		return newTrendsExport(data.Period).toView(r), nil
+	}
+	layout := "Mon 2 Jan"
+	if r.readPeriod() == trends.Day {
+		data.Unit, layout = "hour", "Mon 15:04"
+	}
+	var total store.TrendFigures
+	for _, b := range report.Buckets {
+		total = total.Plus(b.TrendFigures)
+		data.Rows = append(data.Rows, trendRow{Label: b.Start.Format(layout), trendFigures: newTrendFigures(b.TrendFigures)})
+	}
+	data.Total = newTrendFigures(total)
+	data.Charts = []barChart{
+		newBarChart("Waiting time", "wait", data.Rows, func(r trendRow) totalTime { return r.Waited }),
+		newBarChart("Holding time", "held", data.Rows, func(r trendRow) totalTime { return r.Held }),
+		newBarChart("Blocked time", "bad", data.Rows, func(r trendRow) totalTime { return r.Blocked }),
+	}
+	slices.Reverse(data.Rows)
+	return view{Template: "trends", Nav: "scopes", Data: data}, nil
+}
+
+func newBarChart(title, class string, rows []trendRow, valueOf func(trendRow) totalTime) barChart {
+	const (
+		gap       = 0.2 // of the room of a bar
+		minHeight = 0.015
+	)
+	chart := barChart{Title: title, Class: class, First: rows[0].Label, Last: rows[len(rows)-1].Label}
+	for _, row := range rows {
+		chart.Total += valueOf(row)
+		chart.Peak = max(chart.Peak, valueOf(row))
+	}
+	room := 1 / float64(len(rows))
+	for i, row := range rows {
+		value := valueOf(row)
+		if value == 0 {
+			continue
+		}
+		height := max(float64(value)/float64(chart.Peak), minHeight)
+		chart.Bars = append(chart.Bars, chartBar{
+			X: formatSVGLength((float64(i) + gap/2) * room), Width: formatSVGLength((1 - gap) * room),
+			Y: formatSVGLength(1 - height), Height: formatSVGLength(height),
+			Label: row.Label, Value: value,
+		})
+	}
+	return chart
+}
+
+func formatSVGLength(share float64) string { return fmt.Sprintf("%.2f%%", 100*share) }
+
+func newTrendsExport(p trendPeriod) export {
+	e := export{
+		Name: "trends", About: p.describeForExport(),
+		Columns: []string{"start", "grants", "waits", "waiting_seconds", "holding_seconds", "blocked_seconds"},
+	}
+	for _, b := range p.Buckets {
+		f := newTrendFigures(b.TrendFigures)
+		e.Rows = append(e.Rows, []any{b.Start.Format(time.RFC3339), f.Grants, f.Waits, f.Waited.toSeconds(), f.Held.toSeconds(), f.Blocked.toSeconds()})
+	}
+	return e
+}
