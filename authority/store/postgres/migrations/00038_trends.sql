@@ -1,6 +1,6 @@
 -- +goose Up
 -- The use of each scope in each hour and day, for the charts. Background work writes it, and no grant does.
-CREATE TABLE trend_sum (
+CREATE TABLE IF NOT EXISTS trend_sum (
     width         bigint NOT NULL, -- of the bucket, in seconds
     start         bigint NOT NULL, -- in seconds since 1970
     scope         text   NOT NULL,
@@ -14,7 +14,10 @@ CREATE TABLE trend_sum (
 );
 
 -- How much of the history the sums contain. It has at most one row.
-CREATE TABLE trend_cursor (
+CREATE TABLE IF NOT EXISTS trend_cursor (
     id   bigint PRIMARY KEY CHECK (id = 1),
     body text   NOT NULL
 );
+
+-- The restore of an older dump leaves both tables, with the sums of a history that is lost.
+TRUNCATE trend_sum, trend_cursor;
