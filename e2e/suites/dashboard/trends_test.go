@@ -84,6 +84,7 @@ func (w historyWriter) writeMonth(m madeUpMonth) {
 	slots, noTime := `'[0]'`, `0`
 	if w.isPostgres {
 		slots, noTime = `'{0}'`, `NULL`
+		w.exec(`SET LOCAL forgeyard.revised = 'on'`) // as the authority does, or a trigger updates the scope for each lease
 	}
 	for i := range m.scopes {
 		sc, err := scope.Parse(m.scopeName(i))
