@@ -1,7 +1,6 @@
 package dashboard
 
 import (
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -46,15 +45,11 @@ func (e export) writeCSV(w io.Writer) error {
 	for _, row := range e.Rows {
 		record := make([]string, len(row))
 		for i, value := range row {
-			record[i] = escapeCSVCell(formatCSVValue(value))
+			record[i] = formatCSVValue(value)
 		}
 		records = append(records, record)
 	}
-	_, err := io.WriteString(w, "\uFEFF") // without the mark, Excel does not read UTF-8
-	if err != nil {
-		return err
-	}
-	return csv.NewWriter(w).WriteAll(records)
+	return writeEscapedCSV(w, records)
 }
 
 func formatCSVValue(value any) string {

@@ -21,7 +21,8 @@ func (c *Maintenance) SumTrends(ctx context.Context) error {
 	history := c.cfg.Engine.History()
 	until := c.cfg.Clock.Boot().Add(trendsBudget)
 	for c.cfg.Clock.Boot().Before(until) && !c.isHistoryInDoubt(history) {
-		hasMore, err := trends.History{Store: st}.Sum(ctx, c.cfg.Engine.StoreNow())
+		now := c.cfg.Engine.KeptUntil() // a clock that is stepped ahead must not move the cursor, or delete sums
+		hasMore, err := trends.History{Store: st}.Sum(ctx, now)
 		if err != nil || !hasMore {
 			return err
 		}
