@@ -25,6 +25,7 @@ func allowedProseReaders() map[string]string {
 		"sidecar/internal/uplink/uplink.go explainDialFailure":                         "crypto/tls has no exported type for this alert; it only adds advice",
 		"sidecar/internal/egress/proxy/protocol/graphqlresponse.go matchesAny":         "some GraphQL servers name the kind of an error only in its message",
 		"sidecar/cmd/forgeyard/internal/show/escape.go FormatError":                    "it finds the joined errors in their wrapper's text, to escape each; it knows no wording",
+		"shared/effect/describe.go isUnanswered":                                       "a reported effect has no field for a lost response; it only chooses words for users",
 		"sidecar/internal/egress/proxy/rpc.go replayGRPCOutcome":                       "a stored effect has no field for a gRPC status; the outcome itself is typed",
 		"authority/internal/coordinator/operator/jointoken.go checkTokenRevokedBefore": "an audit line has no field for a token; the whole text is compared",
 	}

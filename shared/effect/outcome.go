@@ -52,7 +52,7 @@ func Outcome(a Attempt) (State, string) {
 	case NotSent:
 		return Failed, "not-sent: " + a.Cause
 	case Partly:
-		return Unknown, "no response: " + a.Cause
+		return Unknown, noResponsePrefix + a.Cause
 	case Answered:
 		switch {
 		case a.Verdict != "":
@@ -64,7 +64,7 @@ func Outcome(a Attempt) (State, string) {
 		}
 		return outcomeOfHTTPStatus(a.Status)
 	}
-	return Unknown, "no response: " + a.Cause
+	return Unknown, noResponsePrefix + a.Cause
 }
 
 // Outcome is what the outcome of the latest attempt makes of the effect. Where

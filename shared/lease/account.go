@@ -72,6 +72,8 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	reopened, ok := f.reopenIfSettled(c.Apply(report), by, "its node has settled every effect")
 	if ok && !f.mayBeUncheckedSinceTakeover(p, c.Scope, l) {
 		ch = ch.merge(reopened)
+	} else {
+		ch = ch.merge(c.Apply(report).updateBlockReasonAfterAccount(p, l, r.Quiescence))
 	}
 	return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch}
 }

@@ -59,18 +59,12 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (C
 	l.clearSurvivors()
 	how := endDetails{
 		by:        "node " + s.Node,
-		unknown:   r.Quiescence.Unknown,
+		detail:    r.Quiescence.describeCounts(),
+		receipt:   r.Quiescence,
 		accounted: !r.Quiescence.Partial,
 		clean:     r.Quiescence.Unknown == 0 && !r.Quiescence.Partial,
 		hookRan:   hookRan,
 	}
-	if how.unknown > 0 {
-		how.leftBehind = fmt.Sprintf("the outcome of %d of its effects is unknown", how.unknown)
-	}
-	if r.Quiescence.Partial {
-		how.leftBehind = joinDetail(how.leftBehind, "the journal of its node does not reach back to the grant")
-	}
-	how.detail = how.leftBehind
 	if r.Unfenced && how.clean && l.State == Live {
 		how.detail = "its sidecar fenced no request"
 	}

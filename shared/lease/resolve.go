@@ -58,6 +58,9 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 	ch = ch.merge(found)
 	c = c.Apply(found)
 	if !r.Reopen {
+		if len(r.Resolutions) > 0 {
+			ch = ch.merge(c.updateBlockReason(p, 0))
+		}
 		detail := fmt.Sprintf("effects left to resolve: %d", len(c.Evidence))
 		return ch, Answer{Code: Done, Lease: &l, Epoch: c.Scope.Epoch, Detail: detail}
 	}

@@ -114,11 +114,10 @@ const ActionBlockedByLease = "scope-blocked-by-lease"
 
 type endDetails struct {
 	by, detail string
-	leftBehind string // human-readable
-	unknown    int
-	accounted  bool // its node has reported what it leaves
-	clean      bool // quiescent: nothing can be running or unknown under it
-	hookRan    bool // the reset hook has run under it, with whichever result
+	receipt    Quiescence // zero: its node has sent none
+	accounted  bool       // its node has reported what it leaves
+	clean      bool       // quiescent: nothing can be running or unknown under it
+	hookRan    bool       // the reset hook has run under it, with whichever result
 }
 
 // endLease makes the tombstone, raises the session's set version, and closes the
@@ -132,7 +131,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	isResetDue := p.isResetDueAfter(c, l, why, how)
 	l.State, l.EndedAt = Ended, f.Now
 	l.setEnd(why, how.by, how.detail)
-	l.Unknown = how.unknown
+	l.Unknown = how.receipt.Unknown
 	l.Accounted = how.accounted || l.IsKeep()
 	l.Unsettled = !how.clean && p.OnUncleanEnd != FreeAfter
 	l.Marks = l.Marks.without(markResetDue)
@@ -143,7 +142,6 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	}
 	if l.hasSurvivors() && !how.clean { // whatever the policy says
 		l.Unsettled = true
-		how.leftBehind = "its processes were last seen running: " + l.Survivors()
 	}
 	ch.Leases = []Lease{l}
 	if s.ID != "" {
@@ -158,7 +156,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	case wasOpen && l.Unsettled:
 		rec := c.Scope
 		rec.State = Blocked
-		rec.Reason = blockedScopeReason(l, how.leftBehind)
+		rec.Reason = describeBlockAtEnd(l, s, how)
 		ch.Scope = &rec
 		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, ActionBlockedByLease, l, rec.Reason))
 	}
@@ -166,23 +164,6 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		return addDelegationEnd(ch, c, l)
 	}
 	return ch
-}
-
-// blockedScopeReason says for users which end of a lease has closed its scope, and what the
-// lease has left behind.
-func blockedScopeReason(l Lease, left string) string {
-	var how string
-	switch l.EndReason {
-	case Released:
-		how = "was released"
-	case CallerGone:
-		how = "ended because its process was gone"
-	case Expired:
-		how = "expired before it was released"
-	default:
-		how = "ended early (" + string(l.EndReason) + ")"
-	}
-	return joinDetail("lease "+l.ID+" of "+l.Holder.String()+" "+how, left)
 }
 
 // startDrain ends l early: it keeps counting until its holder is provably silent.

@@ -1,0 +1,75 @@
+package effect
+
+import (
+	"fmt"
+	"net/http"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/plaintext"
+)
+
+// ConnectOperation is the first word of the operation of a raw connection.
+const ConnectOperation = "connect"
+
+// noResponsePrefix begins the reason of a write that was sent and got no response.
+const noResponsePrefix = "no response: "
+
+// maxNameRunes bounds each name in a description, which is stored with its scope.
+const maxNameRunes = 100
+
+// DescribeUnknown says for users why e has no known outcome. It does not quote Reason, which
+// can hold the text of a provider or of a job. It reads only fields that the authority gets too.
+func (e Effect) DescribeUnknown() string {
+	operation := formatName(e.Operation)
+	provider := formatName(e.Provider)
+	write := operation + " at " + provider
+	switch {
+	case e.IsKilledCommand():
+		return "the command `" + operation + "` was killed, so its outcome is unknown"
+	case e.Open():
+		return write + " has no reported outcome"
+	case e.isConnection():
+		return "the connection to " + provider + strings.TrimPrefix(operation, ConnectOperation) + " did not end cleanly, so its work may still be running"
+	case e.isUnanswered():
+		return write + " got no response, so it may have been applied"
+	case e.Status == 0:
+		return write + " ended with an unknown outcome"
+	case e.Status == http.StatusAccepted:
+		return write + " got 202, so it may still be running"
+	case e.Status == http.StatusFound, e.Status >= http.StatusInternalServerError:
+		return fmt.Sprintf("%s got %d, so it may have been applied", write, e.Status)
+	}
+	return fmt.Sprintf("%s got %d, but its outcome is unknown", write, e.Status)
+}
+
+// DescribePrevention names the setting with which a write like e blocks no scope. It is empty if there is none.
+func (e Effect) DescribePrevention() string {
+	switch {
+	case e.Status == http.StatusAccepted:
+		return "If the next job need not wait for that work, set `done: [202]` on the route"
+	case e.Status == http.StatusFound:
+		return "If this redirect means success, set `done: [302]` on the route"
+	case e.isUnanswered(), e.Status >= http.StatusInternalServerError:
+		return "The sidecar can resolve such a write itself if its route has a `probe`, and a `retry_safety` other than manual-only"
+	}
+	return ""
+}
+
+func (e Effect) isConnection() bool {
+	verb, _, _ := strings.Cut(e.Operation, " ")
+	return verb == ConnectOperation && e.Status == 0 && !e.isUnanswered()
+}
+
+func (e Effect) isUnanswered() bool {
+	return e.Status == 0 && strings.HasPrefix(e.Reason, noResponsePrefix)
+}
+
+// formatName returns a short name that is safe to print. It drops a query, which can hold a secret.
+func formatName(name string) string {
+	name, _, _ = strings.Cut(name, "?")
+	runes := []rune(plaintext.Visible(name))
+	if len(runes) > maxNameRunes {
+		return string(runes[:maxNameRunes]) + "…"
+	}
+	return string(runes)
+}

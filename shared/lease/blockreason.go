@@ -1,0 +1,140 @@
+package lease
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+)
+
+// BlockReason says for users why the end of l blocks its scope. It completes the sentence
+// "SCOPE is blocked: ". The receipt q lists what l has left.
+//
+// Every reason contains "lease ID of HOLDER". That makes the reasons of two blocks differ, and a
+// replica of 0.3 looks for it before it sends a webhook.
+func BlockReason(l Lease, q Quiescence) string {
+	if len(q.Left) == 0 {
+		return describeUncleanEnd(l, q.describeCounts())
+	}
+	cause := firstEffect(q.Left).DescribeUnknown()
+	switch others := max(q.Unknown, len(q.Left)) - 1; {
+	case others == 1:
+		cause += ", and 1 more effect has an unknown outcome"
+	case others > 1:
+		cause += fmt.Sprintf(", and %d more effects have an unknown outcome", others)
+	}
+	if q.Partial {
+		cause = joinDetail(cause, partialJournal)
+	}
+	if l.EndReason == Released {
+		return cause + " (" + l.formatName() + ")"
+	}
+	return joinDetail(cause, describeUncleanEnd(l, ""))
+}
+
+const partialJournal = "the journal of its node does not reach back to the grant"
+
+// describeCounts says what a receipt leaves open, without naming an effect. It is empty for a clean one.
+func (q Quiescence) describeCounts() string {
+	var text string
+	if q.Unknown > 0 {
+		text = fmt.Sprintf("the outcome of %d of its effects is unknown", q.Unknown)
+	}
+	if q.Partial {
+		text = joinDetail(text, partialJournal)
+	}
+	return text
+}
+
+// firstEffect returns the effect that a reason names: the oldest write, or else the killed command.
+func firstEffect(effects []effect.Effect) effect.Effect {
+	writes := filter(effects, func(e effect.Effect) bool { return !e.IsKilledCommand() })
+	if len(writes) == 0 {
+		return effects[0]
+	}
+	return slices.MinFunc(writes, func(a, b effect.Effect) int {
+		return cmp.Or(a.StartedAt.Compare(b.StartedAt), strings.Compare(a.ID, b.ID))
+	})
+}
+
+func (l Lease) formatName() string { return "lease " + l.ID + " of " + l.Holder.String() }
+
+// describeUncleanEnd says how l has ended, and what it has left behind.
+func describeUncleanEnd(l Lease, left string) string {
+	var how string
+	switch l.EndReason {
+	case Released:
+		how = "was released"
+	case CallerGone:
+		how = "ended because its process was gone"
+	case Expired:
+		how = "expired before it was released"
+	default:
+		how = "ended early (" + string(l.EndReason) + ")"
+	}
+	return joinDetail(l.formatName()+" "+how, left)
+}
+
+// describeBlockAtEnd returns the reason of a scope that the end of l, a lease of s, blocks.
+func describeBlockAtEnd(l Lease, s Session, how endDetails) string {
+	reason := BlockReason(l, how.receipt)
+	if l.EndReason == Expired && s.End == SessionOpen {
+		reason = "node " + l.Node + " went silent, and " + reason
+	}
+	if l.hasSurvivors() {
+		reason = joinDetail(reason, "its processes were last seen running: "+l.Survivors())
+	}
+	return reason
+}
+
+// updateBlockReason makes the reason of a blocked scope follow its evidence. unlisted counts the
+// unknown effects that c.Evidence lacks. A reason that also tells of a data loss, a reset or another site stays.
+func (c Case) updateBlockReason(p Policy, unlisted int) Change {
+	isFromElsewhere := slices.ContainsFunc(c.Unsettled, func(l Lease) bool { return l.Session == "" })
+	needsReset := p.OnUncleanEnd == CleanAfter || slices.ContainsFunc(c.Unsettled, Lease.IsResetDue)
+	hasOtherCause := c.Scope.Forgotten || isFromElsewhere || needsReset
+	if c.Scope.State != Blocked || len(c.Unsettled) == 0 || hasOtherCause {
+		return Change{}
+	}
+	rec := c.Scope
+	rec.Reason = c.describeBlock(unlisted)
+	if rec.Reason == c.Scope.Reason {
+		return Change{}
+	}
+	return Change{Scope: &rec}
+}
+
+// describeBlock names the oldest unsettled lease that has left something open.
+func (c Case) describeBlock(unlisted int) string {
+	leases := slices.SortedFunc(slices.Values(c.Unsettled), func(a, b Lease) int { return cmp.Compare(a.Epoch, b.Epoch) })
+	for _, l := range leases {
+		if !l.Accounted {
+			return describeUncleanEnd(l, "node "+l.Node+" has not reported all that it sent")
+		}
+		q := Quiescence{Unknown: len(c.Evidence) + unlisted}
+		for _, e := range c.Evidence {
+			if e.Effect.Lease == l.ID {
+				q.Left = append(q.Left, e.Effect)
+			}
+		}
+		if len(q.Left) > 0 {
+			return BlockReason(l, q)
+		}
+	}
+	if unlisted > 0 {
+		return BlockReason(leases[0], Quiescence{Unknown: unlisted})
+	}
+	return "every reported effect is resolved, but nobody has reopened the scope (" + leases[0].formatName() + ")"
+}
+
+// updateBlockReasonAfterAccount is updateBlockReason for the report q on l. The stored evidence can still
+// have effects of l that a probe has settled, so only those in the report count.
+func (c Case) updateBlockReasonAfterAccount(p Policy, l Lease, q Quiescence) Change {
+	c.Evidence = filter(c.Evidence, func(e Evidence) bool {
+		isReported := slices.ContainsFunc(q.Left, func(left effect.Effect) bool { return left.ID == e.Effect.ID })
+		return isReported || e.Effect.Lease != l.ID
+	})
+	return c.updateBlockReason(p, max(q.Unknown-len(q.Left), 0))
+}

@@ -1,0 +1,134 @@
+package lease_test
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+func newUnknownWrite(id string, status int) effect.Effect {
+	return effect.Effect{ID: id, Provider: "plans", Operation: "POST /rollouts", State: effect.Unknown, Status: status, StartedAt: start}
+}
+
+func (b *testbed) releaseWithEffects(e epoch.Epoch, left ...effect.Effect) {
+	b.t.Helper()
+	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
+		Ref: b.leaseRef("a", "L1", e), Why: lease.Released, Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
+	}))
+}
+
+// requireReopens makes the decision that ReopenCommand advises.
+func (b *testbed) requireReopens() {
+	b.t.Helper()
+	finding := lease.ResolveRequest{Actor: "person:ann", Seen: "checked", ForgottenAt: b.c.Scope.ForgottenAt}
+	for _, e := range lease.UnresolvedEffects(b.c.Evidence) {
+		finding.Resolutions = append(finding.Resolutions, lease.Resolution{Effect: e.ID, Outcome: effect.Failed, Seen: "checked"})
+	}
+	answer, ok := lease.MayReopen(b.facts, b.policy, b.c, lease.ReopenRequest{Epoch: b.c.Scope.Epoch, LeaseID: "R1", Finding: finding})
+	require.True(b.t, ok, answer.Detail)
+}
+
+func TestBlockReason_NamesTheEffectAndItsSetting(t *testing.T) {
+	t.Parallel()
+	unanswered := newUnknownWrite("E1", 0)
+	_, unanswered.Reason = effect.Outcome(effect.Attempt{Sent: effect.Partly, Cause: "timeout"})
+	other := func(provider, operation string) effect.Effect {
+		return effect.Effect{ID: "E1", Provider: provider, Operation: operation, State: effect.Unknown, Reason: "secret"}
+	}
+	for _, tc := range []struct {
+		left            effect.Effect
+		reason, setting string
+	}{
+		{newUnknownWrite("E1", 202), "POST /rollouts at plans got 202, so it may still be running", "`done: [202]`"},
+		{newUnknownWrite("E1", 302), "POST /rollouts at plans got 302, so it may have been applied", "`done: [302]`"},
+		{newUnknownWrite("E1", 503), "POST /rollouts at plans got 503, so it may have been applied", "`probe`"},
+		{newUnknownWrite("E1", 200), "POST /rollouts at plans got 200, but its outcome is unknown", ""},
+		{unanswered, "POST /rollouts at plans got no response, so it may have been applied", "`probe`"},
+		{other(effect.CommandProvider, "sleep"), "the command `sleep` was killed, so its outcome is unknown", ""},
+		{other("db", "connect"), "the connection to db did not end cleanly, so its work may still be running", ""},
+		{other("plans", "PUT /a\n?token=secret"), `PUT /a\n at plans ended with an unknown outcome`, ""},
+		{other("plans", strings.Repeat("é", 101)), strings.Repeat("é", 100) + "… at plans ended with an unknown outcome", ""},
+	} {
+		b := setup(t)
+		b.registerNodes("a", "b")
+		b.releaseWithEffects(b.acquireAndClaim("a", "L1"), tc.left)
+		want := tc.reason + " (lease L1 of " + b.ended["L1"].Holder.String() + ")"
+		require.Equal(t, want, b.acquireLease("b", "L2").Detail)
+		prevention := tc.left.DescribePrevention()
+		require.Contains(t, prevention, tc.setting)
+		require.Equal(t, tc.setting == "", prevention == "", tc.reason)
+		b.requireReopens()
+	}
+}
+
+func TestBlockReason_FollowsTheReportsOfASilentNode(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.registerNodes("a")
+	e := b.acquireAndClaim("a", "L1")
+	b.advanceClock(ttl + lockDelay)
+	b.settleScope()
+	require.Regexp(t, `^node \S+ went silent, and lease L1 of \S+ expired before it was released$`, b.c.Scope.Reason)
+	b.requireReopens()
+
+	b.sendHeartbeat("a", 0)
+	report := func(left ...effect.Effect) {
+		answer := b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
+			Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: e, Quiescence: lease.Quiescence{Unknown: len(left), Left: left},
+		}))
+		require.Equal(t, lease.Done, answer.Code, answer.Detail)
+	}
+	report(newUnknownWrite("E2", 202), newUnknownWrite("E1", 503), newUnknownWrite("E3", 302))
+	require.Contains(t, b.c.Scope.Reason, "got 503, so it may have been applied, and 2 more effects have an unknown outcome; lease L1 of ")
+	report(newUnknownWrite("E2", 202)) // probes have settled the others
+	require.Contains(t, b.c.Scope.Reason, "got 202, so it may still be running; lease L1 of ")
+}
+
+func TestBlockReason_DropsResolvedEffects(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.registerNodes("a")
+	b.releaseWithEffects(b.acquireAndClaim("a", "L1"), newUnknownWrite("E1", 503), newUnknownWrite("E2", 202))
+	require.Contains(t, b.c.Scope.Reason, "got 503, so it may have been applied, and 1 more effect has an unknown outcome (")
+	b.applyChange(lease.ReconcileByPerson(b.facts, b.policy, b.c, lease.ReconcileRequest{Actor: "person:ann", LeaseID: "R1", For: time.Hour}))
+	resolve := func(id string) {
+		found := []lease.Resolution{{Effect: id, Outcome: effect.Failed, Seen: "checked"}}
+		b.applyChange(lease.Resolve(b.facts, b.policy, b.c, lease.ResolveRequest{Actor: "person:ann", Resolutions: found}))
+	}
+	resolve("E1")
+	require.Contains(t, b.c.Scope.Reason, "got 202, so it may still be running (")
+	resolve("E2")
+	require.Contains(t, b.c.Scope.Reason, "every reported effect is resolved")
+}
+
+func TestBlockReason_KeepsADataLoss(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.registerNodes("a")
+	e := b.acquireAndClaim("a", "L1")
+	b.releaseWithEffects(e, newUnknownWrite("E1", 503))
+	b.applyChange(b.facts.Forget(b.policy, b.c, "the database was restored"), lease.Answer{})
+	left := lease.Quiescence{Unknown: 1, Left: []effect.Effect{newUnknownWrite("E1", 503)}}
+	b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
+		Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: e, Quiescence: left,
+	}))
+	require.Regexp(t, "got 503.*; the database was restored$", b.c.Scope.Reason)
+	b.requireReopens()
+}
+
+func TestReopenCommand_NamesEffectsOnlyIfThereAreSeveral(t *testing.T) {
+	t.Parallel()
+	r := setup(t).c.Scope
+	r.Epoch = 7
+	open := []effect.Effect{{ID: "E1"}, {ID: "E2"}}
+	const begin = "forgeyard reopen acme/environment:prod --epoch 7"
+	require.Equal(t, begin+" --without a,b --seen TEXT", lease.ReopenCommand(r, nil, []string{"a", "b"}))
+	require.Equal(t, begin+" --outcome succeeded|failed --seen TEXT", lease.ReopenCommand(r, open[:1], nil))
+	require.Equal(t, begin+" --effect E1 --outcome succeeded|failed --effect E2 --outcome succeeded|failed --seen TEXT", lease.ReopenCommand(r, open, nil))
+}
