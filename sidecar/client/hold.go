@@ -43,6 +43,7 @@ type Hold struct {
 	owned     bool
 	released  bool
 	kept      time.Time // the end of the keep that its release has made
+	blocks    []string  // see Blocks
 	err       error
 	listenErr error // why the sidecar does not listen in the container of this process
 	readyOnce sync.Once

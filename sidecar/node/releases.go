@@ -173,6 +173,7 @@ func (n *releases) handleReleaseReply(c ReleaseCommand, r *Reply) {
 	}
 	if h != nil {
 		h.recordKeepResult(r)
+		h.recordBlock(c, r)
 		n.finishRelease(h)
 	}
 	if h != nil && c.Unknown > 0 {

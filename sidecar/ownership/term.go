@@ -120,7 +120,8 @@ type Term struct {
 	Reason  Reason
 	Detail  string // for users
 	// Cause is the authority's own word, which Reason only classifies: the lease.Reason of a request
-	// that was not granted, or the lease.EndReason of a lost hold. Empty: it gave none.
+	// that was not granted, or the lease.EndReason of a lost hold. It is lease.ScopeBlocked after a release
+	// that has blocked the scope. Empty: it gave none.
 	Cause string
 	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool

@@ -129,6 +129,9 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     advice = f"See `forgeyard explain {event.get('request', scope)}`"
     if reason == "authority-unreachable":
         return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason, cause)
+    if reason == "blocked" and cause == "blocked":
+        advice = "If it stays blocked, ask an operator to check the provider and reopen the scope"
+        return RefusedError(f"{scope} is {detail}. {advice}", reason, cause)
     if "holder" in event and reason in ("refused", "wait-timeout"):
         return BusyError(f"{scope} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason, cause)
     return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
@@ -532,8 +535,10 @@ class Hold:
                 raise self._ended
         event = self._send_release()
         self.unknown_effects = event.get("unknown_effects", 0)
-        if self.unknown_effects:
-            text = "%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`"
+        if event.get("cause") == "blocked":
+            logging.getLogger("forgeyard").warning("%s", event["detail"])
+        elif self.unknown_effects:
+            text = "%s: unknown outcomes: %d. Check at the provider whether these writes were applied"
             logging.getLogger("forgeyard").warning(text, self.scope, self.unknown_effects)
         if event.get("state") == "lost" or event.get("reason") != "released":
             self._ended = self._build_loss(event)

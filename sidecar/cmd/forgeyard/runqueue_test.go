@@ -119,8 +119,8 @@ func TestWaitingIsToldInOneLineUntilSomethingChanges(t *testing.T) {
 	first.end()
 	require.Regexp(t, `^forgeyard: waited .* of 10m: .*; next in the queue$`, second.hear(second.errs))
 	s.Authority.Block(parse(t, prod))
-	require.Equal(t, "forgeyard: waiting up to 10m: acme/environment:prod cannot be granted yet: blocked: lease "+holder.Lease+
-		" of deployment:web-42 expired before it was released", second.hear(second.errs))
+	require.Equal(t, "forgeyard: waiting up to 10m: acme/environment:prod is blocked: lease "+holder.Lease+
+		" of deployment:web-42 expired before it was released. "+lease.AskOperator, second.hear(second.errs))
 	s.Authority.Reopen(parse(t, prod))
 	code, _ := second.end()
 	require.Zero(t, code)

@@ -114,9 +114,9 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 }
 
 func (w destination) newConnectEffect() effect.Effect {
-	operation := "connect"
+	operation := effect.ConnectOperation
 	if w.isByAnyHost { // the provider does not tell an operator which host to check
-		operation = fmt.Sprintf("connect %.200s", w.address)
+		operation += fmt.Sprintf(" %.200s", w.address)
 	}
 	return effect.Effect{Provider: w.provider, Operation: operation, Safety: effect.ManualOnly, Stream: true, Digest: sha256.Sum256([]byte(w.address))}
 }

@@ -91,13 +91,16 @@ func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState) {
 // printUnknownCallAdvice names the calls without an outcome, with the command that settles them.
 func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
-		line := fmt.Sprintf("forgeyard reopen %s --epoch %d", s.GetScope(), s.GetEpoch())
-		for _, e := range s.GetClosure().GetCalls() {
-			a.Say("%s: %s", s.GetScope(), describeUnknownEffect(e))
-			line += " --effect " + e.GetId() + " --outcome succeeded|failed"
+		calls := s.GetClosure().GetCalls()
+		if len(calls) == 0 {
+			continue
 		}
-		if len(s.GetClosure().GetCalls()) > 0 {
-			a.Say("check the provider, then: %s%s --seen TEXT", line, formatWithoutFlag(s))
+		a.Say("%s is %s: %s", s.GetScope(), strings.TrimSuffix(s.GetState(), "-for-reconciliation"), s.GetReason())
+		for _, e := range calls {
+			a.Say("effect %s: %s", e.GetId(), describeUnknownEffect(e))
+		}
+		for _, line := range adviseReopen(s, calls, s.GetClosure().GetSilentNodes()) {
+			a.Say("%s", line)
 		}
 	}
 }

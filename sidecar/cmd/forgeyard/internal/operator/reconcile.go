@@ -25,7 +25,10 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
-				return a.Print(r, func(g *show.Grid) { writeEvidence(g, r.GetEvidence()) })
+				return a.Print(r, func(g *show.Grid) {
+					writeEvidence(g, r.GetEvidence())
+					writeEvidenceNextStep(g, r.GetEvidence())
+				})
 			})
 		}}
 }
@@ -155,14 +158,15 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 		return
 	}
 	g.Line("\neffects reported%s:", note)
-	g.Row("EFFECT", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "STARTED", "RESOLUTION")
+	g.Row("EFFECT", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "STARTED", "RESOLUTION", "STATUS")
 	for _, r := range e.GetEffects() {
 		f := r.GetEffect()
 		note := r.GetResolution().GetSeen()
 		if note != "" {
 			note = r.GetResolution().GetOutcome() + ": " + note + " (" + r.GetResolvedBy() + ")"
 		}
-		g.Row(f.GetId(), f.GetEpoch(), f.GetNode(), f.GetProvider(), f.GetOperation(), f.GetState(), show.When(f.GetStartedAt()), note)
+		status := show.Yes(f.GetStatus() != 0, fmt.Sprint(f.GetStatus()), "")
+		g.Row(f.GetId(), f.GetEpoch(), f.GetNode(), f.GetProvider(), f.GetOperation(), f.GetState(), show.When(f.GetStartedAt()), note, status)
 	}
 }
 

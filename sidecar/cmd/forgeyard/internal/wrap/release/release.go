@@ -18,6 +18,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -263,7 +264,10 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 	default:
 		r.app.Say("%s is released", scope)
 	}
-	if n := last.GetUnknownEffects(); n > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`", last.GetScope(), n)
+	switch {
+	case last.GetCause() == string(lease.ScopeBlocked):
+		r.app.Say("%s", last.GetDetail())
+	case last.GetUnknownEffects() > 0:
+		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects())))
 	}
 }

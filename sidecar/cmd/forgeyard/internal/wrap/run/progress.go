@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
@@ -156,6 +157,8 @@ func (p *waitProgress) formatHeldDuration() string {
 // describeWaitReason returns the reason for which a request waits.
 func describeWaitReason(e client.Event, a scopeRequest) string {
 	switch {
+	case e.Place.ParkedFor == lease.ScopeBlocked && len(a.scopes) == 1:
+		return a.String() + " is " + e.Place.Parked + ". " + lease.AskOperator
 	case e.Place.Parked != "":
 		return a.String() + " cannot be granted yet: " + detailAsPhrase(e.Place.Parked)
 	case e.Successor != nil:

@@ -48,6 +48,17 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, detailAsPhrase(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
 	case len(a.scopes) != 1: // the response does not say which of them is closed
 		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, err.Detail, cmp.Or(err.Request, err.Scope))
+	case err.Cause == string(lease.ScopeBlocked):
+		return formatBlocked(err)
 	}
 	return fmt.Sprintf("%s is %s. See `forgeyard explain %s`", err.Scope, err.Detail, cmp.Or(err.Request, err.Scope))
+}
+
+// formatBlocked names `explain` only with the id of a request. With a scope it needs an operator's file.
+func formatBlocked(err *client.RefusedError) string {
+	text := fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AskOperator)
+	if err.Request == "" {
+		return text
+	}
+	return text + ". See `forgeyard explain " + err.Request + "`"
 }

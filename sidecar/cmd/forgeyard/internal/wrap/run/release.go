@@ -56,6 +56,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 				err = nil
 			}
 			r.reportRelease(err, left() <= 0)
+			r.reportUnknownOutcomes(h.Blocks())
 			return
 		case <-signals:
 			cancelWait()
@@ -80,7 +81,7 @@ func (r *scopeRun) graceOfKeep(e client.Event, how []client.Ending) time.Duratio
 	return e.GraceUntil.Sub(e.Deadline)
 }
 
-// reportRelease prints failures and unknown outcomes. over says that the lease has expired.
+// reportRelease prints a failure. over says that the lease has expired.
 func (r *scopeRun) reportRelease(err error, over bool) {
 	switch {
 	case isNotKeptError(err):
@@ -90,7 +91,14 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 	case err != nil:
 		r.app.Say("%v", err)
 	}
-	if r.status.Unknown > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`", r.request, r.status.Unknown)
+}
+
+// reportUnknownOutcomes prints why the release has blocked scopes, or else counts the unknown outcomes.
+func (r *scopeRun) reportUnknownOutcomes(blocks []string) {
+	for _, notice := range blocks {
+		r.app.Say("%s", notice)
+	}
+	if len(blocks) == 0 && r.status.Unknown > 0 {
+		r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown))
 	}
 }
