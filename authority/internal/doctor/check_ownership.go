@@ -91,6 +91,7 @@ func checkEpochs(f *facts) verdict {
 func checkUnreconciled(f *facts) verdict {
 	v := verdict{summary: fmt.Sprintf("Checked %s and %s.", formatCount(len(f.Leases), "lease"), formatCount(len(f.Unsettled), "unclean end"))}
 	addAwaitedNodeFindings(f, &v) // first, because a report lists only the first findings
+	open := groupEffectsByScope(f.Calls)
 	endedAt := map[scope.Scope]time.Time{}
 	for _, l := range f.Unsettled {
 		if l.EndedAt.After(endedAt[l.Scope]) {
@@ -113,8 +114,8 @@ func checkUnreconciled(f *facts) verdict {
 		if n := len(f.queues[r.Scope]); n > 0 {
 			text += ", with " + formatCount(n, "waiting request")
 		}
-		v.addFinding(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).withScope(r.Scope).
-			setAdvice("Show what the holder left behind, then reconcile the scope.", evidenceCommand(r.Scope))
+		found := v.addFinding(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).withScope(r.Scope)
+		found.adviseReopen(r, open[r.Scope])
 	}
 	addUnsweptLeaseFindings(f, &v)
 	return v
@@ -156,10 +157,15 @@ func unsweptLeaseReason(f *facts, l lease.Lease) string {
 
 func checkUnknownCalls(f *facts) verdict {
 	v := verdict{summary: fmt.Sprintf("Checked %s, and the running leases of the nodes that were asked.", formatCount(len(f.Unsettled), "unclean end"))}
+	open := groupEffectsByScope(f.Calls)
+	records := map[scope.Scope]lease.Record{}
+	for _, r := range f.Scopes {
+		records[r.Scope] = r
+	}
 	for _, c := range f.Calls {
 		e := c.Effect
-		v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope).
-			setAdvice("Check the provider, then record what you saw.", evidenceCommand(e.Scope))
+		found := v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope)
+		found.adviseReopen(records[e.Scope], open[e.Scope])
 	}
 	for _, p := range f.peers {
 		for _, h := range p.Doubtful {

@@ -95,6 +95,8 @@ type finding struct {
 	tenants []string       // of a node: the reader needs a part of one of them
 	keysOf  string         // a tenant: the reader needs all of it
 	cause   error          // only a reader of every tenant sees it
+
+	advisesReopen bool // only a reader who may reopen the scope gets the command
 }
 
 // addFinding notes a finding about the authority itself. The caller completes it with the methods of finding.

@@ -8,6 +8,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // reader is what somebody may read.
@@ -21,6 +23,11 @@ func unrestrictedReader() reader { return reader{all: true} }
 
 func readerForUser(p access.Person) reader {
 	return reader{all: p.MayOn(access.Read, access.AllTenants) == nil, user: p, tenants: p.TenantsWith(access.Read)}
+}
+
+// isViewerOf reports whether the reader is a user who may not reopen s.
+func (r reader) isViewerOf(s scope.Scope) bool {
+	return r.user.Name != "" && r.user.MayOn(access.ForceRelease, s.String()) != nil
 }
 
 func (r reader) canRead(f *finding) bool {
@@ -82,6 +89,10 @@ func (f *finding) redactFor(who reader) Finding {
 	out := f.Finding
 	if f.cause != nil && who.all {
 		out.Evidence += fmt.Sprintf(" The error is: %v.", f.cause)
+	}
+	if f.advisesReopen && who.isViewerOf(f.scope) {
+		out.Advice = lease.AskOperator + "."
+		out.Command = ""
 	}
 	return out
 }

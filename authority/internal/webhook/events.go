@@ -37,6 +37,8 @@ type event struct {
 	kind  string
 	line  store.AuditLine
 	scope scope.Scope // zero: the line is about a domain
+
+	blockReason string // of the end of a lease; empty: a replica of 0.3 has ended it
 }
 
 func reopenActions() []string {
@@ -150,6 +152,7 @@ func (s *Sender) hasBlockedScope(ctx context.Context, ev *event) (bool, error) {
 	if err != nil || !isItsEnd {
 		return false, err
 	}
+	ev.blockReason = later[at].Reason
 	isLeft, err := s.leaveToHook(ctx, ev)
 	return !isLeft, err
 }

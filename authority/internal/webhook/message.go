@@ -62,6 +62,7 @@ func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) 
 	}
 	if ev.isLeaseEnd() {
 		m.Cause = strings.TrimSuffix(fmt.Sprintf("the lease ended (%s): %s", strings.TrimPrefix(line.Action, leaseEndPrefix), line.Reason), ": ")
+		m.Cause = cmp.Or(ev.blockReason, m.Cause)
 	}
 	view, err := s.cfg.Core.Scope(ctx, ev.scope)
 	if err != nil {

@@ -204,37 +204,6 @@ func mayBlockWarning(x Explanation) string {
 	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until an operator resolves it."
 }
 
-// describeHowScopeReopens says whether it is worth waiting for the nodes of these leases.
-func describeHowScopeReopens(unsettled []lease.Lease) string {
-	for _, l := range unsettled {
-		if l.Accounted && l.Unknown > 0 {
-			return fmt.Sprintf("Node %s has reported effects with an unknown outcome: %d. "+
-				"A person must resolve them, unless a probe or a reconciler is set up for them.", l.Node, l.Unknown)
-		}
-	}
-	return "The end of a lease is no proof that its effects stopped. " +
-		"When its node comes back and every call was answered, the scope reopens by itself."
-}
-
-func adviseBlocked(x Explanation) []string {
-	return []string{
-		"The scope is blocked for reconciliation: " + x.Reason + ".",
-		describeHowScopeReopens(x.Unsettled),
-		"See what was left behind: forgeyard concurrency evidence " + x.Scope.String(),
-		"Claim it, look at the provider, say what you saw: " + reconcileCommandLine(x),
-		"Only if nobody can look any more: " + forceReleaseCommandLine(x, x.Epoch, true),
-	}
-}
-
-// adviseAfterLostStore is for a scope that only an operator can open after a data loss.
-func adviseAfterLostStore(x Explanation) []string {
-	return []string{
-		"The store and its restore marker were lost. The scope may have been blocked, quarantined or frozen, and it does not reopen by itself.",
-		"See what the nodes have reported: forgeyard concurrency evidence " + x.Scope.String(),
-		fmt.Sprintf("Check the provider, then reopen the scope: forgeyard concurrency reopen %s --seen \"<what you checked>\"", x.Scope),
-	}
-}
-
 func reconcileCommandLine(x Explanation) string {
 	return fmt.Sprintf("forgeyard concurrency reconcile %s --reason \"<why>\"", x.Scope)
 }

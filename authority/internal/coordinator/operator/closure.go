@@ -14,7 +14,7 @@ type Cause string
 const (
 	CauseHistoryCut Cause = "history-cut"     // the database was restored, or failed over
 	CauseSilentNode Cause = "silent-node"     // the node of the last holder has not reported what it left
-	CauseUnknown    Cause = "unknown-outcome" // it has, and a call got no response
+	CauseUnknown    Cause = "unknown-outcome" // it has, and a write has an unknown outcome
 	CauseReset      Cause = "awaits-reset"    // a reset must run, and no hook is expected to do it
 	CauseResetting  Cause = "resetting"       // a reset hook takes it, so it needs no operator
 	CauseQuarantine Cause = "quarantined"     // a reset failed, or the records contradict each other
@@ -69,6 +69,14 @@ func (c Closure) KilledCommands() []lease.Evidence {
 func (c Closure) ProviderCalls() []lease.Evidence {
 	return slices.DeleteFunc(slices.Clone(c.Calls), func(e lease.Evidence) bool { return e.Effect.IsKilledCommand() })
 }
+
+// ReopenCommand returns the command with which an operator reopens the scope.
+func (c Closure) ReopenCommand() string {
+	return lease.ReopenCommand(c.Record, lease.UnresolvedEffects(c.Calls), c.Silent)
+}
+
+// Prevention names the setting that prevents such a block. It is empty if there is none.
+func (c Closure) Prevention() string { return lease.BlockPrevention(lease.UnresolvedEffects(c.Calls)) }
 
 // LeaseOf returns the lease under which one of Calls ran.
 func (c Closure) LeaseOf(e lease.Evidence) lease.Lease {

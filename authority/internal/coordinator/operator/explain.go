@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -60,6 +61,10 @@ type Explanation struct {
 	Forces     []lease.PendingForce // force releases that wait for a second operator
 	Site       SiteState
 	Advice     []string
+
+	// Of a blocked scope:
+	OpenEffects []effect.Effect // without an outcome
+	MayReopen   bool            // the reader has the role for it
 }
 
 // Drain says why a lease is ending and when it must have ended.
@@ -114,7 +119,7 @@ func (c *Coordinator) Explain(ctx context.Context, p access.Person, text string)
 	if x.Forces, err = c.loadPendingForces(ctx, p, view); err != nil {
 		return Explanation{}, err
 	}
-	if err := c.explainDevice(ctx, p, view, &x); err != nil {
+	if err := errors.Join(c.explainDevice(ctx, p, view, &x), c.explainBlock(ctx, p, view, &x)); err != nil {
 		return Explanation{}, err
 	}
 	if x.State == StateFree && x.First != nil {
