@@ -2,6 +2,7 @@ package lease
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -33,7 +34,8 @@ func BlockPrevention(open []effect.Effect) string {
 // that is run late from reopening a later block.
 func ReopenCommand(r Record, open []effect.Effect, silent []string) string {
 	line := fmt.Sprintf("forgeyard reopen %s --epoch %d", r.Scope, r.Epoch)
-	for _, e := range open {
+	byID := func(a, b effect.Effect) int { return strings.Compare(a.ID, b.ID) }
+	for _, e := range slices.SortedFunc(slices.Values(open), byID) {
 		if len(open) > 1 {
 			line += " --effect " + e.ID
 		}

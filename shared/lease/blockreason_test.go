@@ -126,7 +126,7 @@ func TestReopenCommand_NamesEffectsOnlyIfThereAreSeveral(t *testing.T) {
 	t.Parallel()
 	r := setup(t).c.Scope
 	r.Epoch = 7
-	open := []effect.Effect{{ID: "E1"}, {ID: "E2"}}
+	open := []effect.Effect{{ID: "E2"}, {ID: "E1"}}
 	const begin = "forgeyard reopen acme/environment:prod --epoch 7"
 	require.Equal(t, begin+" --without a,b --seen TEXT", lease.ReopenCommand(r, nil, []string{"a", "b"}))
 	require.Equal(t, begin+" --outcome succeeded|failed --seen TEXT", lease.ReopenCommand(r, open[:1], nil))

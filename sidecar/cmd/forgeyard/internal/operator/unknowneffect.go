@@ -17,7 +17,11 @@ func describeUnknownEffect(e *pb.Effect) string {
 	if (effect.Effect{Provider: e.GetProvider(), Key: e.GetIdempotencyKey()}).IsKilledCommand() {
 		return fmt.Sprintf("the command `%s` was killed; its outcome is unknown", e.GetOperation())
 	}
-	return fmt.Sprintf("the outcome of %s at provider %s, sent at %s, is unknown", e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))
+	text := fmt.Sprintf("the outcome of %s at provider %s, sent at %s, is unknown", e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))
+	if e.GetStatus() != 0 {
+		text += fmt.Sprintf(": it got %d", e.GetStatus())
+	}
+	return text
 }
 
 // adviseReopen returns the next step at a closed scope, and the setting that prevents a repeat. calls are
