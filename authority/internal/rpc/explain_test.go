@@ -173,7 +173,7 @@ func TestFC85_ExplainPromisesNoReopeningAfterAForcedRelease(t *testing.T) {
 	state, advice := b.explainScope(prod)
 	require.Equal(t, "blocked-for-reconciliation", state)
 	require.NotContains(t, advice, "by itself")
-	require.Contains(t, advice, "Node node-a has reported effects with an unknown outcome: 1.")
+	require.Contains(t, advice, "the outcome of 1 of its effects is unknown.")
 	require.Contains(t, whileOwned, "blocked instead, until an operator")
 	require.Contains(t, whileDraining, "blocked instead, until an operator")
 }
