@@ -40,7 +40,7 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 		"killed":     {run("kill -9 $$"), "the command `sh` was killed, so its outcome is unknown"},
 		"several":    {run(post("503") + "; " + post("202")), "POST /rollouts at plans got 503, so it may have been applied, and 1 more effect"},
 		"steps": {
-			`eval "$(forgeyard acquire --scope $S --for 1h)"; ` + post("503") + "; forgeyard release",
+			`eval "$(forgeyard acquire --scope $S --for 1h --with-key)"; ` + post("503") + "; forgeyard release",
 			"POST /rollouts at plans got 503, so it may have been applied",
 		},
 	} {
