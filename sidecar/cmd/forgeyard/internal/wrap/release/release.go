@@ -272,7 +272,10 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 	default:
 		r.app.Say("%s is released", scope)
 	}
-	if n := last.GetUnknownEffects(); n > 0 {
-		r.app.Say("%s: unknown outcomes: %d. List them with `forgeyard effects --state unknown`", last.GetScope(), n)
+	switch {
+	case last.GetCause() == string(lease.ScopeBlocked):
+		r.app.Say("%s", last.GetDetail())
+	case last.GetUnknownEffects() > 0:
+		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects())))
 	}
 }
