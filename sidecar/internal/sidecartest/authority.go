@@ -160,6 +160,10 @@ func (a *Authority) runCommand(c *nodetest.Conn, ctx context.Context, cmd node.C
 				return response, nil
 			}
 		}
+		// This clock nearly stands. With a credit for real time, a slow disk would put a later request first.
+		acquire := *cmd.Acquire
+		acquire.Waited = 0
+		cmd.Acquire = &acquire
 	}
 	a.time.Advance(time.Millisecond) // queues are ordered by the time of arrival
 	response, err := c.Do(ctx, cmd)

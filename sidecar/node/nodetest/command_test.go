@@ -119,6 +119,12 @@ func fillCommand(f *filler, action string) (cmd node.Command) {
 	if cmd.Result != nil {
 		cmd.Result.Survivors = "" // with them, a result says nothing else
 	}
+	if cmd.Release != nil {
+		cmd.Release.SentWrites.Known = true // an unknown count has no number
+	}
+	if cmd.Cleaned != nil {
+		cmd.Cleaned.SentWrites.Known = true
+	}
 	cmd.Close = action == "Close"
 	if !cmd.Close {
 		cmd.NothingLeftIn = 0
