@@ -23,7 +23,7 @@ func (w hookedStore) MarkEndedLease(ctx context.Context, before lease.Lease, mar
 func (s *sidecar) reportRejected(held *pb.Answer, total uint64) (retry []string) {
 	s.t.Helper()
 	request := &pb.ReportRejectedWritesRequest{Leases: []*pb.RejectedWrites{{Lease: ref(held), Total: total, First: "PUT /prod\n at plans"}}}
-	response, err := pb.NewSessionServiceClient(s.conn()).ReportRejectedWrites(s.t.Context(), request)
+	response, err := pb.NewHistoryServiceClient(s.conn()).ReportRejectedWrites(s.t.Context(), request)
 	require.NoError(s.t, err)
 	return response.GetRetry()
 }
@@ -60,6 +60,6 @@ func TestReportRejectedWrites_RejectsALargeBatch(t *testing.T) {
 	t.Parallel()
 	a := setup(t).join("node-a", "acme")
 	request := &pb.ReportRejectedWritesRequest{Leases: slices.Repeat([]*pb.RejectedWrites{{Lease: ref(a.hold(prod)), Total: 1}}, 65)}
-	_, err := pb.NewSessionServiceClient(a.conn()).ReportRejectedWrites(t.Context(), request)
+	_, err := pb.NewHistoryServiceClient(a.conn()).ReportRejectedWrites(t.Context(), request)
 	require.Equal(t, codes.InvalidArgument, status.Code(err))
 }

@@ -33,14 +33,15 @@ var errStreamEnded = fmt.Errorf("%w: stream ended", keeper.ErrUnreachable)
 
 // conn is one stream of frames.
 type conn struct {
-	addr   string
-	server *x509.Certificate // of the replica
-	calls  pb.SessionServiceClient
-	stream tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
-	cancel context.CancelFunc
-	out    *outbox.Box[*pb.UpFrame]
-	news   func(node.News)
-	done   chan struct{}
+	addr    string
+	server  *x509.Certificate // of the replica
+	calls   pb.SessionServiceClient
+	history pb.HistoryServiceClient
+	stream  tunnel.Stream[pb.OpenRequest, pb.OpenResponse]
+	cancel  context.CancelFunc
+	out     *outbox.Box[*pb.UpFrame]
+	news    func(node.News)
+	done    chan struct{}
 
 	session, nonce string   // registered on it, before any other request
 	abilities      []string // of the authority; set together with session
@@ -72,7 +73,8 @@ func openSessionStream(ctx context.Context, t *tunnel.Tunnel, addr string) (*con
 		return nil, fmt.Errorf("open session stream: %w", err)
 	}
 	return &conn{
-		addr: addr, server: t.Peer(), calls: calls, stream: stream, cancel: func() { cancel(); cc.Close() },
+		addr: addr, server: t.Peer(), calls: calls, history: pb.NewHistoryServiceClient(cc),
+		stream: stream, cancel: func() { cancel(); cc.Close() },
 		out: outbox.New[*pb.UpFrame](), done: make(chan struct{}), waiting: map[uint64]func(*pb.DownFrame){},
 	}, nil
 }

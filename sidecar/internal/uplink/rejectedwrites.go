@@ -25,7 +25,7 @@ func (u *Uplink) ReportRejectedWrites(ctx context.Context, totals []stale.Total)
 		ref := &pb.LeaseRef{Scope: t.Scope.String(), Lease: t.Lease, Epoch: uint64(t.Epoch)}
 		request.Leases = append(request.Leases, &pb.RejectedWrites{Lease: ref, Total: t.Writes, First: t.First})
 	}
-	response, err := c.calls.ReportRejectedWrites(ctx, request)
+	response, err := c.history.ReportRejectedWrites(ctx, request)
 	switch status.Code(err) {
 	case codes.OK, codes.Unimplemented, codes.InvalidArgument:
 		return response.GetRetry(), nil

@@ -53,6 +53,7 @@ func NewServer(cfg *tls.Config, trustDomain string, opts tunnel.Options, session
 		grpc: grpc.NewServer(options...), open: map[*tunnel.Tunnel]struct{}{},
 	}
 	pb.RegisterSessionServiceServer(s.grpc, sessions)
+	pb.RegisterHistoryServiceServer(s.grpc, sessions)
 	return s
 }
 

@@ -34,6 +34,7 @@ import (
 // Sessions serves SessionService.
 type Sessions struct {
 	pb.UnsafeSessionServiceServer
+	pb.UnsafeHistoryServiceServer
 
 	Coordinator *nodes.Coordinator
 	Operator    *operator.Coordinator // explains requests

@@ -4506,11 +4506,12 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\rBlockedScopes\x12=\n" +
 	"\x06scopes\x18\x01 \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x06scopes\x12:\n" +
 	"\x04idle\x18\xe8\a \x03(\v2%.forgeyard.concurrency.v1.ClosedStateR\x04idle\x12\x1c\n" +
-	"\tmay_check\x18\xe9\a \x01(\rR\bmayCheck2\xc8\x03\n" +
+	"\tmay_check\x18\xe9\a \x01(\rR\bmayCheck2\xc0\x02\n" +
 	"\x0eSessionService\x12Y\n" +
 	"\x04Open\x12%.forgeyard.concurrency.v1.OpenRequest\x1a&.forgeyard.concurrency.v1.OpenResponse(\x010\x01\x12y\n" +
 	"\x10RenewCertificate\x121.forgeyard.concurrency.v1.RenewCertificateRequest\x1a2.forgeyard.concurrency.v1.RenewCertificateResponse\x12X\n" +
-	"\x05Vouch\x12&.forgeyard.concurrency.v1.VouchRequest\x1a'.forgeyard.concurrency.v1.VouchResponse\x12\x85\x01\n" +
+	"\x05Vouch\x12&.forgeyard.concurrency.v1.VouchRequest\x1a'.forgeyard.concurrency.v1.VouchResponse2\x98\x01\n" +
+	"\x0eHistoryService\x12\x85\x01\n" +
 	"\x14ReportRejectedWrites\x125.forgeyard.concurrency.v1.ReportRejectedWritesRequest\x1a6.forgeyard.concurrency.v1.ReportRejectedWritesResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
@@ -4703,11 +4704,11 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	7,   // 103: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
 	5,   // 104: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
 	3,   // 105: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	0,   // 106: forgeyard.concurrency.v1.SessionService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	0,   // 106: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
 	8,   // 107: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
 	6,   // 108: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
 	4,   // 109: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	1,   // 110: forgeyard.concurrency.v1.SessionService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	1,   // 110: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
 	107, // [107:111] is the sub-list for method output_type
 	103, // [103:107] is the sub-list for method input_type
 	103, // [103:103] is the sub-list for extension type_name
@@ -4786,7 +4787,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			NumEnums:      0,
 			NumMessages:   48,
 			NumExtensions: 0,
-			NumServices:   1,
+			NumServices:   2,
 		},
 		GoTypes:           file_forgeyard_concurrency_v1_session_proto_goTypes,
 		DependencyIndexes: file_forgeyard_concurrency_v1_session_proto_depIdxs,

@@ -19,10 +19,9 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	SessionService_Open_FullMethodName                 = "/forgeyard.concurrency.v1.SessionService/Open"
-	SessionService_RenewCertificate_FullMethodName     = "/forgeyard.concurrency.v1.SessionService/RenewCertificate"
-	SessionService_Vouch_FullMethodName                = "/forgeyard.concurrency.v1.SessionService/Vouch"
-	SessionService_ReportRejectedWrites_FullMethodName = "/forgeyard.concurrency.v1.SessionService/ReportRejectedWrites"
+	SessionService_Open_FullMethodName             = "/forgeyard.concurrency.v1.SessionService/Open"
+	SessionService_RenewCertificate_FullMethodName = "/forgeyard.concurrency.v1.SessionService/RenewCertificate"
+	SessionService_Vouch_FullMethodName            = "/forgeyard.concurrency.v1.SessionService/Vouch"
 )
 
 // SessionServiceClient is the client API for SessionService service.
@@ -43,9 +42,6 @@ type SessionServiceClient interface {
 	// Vouch states a lease of the node in a signed token, for guards that believe
 	// no other (package signed). An authority without a key does not implement it.
 	Vouch(ctx context.Context, in *VouchRequest, opts ...grpc.CallOption) (*VouchResponse, error)
-	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
-	// A repeated report changes nothing. An older authority does not implement it.
-	ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error)
 }
 
 type sessionServiceClient struct {
@@ -89,16 +85,6 @@ func (c *sessionServiceClient) Vouch(ctx context.Context, in *VouchRequest, opts
 	return out, nil
 }
 
-func (c *sessionServiceClient) ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error) {
-	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
-	out := new(ReportRejectedWritesResponse)
-	err := c.cc.Invoke(ctx, SessionService_ReportRejectedWrites_FullMethodName, in, out, cOpts...)
-	if err != nil {
-		return nil, err
-	}
-	return out, nil
-}
-
 // SessionServiceServer is the server API for SessionService service.
 // All implementations must embed UnimplementedSessionServiceServer
 // for forward compatibility.
@@ -117,9 +103,6 @@ type SessionServiceServer interface {
 	// Vouch states a lease of the node in a signed token, for guards that believe
 	// no other (package signed). An authority without a key does not implement it.
 	Vouch(context.Context, *VouchRequest) (*VouchResponse, error)
-	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
-	// A repeated report changes nothing. An older authority does not implement it.
-	ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error)
 	mustEmbedUnimplementedSessionServiceServer()
 }
 
@@ -138,9 +121,6 @@ func (UnimplementedSessionServiceServer) RenewCertificate(context.Context, *Rene
 }
 func (UnimplementedSessionServiceServer) Vouch(context.Context, *VouchRequest) (*VouchResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Vouch not implemented")
-}
-func (UnimplementedSessionServiceServer) ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error) {
-	return nil, status.Error(codes.Unimplemented, "method ReportRejectedWrites not implemented")
 }
 func (UnimplementedSessionServiceServer) mustEmbedUnimplementedSessionServiceServer() {}
 func (UnimplementedSessionServiceServer) testEmbeddedByValue()                        {}
@@ -206,24 +186,6 @@ func _SessionService_Vouch_Handler(srv interface{}, ctx context.Context, dec fun
 	return interceptor(ctx, in, info, handler)
 }
 
-func _SessionService_ReportRejectedWrites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
-	in := new(ReportRejectedWritesRequest)
-	if err := dec(in); err != nil {
-		return nil, err
-	}
-	if interceptor == nil {
-		return srv.(SessionServiceServer).ReportRejectedWrites(ctx, in)
-	}
-	info := &grpc.UnaryServerInfo{
-		Server:     srv,
-		FullMethod: SessionService_ReportRejectedWrites_FullMethodName,
-	}
-	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
-		return srv.(SessionServiceServer).ReportRejectedWrites(ctx, req.(*ReportRejectedWritesRequest))
-	}
-	return interceptor(ctx, in, info, handler)
-}
-
 // SessionService_ServiceDesc is the grpc.ServiceDesc for SessionService service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -239,10 +201,6 @@ var SessionService_ServiceDesc = grpc.ServiceDesc{
 			MethodName: "Vouch",
 			Handler:    _SessionService_Vouch_Handler,
 		},
-		{
-			MethodName: "ReportRejectedWrites",
-			Handler:    _SessionService_ReportRejectedWrites_Handler,
-		},
 	},
 	Streams: []grpc.StreamDesc{
 		{
@@ -252,5 +210,115 @@ var SessionService_ServiceDesc = grpc.ServiceDesc{
 			ClientStreams: true,
 		},
 	},
+	Metadata: "forgeyard/concurrency/v1/session.proto",
+}
+
+const (
+	HistoryService_ReportRejectedWrites_FullMethodName = "/forgeyard.concurrency.v1.HistoryService/ReportRejectedWrites"
+)
+
+// HistoryServiceClient is the client API for HistoryService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// HistoryService is served beside SessionService. It takes facts that only users read.
+type HistoryServiceClient interface {
+	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
+	// A repeated report changes nothing. An older authority does not implement it.
+	ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error)
+}
+
+type historyServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewHistoryServiceClient(cc grpc.ClientConnInterface) HistoryServiceClient {
+	return &historyServiceClient{cc}
+}
+
+func (c *historyServiceClient) ReportRejectedWrites(ctx context.Context, in *ReportRejectedWritesRequest, opts ...grpc.CallOption) (*ReportRejectedWritesResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportRejectedWritesResponse)
+	err := c.cc.Invoke(ctx, HistoryService_ReportRejectedWrites_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// HistoryServiceServer is the server API for HistoryService service.
+// All implementations must embed UnimplementedHistoryServiceServer
+// for forward compatibility.
+//
+// HistoryService is served beside SessionService. It takes facts that only users read.
+type HistoryServiceServer interface {
+	// ReportRejectedWrites adds the writes that the sidecar has rejected to the history of its leases.
+	// A repeated report changes nothing. An older authority does not implement it.
+	ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error)
+	mustEmbedUnimplementedHistoryServiceServer()
+}
+
+// UnimplementedHistoryServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedHistoryServiceServer struct{}
+
+func (UnimplementedHistoryServiceServer) ReportRejectedWrites(context.Context, *ReportRejectedWritesRequest) (*ReportRejectedWritesResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportRejectedWrites not implemented")
+}
+func (UnimplementedHistoryServiceServer) mustEmbedUnimplementedHistoryServiceServer() {}
+func (UnimplementedHistoryServiceServer) testEmbeddedByValue()                        {}
+
+// UnsafeHistoryServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to HistoryServiceServer will
+// result in compilation errors.
+type UnsafeHistoryServiceServer interface {
+	mustEmbedUnimplementedHistoryServiceServer()
+}
+
+func RegisterHistoryServiceServer(s grpc.ServiceRegistrar, srv HistoryServiceServer) {
+	// If the following call panics, it indicates UnimplementedHistoryServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&HistoryService_ServiceDesc, srv)
+}
+
+func _HistoryService_ReportRejectedWrites_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportRejectedWritesRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(HistoryServiceServer).ReportRejectedWrites(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: HistoryService_ReportRejectedWrites_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(HistoryServiceServer).ReportRejectedWrites(ctx, req.(*ReportRejectedWritesRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// HistoryService_ServiceDesc is the grpc.ServiceDesc for HistoryService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var HistoryService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "forgeyard.concurrency.v1.HistoryService",
+	HandlerType: (*HistoryServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ReportRejectedWrites",
+			Handler:    _HistoryService_ReportRejectedWrites_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
 	Metadata: "forgeyard/concurrency/v1/session.proto",
 }
