@@ -118,7 +118,7 @@ func joinShellWords(words []string) string {
 	quoted := slices.Clone(words)
 	for i, word := range words {
 		if !literal.MatchString(word) {
-			quoted[i] = "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
+			quoted[i] = show.QuoteForShell(word)
 		}
 	}
 	return strings.Join(quoted, " ")
