@@ -10,14 +10,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// How much a Set keeps beside what is in force. It drops the facts that have been unchanged for longest.
+// Limits on the facts that a Set keeps although they are not in force. Above a limit, the set drops the
+// facts that have been unchanged for longest.
 const (
 	MaxOrdinals = 10_000
 	MaxUndoings = 500 // of each kind
 )
 
-// Set has the last state that a replica has seen of each fact. That is also the newest one, as long as the
-// replica learns nothing from a database into which it has yet to merge. The zero value is empty.
+// Set holds the last state that a replica has seen of each fact. After a data loss, the replica must merge
+// the set into the database before it learns from that database. Otherwise an older state would replace a
+// newer one. The zero value is empty.
 type Set struct {
 	inForce map[key]entry
 	history [OfBlock + 1]map[key]entry // by kind: ordinals and undoings
@@ -26,7 +28,7 @@ type Set struct {
 
 type entry struct {
 	Fact
-	version uint64 // of the set, when the fact was put
+	version uint64 // the version of the set when the fact was put
 }
 
 // Version rises with each Put.
@@ -42,13 +44,14 @@ func (s *Set) Len() int {
 }
 
 func (s *Set) find(k key) entry {
-	if e, ok := s.inForce[k]; ok {
+	e, isInForce := s.inForce[k]
+	if isInForce {
 		return e
 	}
 	return s.history[k.kind][k]
 }
 
-// Put replaces what the set has about the same thing. It ignores an invalid fact.
+// Put stores f, and replaces an earlier fact with the same key. It ignores an invalid fact.
 func (s *Set) Put(f Fact) {
 	k := f.key()
 	if k.kind == Invalid {
@@ -67,20 +70,21 @@ func (s *Set) Put(f Fact) {
 	s.trimHistory(k.kind)
 }
 
-// Remove drops what the set has about the same thing.
+// Remove drops the fact that has the same key as f.
 func (s *Set) Remove(f Fact) {
 	k := f.key()
 	delete(s.inForce, k)
 	delete(s.history[k.kind], k)
 }
 
-// HasChangedSince reports whether a fact about the same thing was put after a version.
+// HasChangedSince reports whether a fact with the same key as f was put after that version of the set.
 func (s *Set) HasChangedSince(f Fact, version uint64) bool { return s.find(f.key()).version > version }
 
-// trimHistory drops a tenth at a time, so that the cost of one Put stays constant on average.
+// trimHistory drops the oldest facts of a kind. It waits until they exceed the limit by a tenth, so that
+// the average cost of a Put stays constant.
 func (s *Set) trimHistory(kind Kind) {
-	limit := MaxUndoings
 	entries := s.history[kind]
+	limit := MaxUndoings
 	if kind == OfOrdinal {
 		limit = MaxOrdinals
 	}
@@ -110,12 +114,12 @@ func (s *Set) List() []Fact {
 	return facts
 }
 
-// SortForMerge orders facts by their kinds, and in a way that depends on nothing but the facts.
+// SortForMerge orders facts by kind, and then by the rest of their keys. Every replica gets the same order.
 func SortForMerge(facts []Fact) {
 	slices.SortStableFunc(facts, func(a, b Fact) int { return a.key().compare(b.key()) })
 }
 
-// Rows are rows as the database has them now.
+// Rows are the current database rows from which a Set learns.
 type Rows struct {
 	Nodes      []store.Node
 	JoinTokens []JoinToken
@@ -124,12 +128,15 @@ type Rows struct {
 	Leases     []lease.Lease
 }
 
-// RowsBefore returns the rows that a transaction has loaded and that are in force, so that the set can tell
-// which of its changes undo something. A transaction that repeats a stored result acknowledges what an earlier
-// one has written, so all of its scopes count.
+// RowsBefore returns the restrictions among the rows that a transaction has loaded. With them, the set can
+// tell which changes of the transaction undo a restriction.
+//
+// If the transaction replays a stored result, RowsBefore returns all of its scopes, because its response
+// acknowledges what an earlier transaction wrote to them.
 func RowsBefore(l store.Loaded) (rows Rows) {
+	isReplay := len(l.Replayed) > 0
 	for _, rec := range l.Scopes {
-		if rec.State == lease.Quarantined || len(l.Replayed) > 0 {
+		if rec.State == lease.Quarantined || isReplay {
 			rows.Scopes = append(rows.Scopes, rec)
 		}
 	}
@@ -144,7 +151,7 @@ func RowsAfter(ch store.Changes) Rows {
 	return Rows{Closures: ch.Promises, Scopes: ch.Scopes, Leases: ch.Leases}
 }
 
-// Learn puts what is new in the rows, and returns it.
+// Learn stores the facts that the rows add to the set, and returns them.
 func (s *Set) Learn(rows Rows) []Fact {
 	facts := s.FindChanges(rows)
 	for _, f := range facts {
@@ -156,8 +163,11 @@ func (s *Set) Learn(rows Rows) []Fact {
 // FindChanges returns the facts that the rows add to the set. It allocates nothing for an ordinary grant.
 func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 	for _, n := range rows.Nodes {
+		if n.ChangedAt.IsZero() { // nobody has made a decision about this node
+			continue
+		}
 		known := s.find(key{kind: OfNode, name: store.NodeKey(n.Name, n.Tenants)}).Node
-		if !n.ChangedAt.IsZero() && (known == nil || !known.isSameAs(n)) {
+		if known == nil || !known.isSameAs(n) {
 			facts = append(facts, newNodeFact(n, known))
 		}
 	}
@@ -167,7 +177,9 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 		}
 	}
 	for i := range rows.Closures {
-		if r := &rows.Closures[i]; r.Kind != reservation.Units && s.isClosureNew(*r) {
+		r := &rows.Closures[i]
+		isClosure := r.Kind != reservation.Units
+		if isClosure && s.isClosureNew(*r) {
 			facts = append(facts, Fact{Closure: new(*r)})
 		}
 	}
@@ -176,51 +188,66 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 		facts = s.appendQuarantine(facts, &rows.Scopes[i])
 	}
 	for i := range rows.Leases {
-		if l := &rows.Leases[i]; l.State == lease.Ended && s.isBlockNew(l) {
+		l := &rows.Leases[i]
+		if l.State == lease.Ended && s.isBlockNew(l) {
 			facts = append(facts, Fact{Block: new(*l)})
 		}
 	}
 	return facts
 }
 
-// isClosureNew accepts no step back, because a stored response can show an earlier state.
+// isClosureNew reports whether a freeze or drain is unknown to the set, or has since ended or been extended.
+// Any other difference is ignored, because r may come from a stored response that shows an earlier state.
 func (s *Set) isClosureNew(r reservation.Reservation) bool {
 	known := s.find(Fact{Closure: &r}.key()).Closure
 	if known == nil {
 		return true
 	}
-	return known.State.Alive() && (!r.State.Alive() || r.ExpiresAt.After(known.ExpiresAt))
+	if !known.State.Alive() {
+		return false
+	}
+	hasEnded := !r.State.Alive()
+	wasExtended := r.ExpiresAt.After(known.ExpiresAt)
+	return hasEnded || wasExtended
 }
 
+// appendOrdinal appends a fact if the ordinal of the scope differs from the one in the set.
 func (s *Set) appendOrdinal(facts []Fact, rec *lease.Record) []Fact {
 	state := rec.OrdinalState()
 	if state == (lease.OrdinalState{}) {
 		return facts
 	}
 	known := s.history[OfOrdinal][key{kind: OfOrdinal, scope: rec.Scope}].Ordinal
-	if known != nil && known.State.Ordinal == state.Ordinal && known.State.Lowering == state.Lowering {
+	isUnchanged := known != nil && known.State.Ordinal == state.Ordinal && known.State.Lowering == state.Lowering
+	if isUnchanged {
 		return facts
 	}
 	return append(facts, Fact{Ordinal: &Ordinal{Scope: rec.Scope, State: state}})
 }
 
+// appendQuarantine appends a fact if a quarantine of the scope has begun or has been lifted.
 func (s *Set) appendQuarantine(facts []Fact, rec *lease.Record) []Fact {
 	known := s.inForce[key{kind: OfQuarantine, scope: rec.Scope}].Quarantine
 	isQuarantined := rec.State == lease.Quarantined
+	wasQuarantined := known != nil
+	isSameQuarantine := wasQuarantined && known.Epoch == rec.Epoch
 	switch {
-	case isQuarantined && (known == nil || known.Epoch != rec.Epoch):
+	case isQuarantined && !isSameQuarantine:
 		return append(facts, Fact{Quarantine: &Quarantine{Scope: rec.Scope, Epoch: rec.Epoch, Reason: rec.Reason}})
-	case !isQuarantined && known != nil: // the scope can go into quarantine again under its present epoch
-		upTo := min(known.Epoch, max(rec.Epoch, 1)-1)
-		return append(facts, Fact{Quarantine: &Quarantine{Scope: rec.Scope, Epoch: upTo, Lifted: true}})
+	case wasQuarantined && !isQuarantined:
+		// The scope can be quarantined again under its present epoch, so the lift covers only earlier epochs.
+		previousEpoch := max(rec.Epoch, 1) - 1 // epochs are unsigned, so stop at 0
+		liftedUpTo := min(known.Epoch, previousEpoch)
+		return append(facts, Fact{Quarantine: &Quarantine{Scope: rec.Scope, Epoch: liftedUpTo, Lifted: true}})
 	}
 	return facts
 }
 
 // isBlockNew reports whether an ended lease has begun or ceased to block its scope.
 func (s *Set) isBlockNew(l *lease.Lease) bool {
-	_, isKnown := s.inForce[key{kind: OfBlock, scope: l.Scope, name: l.ID, epoch: l.Epoch}]
-	return l.Unsettled != isKnown
+	_, wasBlocking := s.inForce[key{kind: OfBlock, scope: l.Scope, name: l.ID, epoch: l.Epoch}]
+	isBlocking := l.Unsettled
+	return isBlocking != wasBlocking
 }
 
 // ListMissing returns the facts in force that the rows do not have, in the order of SortForMerge.
@@ -228,7 +255,8 @@ func (s *Set) ListMissing(rows Rows) (missing []Fact) {
 	var listed Set
 	listed.Learn(rows)
 	for k, e := range s.inForce {
-		if _, isListed := listed.inForce[k]; !isListed {
+		_, isListed := listed.inForce[k]
+		if !isListed {
 			missing = append(missing, e.Fact)
 		}
 	}
@@ -236,8 +264,8 @@ func (s *Set) ListMissing(rows Rows) (missing []Fact) {
 	return missing
 }
 
-// AddStored adds the row that f is about, and reports whether the database has one. Do not call it for a quarantine,
-// which is stored in the row of its scope.
+// AddStored adds the row in s that belongs to f, and reports whether s has such a row. Do not call it for a
+// quarantine, which is stored in the row of its scope.
 func (rows *Rows) AddStored(f Fact, s Stored) bool {
 	switch {
 	case s.Closure != nil:
@@ -248,7 +276,8 @@ func (rows *Rows) AddStored(f Fact, s Stored) bool {
 		return true
 	}
 	for _, n := range s.Nodes {
-		if n.Of(f.Node.Tenants) && !n.ChangedAt.IsZero() {
+		hasDecision := !n.ChangedAt.IsZero()
+		if n.Of(f.Node.Tenants) && hasDecision {
 			rows.Nodes = append(rows.Nodes, n)
 			return true
 		}
