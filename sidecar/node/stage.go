@@ -5,14 +5,18 @@ import (
 	"slices"
 )
 
-// stage is the lifecycle state of a hold. Stages go down this list, with two exceptions: a grant that ends
-// before its gate has opened is asked for again, and a scope whose heir is gone is reset after all.
+// stage is the lifecycle state of a hold. A hold only moves down this list, so stages can be compared
+// with < and >. There are two exceptions:
+//
+//   - If a grant ends before its gate has opened, the hold returns to asked, and the node asks again.
+//   - If the heir of a scope is gone, the hold returns to resetDue, and the node resets the scope after all.
 type stage uint8
 
 const (
+	// The hold has no lease yet.
 	asked stage = iota
 
-	// A lease, and nothing has run under it.
+	// The lease is granted, but no work has run under it yet.
 	offered
 	storing
 	claiming
@@ -20,55 +24,56 @@ const (
 	ready
 	vanished
 
-	// A lease that belongs to the caller.
+	// The caller has the lease.
 	restored
 	open
 
-	// The hold is lost or released, and something may still act under it.
+	// The hold is lost or released, but the caller's work may still be running.
 	draining
 	silencing
 
-	// Nothing of the caller acts any more.
+	// The caller's work has stopped. The node resets the scope if needed, and returns the lease.
 	owing
 	settling
 	resetDue
 	resetting
 	returning
 
-	// The authority counts nothing for it.
+	// The hold no longer has a lease at the authority.
 	remembered
 	gone
 )
 
-// stages says for each stage what a hold waits for, and where it may go next.
+// stages lists for each stage what a hold waits for, and which stages may follow. A "set" is the list of
+// the session's leases and requests that the authority sends.
 var stages = [...]struct {
 	name, waitsFor string
 	next           []stage
 }{
-	asked:      {"asked", "a grant, or a hold of its operation to share", []stage{offered, restored, open, gone}},
-	offered:    {"offered", "its caller, if that has to claim", []stage{asked, storing, vanished, silencing}},
-	storing:    {"storing", "its record on the disk", []stage{asked, claiming, claimed, vanished, silencing}},
-	claiming:   {"claiming", "the answer to its claim", []stage{asked, claimed, vanished, silencing}},
-	claimed:    {"claimed", "a duration from the authority", []stage{asked, ready, vanished, silencing}},
-	ready:      {"ready", "the rest of its request, and a certain session", []stage{asked, vanished, open, silencing}},
+	asked:      {"asked", "a grant, or a hold of the same operation whose lease it can share", []stage{offered, restored, open, gone}},
+	offered:    {"offered", "its caller, if the caller has to claim the grant", []stage{asked, storing, vanished, silencing}},
+	storing:    {"storing", "the write of its record to the disk", []stage{asked, claiming, claimed, vanished, silencing}},
+	claiming:   {"claiming", "the response to its claim", []stage{asked, claimed, vanished, silencing}},
+	claimed:    {"claimed", "the authority to say how long the lease is valid", []stage{asked, ready, vanished, silencing}},
+	ready:      {"ready", "the other scopes of its request, and a confirmed session", []stage{asked, vanished, open, silencing}},
 	vanished:   {"vanished", "a set that says why its grant has ended", []stage{asked, silencing}},
 	restored:   {"restored", "the first set after a restart", []stage{open, silencing}},
 	open:       {"open", "its release or its loss", []stage{draining}},
 	draining:   {"draining", "the end of its calls", []stage{silencing}},
 	silencing:  {"silencing", "the end of its caller's work", []stage{owing}},
-	owing:      {"owing", "a session to release to", []stage{settling, remembered, gone}},
+	owing:      {"owing", "a session in which to send its release", []stage{settling, remembered, gone}},
 	settling:   {"settling", "the outcomes of its effects", []stage{resetDue, returning, remembered, gone}},
-	resetDue:   {"reset-due", "a certain session, to run the reset hook", []stage{resetting}},
+	resetDue:   {"reset-due", "a confirmed session, so that the reset hook can run", []stage{resetting}},
 	resetting:  {"resetting", "the reset hook", []stage{returning, gone}},
-	returning:  {"returning", "the answer to its release", []stage{resetDue, remembered, gone}},
-	remembered: {"remembered", "its caller, to learn of the loss", []stage{gone}},
+	returning:  {"returning", "the response to its release", []stage{resetDue, remembered, gone}},
+	remembered: {"remembered", "its caller to learn of the loss", []stage{gone}},
 	gone:       {"gone", "nothing", nil},
 }
 
-// String returns its name.
+// String returns the name of the stage.
 func (s stage) String() string { return stages[s].name }
 
-// isUnopened reports whether the request of the hold still waits.
+// isUnopened reports whether the caller still waits for the hold.
 func (s stage) isUnopened() bool { return s < restored }
 
 // isHeld reports whether the lease belongs to the caller.
@@ -77,11 +82,15 @@ func (s stage) isHeld() bool { return s == restored || s == open }
 // isClosed reports whether the hold is lost or released.
 func (s stage) isClosed() bool { return s > open }
 
-// isQuiescent reports whether nothing acts under the hold, and nothing will.
-func (s stage) isQuiescent() bool { return s > silencing && s != resetDue && s != resetting }
+// isQuiescent reports whether all work under the hold has ended: that of the caller, and the reset hook.
+func (s stage) isQuiescent() bool {
+	hasCallerStopped := s > silencing
+	hasHookPending := s == resetDue || s == resetting
+	return hasCallerStopped && !hasHookPending
+}
 
-// setStage moves a hold to its next stage. A node that breaks its own table must not go on, and its
-// next process starts from the disk.
+// setStage moves a hold to its next stage. It panics if the table of stages does not allow the move:
+// the node's state can then no longer be trusted, and a restart rebuilds that state from the disk.
 func (h *hold) setStage(s stage) {
 	from := stages[h.stage]
 	if !slices.Contains(from.next, s) {
