@@ -55,7 +55,7 @@ func (a *generator) assignOrdinals() {
 }
 
 func (a *generator) setQuotas() {
-	most, waiting := 3+a.IntN(4), rarely(a, 3, 1+a.IntN(3))
+	most, waiting := 3+a.IntN(4), drawValueOrZero(a, 3, 1+a.IntN(3))
 	for i, line := range a.lines {
 		if v, ok := line.Do.(story.Authority); ok {
 			v.MaxLeases, v.MaxWaiting = most, waiting
@@ -93,7 +93,7 @@ func (a *generator) drawClosurePeriod(beside job) (at, lasts time.Duration) {
 func (a *generator) freezeScopes(beside job) {
 	at, lasts := a.drawClosurePeriod(beside)
 	pattern := oneOf(a, "acme/*", "acme/environment:*", "acme/"+beside.Scopes[0], "acme/"+beside.Scopes[0])
-	a.addLine(at, story.FreezeScopes{Pattern: pattern, For: lasts, In: rarely(a, 4, a.UpTo(10*time.Second)), Expires: a.OneIn(3)})
+	a.addLine(at, story.FreezeScopes{Pattern: pattern, For: lasts, In: drawValueOrZero(a, 4, a.UpTo(10*time.Second)), Expires: a.OneIn(3)})
 }
 
 func (a *generator) drainScope(beside job) {

@@ -41,7 +41,7 @@ func (a *generator) addLoop(at time.Duration, name string) story.Run {
 		Pause:   200 * time.Millisecond,
 		Calls:   1 + a.IntN(2),
 		Each:    a.UpTo(300 * time.Millisecond),
-		Rest:    rarely(a, 2, a.drawDuration()),
+		Rest:    drawValueOrZero(a, 2, a.drawDuration()),
 		Command: a.OneIn(2),
 		Early:   a.OneIn(8),
 	}
@@ -82,7 +82,7 @@ func (a *generator) drawLoopDisturbance(loop story.Run, name string) story.Verb 
 		story.Crash{Node: loop.On, For: a.UpTo(time.Second), Writes: a.IntN(6)},
 		story.Restart{Node: loop.On, For: a.UpTo(time.Second)},
 		story.Partition{Node: loop.On, For: a.drawDuration(), Answers: a.OneIn(2)},
-		story.Delay{Node: loop.On, For: 5 * time.Second, By: a.UpTo(4 * time.Second), Only: rarely(a, 2, []string{"release"})},
+		story.Delay{Node: loop.On, For: 5 * time.Second, By: a.UpTo(4 * time.Second), Only: drawValueOrZero(a, 2, []string{"release"})},
 		story.FullDisk{Node: loop.On, For: a.UpTo(time.Second)},
 		story.ForceRelease{Scope: delegatedScope},
 		story.FreezeScopes{Pattern: "acme/custom:*", For: a.drawDuration()},

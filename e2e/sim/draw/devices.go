@@ -26,7 +26,7 @@ func (a *generator) useDevices() {
 		}
 	}
 	for _, d := range devices {
-		d.MaxHold = rarely(a, 8, 25*time.Second)
+		d.MaxHold = drawValueOrZero(a, 8, 25*time.Second)
 		a.addLine(0, d)
 	}
 }

@@ -105,8 +105,8 @@ func someOf[T any](a *generator, n int, list []T) []T {
 	return out
 }
 
-// rarely returns value once in n times, and else zero.
-func rarely[T any](a *generator, n int, value T) (out T) {
+// drawValueOrZero returns value with a chance of one in n, and otherwise the zero value.
+func drawValueOrZero[T any](a *generator, n int, value T) (out T) {
 	if a.OneIn(n) {
 		return value
 	}

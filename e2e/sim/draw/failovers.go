@@ -30,14 +30,14 @@ func (a *generator) drawFailovers() {
 		f := story.Failover{
 			Authority: t.authority.Name,
 			For:       a.UpTo(oneOf(a, time.Second, 5*time.Second, 20*time.Second)),
-			Kills:     rarely(a, 8, a.drawDuration()),
+			Kills:     drawValueOrZero(a, 8, a.drawDuration()),
 		}
 		if !lossless {
 			f.Lag = a.UpTo(oneOf(a, 0, 100*time.Millisecond, 3*time.Second, 20*time.Second))
 		}
 		at := min(max(t.at-a.UpTo(f.Lag), a.begin, time.Second), a.busy-f.Lag)
 		a.addLine(at, f)
-		for range rarely(a, 2, 1+a.IntN(2)) {
+		for range drawValueOrZero(a, 2, 1+a.IntN(2)) {
 			a.addLine(max(at+a.UpTo(f.Lag+f.For+4*time.Second)-2*time.Second, a.begin, time.Second), a.replicaFault(t.authority))
 		}
 	}

@@ -80,9 +80,9 @@ func (a *generator) machineFault(kind story.Verb, t target) story.Verb {
 	d := a.drawDuration()
 	switch kind.(type) {
 	case story.Crash:
-		return story.Crash{Node: node, For: d / 2, Writes: rarely(a, 2, 1+a.IntN(8))}
+		return story.Crash{Node: node, For: d / 2, Writes: drawValueOrZero(a, 2, 1+a.IntN(8))}
 	case story.Restart:
-		return story.Restart{Node: node, For: d / 4, TTL: rarely(a, 4, oneOf(a, 10*time.Second, 15*time.Second))}
+		return story.Restart{Node: node, For: d / 4, TTL: drawValueOrZero(a, 4, oneOf(a, 10*time.Second, 15*time.Second))}
 	case story.PowerCut:
 		return story.PowerCut{Node: node, For: d}
 	case story.SlowDisk:
@@ -102,7 +102,7 @@ func (a *generator) machineFault(kind story.Verb, t target) story.Verb {
 	case story.Clone:
 		return story.Clone{Node: node, For: d + a.drawDuration(), Beside: a.OneIn(2)}
 	case story.BreakHook:
-		return story.BreakHook{Node: node, For: d, Slow: rarely(a, 2, a.drawDuration())}
+		return story.BreakHook{Node: node, For: d, Slow: drawValueOrZero(a, 2, a.drawDuration())}
 	}
 	return a.authorityFault(kind, t)
 }
@@ -123,7 +123,7 @@ func (a *generator) authorityFault(kind story.Verb, t target) story.Verb {
 		return story.StepStoreClock{Authority: name, By: a.drawClockStep()}
 	case story.Restore:
 		a.addLine(max(t.at-2*d, 0), story.Dump{Authority: name})
-		return story.Restore{Authority: name, Failover: a.OneIn(3), MaxTTL: rarely(a, 3, 15*time.Second)}
+		return story.Restore{Authority: name, Failover: a.OneIn(3), MaxTTL: drawValueOrZero(a, 3, 15*time.Second)}
 	}
 	panic("no way to draw " + story.Name(kind))
 }

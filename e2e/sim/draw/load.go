@@ -42,14 +42,14 @@ func (a *generator) plainJob(at time.Duration, scope string) job {
 	return job{at: at, Run: story.Run{
 		Job: "j" + strconv.Itoa(len(a.jobs)+1), On: oneOf(a, a.nodes...).Name, Scopes: []string{scope},
 		Wait: time.Hour, Patient: !a.OneIn(5), Command: a.OneIn(3),
-		Calls: 2 + rarely(a, 3, 1), Each: a.UpTo(3 * time.Second), Rest: rarely(a, 2, a.UpTo(time.Second)),
+		Calls: 2 + drawValueOrZero(a, 3, 1), Each: a.UpTo(3 * time.Second), Rest: drawValueOrZero(a, 2, a.UpTo(time.Second)),
 	}}
 }
 
 // listJobVariations are the ways in which a job can differ from a plain one.
 func (a *generator) listJobVariations() []func(*job) {
 	return []func(*job){
-		func(j *job) { j.Wait = rarely(a, 2, a.drawDuration()) },
+		func(j *job) { j.Wait = drawValueOrZero(a, 2, a.drawDuration()) },
 		func(j *job) { j.Calls, j.Each = 1, a.UpTo(45*time.Second) },
 		func(j *job) { j.Calls = 6 + a.IntN(8) },
 		func(j *job) { j.Priority = a.IntN(3) },

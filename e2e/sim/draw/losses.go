@@ -53,7 +53,7 @@ func (a *generator) drawMistypedOrdinal(domain string) {
 		a.addLine(at+8*time.Second, story.Handover{Domain: domain})
 		a.addLine(at+35*time.Second, story.Handover{Domain: domain})
 	}
-	for range 1 + rarely(a, 3, 1) {
+	for range 1 + drawValueOrZero(a, 3, 1) {
 		a.addLine(at+25*time.Second+a.UpTo(5*time.Second), story.LowerOrdinal{Scope: name})
 	}
 	for _, s := range a.authorities {

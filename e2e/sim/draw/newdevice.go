@@ -44,7 +44,7 @@ func (a *generator) drawJobChain(at time.Duration) (jobs []job) {
 		case i > 0 && a.OneIn(4):
 			j.After, j.at = former.Job, former.at+a.UpTo(former.duration())
 		}
-		j.KeepFor = rarely(a, 3, 10*time.Second)
+		j.KeepFor = drawValueOrZero(a, 3, 10*time.Second)
 		former = a.addJob(j)
 		jobs = append(jobs, j)
 		at += j.duration() + a.UpTo(5*time.Second)

@@ -69,7 +69,7 @@ func (a *siteGenerator) drawOutage(at time.Duration) {
 // drawTakeover takes a site down for long enough that the other one takes over. Sometimes that one is next.
 func (a *siteGenerator) drawTakeover(at time.Duration) {
 	sites := someOf(a.generator, 2, a.authorities)
-	for range 1 + rarely(a.generator, 4, 1) {
+	for range 1 + drawValueOrZero(a.generator, 4, 1) {
 		lost := sites[0].Name
 		left := sites[1].Name
 		d := time.Minute + a.drawDuration() + a.drawDuration()
@@ -128,7 +128,7 @@ func (a *siteGenerator) handoverDuringJob(at time.Duration) {
 	a.addJob(holder)
 	a.addLine(holder.at+time.Second, story.Handover{
 		Domain:  oneOf(a.generator, "acme/environment:*", a.pickDomain()),
-		Timeout: rarely(a.generator, 4, a.drawLongDuration()),
+		Timeout: drawValueOrZero(a.generator, 4, a.drawLongDuration()),
 	})
 	nested := a.nestedJob(holder, scopes[1].Name)
 	nested.at = holder.at + 4*time.Second
@@ -169,7 +169,7 @@ func (a *siteGenerator) drawHandover(at time.Duration) {
 	if a.OneIn(3) {
 		a.drawCompetingJobs(at, a.drawDuration())
 	}
-	a.addLine(at, story.Handover{Domain: d, Offline: a.OneIn(3), Timeout: rarely(a.generator, 4, a.drawDuration())})
+	a.addLine(at, story.Handover{Domain: d, Offline: a.OneIn(3), Timeout: drawValueOrZero(a.generator, 4, a.drawDuration())})
 	switch a.IntN(5) {
 	case 0:
 		a.addLine(at+a.UpTo(oneOf(a.generator, 2*time.Second, 15*time.Second)), story.CancelHandover{Domain: d})

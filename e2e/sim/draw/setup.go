@@ -13,7 +13,7 @@ func (a *generator) drawSetup() {
 	for _, name := range someOf(a, 2+a.IntN(2), names) {
 		a.drawScope(name)
 	}
-	a.drawAuthority("east", []string{"a", "b", "c"}[:Nodes+rarely(a, 5, 1)])
+	a.drawAuthority("east", []string{"a", "b", "c"}[:Nodes+drawValueOrZero(a, 5, 1)])
 	if a.OneIn(30) {
 		a.drawAuthority("west", []string{"x", "y"})
 	}
@@ -21,8 +21,8 @@ func (a *generator) drawSetup() {
 
 func (a *generator) drawScope(name string) {
 	s := story.Scope{
-		Name: name, Capacity: rarely(a, 4, 2+a.IntN(2)), MaxHold: rarely(a, 5, oneOf(a, 10*time.Second, 25*time.Second)),
-		SupersedeTimeout: rarely(a, 2, 6*time.Second), Hard: a.OneIn(3),
+		Name: name, Capacity: drawValueOrZero(a, 4, 2+a.IntN(2)), MaxHold: drawValueOrZero(a, 5, oneOf(a, 10*time.Second, 25*time.Second)),
+		SupersedeTimeout: drawValueOrZero(a, 2, 6*time.Second), Hard: a.OneIn(3),
 	}
 	s.Cleanup = s.SupersedeTimeout > 0
 	a.scopes = append(a.scopes, s)
@@ -31,16 +31,16 @@ func (a *generator) drawScope(name string) {
 
 func (a *generator) drawAuthority(name string, nodes []string) {
 	site := story.Authority{
-		Name: name, Replicas: 2 + rarely(a, 8, 1), MaxTTL: rarely(a, 3, 30*time.Second),
-		Sweep: 2500*time.Millisecond - rarely(a, 10, 1500*time.Millisecond), // idle sweeps cost much of a history
-		Pace:  oneOf[time.Duration](a, 1, 5, 30) * time.Millisecond, OnCall: rarely(a, 2, 8*time.Second), Hasty: a.OneIn(3),
+		Name: name, Replicas: 2 + drawValueOrZero(a, 8, 1), MaxTTL: drawValueOrZero(a, 3, 30*time.Second),
+		Sweep: 2500*time.Millisecond - drawValueOrZero(a, 10, 1500*time.Millisecond), // idle sweeps cost much of a history
+		Pace:  oneOf[time.Duration](a, 1, 5, 30) * time.Millisecond, OnCall: drawValueOrZero(a, 2, 8*time.Second), Hasty: a.OneIn(3),
 	}
 	a.authorities = append(a.authorities, site)
 	a.addLine(0, site)
-	fetchCost := rarely(a, 2, 10*time.Millisecond+a.UpTo(50*time.Millisecond))
+	fetchCost := drawValueOrZero(a, 2, 10*time.Millisecond+a.UpTo(50*time.Millisecond))
 	for _, node := range nodes {
 		n := story.Node{
-			Name: node, Authority: name, TTL: cmp.Or(rarely(a, 10, 10*time.Second), site.MaxTTL),
+			Name: node, Authority: name, TTL: cmp.Or(drawValueOrZero(a, 10, 10*time.Second), site.MaxTTL),
 			FetchCost: fetchCost, Jitter: oneOf[time.Duration](a, 0, 10, 80) * time.Millisecond,
 		}
 		n.Claims = n.Jitter == 10*time.Millisecond

@@ -63,7 +63,7 @@ func (a *siteGenerator) pickDomain() string        { return oneOf(a.generator, a
 
 func (a *siteGenerator) drawSetup() {
 	for _, name := range []string{"environment:eu-1", "environment:us-1", "workflow-group:ci", "test-account:pool", oneOf(a.generator, "migration:db", "device:board")} {
-		s := story.Scope{Name: name, Capacity: rarely(a.generator, 6, 2)}
+		s := story.Scope{Name: name, Capacity: drawValueOrZero(a.generator, 6, 2)}
 		a.scopes = append(a.scopes, s)
 		a.addLine(0, s)
 	}
@@ -71,11 +71,11 @@ func (a *siteGenerator) drawSetup() {
 		site := story.Authority{
 			Name:     name,
 			Site:     true,
-			Replicas: 1 + rarely(a.generator, 3, 1),
+			Replicas: 1 + drawValueOrZero(a.generator, 3, 1),
 			MaxTTL:   oneOf(a.generator, 15*time.Second, 30*time.Second, time.Minute, time.Minute, longTTL),
 			Sweep:    2500 * time.Millisecond,
 			Pace:     oneOf[time.Duration](a.generator, 1, 5, 30) * time.Millisecond,
-			OnCall:   rarely(a.generator, 2, 8*time.Second),
+			OnCall:   drawValueOrZero(a.generator, 2, 8*time.Second),
 		}
 		a.authorities = append(a.authorities, site)
 		a.addLine(0, site)
@@ -119,7 +119,7 @@ func (a *siteGenerator) drawJobGroup(at time.Duration) {
 		case 0:
 			j.Calls, j.Each = 1, a.UpTo(45*time.Second)
 		case 1:
-			j.Wait = rarely(a.generator, 2, a.drawDuration())
+			j.Wait = drawValueOrZero(a.generator, 2, a.drawDuration())
 		case 2:
 			a.wantTwoScopes(&j)
 		}
@@ -149,7 +149,7 @@ func (a *siteGenerator) drawWorkBeforeJoin() {
 	const alone, lasts = 20 * time.Second, 2 * time.Minute
 	for i, line := range a.lines {
 		if join, ok := line.Do.(story.Join); ok {
-			join.Handover = rarely(a.generator, 2, oneOf(a.generator, "acme/*", a.pickDomain()))
+			join.Handover = drawValueOrZero(a.generator, 2, oneOf(a.generator, "acme/*", a.pickDomain()))
 			a.lines[i].Do = join
 		}
 		if line.At > 0 {

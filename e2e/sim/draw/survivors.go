@@ -12,7 +12,7 @@ func (a *generator) leaveSurvivors() {
 	for i, line := range a.lines {
 		switch v := line.Do.(type) {
 		case story.BreakHook:
-			v.Outlives = rarely(a, 2, a.survivorLifetime())
+			v.Outlives = drawValueOrZero(a, 2, a.survivorLifetime())
 			a.lines[i].Do = v
 		case story.Run:
 			if v.Command && !v.Unkillable && a.OneIn(3) {
