@@ -107,7 +107,7 @@ func allAuditTopics() []auditTopic {
 			{"reopen-unreconciled", "opened, without a check,"}, {lease.ForceRequested, "asked for a force release of"},
 			{lease.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
 		}},
-		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a call in"}, {"idempotency-resolved", "set the outcome of"}}},
+		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a write in"}, {"idempotency-resolved", "set the outcome of"}}},
 		{"blocked", [][2]string{
 			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
 			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},

@@ -125,7 +125,7 @@ func visitPages(b *browser, n *incidentStack) {
 	b.visitPage("/find?q=storefront-912", "job-frozen", "No deployments until Monday.")
 	b.visitPage("/find?q="+n.refusal, "job-refused", "nightly-12 did not get prod.")
 	b.visitPage("/reservations", "reservations", "Nothing new starts in acme/environment:eu-*")
-	b.visitPage("/calls", "calls", "2 calls and 1 key have an unknown outcome.")
+	b.visitPage("/calls", "calls", "2 writes and 1 key have an unknown outcome.")
 	b.visitPage("/nodes", "nodes", "2 in eu-west-2c are silent")
 	b.runStep("click", "runner-eu-west-1-0412")
 	b.checkPage("node", "The sidecar was paused")
@@ -174,7 +174,7 @@ func reopenWhatWasChecked(b *browser) {
 }
 
 func forceRelease(b *browser, n *incidentStack) {
-	b.visitPage("/force-release?s="+orders, "force-release-open", "A call is in flight.")
+	b.visitPage("/force-release?s="+orders, "force-release-open", "A write is in flight.")
 	b.visitPage("/force-release?s="+prod, "force-release", "The result depends on how web-6 stops")
 	b.runStep("fill", "Why?", "hangs in a health check, owner agreed")
 	b.runStep("fill", "Type the name", "web-6")
@@ -233,7 +233,7 @@ func smallDecisions(b *browser, n *incidentStack) {
 	b.runStep("tick", "It succeeded")
 	b.runStep("fill", "What did you check?", "the registry has shop 1.4.2")
 	b.runStep("click", "Resolve the key")
-	b.runStep("see", "Calls and keys")
+	b.runStep("see", "Writes and keys")
 	b.visitPage("/revoke?n=runner-eu-west-2-0301", "revoke", "Ask admin.")
 	b.visitPage("/audit", "audit", "reopened 8 scopes")
 }
