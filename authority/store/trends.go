@@ -53,13 +53,16 @@ type TrendQuery struct {
 //
 // The cursor says how much of the history the sums contain. A store does not read it. It is empty at first.
 type Trends interface {
-	// LeasesEndedIn lists the first leases with from <= EndedAt < until, by EndedAt.
+	// LeasesEndedIn lists the first leases with from <= EndedAt < until, by EndedAt. A store need only set Scope,
+	// Holder.Kind, Purpose, Node, AcquiredAt, EndedAt, EndReason and Marks.
 	LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error)
 	// TrendCursor returns the cursor.
 	TrendCursor(ctx context.Context) (string, error)
 	// AddTrendSums adds to the sums and replaces the cursor, in one transaction. It changes nothing and
 	// returns false if the cursor is no longer old. The keys of the sums must differ.
 	AddTrendSums(ctx context.Context, old, next string, sums []TrendSum) (bool, error)
+	// ResetTrends deletes all sums and empties the cursor, in one transaction, if the cursor is still old.
+	ResetTrends(ctx context.Context, old string) error
 	// TrendSums returns sums in no order, and the cursor of the same snapshot.
 	TrendSums(ctx context.Context, q TrendQuery) (sums []TrendSum, cursor string, err error)
 	// PruneTrendSums deletes at most limit rows of a width that start before a time.

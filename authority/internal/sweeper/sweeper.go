@@ -28,10 +28,11 @@ const collectEvery = 5
 // Config of a Sweeper.
 type Config struct {
 	Maintainer Maintainer
-	SumTrends  func(context.Context) error // runs after each round of pruning; nil: nothing does
+	// SumTrends runs before each round of pruning, which may delete the leases that it reads. It may be nil.
+	SumTrends  func(context.Context) (isBehind bool, _ error)
 	Clock      clock.Clock
 	Every      time.Duration
-	PruneEvery time.Duration // while pruning is not behind
+	PruneEvery time.Duration // while neither pruning nor summing is behind
 	Timeout    time.Duration // of one round; 0: none
 	Log        *zap.Logger
 	Metrics    prometheus.Registerer
@@ -44,7 +45,8 @@ type Sweeper struct {
 	ticks  int
 	pruned boottime.Instant // when the last round of pruning began
 
-	isPruning atomic.Bool
+	isPruning       atomic.Bool
+	areTrendsBehind bool // written only while isPruning
 }
 
 // New returns a Sweeper. It does nothing until Run or Tick is called.
@@ -59,7 +61,7 @@ func New(cfg Config) *Sweeper {
 }
 
 // Run sweeps until ctx is done. After a long sweep it rests only for a moment, because more may be due.
-// Pruning runs beside the sweeps, so that it delays no expiry. It begins right after one, which would have
+// Pruning runs beside the sweeps, so that it delays no expiry. It begins after a sweep, which would have
 // noticed a data loss.
 func (s *Sweeper) Run(ctx context.Context) {
 	var pruning sync.WaitGroup
@@ -103,7 +105,8 @@ func (s *Sweeper) beginPruneIfDue() bool {
 		return false
 	}
 	now := s.cfg.Clock.Boot()
-	if now.Sub(s.pruned) < s.cfg.PruneEvery && !s.cfg.Maintainer.IsBehind() {
+	isBehind := s.cfg.Maintainer.IsBehind() || s.areTrendsBehind
+	if now.Sub(s.pruned) < s.cfg.PruneEvery && !isBehind {
 		return false
 	}
 	s.pruned = now
@@ -113,13 +116,18 @@ func (s *Sweeper) beginPruneIfDue() bool {
 
 func (s *Sweeper) runPrune(ctx context.Context) {
 	defer s.isPruning.Store(false)
+	if s.cfg.SumTrends != nil {
+		s.runRound(ctx, "sum-trends", s.sumTrends)
+	}
 	s.runRound(ctx, "prune", s.cfg.Maintainer.Prune)
 	if s.cfg.Maintainer.IsBehind() {
 		s.rounds.WithLabelValues("prune-behind").Inc()
 	}
-	if s.cfg.SumTrends != nil {
-		s.runRound(ctx, "sum-trends", s.cfg.SumTrends)
-	}
+}
+
+func (s *Sweeper) sumTrends(ctx context.Context) (err error) {
+	s.areTrendsBehind, err = s.cfg.SumTrends(ctx)
+	return err
 }
 
 func (s *Sweeper) runRound(ctx context.Context, what string, do func(context.Context) error) {

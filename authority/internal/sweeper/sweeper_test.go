@@ -109,3 +109,22 @@ func TestAPruneThatIsBehindFollowsEachSweep(t *testing.T) {
 		require.Len(t, does.prunes, prunes)
 	}
 }
+
+func TestTick_SumsTrendsBeforePruningUntilTheyHaveCaughtUp(t *testing.T) {
+	t.Parallel()
+	clk := clocktest.New(time.Now())
+	const ticks = 4
+	does := fakeMaintainer{sweeps: make(chan struct{}, ticks), prunes: make(chan struct{}, ticks), answer: make(chan error)}
+	close(does.answer)
+	var prunesBeforeSum []int
+	sumTrends := func(context.Context) (isBehind bool, _ error) {
+		prunesBeforeSum = append(prunesBeforeSum, len(does.prunes))
+		return len(prunesBeforeSum) < 3, nil
+	}
+	s := sweeper.New(sweeper.Config{Maintainer: does, SumTrends: sumTrends, Clock: clk, PruneEvery: time.Hour, Log: zap.NewNop()})
+	clk.Advance(time.Hour)
+	for range ticks {
+		s.Tick(t.Context())
+	}
+	require.Equal(t, []int{0, 1, 2}, prunesBeforeSum)
+}

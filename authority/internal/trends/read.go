@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -78,7 +79,7 @@ func (h History) Read(ctx context.Context, now time.Time, q Query) (Report, erro
 			sums = append(sums, sum)
 		}
 	}
-	report := Report{From: s.from, Until: now, CompleteUntil: pickEarlier(c.Until, now)}
+	report := Report{From: s.from, Until: now, CompleteUntil: timeorder.PickEarlier(c.Until, now).UTC()}
 	if q.ByScope {
 		report.Scopes = groupByScope(sums)
 	} else {
@@ -109,7 +110,7 @@ func (h History) addUnsummed(ctx context.Context, now time.Time, of store.Select
 	for _, rec := range closed {
 		name := rec.Scope.String()
 		if since, isBlocked := c.BlockedSince[name]; isBlocked {
-			t.addBlock(name, since, pickEarlier(c.Until, now))
+			t.addBlock(name, since, timeorder.PickEarlier(c.Until, now))
 		}
 	}
 	return nil

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -18,9 +19,14 @@ const (
 	commitDelay = 2 * time.Minute
 	// minStep keeps an idle authority from writing more than once a minute.
 	minStep = time.Minute
-	// leasesPerStep bounds a transaction, during which an embedded store grants nothing.
-	leasesPerStep = 1000
-	prunedPerStep = 4 * leasesPerStep
+	// A step reads leases several times and writes once, because many leases add to the same few sums.
+	leasesPerRead = 1000
+	readsPerStep  = 20
+	// sumsPerStep ends a step earlier. It bounds the transaction, during which an embedded store grants nothing.
+	sumsPerStep   = 3000
+	prunedPerStep = sumsPerStep + leasesPerRead
+	// maxCursorLead is how far the clock may go back before the sums are made again.
+	maxCursorLead = day
 	noLimit       = math.MaxInt32
 )
 
@@ -85,8 +91,7 @@ func (h History) Sum(ctx context.Context, now time.Time) (hasMore bool, _ error)
 	if !c.Until.Before(goal) {
 		return false, nil
 	}
-	t := newTally(listStoredSeries(now)...)
-	err = h.advanceCursor(ctx, &c, pickEarlier(c.Until.Add(day), goal), t)
+	t, err := h.tallyStep(ctx, now, &c, goal)
 	if err != nil {
 		return false, err
 	}
@@ -99,6 +104,44 @@ func (h History) Sum(ctx context.Context, now time.Time) (hasMore bool, _ error)
 		return false, err
 	}
 	return c.Until.Before(goal), h.pruneSums(ctx, now)
+}
+
+// tallyStep counts as much of the history as one transaction may add, and moves c towards goal.
+func (h History) tallyStep(ctx context.Context, now time.Time, c *cursor, goal time.Time) (*tally, error) {
+	t := newTally(listStoredSeries(now)...)
+	firstShown := Month.toSeries(now).from
+	for range readsPerStep {
+		// A day bounds the audit lines of a read. Older days than a chart shows are mostly downtime, and count as one.
+		nextDay := timeorder.PickLater(c.Until.Add(day), firstShown)
+		err := h.advanceCursor(ctx, c, timeorder.PickEarlier(nextDay, goal), t)
+		if err != nil {
+			return nil, err
+		}
+		if len(t.sums) >= sumsPerStep || !c.Until.Before(goal) {
+			break
+		}
+	}
+	return t, nil
+}
+
+// ResetIfAhead deletes the sums if a clock that was far ahead has moved their cursor. Otherwise nothing would be
+// counted until that time has come. Sum then makes them again, from the leases that the store still has.
+func (h History) ResetIfAhead(ctx context.Context, now time.Time) error {
+	if now.IsZero() { // the store's clock has not been read
+		return nil
+	}
+	text, err := h.Store.TrendCursor(ctx)
+	if err != nil || text == "" {
+		return err
+	}
+	c, err := h.loadCursor(ctx, text, now)
+	if err != nil {
+		return err
+	}
+	if c.Until.Sub(now) <= maxCursorLead {
+		return nil
+	}
+	return h.Store.ResetTrends(ctx, text)
 }
 
 func (h History) pruneSums(ctx context.Context, now time.Time) error {
@@ -133,8 +176,8 @@ func (h History) advanceCursor(ctx context.Context, c *cursor, goal time.Time, t
 
 // readEndedLeases returns all leases with from <= EndedAt < until. until is after from, and at most goal.
 func (h History) readEndedLeases(ctx context.Context, from, goal time.Time) (_ []lease.Lease, until time.Time, _ error) {
-	leases, err := h.Store.LeasesEndedIn(ctx, from, goal, leasesPerStep)
-	if err != nil || len(leases) < leasesPerStep {
+	leases, err := h.Store.LeasesEndedIn(ctx, from, goal, leasesPerRead)
+	if err != nil || len(leases) < leasesPerRead {
 		return leases, goal, err
 	}
 	last := leases[len(leases)-1].EndedAt

@@ -3,16 +3,16 @@ package trends
 import (
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-const actionQuarantined = "scope-quarantined"
-
 // listBlockActions returns the actions of the audit lines that begin or end a block.
 func listBlockActions() []string {
 	return []string{
-		lease.ActionBlockedByLease, lease.ActionResetFailed, actionQuarantined,
+		lease.ActionBlockedByLease, lease.ActionResetFailed, restriction.ActionQuarantined,
 		"scope-reopened", "scope-cleaned", "scope-moved", "reopen-unreconciled",
 	}
 }
@@ -50,12 +50,9 @@ func (t *tally) addEvent(scope string, at time.Time, f store.TrendFigures) {
 // addInterval gives each bucket its part of an interval.
 func (t *tally) addInterval(scope string, from, until time.Time, toFigures func(millis int64) store.TrendFigures) {
 	for _, s := range t.series {
-		at := from
-		if at.Before(s.from) {
-			at = s.from
-		}
+		at := timeorder.PickLater(from, s.from)
 		for at.Before(until) {
-			end := pickEarlier(at.Truncate(s.width).Add(s.width), until)
+			end := timeorder.PickEarlier(at.Truncate(s.width).Add(s.width), until)
 			t.addToBucket(s, scope, at, toFigures(end.UnixMilli()-at.UnixMilli()))
 			at = end
 		}
@@ -65,7 +62,8 @@ func (t *tally) addInterval(scope string, from, until time.Time, toFigures func(
 // addLease counts a lease that was held until a time. A keep occupies its scope, but is no job. A delegation is
 // left out, because the authority does not know when its node used it.
 func (t *tally) addLease(l lease.Lease, until time.Time) {
-	if l.Purpose != lease.Work || l.IsDelegation() {
+	standsForMovedBlock := l.EndReason == lease.Moved && l.Node == "" && !l.IsKeep()
+	if l.Purpose != lease.Work || l.IsDelegation() || standsForMovedBlock {
 		return
 	}
 	scope := l.Scope.String()
@@ -92,7 +90,7 @@ func (t *tally) addAuditLine(line lease.Audit, blockedSince map[string]time.Time
 	switch line.Action {
 	case lease.ActionBlockedByLease: // the scope was open, whatever the earlier lines say
 		blockedSince[line.Scope] = line.At
-	case lease.ActionResetFailed, actionQuarantined:
+	case lease.ActionResetFailed, restriction.ActionQuarantined:
 		if !isBlocked {
 			blockedSince[line.Scope] = line.At
 		}
@@ -113,11 +111,4 @@ func (t *tally) listSums() []store.TrendSum {
 		sums = append(sums, store.TrendSum{TrendKey: key, TrendFigures: figures})
 	}
 	return sums
-}
-
-func pickEarlier(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

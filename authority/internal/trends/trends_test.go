@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -69,12 +70,14 @@ func (s *scriptedStore) addLine(ago time.Duration, actor, action string) {
 	s.lines = append(s.lines, lease.Audit{At: s.now.Add(-ago), Actor: actor, Action: action, Scope: prod})
 }
 
-func (s *scriptedStore) sumAll() {
-	for hasMore := true; hasMore; {
+func (s *scriptedStore) sumAll() (steps int) {
+	require.NoError(s.t, History{s}.ResetIfAhead(s.t.Context(), s.now))
+	for hasMore := true; hasMore; steps++ {
 		var err error
 		hasMore, err = History{s}.Sum(s.t.Context(), s.now)
 		require.NoError(s.t, err)
 	}
+	return steps
 }
 
 func (s *scriptedStore) read(period Period) (report Report, total store.TrendFigures) {
@@ -130,8 +133,8 @@ func TestRead_CountsBlocksAndFailedResets(t *testing.T) {
 	s.addLine(3*day, "person:kim", "scope-reopened")
 	s.addLine(2*day, "node a", "scope-cleaned") // after an ordinary reset
 	s.addLine(50*time.Minute, "node a", lease.ActionResetFailed)
-	s.addLine(40*time.Minute, "node a", actionQuarantined)
-	s.addLine(30*time.Minute, lease.Authority, actionQuarantined)
+	s.addLine(40*time.Minute, "node a", restriction.ActionQuarantined)
+	s.addLine(30*time.Minute, lease.Authority, restriction.ActionQuarantined)
 	s.closed = []lease.Record{{Scope: s.ended[0].Scope}}
 	s.sumAll()
 
@@ -142,8 +145,8 @@ func TestRead_CountsBlocksAndFailedResets(t *testing.T) {
 func TestSum_CountsEachLeaseOnceAcrossSteps(t *testing.T) {
 	t.Parallel()
 	s := newScriptedStore(t)
-	for i := range 5 * leasesPerStep {
-		ago := 3*day - time.Duration(max(i/7, 300))*time.Second // more than a step of them end at the same time
+	for i := range 5 * leasesPerRead {
+		ago := 3*day - time.Duration(max(i/7, 300))*time.Second // more than one read of them end at the same time
 		s.ended = append(s.ended, s.newLease(prod, ago, time.Minute))
 	}
 	behind, _ := s.read(Week)
@@ -151,7 +154,7 @@ func TestSum_CountsEachLeaseOnceAcrossSteps(t *testing.T) {
 	s.sumAll()
 
 	_, total := s.read(Week)
-	require.Equal(t, store.TrendFigures{Grants: 5 * leasesPerStep, HeldMillis: 5 * leasesPerStep * minuteMillis}, total)
+	require.Equal(t, store.TrendFigures{Grants: 5 * leasesPerRead, HeldMillis: 5 * leasesPerRead * minuteMillis}, total)
 }
 
 func TestSum_PrunesOldSums(t *testing.T) {

@@ -43,6 +43,17 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 	return zeroOnError(isAdded, err)
 }
 
+// ResetTrends implements store.Trends.
+func (s *Store) ResetTrends(ctx context.Context, old string) error {
+	return s.runWrite(ctx, "ResetTrends", func(c *call) error {
+		if c.trendCursor == old {
+			c.trendCursor = ""
+			clear(c.trendSums)
+		}
+		return nil
+	})
+}
+
 // TrendSums implements store.Trends.
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, _ error) {
 	groups, err := runRead(ctx, s, "TrendSums", func(db *Database) map[store.TrendKey]store.TrendFigures {

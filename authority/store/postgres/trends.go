@@ -25,7 +25,7 @@ const addTrendSums = `WITH moved AS (
 
 // LeasesEndedIn implements store.Trends.
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
-	return queryRows(ctx, s.pool, sqlread.NewLeaseScanner(), `SELECT `+sqlread.LeaseColumns+` FROM lease l
+	return queryRows(ctx, s.pool, sqlread.NewTrendLeaseScanner(), `SELECT `+sqlread.TrendLeaseColumns+` FROM lease l
 		WHERE l.state = 'ended' AND l.ended_at >= $1 AND l.ended_at < $2 ORDER BY l.ended_at LIMIT $3`, from, until, limit)
 }
 
@@ -46,6 +46,13 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 		columnArray(sums, func(s store.TrendSum) int64 { return s.HeldMillis }),
 		columnArray(sums, func(s store.TrendSum) int64 { return s.BlockedMillis }),
 		columnArray(sums, func(s store.TrendSum) int64 { return s.FailedResets })))
+}
+
+// ResetTrends implements store.Trends. It keeps the row of the cursor, which addTrendSums waits for.
+func (s *Store) ResetTrends(ctx context.Context, old string) error {
+	_, err := s.pool.Exec(ctx, `WITH emptied AS (UPDATE trend_cursor SET body = '' WHERE body = $1 RETURNING id)
+		DELETE FROM trend_sum WHERE EXISTS (SELECT FROM emptied)`, old)
+	return translateError(err)
 }
 
 // TrendSums implements store.Trends.

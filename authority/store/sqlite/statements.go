@@ -62,6 +62,7 @@ func writerStatements() []string {
 		insertCommand, selectCommand, updateResult, selectScope, insertScope, updateScope(), leasesOfScope, unsettledOf, openEffectsOf,
 		sessionByID, sessionByNode, renewSession, insertAudit(), selectStatus, putSession(), putLease(), reservationsOfScope, freezesOfTenant,
 		queueHeads, overdueWaiters, waiterByID, leasesOfLineage, insertWaiter, insertPlace, updateWaiter, updatePlace, selectKey, putKey,
+		addTrendSum,
 	}
 }
 

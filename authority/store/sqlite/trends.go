@@ -21,7 +21,7 @@ const (
 
 // LeasesEndedIn implements store.Trends.
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
-	return queryRows(ctx, s.read, sqlread.NewLeaseScanner(), `SELECT `+sqlread.LeaseColumns+` FROM lease l INDEXED BY lease_tombstone
+	return queryRows(ctx, s.read, sqlread.NewTrendLeaseScanner(), `SELECT `+sqlread.TrendLeaseColumns+` FROM lease l INDEXED BY lease_tombstone
 		WHERE l.state = 'ended' AND l.ended_at >= ? AND l.ended_at < ? ORDER BY l.ended_at LIMIT ?`, toMicros(from), toMicros(until), limit)
 }
 
@@ -33,13 +33,9 @@ func (s *Store) TrendCursor(ctx context.Context) (string, error) {
 // AddTrendSums implements store.Trends.
 func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (isAdded bool, _ error) {
 	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
-		result, err := tx.ExecContext(ctx, moveTrendCursor, old, next)
-		if err != nil {
-			return translateError(err)
-		}
-		moved, err := result.RowsAffected()
-		if err != nil || moved == 0 {
-			return translateError(err)
+		isMoved, err := replaceTrendCursor(ctx, tx, old, next)
+		if err != nil || !isMoved {
+			return err
 		}
 		for _, r := range sums {
 			_, err := tx.ExecContext(ctx, addTrendSum, r.Width, r.Start, r.Scope, r.Grants, r.Waits, r.WaitedMillis, r.HeldMillis, r.BlockedMillis, r.FailedResets)
@@ -51,6 +47,28 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 		return nil
 	})
 	return isAdded && err == nil, err
+}
+
+// ResetTrends implements store.Trends.
+func (s *Store) ResetTrends(ctx context.Context, old string) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		isMoved, err := replaceTrendCursor(ctx, tx, old, "")
+		if err != nil || !isMoved {
+			return err
+		}
+		_, err = tx.ExecContext(ctx, `DELETE FROM trend_sum`)
+		return translateError(err)
+	})
+}
+
+// replaceTrendCursor reports whether the cursor was still old.
+func replaceTrendCursor(ctx context.Context, tx writeTx, old, next string) (bool, error) {
+	result, err := tx.ExecContext(ctx, moveTrendCursor, old, next)
+	if err != nil {
+		return false, translateError(err)
+	}
+	moved, err := result.RowsAffected()
+	return moved > 0, translateError(err)
 }
 
 // TrendSums implements store.Trends.

@@ -15,6 +15,8 @@ func trendCases() []Case {
 	return []Case{
 		{"trends: sums are added, grouped, selected and pruned", testTrendSumsAreGrouped},
 		{"trends: of several writers with the same cursor, one adds its sums", testTrendSumsAreAddedOnce},
+		{"trends: a reset with the present cursor deletes the sums", testResetTrends},
+		{"trends: only * has a meaning in a pattern", testTrendPatternsAreLiteral},
 		{"trends: ended leases are listed by their end", testLeasesEndedIn},
 		{"trends: the list of scopes continues after a name", testScopesAfter},
 	}
@@ -81,6 +83,43 @@ func testTrendSumsAreAddedOnce(t *testing.T, b *Bench) {
 	require.Equal(t, "second", cursor)
 }
 
+func testResetTrends(t *testing.T, b *Bench) {
+	trends := requireOptional[store.Trends](t, b)
+	addFirstSum := func() {
+		isAdded, err := trends.AddTrendSums(t.Context(), "", "first", []store.TrendSum{newTrendSum(10, 0, "a/x", 1)})
+		require.NoError(t, err)
+		require.True(t, isAdded)
+	}
+	requireOneSum := func() {
+		sums, cursor, err := trends.TrendSums(t.Context(), store.TrendQuery{Width: 10})
+		require.NoError(t, err)
+		require.Equal(t, "first", cursor)
+		require.Equal(t, []store.TrendSum{newTrendSum(0, 0, "", 1)}, sums)
+	}
+	addFirstSum()
+	require.NoError(t, trends.ResetTrends(t.Context(), "stale"))
+	requireOneSum()
+	require.NoError(t, trends.ResetTrends(t.Context(), "first"))
+	addFirstSum()
+	requireOneSum()
+}
+
+func testTrendPatternsAreLiteral(t *testing.T, b *Bench) {
+	trends := requireOptional[store.Trends](t, b)
+	names := []string{"a/x", "a/X", "a/_", "a/%", "a/?", "a/[x]", `a/\`, "a/'", "a/ü"}
+	var rows []store.TrendSum
+	for _, name := range names {
+		rows = append(rows, newTrendSum(10, 0, name, 1))
+	}
+	_, err := trends.AddTrendSums(t.Context(), "", "first", rows)
+	require.NoError(t, err)
+	for _, name := range names {
+		sums, _, err := trends.TrendSums(t.Context(), store.TrendQuery{Width: 10, ByScope: true, Scopes: store.Selection{{"*" + name}}})
+		require.NoError(t, err)
+		require.Equal(t, []store.TrendSum{newTrendSum(0, 0, name, 1)}, sums)
+	}
+}
+
 func testLeasesEndedIn(t *testing.T, b *Bench) {
 	trends := requireOptional[store.Trends](t, b)
 	s := b.openSession(t, "n1", MaxTTL)
@@ -90,6 +129,8 @@ func testLeasesEndedIn(t *testing.T, b *Bench) {
 	ended, err := trends.LeasesEndedIn(t.Context(), time.Unix(0, 0), b.Start.Now.Add(time.Hour), 10)
 	require.NoError(t, err)
 	require.Len(t, ended, 1)
+	require.Equal(t, scopeNamed(t, "ended"), ended[0].Scope)
+	require.Equal(t, "n1", ended[0].Node)
 	at := ended[0].EndedAt
 	before, err := trends.LeasesEndedIn(t.Context(), time.Unix(0, 0), at, 10)
 	require.NoError(t, err)

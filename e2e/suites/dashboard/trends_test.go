@@ -205,11 +205,14 @@ func TestTrends_PassChecksInChromium(t *testing.T) {
 }
 
 // BenchmarkTrends reports the slowest load of the pages beside a million ended leases of 1,000 scopes.
-// TREND_SCOPES changes the number of scopes, of which each has 1,000 leases.
+// TREND_SCOPES changes the number of scopes, and TREND_LEASES the number of leases of each.
 func BenchmarkTrends(b *testing.B) {
 	m := madeUpMonth{scopes: 1000, leasesOfScope: 1000, holdSeconds: 60}
 	if n, err := strconv.Atoi(os.Getenv("TREND_SCOPES")); err == nil {
 		m.scopes = n
+	}
+	if n, err := strconv.Atoi(os.Getenv("TREND_LEASES")); err == nil {
+		m.leasesOfScope = n
 	}
 	for _, store := range []string{"sqlite", "postgres"} {
 		b.Run(store, func(b *testing.B) {

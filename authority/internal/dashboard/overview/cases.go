@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/timeorder"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -107,7 +108,7 @@ func (b *Board) slowHolderCases() []Case {
 	for _, group := range splitUnlessMany(slow) {
 		c := Case{Kind: SlowHolders, State: Overdue, Scopes: group, Since: b.Now, Waiting: WaitingFor(group)}
 		for _, s := range group {
-			c.Since = earlierTime(c.Since, s.Oldest)
+			c.Since = timeorder.PickEarlier(c.Since, s.Oldest)
 		}
 		out = append(out, c)
 	}
@@ -123,7 +124,7 @@ func (b *Board) unhealthyNodeCases() []Case {
 		for _, group := range splitUnlessMany(unwell) {
 			c := Case{Kind: UnwellNodes, State: state, Nodes: group, Since: b.Now}
 			for _, n := range group {
-				c.Since = earlierTime(c.Since, n.unhealthySince(b.Now))
+				c.Since = timeorder.PickEarlier(c.Since, n.unhealthySince(b.Now))
 			}
 			out = append(out, c)
 		}
@@ -144,7 +145,7 @@ func (b *Board) unknownKeyCases() []Case {
 	}
 	c := Case{Kind: UnknownKeys, State: Blocked, Since: b.Now}
 	for _, k := range b.Keys {
-		c.Since = earlierTime(c.Since, k.BegunAt)
+		c.Since = timeorder.PickEarlier(c.Since, k.BegunAt)
 	}
 	return []Case{c}
 }
@@ -165,11 +166,4 @@ func WaitingFor(scopes []*Scope) int {
 		}
 	}
 	return len(requests)
-}
-
-func earlierTime(a, b time.Time) time.Time {
-	if b.Before(a) {
-		return b
-	}
-	return a
 }

@@ -1,6 +1,9 @@
 package sqlread
 
-import "github.com/forgeyard/concurrency/authority/store"
+import (
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
 
 // TrendCursorQuery returns one row, also before the first sums.
 const TrendCursorQuery = `SELECT coalesce(max(body), '') FROM trend_cursor`
@@ -17,4 +20,21 @@ const (
 func ScanTrendSum(r Row) (s store.TrendSum, err error) {
 	err = r.Decode(&s.Start, &s.Scope, &s.Grants, &s.Waits, &s.WaitedMillis, &s.HeldMillis, &s.BlockedMillis, &s.FailedResets)
 	return s, err
+}
+
+// TrendLeaseColumns are the columns that NewTrendLeaseScanner reads, of the table lease named l.
+const TrendLeaseColumns = `l.scope, l.holder_kind, l.purpose, l.node, l.acquired_at, l.ended_at, l.end_reason, l.marks`
+
+// NewTrendLeaseScanner reads only what the trends need of a lease, because the first sums read a month of leases.
+func NewTrendLeaseScanner() ScanFunc[lease.Lease] {
+	var row LeaseRow
+	return func(r Row) (lease.Lease, error) {
+		row = LeaseRow{}
+		err := r.Decode(&row.scope, (*string)(&row.holder.Kind), (*string)(&row.Purpose), &row.Node,
+			&row.AcquiredAt, &row.EndedAt, (*string)(&row.EndReason), &row.marks)
+		if err != nil {
+			return lease.Lease{}, err
+		}
+		return leaseFromRow(&row)
+	}
 }
