@@ -38,6 +38,9 @@ func LeasesQuery(f store.LeaseFilter) string {
 	return listDialect().Leases(sqlread.LeaseColumns, f).Parts()[0].Text
 }
 
+// LastLeasesQuery is the query of LastLeases.
+const LastLeasesQuery = lastLeases
+
 // Plan tells how SQLite would read what the query asks for.
 func (s *Store) Plan(ctx context.Context, query string) ([]string, error) {
 	bare := regexp.MustCompile(`\?\d*|:[a-z]+`).ReplaceAllString(query, "NULL")

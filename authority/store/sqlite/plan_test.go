@@ -56,3 +56,16 @@ func TestPrune_ReadsTheOldestRowsByAnIndex(t *testing.T) {
 		require.NotContains(t, plan, "TEMP B-TREE", statement)
 	}
 }
+
+func TestLastLeases_ReadsNewestRowsByIndex(t *testing.T) {
+	t.Parallel()
+	s, err := sqlite.Open(t.Context(), config(t))
+	require.NoError(t, err)
+	defer s.Close()
+	steps, err := s.Plan(t.Context(), sqlite.LastLeasesQuery)
+	require.NoError(t, err)
+	plan := strings.Join(steps, "\n")
+	require.Regexp(t, `SEARCH l USING .*\(id=\?\)`, plan)
+	require.Contains(t, plan, "lease_epoch (scope_id=?)")
+	require.Equal(t, 1, strings.Count(plan, "TEMP B-TREE FOR ORDER BY"), "only the result is sorted:\n%s", plan)
+}

@@ -2,7 +2,7 @@ package sqlite
 
 import (
 	"context"
-	"database/sql"
+	"encoding/hex"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
@@ -10,24 +10,24 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
+// lastLeases takes the ids of the scopes as a JSON list of hexadecimal texts. A query for each scope would
+// cost far more than its few rows. CROSS JOIN fixes the order of the two loops.
+const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM (SELECT DISTINCT unhex(value) AS id FROM json_each(?1)) wanted
+	CROSS JOIN lease l ON l.id IN (SELECT id FROM lease WHERE scope_id = wanted.id ORDER BY epoch DESC LIMIT ?2)
+	ORDER BY l.epoch DESC`
+
 // LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
+	ids := make([]string, len(scopes))
+	for i, sc := range scopes {
+		id := sc.ID()
+		ids[i] = hex.EncodeToString(id[:])
+	}
+	found, err := queryRows(ctx, s.read, sqlread.NewLeaseScanner(), lastLeases, toJSON(ids), n)
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
-	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
-		last, err := tx.PrepareContext(ctx, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.scope_id = ? ORDER BY l.epoch DESC LIMIT ?`)
-		if err != nil {
-			return translateError(err)
-		}
-		defer last.Close()
-		for _, sc := range scopes {
-			id := sc.ID()
-			rows, err := last.QueryContext(ctx, id[:], n)
-			if out[sc], err = collectRows(rows, err, sqlread.ScanLease); err != nil {
-				return err
-			}
-		}
-		return nil
-	})
+	for _, l := range found {
+		out[l.Scope] = append(out[l.Scope], l)
+	}
 	return out, err
 }
 
