@@ -1,4 +1,3 @@
-// Package timeorder has min and max for times, which the built-in functions do not accept.
 package timeorder
 
 import "time"

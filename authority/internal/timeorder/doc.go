@@ -1,0 +1,2 @@
+// Package timeorder has min and max for times, which the built-in functions do not accept.
+package timeorder
