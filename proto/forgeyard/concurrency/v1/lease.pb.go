@@ -1471,8 +1471,10 @@ type ClosedState struct {
 	Reason string                 `protobuf:"bytes,4,opt,name=reason,proto3" json:"reason,omitempty"` // Why the scope is not open.
 	// True if the store has lost a part of the scope's history, so that unknown holders may have
 	// acted.
-	Forgotten     bool     `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
-	Closure       *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"` // Only ListBlocked sets it.
+	Forgotten bool     `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
+	Closure   *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"` // Only ListBlocked sets it.
+	// True if the caller lacks the role to reopen the scope. Only ListBlocked and GetEvidence set it.
+	ReopenDenied  bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1547,6 +1549,13 @@ func (x *ClosedState) GetClosure() *Closure {
 		return x.Closure
 	}
 	return nil
+}
+
+func (x *ClosedState) GetReopenDenied() bool {
+	if x != nil {
+		return x.ReopenDenied
+	}
+	return false
 }
 
 // Closure is what a person needs to decide about a scope that is not open.
@@ -1913,14 +1922,15 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\aeffects\x18\x04 \x03(\v2(.forgeyard.concurrency.v1.ReportedEffectR\aeffects\x12\x1a\n" +
 	"\bcomplete\x18\x05 \x01(\bR\bcomplete\x12!\n" +
 	"\fsilent_nodes\x18\x06 \x03(\tR\vsilentNodes\x12\x1b\n" +
-	"\tmay_check\x18\a \x01(\bR\bmayCheck\"\xc2\x01\n" +
+	"\tmay_check\x18\a \x01(\bR\bmayCheck\"\xe7\x01\n" +
 	"\vClosedState\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05state\x18\x02 \x01(\tR\x05state\x12\x14\n" +
 	"\x05epoch\x18\x03 \x01(\x04R\x05epoch\x12\x16\n" +
 	"\x06reason\x18\x04 \x01(\tR\x06reason\x12\x1c\n" +
 	"\tforgotten\x18\x05 \x01(\bR\tforgotten\x12;\n" +
-	"\aclosure\x18\x06 \x01(\v2!.forgeyard.concurrency.v1.ClosureR\aclosure\"\xb6\x03\n" +
+	"\aclosure\x18\x06 \x01(\v2!.forgeyard.concurrency.v1.ClosureR\aclosure\x12#\n" +
+	"\rreopen_denied\x18\a \x01(\bR\freopenDenied\"\xb6\x03\n" +
 	"\aClosure\x12\x14\n" +
 	"\x05cause\x18\x01 \x01(\tR\x05cause\x120\n" +
 	"\x05since\x18\x02 \x01(\v2\x1a.google.protobuf.TimestampR\x05since\x123\n" +
