@@ -13,14 +13,14 @@ const AskOperator = "If it stays blocked, ask an operator to check the provider 
 
 // BlockNotice is what the job of l is told when its release has blocked the scope.
 func BlockNotice(l Lease, q Quiescence) string {
-	notice := fmt.Sprintf("%s is blocked: %s. %s", l.Scope, BlockReason(l, q), AskOperator)
+	notice := fmt.Sprintf("%s is blocked: %s. %s", l.Scope, formatBlockReason(l, q), AskOperator)
 	if prevention := BlockPrevention(q.Left); prevention != "" {
 		notice += ". " + prevention
 	}
 	return notice
 }
 
-// BlockPrevention names the setting that prevents a block by the effect that BlockReason names. It is
+// BlockPrevention names the setting that prevents a block by the effect that the reason names. It is
 // empty if there is none.
 func BlockPrevention(open []effect.Effect) string {
 	if len(open) == 0 {
@@ -32,6 +32,9 @@ func BlockPrevention(open []effect.Effect) string {
 // ReopenCommand is the next step at a blocked scope for an operator. open are its effects without an
 // outcome, and silent the nodes that have not reported since a data loss. The epoch keeps a command
 // that is run late from reopening a later block.
+//
+// The command needs no quotes: the names of scopes and nodes, and the ids of effects, have no character
+// that a shell interprets. If OUTCOME is not replaced, the command fails and names the allowed values.
 func ReopenCommand(r Record, open []effect.Effect, silent []string) string {
 	line := fmt.Sprintf("forgeyard reopen %s --epoch %d", r.Scope, r.Epoch)
 	byID := func(a, b effect.Effect) int { return strings.Compare(a.ID, b.ID) }
@@ -39,7 +42,7 @@ func ReopenCommand(r Record, open []effect.Effect, silent []string) string {
 		if len(open) > 1 {
 			line += " --effect " + e.ID
 		}
-		line += " --outcome succeeded|failed"
+		line += " --outcome OUTCOME"
 	}
 	if len(silent) > 0 {
 		line += " --without " + strings.Join(silent, ",")

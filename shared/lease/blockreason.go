@@ -9,12 +9,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 )
 
-// BlockReason says for users why the end of l blocks its scope. It completes the sentence
+// formatBlockReason says for users why the end of l blocks its scope. It completes the sentence
 // "SCOPE is blocked: ". The receipt q lists what l has left.
 //
 // Every reason contains "lease ID of HOLDER". That makes the reasons of two blocks differ, and a
 // replica of 0.3 looks for it before it sends a webhook.
-func BlockReason(l Lease, q Quiescence) string {
+func formatBlockReason(l Lease, q Quiescence) string {
 	if len(q.Left) == 0 {
 		return describeUncleanEnd(l, q.describeCounts())
 	}
@@ -79,7 +79,7 @@ func describeUncleanEnd(l Lease, left string) string {
 
 // describeBlockAtEnd returns the reason of a scope that the end of l, a lease of s, blocks.
 func describeBlockAtEnd(l Lease, s Session, how endDetails) string {
-	reason := BlockReason(l, how.receipt)
+	reason := formatBlockReason(l, how.receipt)
 	if l.EndReason == Expired && s.End == SessionOpen {
 		reason = "node " + l.Node + " went silent, and " + reason
 	}
@@ -120,11 +120,11 @@ func (c Case) describeBlock(unlisted int) string {
 			}
 		}
 		if len(q.Left) > 0 {
-			return BlockReason(l, q)
+			return formatBlockReason(l, q)
 		}
 	}
 	if unlisted > 0 {
-		return BlockReason(leases[0], Quiescence{Unknown: unlisted})
+		return formatBlockReason(leases[0], Quiescence{Unknown: unlisted})
 	}
 	return "every reported effect is resolved, but nobody has reopened the scope (" + leases[0].formatName() + ")"
 }

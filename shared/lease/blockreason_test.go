@@ -129,6 +129,6 @@ func TestReopenCommand_NamesEffectsOnlyIfThereAreSeveral(t *testing.T) {
 	open := []effect.Effect{{ID: "E2"}, {ID: "E1"}}
 	const begin = "forgeyard reopen acme/environment:prod --epoch 7"
 	require.Equal(t, begin+" --without a,b --seen TEXT", lease.ReopenCommand(r, nil, []string{"a", "b"}))
-	require.Equal(t, begin+" --outcome succeeded|failed --seen TEXT", lease.ReopenCommand(r, open[:1], nil))
-	require.Equal(t, begin+" --effect E1 --outcome succeeded|failed --effect E2 --outcome succeeded|failed --seen TEXT", lease.ReopenCommand(r, open, nil))
+	require.Equal(t, begin+" --outcome OUTCOME --seen TEXT", lease.ReopenCommand(r, open[:1], nil))
+	require.Equal(t, begin+" --effect E1 --outcome OUTCOME --effect E2 --outcome OUTCOME --seen TEXT", lease.ReopenCommand(r, open, nil))
 }
