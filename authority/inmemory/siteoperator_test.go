@@ -1,6 +1,8 @@
 package inmemory_test
 
 import (
+	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -13,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -32,8 +35,10 @@ func (s *site) advice(name string) string {
 	return x.State + "\n" + strings.Join(x.Advice, "\n")
 }
 
-func (s *site) reopen(name string) lease.Answer {
-	got, err := s.People.Reopen(s.t.Context(), admin(), operator.Reopening{CommandID: s.NewID(), Scopes: []operator.Checked{{Scope: name}}, Seen: "nothing runs"})
+func (s *site) reopen(name string) lease.Answer { return s.reopenAtEpoch(name, 0) }
+
+func (s *site) reopenAtEpoch(name string, e epoch.Epoch) lease.Answer {
+	got, err := s.People.Reopen(s.t.Context(), admin(), operator.Reopening{CommandID: s.NewID(), Scopes: []operator.Checked{{Scope: name, Epoch: e}}, Seen: "nothing runs"})
 	require.NoError(s.t, err)
 	return got[0].Answer
 }
@@ -54,7 +59,10 @@ func TestPeopleOpenScopesThatATakeOverHasClosedWithoutARecord(t *testing.T) {
 		advice := west.advice(name)
 		require.True(t, strings.HasPrefix(advice, string(lease.Blocked)), advice)
 		require.Contains(t, advice, "forgeyard domains open 'acme/*' --seen")
-		require.Contains(t, advice, "forgeyard concurrency reconcile "+name)
+		advised := regexp.MustCompile("forgeyard reopen " + name + ` --epoch (\d+) --seen TEXT`).FindStringSubmatch(advice)
+		require.NotNil(t, advised, advice)
+		advisedEpoch, err := strconv.ParseUint(advised[1], 10, 64)
+		require.NoError(t, err)
 		seen, err := west.People.Situation(t.Context(), admin(), name)
 		require.NoError(t, err)
 		require.Equal(t, operator.CauseOther, seen.Closure.Cause)
@@ -63,7 +71,7 @@ func TestPeopleOpenScopesThatATakeOverHasClosedWithoutARecord(t *testing.T) {
 		require.Equal(t, lease.Blocked, left.Record.State)
 		_, err = west.People.Evidence(t.Context(), admin(), name)
 		require.NoError(t, err)
-		require.Equal(t, lease.Done, west.reopen(name).Code)
+		require.Equal(t, lease.Done, west.reopenAtEpoch(name, epoch.Epoch(advisedEpoch)).Code)
 	}
 	a, _, err := west.People.ForceRelease(t.Context(), admin(), inmemory.ForceRelease{CommandID: west.NewID(), Scope: "acme/environment:forced", Reason: "test", AcceptUnreconciled: true})
 	require.NoError(t, err)

@@ -22,7 +22,7 @@ func checkSingleOwner(f *facts) verdict {
 	for _, r := range f.Scopes {
 		if f.hasContradictoryRecords(r) {
 			v.addFinding(Critical, "%s is quarantined, because its records contradict each other: %s.", r.Scope, r.Reason).withScope(r.Scope).
-				setAdvice("Stop the source of the second history, then reconcile the scope.", evidenceCommand(r.Scope))
+				setAdvice("Stop the source of the second history, then reopen the scope.", evidenceCommand(r.Scope))
 		}
 	}
 	var connected, answered int
@@ -115,7 +115,7 @@ func checkUnreconciled(f *facts) verdict {
 			text += ", with " + formatCount(n, "waiting request")
 		}
 		found := v.addFinding(Warning, "%s: %s.", text, strings.TrimSuffix(r.Reason, ".")).withScope(r.Scope)
-		found.adviseReopen(r, open[r.Scope])
+		f.adviseReopen(found, r, open[r.Scope])
 	}
 	addUnsweptLeaseFindings(f, &v)
 	return v
@@ -165,7 +165,7 @@ func checkUnknownCalls(f *facts) verdict {
 	for _, c := range f.Calls {
 		e := c.Effect
 		found := v.addFinding(Warning, "The outcome of %s at %s is unknown. It is effect %s of %s, from node %s.", e.Operation, e.Provider, e.ID, e.Scope, c.Node).withScope(e.Scope)
-		found.adviseReopen(records[e.Scope], open[e.Scope])
+		f.adviseReopen(found, records[e.Scope], open[e.Scope])
 	}
 	for _, p := range f.peers {
 		for _, h := range p.Doubtful {

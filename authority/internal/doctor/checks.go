@@ -96,7 +96,7 @@ type finding struct {
 	keysOf  string         // a tenant: the reader needs all of it
 	cause   error          // only a reader of every tenant sees it
 
-	advisesReopen bool // only a reader who may reopen the scope gets the command
+	toReopen *lease.Record // the command reopens it, so only a reader with that right gets the command
 }
 
 // addFinding notes a finding about the authority itself. The caller completes it with the methods of finding.

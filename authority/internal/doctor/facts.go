@@ -55,6 +55,8 @@ type facts struct {
 	awaited    []coordinator.Reporter // whose reports are overdue after a data loss
 	awaitedErr error
 
+	silentNodes map[tenantDataLoss][]string // whose reports the closed scopes wait for, as far as they were read
+
 	regressedEpochs []store.Epochs // of all pages so far
 	epochsRead      int            // in this run
 	epochsErr       error

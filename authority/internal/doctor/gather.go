@@ -45,6 +45,7 @@ func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 		d.readEpochs(ctx, f)
 		d.readQuarantines(ctx, f)
 		d.readAwaitedNodes(ctx, f)
+		d.readSilentNodes(ctx, f)
 		d.inspectNodeHolds(ctx, f, &this.replicaNote)
 	}
 	d.readSites(ctx, &f.sites)

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // reader is what somebody may read.
@@ -25,9 +25,9 @@ func readerForUser(p access.Person) reader {
 	return reader{all: p.MayOn(access.Read, access.AllTenants) == nil, user: p, tenants: p.TenantsWith(access.Read)}
 }
 
-// isViewerOf reports whether the reader is a user who may not reopen s.
-func (r reader) isViewerOf(s scope.Scope) bool {
-	return r.user.Name != "" && r.user.MayOn(access.ForceRelease, s.String()) != nil
+// isViewerOf reports whether the reader is a user who may not reopen the closed scope.
+func (r reader) isViewerOf(closed lease.Record) bool {
+	return r.user.Name != "" && !operator.MayReopen(r.user, closed)
 }
 
 func (r reader) canRead(f *finding) bool {
@@ -90,8 +90,8 @@ func (f *finding) redactFor(who reader) Finding {
 	if f.cause != nil && who.all {
 		out.Evidence += fmt.Sprintf(" The error is: %v.", f.cause)
 	}
-	if f.advisesReopen && who.isViewerOf(f.scope) {
-		out.Advice = lease.AskOperator + "."
+	if f.toReopen != nil && who.isViewerOf(*f.toReopen) {
+		out.Advice = operator.AskToReopen(f.toReopen.State)
 		out.Command = ""
 	}
 	return out

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 const pixel = "acme/device:pixel-7"
@@ -53,7 +54,7 @@ func TestFC82_ADirtyDeviceIsOfferedToItsCleaners(t *testing.T) {
 	state, advice := explain()
 	require.Equal(t, "blocked-for-reconciliation", state)
 	require.Contains(t, advice, "No node that is connected to this replica has a reset hook for it")
-	require.Contains(t, advice, "forgeyard concurrency reconcile "+pixel)
+	require.Contains(t, advice, lease.AskOperator)
 
 	require.Empty(t, other.listScopesToReset("acme/device:nexus-*"))
 	require.Equal(t, []string{pixel}, lab.listScopesToReset("acme/*"))

@@ -155,6 +155,7 @@ func TestAPersonsClaimIsAliveUntilItsTimeIsOver(t *testing.T) {
 	require.False(t, row().GetAlive())
 	_, advice = b.explainScope(prod)
 	require.Contains(t, advice, "That claim has expired.")
+	b.reopenAsAdvised("sre", prod)
 }
 
 // A forced release kills the command, so its node reports an unknown outcome. Waiting for

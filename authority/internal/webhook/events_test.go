@@ -33,6 +33,7 @@ func TestEachEventIsSentInOrder(t *testing.T) {
 			"blocked " + prod, "reopened " + prod, "force-released " + staging, "blocked " + staging, "approval-needed " + guarded, "quarantined " + board,
 		}, listEvents(got))
 		require.Equal(t, "open", got[0].State)
+		require.Empty(t, got[0].NextStep, "it has been reopened since")
 		require.Nil(t, got[1].Holder)
 		require.Equal(t, []string{"person:oncall-1", "it hangs", "run:hangs"}, []string{got[2].Actor, got[2].Cause, got[2].Holder.Name})
 		require.Equal(t, "run:flash", got[5].Holder.Name)
@@ -64,7 +65,9 @@ func TestAMessageNamesTheHolderAndThoseWhoWaited(t *testing.T) {
 			Holder:  &job{Name: "run:web-41", Node: "node-a", By: "ada", Link: "https://ci.test/41"},
 			Page:    "https://forgeyard.test/scope?s=acme%2Fenvironment%3Aprod",
 			Waiting: 2, Waiters: []job{{Name: "run:rejected", Node: "node-a"}, {Name: "run:patient", Node: "node-a"}}, State: "blocked",
+			NextStep: fmt.Sprintf("An operator checks the provider, then runs: forgeyard reopen %s --epoch %d --seen TEXT", prod, l.Epoch),
 		}, got[0])
+		require.Contains(t, got[0].toSlack().Text, "Next:    "+got[0].NextStep+"\n")
 	})
 }
 
@@ -110,7 +113,7 @@ func TestADataLossIsOneChatMessage(t *testing.T) {
 		f.endpoint = chat
 		got := deliverAll[slackMessage](f)
 		require.Len(t, got, 1)
-		require.Regexp(t, "^30 scopes were blocked\n```\n(acme/environment:preview-\\d+\n){10}and 20 more\nCause of the first: .*restored.*\n```\n<https://forgeyard.test/blocked\\|", got[0].Text)
+		require.Regexp(t, "^30 scopes were blocked\n```\n(acme/environment:preview-\\d+\n){10}and 20 more\nCause of the first: .*restored.*\nNext: .*forgeyard blocked\n```\n<https://forgeyard.test/blocked\\|", got[0].Text)
 	})
 }
 

@@ -35,6 +35,10 @@ type message struct {
 	Waiting   int       `json:"waiting"` // up to maxCountedWaiters
 	Waiters   []job     `json:"waiters"`
 	State     string    `json:"state,omitempty"` // as of the attempt; a domain has none
+
+	// Of the event blocked, for users:
+	NextStep   string `json:"next_step,omitempty"`
+	Prevention string `json:"prevention,omitempty"` // the setting that prevents a repeat
 }
 
 // job is a holder or a waiter.
@@ -58,6 +62,9 @@ func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) 
 	}
 	if ev.scope.IsZero() {
 		m.Cause, m.Page = line.Action+": "+line.Reason, s.pageURL("/sites")
+		if ev.kind == eventBlocked {
+			m.NextStep = lease.AskOperator
+		}
 		return m, nil
 	}
 	if ev.isLeaseEnd() {
@@ -71,6 +78,10 @@ func (s *Sender) buildMessage(ctx context.Context, ev *event) (*message, error) 
 	m.State = strings.TrimSuffix(string(cmp.Or(view.Record.State, lease.Open)), "-for-reconciliation")
 	m.Page = s.pageURL("/scope?s=" + url.QueryEscape(line.Scope))
 	if m.Holder, err = s.readHolder(ctx, ev); err != nil {
+		return nil, err
+	}
+	err = s.addNextStep(ctx, m, ev, view)
+	if err != nil {
 		return nil, err
 	}
 	return m, s.addWaiters(ctx, m, ev)

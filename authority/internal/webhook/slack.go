@@ -46,6 +46,8 @@ func (m *message) toSlack() slackMessage {
 	addRow("Site", m.Site)
 	addRow("Time", m.Timestamp.Format(time.DateTime)+" UTC")
 	addRow("Now", m.State)
+	addRow("Next", m.NextStep)
+	addRow("Prevent", m.Prevention)
 	return slackMessage{Text: b.String() + "```" + formatLink(m.Page)}
 }
 
@@ -65,6 +67,9 @@ func summarizeForSlack(first *message, events []*event, page string) slackMessag
 		b.WriteString(sanitizeForChat(ev.line.Scope) + "\n")
 	}
 	fmt.Fprintf(&b, "and %d more\nCause of the first: %s\n", len(events)-maxSeparateMessages, sanitizeForChat(first.Cause))
+	if first.Type == eventBlocked {
+		b.WriteString("Next: an operator sees what each of them needs with: forgeyard blocked\n")
+	}
 	return slackMessage{Text: b.String() + "```" + formatLink(page)}
 }
 

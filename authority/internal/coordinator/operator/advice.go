@@ -89,10 +89,7 @@ func adviseHolder(x Explanation) []string {
 	case x.State == string(lease.Blocked):
 		return adviseBlocked(x)
 	case x.State == string(lease.Quarantined):
-		return []string{
-			"The scope is quarantined: " + x.Reason + ".",
-			"An operator with the role concurrency.admin must check it before it can be granted again: " + reconcileCommandLine(x),
-		}
+		return adviseQuarantined(x)
 	}
 	return adviseFree(x)
 }
@@ -102,11 +99,11 @@ func adviseManualReconcile(x Explanation) []string {
 	h := x.Holder
 	claimed := fmt.Sprintf("%s claimed the scope for reconciliation at %s, with epoch %d", h.Holder, formatTime(h.Since), h.Epoch)
 	if !h.Alive {
-		return []string{claimed + ". That claim has expired. To continue, claim the scope: " + reconcileCommandLine(x)}
+		return []string{claimed + ". That claim has expired.", adviseReopen(x, "Check the provider")}
 	}
 	return []string{
 		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn)),
-		"Wait until that operator has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch, false),
+		"Wait until that operator has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch),
 	}
 }
 
@@ -127,7 +124,7 @@ func adviseOwned(x Explanation) []string {
 	out = append(out, describeSidecarReport(x)...)
 	return append(out,
 		"Wait until the holder releases the scope.",
-		"If the holder is stuck, end its lease: "+forceReleaseCommandLine(x, h.Epoch, false),
+		"If the holder is stuck, end its lease: "+forceReleaseCommandLine(x, h.Epoch),
 		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+mayBlockWarning(x))
 }
 
@@ -201,11 +198,7 @@ func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
 	}
-	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until an operator resolves it."
-}
-
-func reconcileCommandLine(x Explanation) string {
-	return fmt.Sprintf("forgeyard concurrency reconcile %s --reason \"<why>\"", x.Scope)
+	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until an operator reopens it."
 }
 
 func adviseFree(x Explanation) []string {
@@ -252,12 +245,8 @@ func adviseFirstWaiter(x Explanation, place coordinator.Place) string {
 	return text + ". Your request would wait behind it: " + run
 }
 
-func forceReleaseCommandLine(x Explanation, epoch fmt.Stringer, accept bool) string {
-	line := fmt.Sprintf("forgeyard concurrency force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
-	if accept {
-		line += " --accept-unreconciled"
-	}
-	return line
+func forceReleaseCommandLine(x Explanation, epoch fmt.Stringer) string {
+	return fmt.Sprintf("forgeyard concurrency force-release %s --epoch %s --reason \"<why>\"", x.Scope, epoch)
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }

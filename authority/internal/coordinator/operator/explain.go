@@ -62,7 +62,7 @@ type Explanation struct {
 	Site       SiteState
 	Advice     []string
 
-	// Of a blocked scope:
+	// Of a blocked or quarantined scope:
 	OpenEffects []effect.Effect // without an outcome
 	MayReopen   bool            // the reader has the role for it
 }

@@ -32,19 +32,22 @@ func adviseAwaitingReset(x Explanation) []string {
 			fmt.Sprintf("To continue the retries: forgeyard concurrency undrain %s --reason \"<why>\"", x.Scope),
 		}
 	case r.IsAutomatic:
-		return []string{
+		out := []string{
 			"No job gets the scope yet: " + r.String() + ". No operator is needed, and waiting jobs keep their positions.",
 			describeResetHooks(x),
-			"To reset it by hand instead: " + reconcileCommandLine(x),
 		}
+		if x.MayReopen {
+			out = append(out, "If you have reset it by hand, reopen it: "+reopenCommandLine(x))
+		}
+		return out
 	}
 	out := []string{"The scope is blocked until it has been reset: " + x.Reason + ".", describeResetHooks(x)}
 	if r.IsOverdue {
 		out = append(out, "The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
 	}
 	return append(out,
-		"You can also claim the scope and reset it by hand: "+reconcileCommandLine(x),
-		"If the scope needs no reset, give it the policy on_unclean_end: free. To open it as it is: "+forceReleaseCommandLine(x, x.Epoch, true))
+		adviseReopen(x, "To open it without a hook, reset it by hand"),
+		"If the scope needs no reset, give it the policy on_unclean_end: free.")
 }
 
 func describeResetHooks(x Explanation) string {

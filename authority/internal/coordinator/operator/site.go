@@ -61,11 +61,11 @@ func adviseSiteState(x Explanation) []string {
 
 // adviseAfterTakeover is for a scope that a takeover has closed.
 func adviseAfterTakeover(x Explanation) []string {
-	return []string{
-		"The scope is blocked for reconciliation: " + x.Reason + ".",
-		fmt.Sprintf("Check the providers, and set the freezes of the other site again. Then open the whole domain: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain),
-		"Or claim this scope alone, check the provider, and record the outcome: " + reconcileCommandLine(x),
+	out := []string{describeBlock(x), adviseReopen(x, "Check the provider, and set the freezes of the other site again")}
+	if !x.MayReopen {
+		return out
 	}
+	return append(out, fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
 }
 
 // checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of

@@ -28,6 +28,7 @@ func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedR
 	for _, c := range closed.Rows {
 		row := wire.ToClosed(c.Record)
 		row.Closure = toClosure(c, now)
+		row.ReopenDenied = !operator.MayReopen(p, c.Record)
 		out.Scopes = append(out.Scopes, row)
 	}
 	return out, nil

@@ -22,7 +22,9 @@ func (s *ConcurrencyService) GetEvidence(ctx context.Context, r *pb.GetEvidenceR
 	if err != nil {
 		return nil, rpc.ToStatus(err)
 	}
-	return &pb.GetEvidenceResponse{Evidence: rpc.ToEvidence(left, s.Coordinator.StoreNow())}, nil
+	evidence := rpc.ToEvidence(left, s.Coordinator.StoreNow())
+	evidence.Scope.ReopenDenied = !operator.MayReopen(p, left.Record)
+	return &pb.GetEvidenceResponse{Evidence: evidence}, nil
 }
 
 // ReconcileScope implements the service. The answer comes with the evidence.
