@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // Blocks returns a message for users about each scope that Release has left blocked: the cause, and what
@@ -18,7 +17,8 @@ func (h *Hold) Blocks() []string {
 func (h *Hold) recordBlock(last *pb.HoldEvent) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	if last.GetCause() == string(lease.ScopeBlocked) && !slices.Contains(h.blocks, last.GetDetail()) {
-		h.blocks = append(h.blocks, last.GetDetail())
+	notice := last.GetBlockNotice()
+	if notice != "" && !slices.Contains(h.blocks, notice) {
+		h.blocks = append(h.blocks, notice)
 	}
 }

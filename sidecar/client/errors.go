@@ -76,10 +76,14 @@ type RefusedError struct {
 
 // Error implements error.
 func (e *RefusedError) Error() string {
-	if e.detailNamesReason() {
-		return plaintext.Visible(e.Detail)
+	text := e.Detail
+	if !e.detailNamesReason() {
+		text = e.Reason + ": " + text
 	}
-	return plaintext.Visible(e.Reason + ": " + e.Detail)
+	if e.Reason == string(ownership.Blocked) && e.Cause == string(lease.ScopeBlocked) {
+		text += ". " + lease.AskOperator
+	}
+	return plaintext.Visible(text)
 }
 
 // SupersededError is the cause of a hold's context when a newer request replaces the

@@ -120,9 +120,10 @@ type Term struct {
 	Reason  Reason
 	Detail  string // for users
 	// Cause is the authority's own word, which Reason only classifies: the lease.Reason of a request
-	// that was not granted, or the lease.EndReason of a lost hold. It is lease.ScopeBlocked after a release
-	// that has blocked the scope. Empty: it gave none.
+	// that was not granted, or the lease.EndReason of a lost hold. Empty: it gave none.
 	Cause string
+	// BlockNotice tells users that the release has blocked the scope, why, and what to do next.
+	BlockNotice string
 	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool
 	// Cleaning: nothing runs under the hold any more but the reset hook.

@@ -548,8 +548,8 @@ class Hold:
                 raise self._ended
         event = self._send_release()
         self.unknown_effects = event.get("unknown_effects", 0)
-        if event.get("cause") == "blocked":
-            logging.getLogger("forgeyard").warning("%s", event["detail"])
+        if event.get("block_notice"):
+            logging.getLogger("forgeyard").warning("%s", event["block_notice"])
         elif self.unknown_effects:
             text = "%s: unknown outcomes: %d. Check at the provider whether these writes were applied"
             logging.getLogger("forgeyard").warning(text, self.scope, self.unknown_effects)

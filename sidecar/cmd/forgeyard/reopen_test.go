@@ -109,6 +109,9 @@ func TestBlockedAdvisesToReopenOnlyWhatItHasPrinted(t *testing.T) {
 	require.NotContains(t, said, "reopen")
 
 	_, _, said = forgeyard(t, "concurrency", "blocked", "--scope", "acme/custom:early", "--config", config)
+	require.Contains(t, said, "forgeyard reopen acme/custom:early --epoch 8 --seen TEXT")
+
+	_, _, said = forgeyard(t, "concurrency", "blocked", "--scope", "acme/custom:ear*", "--config", config)
 	before := regexp.MustCompile(`--closed-before (\S+)`).FindStringSubmatch(said)
 	require.NotNil(t, before, said)
 	_, rows, _ := reopen(t, config, "*", "--closed-before", before[1], "--seen", "fine")

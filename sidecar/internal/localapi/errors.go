@@ -11,6 +11,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -34,6 +35,12 @@ type refusedError struct{ event *pb.HoldEvent }
 func (e *refusedError) Error() string {
 	ev := e.event
 	text := ev.GetScope() + " was not acquired: " + ev.GetDetail()
+	if ev.GetCause() == string(lease.ScopeBlocked) && ev.GetReason() == string(ownership.Blocked) {
+		if len(ev.GetMore()) == 0 { // of several scopes, the event does not say which one is blocked
+			text = ev.GetScope() + " is " + ev.GetDetail()
+		}
+		return text + ". " + lease.AskOperator
+	}
 	busy := ev.GetReason() == string(ownership.Refused) || ev.GetReason() == string(ownership.WaitTimeout)
 	if h := ev.GetHolder(); h != nil && busy {
 		text = fmt.Sprintf("%s is held by %s:%s on node %s with epoch %d since %s",

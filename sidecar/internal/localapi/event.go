@@ -38,6 +38,7 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 		Detail: t.Detail, Holder: wire.ToSummary(t.Successor), Owner: wire.ToHolder(t.Holder), UnknownEffects: int32(unknown),
 		Final: t.State == ownership.Lost || t.State == ownership.Unowned, Settling: t.Settling, Cleaning: t.Cleaning,
 		Cause: t.Cause, Site: t.Site, Purpose: string(t.Purpose), SupersededBy: t.SupersededBy, SupersededByHolder: wire.ToSuperseding(t.SupersededBy),
+		BlockNotice: t.BlockNotice,
 	}
 	if now.Before(t.RetryAt) {
 		e.RetryAfter = remainingDuration(t.RetryAt, now)

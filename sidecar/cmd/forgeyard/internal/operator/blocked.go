@@ -12,6 +12,7 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -91,17 +92,21 @@ func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState) {
 // printUnknownCallAdvice names the calls without an outcome, with the command that settles them.
 func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 	for _, s := range scopes[:min(len(scopes), maxAdvisedScopes)] {
-		calls := s.GetClosure().GetCalls()
-		if len(calls) == 0 {
-			continue
+		if len(s.GetClosure().GetCalls()) > 0 {
+			printScopeAdvice(a, s)
 		}
-		a.Say("%s is %s: %s", s.GetScope(), strings.TrimSuffix(s.GetState(), "-for-reconciliation"), s.GetReason())
-		for _, e := range calls {
-			a.Say("effect %s: %s", e.GetId(), describeUnknownEffect(e))
-		}
-		for _, line := range adviseReopen(s, calls, s.GetClosure().GetSilentNodes()) {
-			a.Say("%s", line)
-		}
+	}
+}
+
+// printScopeAdvice says why s is closed, and gives the next step that `explain` gives.
+func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
+	calls := s.GetClosure().GetCalls()
+	a.Say("%s is %s: %s", s.GetScope(), strings.TrimSuffix(s.GetState(), "-for-reconciliation"), s.GetReason())
+	for _, e := range calls {
+		a.Say("%s", describeUnknownEffect(e))
+	}
+	for _, line := range adviseReopen(s, calls, s.GetClosure().GetSilentNodes()) {
+		a.Say("%s", line)
 	}
 }
 
@@ -111,6 +116,10 @@ func printReopenCleanAdvice(a *cli.App, pattern string, scopes []*pb.ClosedState
 	if len(clean) == 0 {
 		return
 	}
+	if namesOneScope([]string{pattern}) {
+		printScopeAdvice(a, clean[0])
+		return
+	}
 	var last time.Time
 	for _, s := range clean {
 		if since := s.GetClosure().GetSince().AsTime(); since.After(last) {
@@ -118,6 +127,11 @@ func printReopenCleanAdvice(a *cli.App, pattern string, scopes []*pb.ClosedState
 		}
 	}
 	a.Say("%d of %d had no request in flight, as far as their nodes have reported", len(clean), len(scopes))
+	mayReopenAny := slices.ContainsFunc(clean, func(s *pb.ClosedState) bool { return !s.GetReopenDenied() })
+	if !mayReopenAny {
+		a.Say("%s", lease.AskOperator)
+		return
+	}
 	a.Say("check the services, then: forgeyard reopen '%s' --closed-before %s%s --seen TEXT",
 		pattern, last.Add(time.Microsecond).Format(time.RFC3339Nano), formatWithoutFlag(clean...))
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
@@ -31,4 +32,12 @@ func TestEvidence_ADueResetIsNoUncleanEnd(t *testing.T) {
 	text := strings.Join(g.Lines, "\n")
 	require.Contains(t, text, "no reset has followed run:night (epoch 8")
 	require.NotContains(t, text, "unclean")
+}
+
+func TestAdviseReopen_TellsAViewerToAskAnOperator(t *testing.T) {
+	t.Parallel()
+	closed := &pb.ClosedState{Scope: prod, State: string(lease.Blocked), Epoch: 8}
+	require.Equal(t, []string{"check the provider, then: forgeyard reopen " + prod + " --epoch 8 --seen TEXT"}, adviseReopen(closed, nil, nil))
+	closed.ReopenDenied = true
+	require.Equal(t, []string{lease.AskOperator}, adviseReopen(closed, nil, nil))
 }

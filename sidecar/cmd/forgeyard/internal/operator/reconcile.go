@@ -211,7 +211,7 @@ func writeReconcileNextSteps(g *show.Grid, e *pb.Evidence) {
 	}
 	g.Line("\nCheck the provider. Then:")
 	if open > 0 {
-		g.Line("  forgeyard resolve %s --effect ID --outcome succeeded|failed --seen TEXT   (%d to resolve)", e.GetScope().GetScope(), open)
+		g.Line("  forgeyard resolve %s --effect ID --outcome OUTCOME --seen TEXT   (%d to resolve)", e.GetScope().GetScope(), open)
 	}
 	g.Line("  forgeyard resolve %s --reopen TEXT", e.GetScope().GetScope())
 }

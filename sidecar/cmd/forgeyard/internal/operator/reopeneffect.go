@@ -2,14 +2,13 @@ package operator
 
 import (
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -114,19 +113,25 @@ func (r *reopenRun) formatCommand(s *pb.ClosedState) string {
 
 // joinShellWords quotes each word that a shell would not take literally.
 func joinShellWords(words []string) string {
-	literal := regexp.MustCompile(`^[\w/:.,@+-]+$`)
 	quoted := slices.Clone(words)
 	for i, word := range words {
-		if !literal.MatchString(word) {
+		if word == "" || strings.ContainsFunc(word, needsShellQuotes) {
 			quoted[i] = show.QuoteForShell(word)
 		}
 	}
 	return strings.Join(quoted, " ")
 }
 
-func formatEffectName(e *pb.Effect) string {
-	if (effect.Effect{Provider: e.GetProvider(), Key: e.GetIdempotencyKey()}).IsKilledCommand() {
-		return fmt.Sprintf("the killed command `%s`", e.GetOperation())
+func needsShellQuotes(r rune) bool {
+	isLetter := 'a' <= r && r <= 'z' || 'A' <= r && r <= 'Z'
+	isDigit := '0' <= r && r <= '9'
+	return !isLetter && !isDigit && !strings.ContainsRune("_/:.,@+-", r)
+}
+
+func formatEffectName(m *pb.Effect) string {
+	e, err := wire.FromEffect(m)
+	if err == nil && e.IsKilledCommand() {
+		return fmt.Sprintf("the killed command `%s`", e.Operation)
 	}
-	return e.GetOperation() + " at " + e.GetProvider()
+	return m.GetOperation() + " at " + m.GetProvider()
 }

@@ -10,18 +10,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
-// reopenRoleNote follows an advised command, because the response does not say which roles the user has.
-const reopenRoleNote = "without the role concurrency.force_release, ask an operator to do that"
-
-func describeUnknownEffect(e *pb.Effect) string {
-	if (effect.Effect{Provider: e.GetProvider(), Key: e.GetIdempotencyKey()}).IsKilledCommand() {
-		return fmt.Sprintf("the command `%s` was killed; its outcome is unknown", e.GetOperation())
+// describeUnknownEffect names an effect without an outcome, and says why it has none.
+func describeUnknownEffect(m *pb.Effect) string {
+	name := fmt.Sprintf("effect %s of %s", m.GetId(), show.When(m.GetStartedAt()))
+	e, err := wire.FromEffect(m)
+	if err != nil {
+		return name + " has an unknown outcome"
 	}
-	text := fmt.Sprintf("the outcome of %s at provider %s, sent at %s, is unknown", e.GetOperation(), e.GetProvider(), show.When(e.GetStartedAt()))
-	if e.GetStatus() != 0 {
-		text += fmt.Sprintf(": it got %d", e.GetStatus())
-	}
-	return text
+	return name + ": " + e.DescribeUnknown()
 }
 
 // adviseReopen returns the next step at a closed scope, and the setting that prevents a repeat. calls are
@@ -35,11 +31,15 @@ func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []stri
 	if err != nil {
 		return nil
 	}
-	lines := []string{"check the provider, then: " + lease.ReopenCommand(record, open, silent), reopenRoleNote}
-	if prevention := lease.BlockPrevention(open); prevention != "" {
-		lines = append(lines, prevention)
+	step := "check the provider, then: " + lease.ReopenCommand(record, open, silent)
+	if s.GetReopenDenied() {
+		step = lease.AskOperator
 	}
-	return lines
+	prevention := lease.BlockPrevention(open)
+	if prevention == "" {
+		return []string{step}
+	}
+	return []string{step, prevention}
 }
 
 // writeEvidenceNextStep ends the evidence of a blocked scope that nobody holds and no reset hook takes.

@@ -273,8 +273,8 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 		r.app.Say("%s is released", scope)
 	}
 	switch {
-	case last.GetCause() == string(lease.ScopeBlocked):
-		r.app.Say("%s", last.GetDetail())
+	case last.GetBlockNotice() != "":
+		r.app.Say("%s", last.GetBlockNotice())
 	case last.GetUnknownEffects() > 0:
 		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects())))
 	}

@@ -46,17 +46,20 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 		return fmt.Sprintf("%s was not granted: %s", a, detailAsPhrase(err.Detail))
 	case err.Reason != string(ownership.Blocked):
 		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, detailAsPhrase(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
+	case err.Cause == string(lease.ScopeBlocked):
+		return formatBlocked(a, err)
 	case len(a.scopes) != 1: // the response does not say which of them is closed
 		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, err.Detail, cmp.Or(err.Request, err.Scope))
-	case err.Cause == string(lease.ScopeBlocked):
-		return formatBlocked(err)
 	}
 	return fmt.Sprintf("%s is %s. See `forgeyard explain %s`", err.Scope, err.Detail, cmp.Or(err.Request, err.Scope))
 }
 
 // formatBlocked names `explain` only with the id of a request. With a scope it needs an operator's file.
-func formatBlocked(err *client.RefusedError) string {
+func formatBlocked(a scopeRequest, err *client.RefusedError) string {
 	text := fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AskOperator)
+	if len(a.scopes) != 1 { // the response does not say which of them is blocked
+		text = fmt.Sprintf("%s was not granted: %s. %s", a, err.Detail, lease.AskOperator)
+	}
 	if err.Request == "" {
 		return text
 	}
