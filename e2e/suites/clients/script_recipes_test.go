@@ -117,6 +117,6 @@ func (m *machine) reopenAsPrinted(scope string) {
 	blocked := m.runShell("forgeyard blocked --scope " + scope)
 	command := regexp.MustCompile(`forgeyard reopen ` + scope + ` .*`).FindString(blocked)
 	require.NotEmpty(m.t, command, blocked)
-	m.runShell(strings.NewReplacer("succeeded|failed", "failed", "TEXT", "'the work has ended'").Replace(command))
+	m.runShell(strings.NewReplacer("OUTCOME", "failed", "TEXT", "'the work has ended'").Replace(command))
 	require.Equal(m.t, "free", m.scopeState(scope))
 }

@@ -40,7 +40,7 @@ func advisedCommand(t *testing.T, output, after string) string {
 	t.Helper()
 	found := regexp.MustCompile(after + `, then: (forgeyard .*)`).FindStringSubmatch(output)
 	require.NotNil(t, found, output)
-	return strings.NewReplacer("succeeded|failed", "failed", "TEXT", "'looked at the provider'").Replace(found[1])
+	return strings.NewReplacer("OUTCOME", "failed", "TEXT", "'looked at the provider'").Replace(found[1])
 }
 
 // followLinks waits for a text on the first page, and follows links from there.
@@ -83,7 +83,7 @@ func TestIncidentB_ANodeIsGoneInTheMiddleOfACall(t *testing.T) {
 	s.waitForOutput(prod, "blocked")
 
 	seen := s.runShell("forgeyard concurrency blocked")
-	require.Contains(t, seen, "the outcome of PUT /plans/billing at provider")
+	require.Contains(t, seen, "PUT /plans/billing at plans")
 	require.Contains(t, s.runShell(advisedCommand(t, seen, "check the provider")), "open: 1, refused: 0")
 
 	v := s.signInAs("oncall-1")

@@ -221,7 +221,7 @@ func (s *stack) waitForFinding(fault, line string, meanwhile ...func()) (out str
 	})
 	s.t.Logf("%s:\n%s", fault, found[0])
 	if next := found[1]; strings.HasPrefix(next, "forgeyard") { // help is printed only when every flag is known
-		next = strings.ReplaceAll(next, "succeeded|failed", "failed")
+		next = strings.ReplaceAll(next, "OUTCOME", "failed")
 		help, err := exec.CommandContext(s.t.Context(), "sh", "-c", s.opts.Bin+"/"+next+" --help").CombinedOutput()
 		require.NoError(s.t, err, "%s:\n%s", next, help)
 	}

@@ -3,14 +3,19 @@ package scenario_test
 import (
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"regexp"
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -28,7 +33,8 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 	b := startReconcilingBench(t)
 	plans := httptest.NewServer(http.HandlerFunc(respondAsAsked))
 	t.Cleanup(plans.Close)
-	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
+	providers := []cluster.Provider{{Name: "plans", URL: plans.URL}, {Name: "db", URL: "tcp://" + plans.Listener.Addr().String()}}
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
 	post := func(status string) string {
 		return `curl -s -o /dev/null -H "Respond: ` + status + `" -d v1 "$FORGEYARD_URL_PLANS/rollouts?token=secret"`
 	}
@@ -38,6 +44,7 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 		"redirected": {run(post("302")), "POST /rollouts at plans got 302, so it may have been applied"},
 		"unanswered": {run(post("none")), "POST /rollouts at plans got no response, so it may have been applied"},
 		"killed":     {run("kill -9 $$"), "the command `sh` was killed, so its outcome is unknown"},
+		"cut":        {run(`curl -s "http://$FORGEYARD_ADDR_DB/"`), "the connection to db did not end cleanly, so its work may still be running"},
 		"several":    {run(post("503") + "; " + post("202")), "POST /rollouts at plans got 503, so it may have been applied, and 1 more effect"},
 		"steps": {
 			`eval "$(forgeyard acquire --scope $S --for 1h --with-key)"; ` + post("503") + "; forgeyard release",
@@ -45,21 +52,99 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 		},
 	} {
 		scope := "acme/environment:" + name
-		sentence := scope + " is blocked: " + tc.cause
-		next := "forgeyard run --scope " + scope + " true"
-		for _, printed := range []string{b.runAsJob(node, 0, "S="+scope+"; "+tc.script), b.runAsJob(node, 118, next)} {
-			require.Contains(t, printed, sentence)
-			require.Contains(t, printed, lease.AskOperator)
-			require.NotRegexp(t, "secret|forgeyard effects", printed)
-		}
-		advised := regexp.MustCompile(`forgeyard (reopen .*)`).FindStringSubmatch(b.runAsOperator("explain", scope))
-		require.NotNil(t, advised, name)
-		for _, command := range []string{"explain " + scope, "evidence " + scope, "blocked --scope " + scope} {
-			printed := b.runAsOperator(strings.Fields(command)...)
-			require.Contains(t, printed, tc.cause, command)
-			require.Contains(t, printed, advised[0], command)
-		}
-		b.runAsOperator(strings.Fields(strings.ReplaceAll(advised[1], "succeeded|failed", "failed"))...)
-		b.runAsJob(node, 0, next)
+		printed := b.runAsJob(node, 0, "S="+scope+"; "+tc.script)
+		requireAdviceForJob(t, printed, scope, tc.cause)
+		b.requireAdviceWorks(node, scope, tc.cause)
 	}
+}
+
+func TestBlockedScope_AJobWhoseScopeIsNotKeptGetsTheSentence(t *testing.T) {
+	t.Parallel()
+	const scope, cause = "acme/environment:unkept", "POST /rollouts at plans got 202, so it may still be running"
+	b := startReconcilingBench(t)
+	plans := httptest.NewServer(http.HandlerFunc(respondAsAsked))
+	t.Cleanup(plans.Close)
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
+	const post = `curl -s -H "Respond: 202" -d v1 "$FORGEYARD_URL_PLANS/rollouts"`
+	printed := b.runAsJob(node, 117, "forgeyard run --scope "+scope+" --wait 1m --lineage build-41 --keep-for 1m -- sh -c '"+post+"'")
+	require.Contains(t, printed, "is not kept")
+	requireAdviceForJob(t, printed, scope, cause)
+}
+
+func TestBlockedScope_AfterASilentNodeTheAdvisedStepWorks(t *testing.T) {
+	t.Parallel()
+	const scope = "acme/environment:silent"
+	b := startReconcilingBench(t)
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	held := b.holdAndKillNode(scope)
+	b.waitUntilExplained(scope, scope+" is blocked: ")
+	b.requireAdviceWorks(node, scope, "node node-b went silent, and lease "+held.GetLease()+" of deployment:web-41 expired before it was released")
+}
+
+func TestBlockedScope_AfterADataLossTheAdvisedStepWorks(t *testing.T) {
+	t.Parallel()
+	const scope = "acme/environment:restored"
+	b := startReconcilingBench(t)
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	b.holdAndKillNode(scope)
+	require.NoError(t, b.authority.Stop())
+	require.NoError(t, b.authority.Recover("a restore"))
+	require.NoError(t, b.authority.Resurrect(t.Context()))
+	b.waitUntilExplained(scope, " --without node-b --seen")
+	b.requireAdviceWorks(node, scope, "recovery was requested: a restore")
+}
+
+// holdAndKillNode acquires the scope on node-b, which then vanishes.
+func (b *bench) holdAndKillNode(scope string) *pb.HoldEvent {
+	b.t.Helper()
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	request := &pb.HoldRequest{Scope: scope, Holder: &pb.Holder{Kind: "deployment", Id: "web-41"}, Pid: int32(os.Getpid()), Wait: durationpb.New(time.Minute)}
+	held, err := node.Local().Acquire(timeoutContext(b.t, waitTimeout), request)
+	require.NoError(b.t, err)
+	require.NoError(b.t, node.Kill())
+	return held
+}
+
+func (b *bench) waitUntilExplained(scope, text string) {
+	b.t.Helper()
+	var printed string
+	isExplained := poll.Until(3*time.Minute, 500*time.Millisecond, func() bool {
+		printed = b.runAsOperator("explain", scope)
+		return strings.Contains(printed, text)
+	})
+	require.True(b.t, isExplained, printed)
+}
+
+func requireAdviceForJob(t *testing.T, printed, scope, cause string) {
+	t.Helper()
+	require.Contains(t, printed, scope+" is blocked: "+cause)
+	require.Contains(t, printed, lease.AskOperator)
+	require.NotRegexp(t, "secret|forgeyard effects", printed)
+}
+
+// requireAdviceWorks checks that the next job and an operator are told the cause. It pastes the advised
+// command into a shell, and requires that the next job then runs.
+func (b *bench) requireAdviceWorks(node *cluster.Sidecar, scope, cause string) {
+	b.t.Helper()
+	next := "forgeyard run --scope " + scope + " true"
+	requireAdviceForJob(b.t, b.runAsJob(node, 118, next), scope, cause)
+	_, err := node.Local().Acquire(b.t.Context(), &pb.HoldRequest{Scope: scope, Pid: int32(os.Getpid())})
+	require.Error(b.t, err)
+	requireAdviceForJob(b.t, err.Error(), scope, cause)
+
+	explained := b.runAsOperator("explain", scope)
+	b.t.Log(regexp.MustCompile(scope + " is blocked: .*").FindString(explained))
+	advised := regexp.MustCompile(`forgeyard reopen .*`).FindString(explained)
+	require.NotEmpty(b.t, advised, explained)
+	for _, command := range []string{"explain " + scope, "evidence " + scope, "blocked --scope " + scope} {
+		printed := b.runAsOperator(strings.Fields(command)...)
+		require.Contains(b.t, printed, cause, command)
+		require.Contains(b.t, printed, advised, command)
+	}
+	asOperator := " -c " + b.authority.OperatorConfig
+	if strings.Contains(advised, "OUTCOME") {
+		require.Contains(b.t, b.runAsJob(node, 2, advised+asOperator), "must be succeeded, failed or unknown")
+	}
+	b.runAsJob(node, 0, strings.ReplaceAll(advised, "OUTCOME", "failed")+asOperator)
+	b.runAsJob(node, 0, next)
 }

@@ -133,7 +133,7 @@ func TestATenantListsItsScopes(t *testing.T) {
 	waiter.requireExit(0)
 	run(0, "--scope "+kept+" --lineage p --if-kept true")
 	require.Contains(t, run(117, "--scope acme/environment:prdo --lineage p --if-kept true"), "not-kept")
-	require.Contains(t, b.runAsOperator("concurrency", "blocked"), "the command `sh` was killed; its outcome is unknown")
+	require.Contains(t, b.runAsOperator("concurrency", "blocked"), "the command `sh` was killed, so its outcome is unknown")
 	b.runAsOperator("concurrency", "reconcile", blocked, "--reason", "it is no longer used")
 	for _, unlisted := range []string{held, kept} {
 		require.Contains(t, run(117, "--scope "+unlisted+" true"), "is not listed")

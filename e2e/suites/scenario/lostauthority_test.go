@@ -310,7 +310,7 @@ func (d *lostStore) reopenAsAdvised(listBlocked, scope string) {
 	var out string
 	reopens := func() bool {
 		out = d.mustRun(listBlocked)
-		line := strings.ReplaceAll(advised.FindString(out), "succeeded|failed", "failed")
+		line := strings.ReplaceAll(advised.FindString(out), "OUTCOME", "failed")
 		_, err := d.runShell(line)
 		return line != "" && err == nil
 	}
