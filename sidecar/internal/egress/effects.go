@@ -26,8 +26,8 @@ type Effects struct {
 	Stale   *stale.Counter // nil: stale writes are not counted
 	Success zapcore.Level  // of the log line of an effect that succeeded; zero is info
 
-	parent  string // see Within
-	request httpRequest
+	parent string // see Within
+	isRead bool   // see WithRead
 }
 
 // RunningEffect is an effect that has begun. Call End, then Done. Call AppendOutcome between End

@@ -1,8 +1,6 @@
 package egress
 
 import (
-	"cmp"
-
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
@@ -11,25 +9,19 @@ import (
 // recordedStaleWrites is how many stale writes of one lease are recorded one by one.
 const recordedStaleWrites = 20
 
-// httpRequest is what the proxy knows about an effect beyond its operation.
-type httpRequest struct {
-	method, path string
-	isRead       bool
-}
-
-// WithRequest returns x for one HTTP request. path has no query.
-func (x Effects) WithRequest(method, path string, isWrite bool) Effects {
-	x.request = httpRequest{method: method, path: path, isRead: !isWrite}
+// WithRead returns x for one request. If isRead is true, its refusal does not count as a stale write.
+func (x Effects) WithRead(isRead bool) Effects {
+	x.isRead = isRead
 	return x
 }
 
 // countStaleWrite returns the total of the lease, or 0 if why does not reject a stale write.
 func (x Effects) countStaleWrite(e effect.Effect, why *gate.Refusal) uint64 {
 	isStale := why.HoldEnded || why.Code == gate.CodeLost || why.Code == gate.CodeSuperseded
-	if !isStale || x.request.isRead {
+	if !isStale || x.isRead {
 		return 0
 	}
-	write := stale.Write{Provider: e.Provider, Operation: cmp.Or(x.request.method, e.Operation), Path: x.request.path}
+	write := stale.Write{Provider: e.Provider, Operation: e.Operation}
 	return x.Stale.Count(why.Term, write)
 }
 

@@ -110,7 +110,7 @@ func (p *Proxy) rejectRequest(w http.ResponseWriter, r *http.Request, c call, wh
 
 // effectsFor returns the lifecycle for the effect of one request.
 func (p *Proxy) effectsFor(r *http.Request, c call) egress.Effects {
-	return p.effects.WithTraceParent(tracing.ParentOf(r)).WithRequest(r.Method, c.path, c.isFencedWrite())
+	return p.effects.WithTraceParent(tracing.ParentOf(r)).WithRead(!c.isFencedWrite())
 }
 
 func (c call) newEffect(r *http.Request) effect.Effect {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -45,6 +46,21 @@ func TestStaleWrites_AreCountedAndAFloodIsNotRecorded(t *testing.T) {
 	lines := b.logs.FilterMessage("effect refused").All()
 	require.Len(t, lines, 22, "the first 20 writes, the 100th, and the read")
 	require.Subset(t, lines[20].ContextMap(), map[string]any{"scope": "acme/environment:prod", "holder": "run:r", "rejected_writes": uint64(100)})
+}
+
+func TestStaleWrites_AreNamedByTheirRouteAndNotByTheirPath(t *testing.T) {
+	t.Parallel()
+	counter := stale.NewCounter()
+	hook := route.Route{Name: "trigger", Path: "/hooks/*", Kind: route.Mutation}
+	b := setup(t, "127.0.0.1:1", options{stale: counter, routes: []route.Route{hook}})
+	b.publishHold(func(t *ownership.Term) { t.State = ownership.Lost })
+	resp, body := b.sendRequest(http.MethodPost, "/hooks/sesame", "")
+	b.requireRefusal(resp, body, "lost")
+
+	var totals reportedTotals
+	counter.Report(t.Context(), &totals)
+	require.Len(t, totals, 1)
+	require.Equal(t, "trigger at p", totals[0].First)
 }
 
 func TestStaleWrites_TellAnotherUserNothing(t *testing.T) {

@@ -13,36 +13,16 @@ import (
 const (
 	// maxLeases is how many leases have a count. One more replaces the oldest.
 	maxLeases = 4096
-	// maxDescription bounds Write.String, in bytes.
+	// maxDescription bounds Total.First, in bytes.
 	maxDescription = 400
-	// maxPath bounds the path in a description, in bytes.
-	maxPath = 200
+	// maxOperation bounds the operation in a description, in bytes, so that the provider still fits.
+	maxOperation = 200
 )
 
 // Write describes a rejected write.
 type Write struct {
 	Provider  string
-	Operation string // the method of an HTTP request
-	Path      string // without the query; empty unless it is an HTTP request
-}
-
-// String masks whatever could be a hold key.
-func (w Write) String() string {
-	possibleKey := regexp.MustCompile(`[0-9a-fA-F]{32,}`)
-	text := possibleKey.ReplaceAllString(w.Operation, "...")
-	if w.Path != "" {
-		text += " " + clipText(possibleKey.ReplaceAllString(w.Path, "..."), maxPath)
-	}
-	text += " at " + possibleKey.ReplaceAllString(w.Provider, "...")
-	return clipText(text, maxDescription)
-}
-
-// clipText returns valid UTF-8 of at most limit bytes.
-func clipText(text string, limit int) string {
-	if len(text) > limit {
-		text = text[:limit-len("...")] + "..."
-	}
-	return strings.ToValidUTF8(text, "")
+	Operation string // the name that an effect of this write would have
 }
 
 // Total is the count of one lease.
@@ -61,7 +41,8 @@ type leaseCount struct {
 
 // Counter counts stale writes by lease. Use NewCounter.
 type Counter struct {
-	queued chan struct{} // has a value after the queue has grown
+	queued      chan struct{}  // has a value after the queue has grown
+	possibleKey *regexp.Regexp // matches whatever could be a hold key
 
 	mu      sync.Mutex
 	byLease map[string]*leaseCount
@@ -71,7 +52,11 @@ type Counter struct {
 
 // NewCounter returns a Counter without counts. It starts nothing.
 func NewCounter() *Counter {
-	return &Counter{queued: make(chan struct{}, 1), byLease: map[string]*leaseCount{}}
+	return &Counter{
+		queued:      make(chan struct{}, 1),
+		possibleKey: regexp.MustCompile(`[0-9a-fA-F]{32,}`),
+		byLease:     map[string]*leaseCount{},
+	}
 }
 
 // Count adds one write under the lease of t, and returns the total of that lease. A nil Counter returns 0.
@@ -83,7 +68,7 @@ func (c *Counter) Count(t ownership.Term, w Write) uint64 {
 	defer c.mu.Unlock()
 	count := c.byLease[t.Lease]
 	if count == nil {
-		count = &leaseCount{Total: Total{Scope: t.Scope, Lease: t.Lease, Epoch: t.Epoch, First: w.String()}}
+		count = &leaseCount{Total: Total{Scope: t.Scope, Lease: t.Lease, Epoch: t.Epoch, First: c.describeWrite(w)}}
 		c.addLocked(count)
 	}
 	count.Writes++
@@ -118,4 +103,19 @@ func (c *Counter) signalQueued() {
 	case c.queued <- struct{}{}:
 	default: // it is signalled already
 	}
+}
+
+// describeWrite masks whatever could be a hold key.
+func (c *Counter) describeWrite(w Write) string {
+	operation := c.possibleKey.ReplaceAllString(w.Operation, "...")
+	provider := c.possibleKey.ReplaceAllString(w.Provider, "...")
+	return clipText(clipText(operation, maxOperation)+" at "+provider, maxDescription)
+}
+
+// clipText returns valid UTF-8 of at most limit bytes.
+func clipText(text string, limit int) string {
+	if len(text) > limit {
+		text = text[:limit-len("...")] + "..."
+	}
+	return strings.ToValidUTF8(text, "")
 }

@@ -28,7 +28,7 @@ func (a *authority) ReportRejectedWrites(_ context.Context, totals []stale.Total
 func TestReport_RepeatsTotalsUntilTheyAreTaken(t *testing.T) {
 	t.Parallel()
 	c, to := stale.NewCounter(), &authority{err: errors.New("unreachable")}
-	c.Count(ownership.Term{Lease: "L"}, stale.Write{Provider: "plans", Operation: "PUT", Path: "/prod"})
+	c.Count(ownership.Term{Lease: "L"}, stale.Write{Provider: "plans", Operation: "PUT /prod"})
 	c.Report(t.Context(), to)
 	to.err, to.retry = nil, []string{"L"}
 	c.Count(ownership.Term{Lease: "L"}, stale.Write{Provider: "git", Operation: "push"})
@@ -54,12 +54,20 @@ func TestReport_BoundsBatchesAndLeases(t *testing.T) {
 	require.Len(t, to.reports[0], 64)
 }
 
-func TestWrite_MasksHoldKeysAndIsBounded(t *testing.T) {
+func TestCounter_MasksHoldKeysAndBoundsTheDescription(t *testing.T) {
 	t.Parallel()
-	withKey := stale.Write{Provider: "p", Operation: "PUT", Path: "/h/" + ownership.NewKey().Secret() + "/x"}
-	require.Equal(t, "PUT /h/.../x at p", withKey.String())
+	describe := func(w stale.Write) string {
+		c, to := stale.NewCounter(), &authority{}
+		c.Count(ownership.Term{Lease: "L"}, w)
+		c.Report(t.Context(), to)
+		return to.reports[0][0].First
+	}
+	withKey := stale.Write{Provider: "p", Operation: "PUT /h/" + ownership.NewKey().Secret() + "/x"}
+	require.Equal(t, "PUT /h/.../x at p", describe(withKey))
 
-	long := stale.Write{Provider: "p", Operation: strings.Repeat("é", 1000)}.String()
-	require.LessOrEqual(t, len(long), 400)
-	require.True(t, utf8.ValidString(long))
+	long := strings.Repeat("é", 1000)
+	require.Regexp(t, `é\.\.\. at p$`, describe(stale.Write{Provider: "p", Operation: long}))
+	clipped := describe(stale.Write{Provider: long, Operation: long})
+	require.LessOrEqual(t, len(clipped), 400)
+	require.True(t, utf8.ValidString(clipped))
 }
