@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 
+	"go.uber.org/zap"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -27,9 +28,26 @@ func (u *Uplink) ReportRejectedWrites(ctx context.Context, totals []stale.Total)
 	}
 	response, err := c.history.ReportRejectedWrites(ctx, request)
 	switch status.Code(err) {
-	case codes.OK, codes.Unimplemented, codes.InvalidArgument:
+	case codes.OK:
+		u.dropsReports.Store(false)
 		return response.GetRetry(), nil
+	case codes.Unimplemented:
+		u.logDroppedReport("the authority is older than 0.4", "upgrade the authority", err)
+		return nil, nil
+	case codes.InvalidArgument:
+		u.logDroppedReport("the authority has rejected the report as invalid", "run the same release on the authority and this sidecar", err)
+		return nil, nil
 	default:
 		return nil, fmt.Errorf("report rejected writes: %w", err)
 	}
+}
+
+// logDroppedReport logs only the first dropped report, until the authority takes one again.
+func (u *Uplink) logDroppedReport(cause, nextStep string, err error) {
+	wasLogged := u.dropsReports.Swap(true)
+	if wasLogged {
+		return
+	}
+	u.cfg.Log.Warn("stale writes are still rejected, but are missing from the history of their scopes",
+		zap.String("node", u.cfg.Node), zap.String("cause", cause), zap.String("next_step", nextStep), zap.Error(err))
 }

@@ -94,6 +94,7 @@ type Uplink struct {
 	needed        ability.Fields // what an authority must be able to do for a request with these fields
 	timeoutFactor atomic.Int64   // multiplies the timeouts at present; 0 is 1
 	isRevoked     atomic.Bool    // according to the last attempt to register
+	dropsReports  atomic.Bool    // the authority has not taken the last report of rejected writes, and that is logged
 
 	mu      sync.Mutex
 	current *conn
