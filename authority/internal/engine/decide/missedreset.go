@@ -1,12 +1,11 @@
 package decide
 
 import (
-	"crypto/sha256"
-	"fmt"
 	"slices"
 
 	"github.com/oklog/ulid/v2"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -66,7 +65,5 @@ func (s *txState) closeUntilReset(f lease.Facts, c lease.Case, why string) bool 
 func deriveLeaseID(f lease.Facts, rec lease.Record) string {
 	var id ulid.ULID
 	_ = id.SetTime(ulid.Timestamp(f.Now)) // fails only after the year 10889
-	sum := sha256.Sum256(fmt.Appendln(nil, rec.Scope, rec.Epoch))
-	_ = id.SetEntropy(sum[:len(id.Entropy())]) // fails only for another length
-	return id.String()
+	return restriction.DeriveID(id, rec.Scope, rec.Epoch)
 }

@@ -64,14 +64,22 @@ func addParallelMark(p lease.Policy, ch *lease.Change, granted *lease.Lease) {
 	if p.Mode != lease.ModeAllowParallel || granted.Purpose != lease.Work || !granted.Exclusive {
 		return
 	}
-	marks := lease.Marks{markParallel: ""}
-	maps.Copy(marks, granted.Marks)
-	granted.Marks = marks
+	markGrant(ch, granted, func(l lease.Lease) lease.Lease {
+		marks := lease.Marks{markParallel: ""}
+		maps.Copy(marks, l.Marks)
+		l.Marks = marks
+		return l
+	})
+}
+
+// markGrant applies addMark to both copies of a granted lease: the one that ch stores, and the one in the response.
+func markGrant(ch *lease.Change, granted *lease.Lease, addMark func(lease.Lease) lease.Lease) {
 	for i, l := range ch.Leases {
 		if l.ID == granted.ID {
-			ch.Leases[i].Marks = marks
+			ch.Leases[i] = addMark(l)
 		}
 	}
+	*granted = addMark(*granted)
 }
 
 // checkStillListed refuses new work on a device that is in use and has left the inventory. The job would get
@@ -159,12 +167,7 @@ func (s *txState) addListing(f lease.Facts, ch *lease.Change, granted *lease.Lea
 	if listing == "" {
 		return
 	}
-	for i, l := range ch.Leases {
-		if l.ID == granted.ID {
-			ch.Leases[i] = inventory.MarkLease(l, listing)
-		}
-	}
-	*granted = inventory.MarkLease(*granted, listing)
+	markGrant(ch, granted, func(l lease.Lease) lease.Lease { return inventory.MarkLease(l, listing) })
 	granted.Labels = inv.LabelsOfLease(*granted)
 }
 

@@ -37,12 +37,7 @@ func (s *txState) markIfUnlisted(f lease.Facts, ch *lease.Change, granted *lease
 	u.SkipsReset = u.SkipsReset && knowsAllGrants
 	ch.Scope.Listing = u.Encode()
 	warning := s.decider.Devices.FormatWarning(inv, sc, u, granted.Node)
-	for i, l := range ch.Leases {
-		if l.ID == granted.ID {
-			ch.Leases[i] = l.MarkUnlisted(warning, u.SkipsReset)
-		}
-	}
-	*granted = granted.MarkUnlisted(warning, u.SkipsReset)
+	markGrant(ch, granted, func(l lease.Lease) lease.Lease { return l.MarkUnlisted(warning, u.SkipsReset) })
 }
 
 // rememberOwedReset keeps a skipped reset on the record through a grant that no longer skips it, such as that of

@@ -26,10 +26,5 @@ func addWaitedMark(waited time.Duration, ch *lease.Change, granted *lease.Lease)
 	if waited <= 0 {
 		return
 	}
-	*granted = granted.MarkWaited(waited)
-	for i, l := range ch.Leases {
-		if l.ID == granted.ID {
-			ch.Leases[i].Marks = granted.Marks
-		}
-	}
+	markGrant(ch, granted, func(l lease.Lease) lease.Lease { return l.MarkWaited(waited) })
 }

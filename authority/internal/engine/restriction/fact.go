@@ -135,7 +135,7 @@ func FromClosedScope(rec lease.Record, site string, now time.Time) Fact {
 	}
 	now = now.UTC().Truncate(time.Microsecond)
 	return Fact{Block: &lease.Lease{
-		ID: deriveID(ulid.ULID{}, site, rec.Scope, rec.Epoch), Scope: rec.Scope, Epoch: rec.Epoch, Purpose: lease.Work, State: lease.Ended,
+		ID: DeriveID(ulid.ULID{}, site, rec.Scope, rec.Epoch), Scope: rec.Scope, Epoch: rec.Epoch, Purpose: lease.Work, State: lease.Ended,
 		Holder: lease.Holder{Kind: lease.HolderRun, ID: "site-" + site}, AcquiredAt: now, ClaimBy: now, EndedAt: now,
 		EndReason: lease.Moved, EndedBy: lease.Authority, EndDetail: reason, Unsettled: true, Unknown: 1,
 	}}
@@ -169,20 +169,20 @@ func (f Fact) WithNewID() Fact {
 	case f.Closure != nil:
 		r := *f.Closure
 		id, _ := ulid.Parse(r.ID)
-		r.ID = deriveID(id, r.ID, r.ExpiresAt.UnixMicro())
+		r.ID = DeriveID(id, r.ID, r.ExpiresAt.UnixMicro())
 		return Fact{Closure: &r}
 	case f.Block != nil:
 		l := *f.Block
 		id, _ := ulid.Parse(l.ID)
-		l.ID = deriveID(id, l.ID, l.Scope, l.Epoch)
+		l.ID = DeriveID(id, l.ID, l.Scope, l.Epoch)
 		l.Node, l.Session = "", ""
 		return Fact{Block: &l}
 	}
 	return f
 }
 
-// deriveID returns an id with the time of another one, and a hash of the parts.
-func deriveID(id ulid.ULID, parts ...any) string {
+// DeriveID returns an id with the time of another one, and a hash of the parts.
+func DeriveID(id ulid.ULID, parts ...any) string {
 	const timeBytes = 6
 	sum := sha256.Sum256(fmt.Appendln(nil, parts...))
 	copy(id[timeBytes:], sum[:])
