@@ -41,7 +41,7 @@ func (m Marks) without(marks ...Mark) Marks {
 	if len(m) == 0 {
 		return nil
 	}
-	if !slices.ContainsFunc(marks, m.has) {
+	if !slices.ContainsFunc(marks, m.hasMark) {
 		return m
 	}
 	out := maps.Clone(m)
@@ -54,14 +54,13 @@ func (m Marks) without(marks ...Mark) Marks {
 	return out
 }
 
-func (m Marks) has(mark Mark) bool {
+func (m Marks) hasMark(mark Mark) bool {
 	_, found := m[mark]
 	return found
 }
 
 func (l Lease) hasMark(mark Mark) bool {
-	_, found := l.CurrentMarks()[mark]
-	return found
+	return l.CurrentMarks().hasMark(mark)
 }
 
 // setMark adds a mark, or replaces its value.

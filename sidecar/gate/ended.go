@@ -30,7 +30,7 @@ type endedHold struct {
 	isLeaseShared bool // other holds went on under the lease
 }
 
-// endedHolds is a ring of the last maxEnded holds. Once it is full, add allocates nothing.
+// endedHolds is a ring of the last maxEnded holds. Once it is full, addHold allocates nothing.
 type endedHolds struct {
 	mu    sync.Mutex
 	ring  []endedHold
@@ -38,7 +38,7 @@ type endedHolds struct {
 	slots map[ownership.Key]int
 }
 
-func (x *endedHolds) add(e endedHold) {
+func (x *endedHolds) addHold(e endedHold) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	if len(x.ring) < maxEnded {
@@ -50,7 +50,7 @@ func (x *endedHolds) add(e endedHold) {
 	x.next = (x.next + 1) % maxEnded
 }
 
-func (x *endedHolds) find(key ownership.Key) (endedHold, bool) {
+func (x *endedHolds) findHold(key ownership.Key) (endedHold, bool) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	slot, found := x.slots[key]
@@ -77,7 +77,7 @@ func (g *Gate) rememberEnd(h *hold) {
 		e.at = g.clock.Now()
 		e.isLeaseShared = g.counters.isShared(h)
 	}
-	g.ended.add(e)
+	g.ended.addHold(e)
 }
 
 // lossTime returns when a hold was lost: at its last deadline, or when this process learned of it.
@@ -100,7 +100,7 @@ func lossReason(t *ownership.Term) string {
 // CheckEnded returns the refusal for the key of a hold that has ended, or nil if the gate remembers no such hold.
 // The refusal names scope and holder, so only root and the user Term.UID may see it.
 func (g *Gate) CheckEnded(key ownership.Key) *Refusal {
-	e, found := g.ended.find(key)
+	e, found := g.ended.findHold(key)
 	if !found {
 		return nil
 	}
