@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -251,9 +252,9 @@ func (e *election) endIfLostLocked() {
 	if l.elected || l.resumed {
 		maps.DeleteFunc(e.former, func(p process, _ *loss) bool { return !p.isAlive() })
 		t.State = ownership.Lost
-		e.former[l.process] = &loss{refusal: gate.Refusal{
-			Code: gate.CodeLost, Term: t, Detail: fmt.Sprintf("ownership of %s was lost by %q: %s; nothing was sent", e.scope, l.identity, why),
-		}}
+		endedAt := moment.Format(e.clock.Now().UTC())
+		detail := fmt.Sprintf("ownership of %s was lost by %q at %s: %s; nothing was sent", e.scope, l.identity, endedAt, why)
+		e.former[l.process] = &loss{refusal: gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail}}
 	}
 	e.endLocked(why)
 }

@@ -43,13 +43,18 @@ func (s *Server) sendToProvider(w http.ResponseWriter, r *http.Request, to proxy
 // handleConnect lets everybody connect to an intercepted provider, whose requests are checked one by
 // one. The sidecar cannot read any other connection, so that needs the leader.
 func (s *Server) handleConnect(w http.ResponseWriter, r *http.Request) {
-	var key ownership.Key
 	to, refused := s.cfg.Forwarder.FindConnectTarget(s.election.scope, r.RequestURI)
-	if refused == nil && !to.Intercepted {
+	if refused != nil {
+		s.rejectConnect(w, refused)
+		return
+	}
+	var key ownership.Key
+	if !to.Intercepted {
 		key, refused = s.findCallerHold(r)
 	}
 	if refused != nil {
-		s.rejectConnect(w, refused)
+		s.cfg.Forwarder.RecordConnectRefusal(to, refused)
+		writeConnectRefusal(w, refused)
 		return
 	}
 	_, buffered, err := http.NewResponseController(w).Hijack()
@@ -69,6 +74,10 @@ func (s *Server) handleConnect(w http.ResponseWriter, r *http.Request) {
 // rejectConnect logs the reason, because most clients show only the status.
 func (s *Server) rejectConnect(w http.ResponseWriter, why *gate.Refusal) {
 	s.cfg.Log.Warn("connection refused", zap.Stringer("scope", s.election.scope), zap.String("code", string(why.Code)), zap.String("detail", why.Detail))
+	writeConnectRefusal(w, why)
+}
+
+func writeConnectRefusal(w http.ResponseWriter, why *gate.Refusal) {
 	w.Header().Set(proxy.HeaderRefusal, string(why.Code))
 	w.Header().Set("Connection", "close")
 	http.Error(w, plaintext.Visible(why.Detail), why.Code.Status())

@@ -31,12 +31,14 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/leader"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -189,6 +191,7 @@ type fixture struct {
 	private  string
 	provider *httptest.Server
 	roots    []byte
+	stale    *stale.Counter
 	stop     func()
 
 	clusterCAFile string // empty: none
@@ -202,6 +205,7 @@ func setup(t *testing.T) *fixture { return setupWith(t, sidecartest.Options{}) }
 func setupWith(t *testing.T, opts sidecartest.Options) *fixture {
 	t.Parallel()
 	f := &fixture{t: t, sidecar: sidecartest.Start(t, opts), clock: clocktest.New(time.Now()), private: t.TempDir()}
+	f.stale = stale.NewCounter()
 	var err error
 	f.scope, err = scope.Parse(shop)
 	require.NoError(t, err)
@@ -276,6 +280,7 @@ func (f *fixture) serve() {
 	ttl := sidecartest.Lasting().TTL
 	p, err := proxy.New(proxy.Config{
 		Providers: f.newProviders(), Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: system, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl,
+		Stale: f.stale,
 	})
 	require.NoError(t, err)
 	ca, err := intercept.Open(filepath.Join(f.private, "interception.pem"), []string{"cloud.test"}, system)
@@ -286,6 +291,7 @@ func (f *fixture) serve() {
 			{Name: "raw", URL: "connect://" + f.provider.Listener.Addr().String(), Networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 		},
 		Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: system, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl, Dir: t.TempDir(),
+		Stale: f.stale,
 	})
 	require.NoError(t, err)
 	server, err := leader.Open(leader.Config{
@@ -314,6 +320,14 @@ func (f *fixture) restart() {
 	f.sidecar.Stop()
 	f.sidecar.Run()
 	f.serve()
+}
+
+// findLease returns the only lease that the authority has for the scope.
+func (f *fixture) findLease() lease.Lease {
+	var held []lease.Lease
+	f.sidecar.Authority.AsOperator(func(o sidecartest.Operator) { held = o.ListLeases(f.scope) })
+	require.Len(f.t, held, 1)
+	return held[0]
 }
 
 // holder returns the holder that the authority has for the scope, or "".

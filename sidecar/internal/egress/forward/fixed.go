@@ -33,6 +33,11 @@ func (f *Forwarder) FindConnectTarget(s scope.Scope, target string) (ConnectTarg
 	return ConnectTarget{Provider: w.provider, Host: host, Intercepted: w.take != nil, dest: w}, nil
 }
 
+// RecordConnectRefusal logs and counts a connection that the caller of FindConnectTarget has rejected.
+func (f *Forwarder) RecordConnectRefusal(to ConnectTarget, why *gate.Refusal) {
+	f.effects.Refuse(to.dest.newConnectEffect(), why)
+}
+
 // ServeConnect responds to the CONNECT request, and forwards the connection as one effect of the hold.
 // It reads from read, closes the connection in the end, and does not block.
 func (f *Forwarder) ServeConnect(to ConnectTarget, key ownership.Key, caller *net.TCPConn, read *bufio.Reader) {
