@@ -48,3 +48,12 @@ func TestEndedLease_HasItsWaitInTheQueue(t *testing.T) {
 	second.waitUntilStarted()
 	require.Contains(t, q.b.runAsOperator("leases", "--state", "live", "-o", "json"), `"waited"`)
 }
+
+func TestRelease_InsideOnceDoesNotWarnOfTheResultVariable(t *testing.T) {
+	t.Parallel()
+	q := startQueue(t, "sqlite")
+	const steps = `eval "$(forgeyard acquire --scope acme/environment:prod --for 1h)"; forgeyard release`
+	out := q.b.runAsJob(q.nodes[0], 0, `forgeyard once --operation acme/release.publish --subject shop --key v1 -- sh -c '`+steps+`'`)
+	require.Contains(t, out, "is released")
+	require.NotContains(t, out, "FORGEYARD_RESULT")
+}

@@ -3,6 +3,7 @@
 package release
 
 import (
+	"path/filepath"
 	"strconv"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -16,6 +17,9 @@ const resultVariable = cli.OwnPrefix + "RESULT"
 // release, so it only gets a warning.
 func readJobResult(a *cli.App) lease.JobResult {
 	text := a.Env(resultVariable, "")
+	if filepath.IsAbs(text) { // inside `forgeyard once`, the variable names the file for the result of that command
+		return lease.JobResult{}
+	}
 	status := lease.JobStatus(text)
 	if status == "" || status.IsKnown() {
 		return lease.JobResult{Status: status}
