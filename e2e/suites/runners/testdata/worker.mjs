@@ -34,6 +34,7 @@ async function runStep(program, args, more) {
   for (const output of [step.stdout, step.stderr]) output.pipe(process.stdout, { end: false });
   const [code] = await once(step, "close");
   failed ||= code !== 0;
+  if (failed && status === "success") status = "failure";
   Object.assign(env, readAssignments(env.GITHUB_ENV, ""));
   return readAssignments(state, "STATE_");
 }

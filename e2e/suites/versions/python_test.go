@@ -1,0 +1,47 @@
+package versions_test
+
+import (
+	"os"
+	"os/exec"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+)
+
+// A sidecar of 0.3 rejects a release with a field that it does not know, such as the result.
+func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
+	t.Parallel()
+	python, err := exec.LookPath("python3")
+	if err != nil && os.Getenv("CI") == "" {
+		t.Skip("python3 is missing: `make deps` installs it")
+	}
+	require.NoError(t, err)
+	old, new := buildVersions(t, previousRelease(t))
+	dir := shortdir.NewForLogs(t)
+	operator := user{t: t, command: new, authority: startDev(t, new, dir)}
+	config := cluster.SidecarConfig{Node: "old", Session: cluster.LongSession()}
+	node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: old.bin, Dir: dir}, operator.authority, config)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = node.Kill() })
+
+	for name, c := range map[string]struct {
+		statement string
+		code      int
+	}{
+		"success":   {"pass", 0},
+		"exit":      {"sys.exit(3)", 3},
+		"exception": {"raise KeyError", 1},
+	} {
+		scope := "acme/environment:" + name
+		program := "import forgeyard, sys\nwith forgeyard.hold(sys.argv[1]): " + c.statement
+		cmd := exec.CommandContext(t.Context(), python, "-B", "-c", program, scope)
+		cmd.Env = append(os.Environ(), "PYTHONPATH="+root+"/sidecar/client/python", "FORGEYARD_SOCKET="+node.Socket)
+		out, _ := cmd.CombinedOutput() // the code counts
+		require.Equal(t, c.code, cmd.ProcessState.ExitCode(), "%s", out)
+		require.NotRegexp(t, `forgeyard\.\w+Error`, string(out), "the client has raised an error of its own")
+		require.Regexp(t, `\breleased\b`, operator.mustRun("leases", "--ended", "--scope", scope), name)
+	}
+}

@@ -1,0 +1,39 @@
+package localapi_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
+)
+
+func TestRelease_ReportsTheResultOverHTTP(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	for fields, want := range map[string]string{
+		`"succeeded":true`:                "succeeded",
+		`"result":"succeeded"`:            "succeeded",
+		`"result":"failed","exit_code":3`: "failed (exit 3)",
+	} {
+		key := acquire(t, s, `{"scope":"acme/environment:prod"}`).HoldKey
+		post(t, s, "/v1/release", `{"hold_key":"`+key+`",`+fields+`}`)
+		released := <-s.Authority.Releases()
+		require.Equal(t, want, released.Result.String(), fields)
+	}
+}
+
+func TestRelease_RejectsAnInvalidResultAndKeepsTheHold(t *testing.T) {
+	t.Parallel()
+	s := sidecartest.Start(t, slow())
+	key := acquire(t, s, `{"scope":"acme/environment:prod"}`).HoldKey
+	for fields, problem := range map[string]string{
+		`"result":"ok"`:                      "must be succeeded, failed or empty",
+		`"result":"failed","succeeded":true`: "must not be given together with succeeded",
+		`"exit_code":3`:                      "needs the result failed",
+	} {
+		requireRefused(t, s, "/v1/release", `{"hold_key":"`+key+`",`+fields+`}`, http.StatusBadRequest, problem)
+	}
+	require.Empty(t, s.Authority.Releases())
+}
