@@ -42,6 +42,7 @@ func TestPythonClient_ReleasesAtAnOldSidecarHoweverItsBlockEnds(t *testing.T) {
 		out, _ := cmd.CombinedOutput() // the code counts
 		require.Equal(t, c.code, cmd.ProcessState.ExitCode(), "%s", out)
 		require.NotRegexp(t, `forgeyard\.\w+Error`, string(out), "the client has raised an error of its own")
-		require.Regexp(t, `\breleased\b`, operator.mustRun("leases", "--ended", "--scope", scope), name)
+		ended := operator.mustRun("leases", "--ended", "--scope", scope, "-o", "json")
+		require.Regexp(t, `"end_?[rR]eason": *"released"`, ended, name)
 	}
 }
