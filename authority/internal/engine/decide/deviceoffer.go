@@ -11,12 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// deviceOffer has the devices of a queue that may be free, the least recently used first: those of the
-// free list unless they are known to be taken, then those that have become free since.
+// deviceOffer lists the devices of a queue that may be free, the least recently used first. It begins
+// with the free list, and skips the devices that this transaction knows to be taken. Then come the
+// devices that have become free since the free list was updated.
 type deviceOffer struct {
 	free    inventory.Offer
-	freed   []*inventory.Device        // locked and free, but not in the free list
-	isTaken map[*inventory.Device]bool // of the locked devices
+	freed   []*inventory.Device        // locked by this transaction and free, but not in the free list
+	isTaken map[*inventory.Device]bool // has an entry for each device that this transaction has locked
 	// searched has the results of the searches that ran to their end, because a long queue repeats its selectors.
 	searched map[device.Labels][]*inventory.Device
 }
@@ -38,7 +39,7 @@ func (s *txState) offerDevices(f lease.Facts, queue scope.Scope) *deviceOffer {
 	return o
 }
 
-// listFitting is an inventory.Offer.
+// listFitting yields the offered devices that match selector. It can be used as an inventory.Offer.
 func (o *deviceOffer) listFitting(selector device.Labels) iter.Seq[*inventory.Device] {
 	known, isKnown := o.searched[selector]
 	if isKnown {

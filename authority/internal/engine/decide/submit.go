@@ -19,7 +19,8 @@ type Submission struct {
 	Wait   time.Duration // 0: respond at once when it cannot be granted
 	Waited time.Duration // since its job first asked; 0 unless the request is sent again
 	Former string        // the request under which the job was queued before; empty: none
-	// MaxPriority is the highest that the policies allow the request. It bounds what Waited is worth.
+	// MaxPriority is the highest priority that the policies allow the request. Waited alone moves the
+	// request no further ahead in the queue than this priority would.
 	MaxPriority int
 	// MissedTurn: its job has left a grant unclaimed, so Waited gives it no queue position.
 	MissedTurn bool
@@ -32,13 +33,14 @@ type Submission struct {
 // place in the same order as those that wait already.
 func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 	w := r.Waiter
-	v, _ := s.lookupSession(w.Session)
-	if refused := f.Speaks(v, w.Session, r.Nonce); refused != nil {
+	session, _ := s.lookupSession(w.Session) // Speaks authenticates the caller, and rejects an unknown session
+	if refused := f.Speaks(session, w.Session, r.Nonce); refused != nil {
 		return *refused
 	}
 	if known, ok := s.lookupWaiter(w.ID); ok { // asked before, under another command id
 		if known.State == waitqueue.Granted {
-			return grantedResponse(nil) // a second grant would hide from the sidecar what has changed between the two
+			// Do not send the grant again. The sidecar would miss what has changed since the first response.
+			return grantedResponse(nil)
 		}
 		return s.responseForWaiter(f, known)
 	}
@@ -67,23 +69,23 @@ func (s *txState) submitRequest(f lease.Facts, r Submission) lease.Answer {
 		a = s.applyRequestMode(f, w, r)
 	}
 	if a.Code == lease.Queued {
-		a.Version = v.Version(f.Generation)
+		a.Version = session.Version(f.Generation)
 	}
 	return a
 }
 
-// applyRequestMode applies the mode of a new request that its scopes admit. A request that may not wait can
-// still pass a waiting set.
+// applyRequestMode applies the mode of a new request that has passed checkAdmissible. A request that may not
+// wait can still be granted at once, if the policy lets it overtake waiting requests for several scopes.
 func (s *txState) applyRequestMode(f lease.Facts, w waitqueue.Waiter, r Submission) lease.Answer {
-	latest := s.planReplacement(f, w, r)
-	w = latest.Waiter
-	if latest.Newer != nil {
-		return replacedByNewerRefusal(w, *latest.Newer)
+	replacement := s.planReplacement(f, w, r)
+	w = replacement.Waiter
+	if replacement.Newer != nil {
+		return replacedByNewerRefusal(w, *replacement.Newer)
 	}
-	noWait := s.checkMayWait(w, r, len(latest.Replaced))
-	if noWait != nil {
+	waitRefusal := s.checkMayWait(w, r, len(replacement.Replaced))
+	if waitRefusal != nil {
 		if !s.mayPassWaitingSets(w) || w.Mode == lease.ModeCancelPrevious {
-			return *noWait
+			return *waitRefusal
 		}
 		r.Wait = 0
 	}
@@ -96,9 +98,9 @@ func (s *txState) applyRequestMode(f lease.Facts, w waitqueue.Waiter, r Submissi
 	a := s.grantOrQueue(f, w, r)
 	switch {
 	case a.Code == lease.Acquired || a.Code == lease.Queued:
-		s.replaceWaiting(f, w, latest.Replaced)
-	case noWait != nil:
-		return *noWait
+		s.replaceWaiting(f, w, replacement.Replaced)
+	case waitRefusal != nil:
+		return *waitRefusal
 	}
 	return a
 }
@@ -120,6 +122,7 @@ func (s *txState) grantOrQueue(f lease.Facts, w waitqueue.Waiter, r Submission) 
 	wantsToWait := r.Wait > 0 && w.Mode != lease.ModeRejectNew
 	if !wantsToWait || (a.Closed() && !s.waitsForClosedScopes(f, w, r)) {
 		s.queues.changed.drop(w.ID)
+		// w will not wait, so decide now whether it may overtake a request for several scopes
 		s.lockSetsBefore(f, w)
 		if s.isBlockedOnlyByReset(f, w, a) { // the scope opens by itself, so it counts as busy
 			a.Reason, a.Detail = lease.NoReason, "it is reset first: "+a.Detail
@@ -135,8 +138,8 @@ func (s *txState) waitsForClosedScopes(f lease.Facts, w waitqueue.Waiter, r Subm
 	return r.Patient || s.opensWithoutOperator(f, w)
 }
 
-// ensureQueueHeads serves the queues of w, but only when they have changed, so that many simultaneous
-// requests cost no more than the same number in sequence.
+// ensureQueueHeads serves the queues of w, unless their heads are cached. A head stays cached until its
+// queue changes, so many simultaneous requests cost no more than the same number in sequence.
 func (s *txState) ensureQueueHeads(f lease.Facts, w waitqueue.Waiter) {
 	lacksHead := func(a waitqueue.Ask) bool {
 		_, known := s.queues.heads[s.scopeID(a.Scope)]
@@ -177,13 +180,13 @@ func prefixScope(w waitqueue.Waiter, refuses scope.Scope, a lease.Answer) lease.
 }
 
 func (s *txState) responseForWaiter(f lease.Facts, w waitqueue.Waiter) lease.Answer {
-	known := s.queues.answers[w.ID]
+	responses := s.queues.answers[w.ID]
 	switch w.State {
 	case waitqueue.Granted:
-		return grantedResponse(known)
+		return grantedResponse(responses)
 	case waitqueue.Left:
-		if len(known) > 0 {
-			return known[0]
+		if len(responses) > 0 {
+			return responses[0]
 		}
 		return lease.Answer{Code: lease.Rejected, Reason: w.Reason, Detail: w.Detail, Site: w.Site}
 	case waitqueue.Waiting:
@@ -192,8 +195,8 @@ func (s *txState) responseForWaiter(f lease.Facts, w waitqueue.Waiter) lease.Ans
 	if w.Parked != "" {
 		a.Detail = w.Parked
 	}
-	if len(known) > 0 {
-		a = known[0]
+	if len(responses) > 0 {
+		a = responses[0]
 	}
 	a.Code = lease.Queued
 	return a
@@ -201,7 +204,7 @@ func (s *txState) responseForWaiter(f lease.Facts, w waitqueue.Waiter) lease.Ans
 
 // grantedResponse returns one response for all leases of a request.
 func grantedResponse(each []lease.Answer) lease.Answer {
-	if len(each) == 0 { // by an earlier transaction: the session's set has them
+	if len(each) == 0 { // an earlier transaction granted it, so the sidecar finds the leases in its session's set
 		return lease.Answer{Code: lease.Queued, Detail: "the request was granted in the meantime"}
 	}
 	return mergeGrants(each)
@@ -236,7 +239,7 @@ func noWaitRefusal(w waitqueue.Waiter, a lease.Answer) lease.Answer {
 	return a
 }
 
-// checkAdmissible returns the refusal of a request that no release can help.
+// checkAdmissible refuses a request that could not be granted even if other holders released its scopes.
 func (s *txState) checkAdmissible(f lease.Facts, w waitqueue.Waiter) *lease.Answer {
 	for _, a := range w.Asks {
 		if refused := f.Elsewhere(a.Scope); refused != nil {
@@ -266,7 +269,7 @@ func (s *txState) checkMayWait(w waitqueue.Waiter, r Submission, replaces int) *
 
 // checkQueueLimit refuses a request when one of its queues is at its limit.
 func (s *txState) checkQueueLimit(w waitqueue.Waiter) *lease.Answer {
-	if w.Continues || w.Finishing { // the others wait for its operation
+	if w.Continues || w.Finishing { // exempt, because the queue or a handover waits for the operation that w belongs to
 		return nil
 	}
 	for _, a := range w.Asks {
