@@ -12,8 +12,8 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// handoverStartSlack covers the time between the start of a handover and its commit, in which keys
-// are still begun.
+// handoverStartSlack covers the time between the start of a handover and its commit. During that time,
+// requests with a new idempotency key can still begin.
 const handoverStartSlack = 10 * time.Second
 
 // promoteFinishingRequests moves the waiting requests that holders need for their work to the front of their
@@ -30,11 +30,13 @@ func (t *maintenanceRound) promoteFinishingRequests(ctx context.Context) error {
 	return t.runCommands(ctx, decide.PromoteFinishing(t.domains, t.core.Inventory(), waiting, underKeys, held))
 }
 
-// listRequestsUnderKeys lists the waiting requests of the nodes that execute an idempotency key for which
-// a handover waits. A key records no lineage, so any of them may be a part of that execution. Later keys
-// do not count: they belong to holders, and could keep the handover of a busy node open for ever.
+// listRequestsUnderKeys lists the waiting requests that the work under an idempotency key may need, if a
+// handover waits for that work. A key records no lineage, so every waiting request of its session counts.
+//
+// Keys that were begun after the start of the handover are ignored. They belong to holders of leases, and
+// a busy node could keep the handover open for ever with them.
 func (t *maintenanceRound) listRequestsUnderKeys(ctx context.Context) (out []waitqueue.Waiter, _ error) {
-	open, err := t.listOpenKeys(ctx)
+	open, err := t.listOpenKeys(ctx) // after an error open is empty, and the last line returns err
 	listed := map[string]bool{}
 	for _, r := range open {
 		h := t.domains.Of(string(domain.OfTenant(r.Name.Tenant))).Handover

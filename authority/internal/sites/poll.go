@@ -13,9 +13,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 )
 
-// The times between two questions to one site.
+// The times between two polls of one site.
 const (
-	pollRetryInterval = time.Second // after one that failed, or while a request is open
+	pollRetryInterval = time.Second // after a failed poll, or while this site has an open request for the other
 	maxPollInterval   = 10 * time.Second
 )
 
@@ -23,7 +23,7 @@ const (
 // site therefore notices when this one is restored from a snapshot that is older than that (S14).
 const checkpointInterval = 5 * time.Minute
 
-// peerPolls records this replica's last question to each other site.
+// peerPolls records this replica's last poll of each other site.
 type peerPolls struct {
 	mu     sync.Mutex
 	bySite map[string]peerPoll
@@ -37,11 +37,11 @@ type peerPoll struct {
 	at       boottime.Instant
 	serial   uint64 // of the state that was sent
 	failure  string
-	waits    map[domain.Pattern]string
-	behind   bool // a copy needs another answer
+	waits    map[domain.Pattern]string // by domain: why the other site has not responded to the request yet
+	behind   bool                      // this site's copy of a domain is not complete, so poll again at once
 
-	surveyed []string // the patterns of report
-	report   *Report  // in the last answer
+	surveyed []string // the domain patterns that report covers
+	report   *Report  // from the last response
 }
 
 func (t *peerPolls) forSite(site string) peerPoll {
@@ -50,7 +50,7 @@ func (t *peerPolls) forSite(site string) peerPoll {
 	return t.bySite[site]
 }
 
-// beginIfDue reports whether a question is due, and notes that it is under way.
+// beginIfDue reports whether a poll is due, and notes that it is under way.
 func (t *peerPolls) beginIfDue(site string, serial uint64, at boottime.Instant, every time.Duration) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -82,7 +82,7 @@ func (t *peerPolls) isCheckpointDue(serial uint64, at boottime.Instant) bool {
 	return at.Sub(t.historySince) >= checkpointInterval
 }
 
-// finishPoll stores the result of a question, and returns the failure before it.
+// finishPoll stores the result of a poll, and returns the failure of the previous poll, if any.
 func (t *peerPolls) finishPoll(site, failure string, got Learnt) (before string) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -96,7 +96,7 @@ func (t *peerPolls) finishPoll(site, failure string, got Learnt) (before string)
 	return before
 }
 
-// storeReport stores the report of an answer. Survey and report may be nil.
+// storeReport stores the report from a response, and the patterns that were asked for. Both may be nil.
 func (t *peerPolls) storeReport(site string, asked *Survey, report *Report) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -120,7 +120,8 @@ func (s *Service) Peers() []string {
 	return nil
 }
 
-// Wishes reports whether a question to another site is open, as this replica has read the state last.
+// Wishes reports whether this site has an open request for another site. It uses the state that this
+// replica read last.
 func (s *Service) Wishes(site string) bool {
 	m := s.cache.Map()
 	return m != nil && m.Wishes(site)

@@ -26,10 +26,11 @@ type Config struct {
 	Name        string // the name of this site; if it is empty, every operation is refused
 	Credentials domain.Credentials
 	Link        Link
-	// Reach fails if Link could fetch the card of a site, but not ask it. It may be nil.
+	// Reach checks that requests through Link would reach a site. That can fail although the site's
+	// domain.Card could be fetched. It may be nil.
 	Reach func(context.Context, domain.Peer) error
 
-	Live    time.Duration // how long a replica counts as live after its last commit; also the interval between routine questions
+	Live    time.Duration // how long a replica counts as live after its last commit; also the interval between routine polls
 	DownFor time.Duration // 0: DefaultDownFor
 }
 
@@ -44,7 +45,7 @@ type Service struct {
 
 	replication store.Replication // nil: the store has none
 
-	timers  conditionTimers // of Tend
+	timers  conditionTimers // used only by Tend
 	polls   peerPolls
 	changed chan struct{} // wakes Run
 }
@@ -78,8 +79,9 @@ func (s *Service) Check(ctx context.Context) error {
 	return s.checkStoredName(cmp.Or(r.State.Site, r.NewestSeen.Site))
 }
 
-// CheckStore is Check for the time before the engine starts, so that a replica which is refused again
-// and again raises no generation. It writes no restore marker: a restore may not be noticed yet.
+// CheckStore is like Check, but is called before the engine starts. A start of the engine can raise the
+// generation, and a replica with the wrong name must not do that at each restart. CheckStore writes no
+// restore marker, because the engine has not checked for a restore yet.
 func (s *Service) CheckStore(ctx context.Context) error {
 	r, err := s.replica.Store.ReadSites(ctx)
 	if err != nil {
@@ -108,16 +110,17 @@ func (s *Service) readRecords(ctx context.Context) (domaincache.Records, error) 
 	return r, err
 }
 
-// readTrustedRecords returns a state that may be decided on. It checks before the read that the replica knows
-// whether its site was down. So the state includes every time that the site came back (S4).
+// readTrustedRecords returns records that are safe to decide on. It fails while the replica does not know
+// whether its site was down. It tests that before it reads, so that the records already show every return
+// of the site from an outage (S4).
 func (s *Service) readTrustedRecords(ctx context.Context) (domaincache.Records, error) {
 	if s.cfg.Name == "" {
 		return domaincache.Records{}, domain.Refuse(domain.NoSites,
 			"this authority is no site; set site.name and site.key_file in its configuration")
 	}
-	in := s.cache.Presence().In(s.replica.Clock.Boot())
+	knowsIfSiteWasDown := s.cache.Presence().In(s.replica.Clock.Boot())
 	r, err := s.readRecords(ctx)
-	if err == nil && (!in || r.Stale()) {
+	if err == nil && (!knowsIfSiteWasDown || r.Stale()) {
 		err = fmt.Errorf("%w: this replica of %s does not know yet whether its site was down", domaincache.ErrWaits, s.cfg.Name)
 	}
 	return r, err
@@ -130,7 +133,7 @@ func (s *Service) buildFacts(r domaincache.Records) domain.Facts {
 	}
 }
 
-// rule is a rule of package domain with its request.
+// rule computes a change of the state. It is a function of package domain, bound to the arguments of one request.
 type rule func(domain.State, domain.Facts) (domain.Change, error)
 
 // maxChangeAttempts bounds the attempts of one change that conflicts with others.
@@ -181,8 +184,8 @@ func (s *Service) saveChange(ctx context.Context, r domaincache.Records, f domai
 	if _, err := s.cache.Read(ctx); err != nil {
 		return err
 	}
-	// A return alone changes no queue. The replica skips the check then, because it must be in before
-	// domain.InFor has passed.
+	// If the only event is that the site came back, no queue has changed. The replica then skips the
+	// recheck, because it has only domain.InFor to confirm its presence (see domaincache.Presence).
 	hasStoppedWaiting := r.State.Unheard != "" && ch.State.Unheard == ""
 	hasOtherEvents := slices.ContainsFunc(ch.Events, func(e domain.Event) bool { return e.Action != domain.CameBack })
 	if hasStoppedWaiting || hasOtherEvents {
@@ -192,7 +195,8 @@ func (s *Service) saveChange(ctx context.Context, r domaincache.Records, f domai
 	return nil
 }
 
-// eventToAuditLine has no scope for Rest, which belongs to no tenant.
+// eventToAuditLine converts an event. It leaves the scope empty for the catch-all domain.Rest, which
+// belongs to no tenant.
 func eventToAuditLine(at time.Time, e domain.Event) lease.Audit {
 	line := lease.Audit{
 		At:     at.Truncate(time.Microsecond),
