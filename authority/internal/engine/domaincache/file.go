@@ -44,8 +44,8 @@ func (f File) Load() (domain.State, error) {
 	return c.State, nil
 }
 
-// Save implements RestoreMarker. If it fails, it removes the file: after a restore an older state would pass
-// for the newest one, whereas a site without any asks the others.
+// Save implements RestoreMarker. If it fails, it removes the file. Otherwise, after a restore, the site
+// would mistake the outdated file for the newest state. A site that has no file asks the other sites.
 func (f File) Save(s domain.State) error {
 	text, err := json.Marshal(fileContent{f.Authority, s})
 	if err == nil {
