@@ -13,7 +13,7 @@ import (
 // Config of one replica.
 type Config struct {
 	Replica  string        // its id
-	Live     time.Duration // how long a replica may be silent before it is retired, or a recovery gives it up
+	Live     time.Duration // how long a replica may be silent before it is retired, or a recovery stops waiting for it
 	Pause    time.Duration // max_ttl + lock_delay: no replica pauses for less after a data loss
 	Lossless bool          // the operator has declared that no failover loses a commit
 }
@@ -21,20 +21,21 @@ type Config struct {
 // Sweep is the time between two reads of the roster.
 func (c Config) Sweep() time.Duration { return c.Live / 10 }
 
-// ShortWait is how long a newcomer waits for its admission, and a declared recovery for a missing
-// replica.
+// ShortWait is how long a newcomer waits for its admission. It is also how long a recovery waits for a
+// missing replica if failovers are declared Lossless.
 func (c Config) ShortWait() time.Duration { return 3 * c.Sweep() }
 
 // maxAbsence is how long a replica can have been without its database, and still know that no
-// newcomer has granted anything. A newcomer that it has not seen pauses first. A fifth of that pause
-// covers two clocks that run 8 % apart.
+// newcomer has granted anything. A newcomer that it has not seen grants nothing for Pause. The limit is
+// four fifths of Pause: the last fifth is a margin for two clocks that run 8 % apart.
 func (c Config) maxAbsence() time.Duration { return c.Pause / 5 * 4 }
 
 // retiredKept is how long a retired replica still has to be in the roster of a new timeline. It is far
-// longer than a log reaches.
+// longer than a replica keeps its transactions in its recovery log.
 const retiredKept = time.Hour
 
-// Peers is what a replica has seen of the roster in its own history. The zero value has seen nothing.
+// Peers is what this replica has seen of the roster, even if a failover has lost it since.
+// The zero value has seen nothing.
 type Peers struct {
 	rows    map[string]peer
 	askedAt boottime.Instant // when the last roster was requested
@@ -75,8 +76,9 @@ func (p *Peers) Observe(c Config, r store.Roster, asked boottime.Instant) {
 	p.askedAt = asked
 }
 
-// RecordDataLoss notes that replicas may serve which no roster has shown: a data loss has removed their rows,
-// and they admit themselves under its pause. They grant nothing, but they can store a freeze.
+// RecordDataLoss notes the time of a data loss. The loss may have removed the rows of other replicas. These
+// admit themselves during the pause that follows, so they can serve before any roster has shown them.
+// They grant nothing during the pause, but they can store a freeze.
 func (p *Peers) RecordDataLoss(at boottime.Instant) { p.lostAt = at }
 
 func (p *Peers) isSilent(c Config, id string) bool {
@@ -109,7 +111,7 @@ func (p *Peers) PlanUpkeep(c Config, r store.Roster) (changed []store.ReplicaRow
 }
 
 // isAwaited reports whether a recovery waits for a replica. One that is joining may have been admitted
-// in the lost part.
+// by a commit that the failover has lost.
 func isAwaited(row store.ReplicaRow) bool {
 	return row.Membership == store.Member || row.Membership == store.Joining
 }
@@ -130,10 +132,10 @@ func HasAllCommits(c Config, r store.Roster) bool {
 	return ok && own.Commits >= r.Acknowledged
 }
 
-// describeUnknownServer says why a replica that no recovery waits for may have served in the lost part
-// of the history, or returns "". r is the roster of the new timeline.
+// describeUnknownServer checks whether the lost commits may include those of a replica that the recovery
+// does not wait for. It returns the reason if so, and "" otherwise. r is the roster of the new timeline.
 func (p *Peers) describeUnknownServer(c Config, r store.Roster, now boottime.Instant) string {
-	if p.lostAt != 0 && now.Sub(p.lostAt) < c.maxAbsence() { // so nothing has been granted since
+	if p.lostAt != 0 && now.Sub(p.lostAt) < c.maxAbsence() { // nothing has been granted since that data loss
 		return "the pause after the last data loss has not ended"
 	}
 	if away := p.Absence(now); away > c.maxAbsence() {
@@ -162,9 +164,10 @@ func (p *Peers) describeUnknownServer(c Config, r store.Roster, now boottime.Ins
 // Application is the request of a replica to serve.
 type Application struct {
 	Paused bool // it grants nothing for the whole pause of a data loss, and nor does a replica that starts now
-	// Verified says that the database has what Predecessor knew of it: the replica that the restore
-	// marker names, or this one before it was retired. It is also true for a database that is new.
-	Verified    bool
+	// Verified says that the database still has everything that Predecessor knew to be in it. It is also
+	// true for a new database.
+	Verified bool
+	// Predecessor is the replica that the restore marker names, or this one before it was retired.
 	Predecessor string
 	First       store.Roster // as read after the application
 }
@@ -184,6 +187,8 @@ func (a Application) Plan(c Config, r store.Roster) (changed []store.ReplicaRow,
 	own.Membership = store.Member
 	others := slices.DeleteFunc(slices.Clone(r.Replicas), func(row store.ReplicaRow) bool { return row.ID == c.Replica })
 	predecessor, _ := FindReplica(r, a.Predecessor)
+	// The applicant admits itself in four cases: it replaces a verified predecessor, it pauses anyway,
+	// the database is verified and has no other member, or a replica of an earlier release is active.
 	switch {
 	case a.Verified && isMember(predecessor):
 		predecessor.Membership = store.Retired
