@@ -18,7 +18,7 @@ type Facts struct {
 	LockDelay  time.Duration // the authority's lock delay; the policy of a scope may set a longer one
 	Switchover bool          // a planned change of the database is under way: nothing is granted
 	Failover   bool          // the last data loss is a failover, so holders may reclaim their leases
-	DataLoss   *DataLoss     // the last data loss; it may still list tenants whose nodes have reported since
+	DataLoss   *DataLoss     // the last data loss; it may still list a tenant as awaited although its nodes have reported
 
 	Domains *domain.Map // the version that was read with Generation; nil if the authority owns every scope
 	Out     bool        // this replica grants nothing, because its site may have been down (S4)
@@ -36,7 +36,7 @@ type Pause struct {
 	Cut     time.Duration // time since the data loss, by boottime; a later pause does not reset it
 	Longest time.Duration // the longest ttl of any session, stored or lost; above MaxTTL if that was lowered since
 
-	Served       ServedTime // ends the pause earlier for a session that was not renewed; may be nil
+	Served       ServedTime // time already served without a renewal counts toward a session's pause; may be nil
 	ClockTrusted bool       // the store's clock was not stepped and agrees with the replica's: reservations end on time
 }
 
@@ -56,7 +56,7 @@ func (f Facts) expiryPauseLeft(ttl, lockDelay time.Duration) time.Duration {
 	return max(pauseLeft, dataLossLeft, 0)
 }
 
-// dataLossWaitLeft returns how much longer a holder may act whose records were lost in a data loss.
+// dataLossWaitLeft returns how much longer a holder may still act after a data loss has erased its records.
 // The ttl of that holder is unknown, so the longest possible one counts.
 func (f Facts) dataLossWaitLeft(ttl, lockDelay time.Duration) time.Duration {
 	if !f.Pause.Whole {
@@ -66,8 +66,9 @@ func (f Facts) dataLossWaitLeft(ttl, lockDelay time.Duration) time.Duration {
 	return max(longestTTL+lockDelay-f.Pause.Cut, 0)
 }
 
-// Forgotten returns how much longer a process may trust its last response, if a data loss has erased
-// its session. It returns 0 if there was no data loss, or if that time has passed.
+// Forgotten returns how much longer a process may still rely on the authority's last response, after a
+// data loss has erased the process's session. It returns 0 if there was no data loss, or if that time
+// has passed.
 func (f Facts) Forgotten() time.Duration { return f.dataLossWaitLeft(0, f.LockDelay) }
 
 // scopeLockDelay returns the lock delay that applies to a scope. Sidecars compute their deadlines
