@@ -10,8 +10,8 @@ import (
 // IsSet reports whether w asks for several scopes together. A set never passes another request.
 func (w Waiter) IsSet() bool { return len(w.Asks) > 1 }
 
-// PassUntil returns the time from which no later request may pass w in the queue of a scope. It is
-// zero if none ever may (DESIGN 3, Request 3).
+// PassUntil returns the time until which later requests may overtake w in the queue of a scope. It
+// returns the zero time if w may never be overtaken (DESIGN 3, Request 3).
 func (w Waiter) PassUntil(sc scope.Scope) time.Time {
 	for _, a := range w.Asks {
 		if a.Scope == sc && a.PassFor > 0 && w.IsSet() {
