@@ -9,7 +9,7 @@ await runStep(async (cancel) => {
     // The runner signals only the shell of a step, so the connections of its commands are still open.
     if (readInput("job-status") === "cancelled") process.env.FORGEYARD_CANCELLED_AT ||= "now";
     const result = { success: "succeeded", failure: "failed" }[readInput("job-status")];
-    if (result) process.env.FORGEYARD_RESULT ||= result;
+    if (result) process.env.FORGEYARD_JOB_RESULT ||= result;
     const lineage = readState("lineage");
     const code = lineage ? await runForgeyard(["release", `--lineage=${lineage}`], cancel) : 0;
     if (code !== 0) throw new StepError("", code);

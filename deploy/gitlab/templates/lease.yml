@@ -69,8 +69,8 @@ spec:
           export FORGEYARD_CANCELLED_AT=now
         fi
         case "${CI_JOB_STATUS:-}" in
-          success) export FORGEYARD_RESULT=succeeded ;;
-          failed) export FORGEYARD_RESULT=failed ;;
+          success) export FORGEYARD_JOB_RESULT=succeeded ;;
+          failed) export FORGEYARD_JOB_RESULT=failed ;;
         esac
         forgeyard release --lineage "gitlab-job-$CI_PROJECT_ID-$CI_JOB_ID"
       )

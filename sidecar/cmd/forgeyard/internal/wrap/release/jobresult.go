@@ -3,7 +3,6 @@
 package release
 
 import (
-	"path/filepath"
 	"strconv"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -11,15 +10,12 @@ import (
 )
 
 // resultVariable is a variable and not a flag, so that a script also works with an older command.
-const resultVariable = cli.OwnPrefix + "RESULT"
+const resultVariable = cli.OwnPrefix + "JOB_RESULT"
 
 // readJobResult returns the result that the environment names. An invalid value must not prevent the
 // release, so it only gets a warning.
 func readJobResult(a *cli.App) lease.JobResult {
 	text := a.Env(resultVariable, "")
-	if filepath.IsAbs(text) { // inside `forgeyard once`, the variable names the file for the result of that command
-		return lease.JobResult{}
-	}
 	status := lease.JobStatus(text)
 	if status == "" || status.IsKnown() {
 		return lease.JobResult{Status: status}

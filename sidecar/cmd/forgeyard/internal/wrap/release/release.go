@@ -41,8 +41,8 @@ confirmed it. The command waits for that until the end of the sidecar's session.
 After a cancel of the job, set FORGEYARD_CANCELLED_AT to now, or to @FILE for the time at which
 that file was written. Raw connections that were open then get an unknown outcome.
 
-For the history of the scope, set FORGEYARD_RESULT to succeeded, failed or an exit code. Without
-it and without --succeeded, the result of the job is unknown.`
+For the history of the scope, set FORGEYARD_JOB_RESULT to succeeded, failed or an exit code.
+Without it and without --succeeded, the result of the job is unknown.`
 
 const helpEnd = `Exit codes:
   0     the scopes are released, or nothing was acquired and --succeeded is not given
