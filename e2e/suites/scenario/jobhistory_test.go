@@ -11,6 +11,7 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 	const (
 		write   = `curl -sf -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/a"`
 		read    = `curl -s "$FORGEYARD_URL_PLANS/plans/a"`
+		cancel  = ` sh -c 'trap "exit 0" TERM; kill $PPID; while :; do sleep 0.1; done'`
 		acquire = `eval "$(forgeyard acquire --scope $S --for 1h)"; `
 	)
 	q := startQueue(t, "sqlite")
@@ -22,10 +23,12 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 		"success": {`forgeyard run --scope $S sh -c '` + write + `;` + read + `;` + write + `'`, 0, `succeeded +- +2 +0`},
 		"failure": {`forgeyard run --scope $S sh -c 'exit 3'`, 3, `failed \(exit 3\) +- +0 +0`},
 		"nested":  {`forgeyard run --scope $S sh -c "forgeyard run --scope $S false; true"`, 0, `succeeded +- +0 +0`},
+		"cancel":  {`forgeyard run --scope $S` + cancel, 0, `unknown +- +0 +0`},
+		"ordinal": {`forgeyard run --scope $S --ordinal 5` + cancel, 0, `unknown +- +0 +0`},
 		"silent":  {acquire + `forgeyard release`, 0, `unknown +- +0 +0`},
 		"flag":    {acquire + `forgeyard release --succeeded`, 0, `succeeded +- +0 +0`},
-		"trap":    {acquire + `trap 'FORGEYARD_RESULT=$? forgeyard release' EXIT; exit 4`, 4, `failed \(exit 4\) +- +0 +0`},
-		"typo":    {acquire + `FORGEYARD_RESULT=ok forgeyard release`, 0, `unknown +- +0 +0`},
+		"trap":    {acquire + `trap 'FORGEYARD_JOB_RESULT=$? forgeyard release' EXIT; exit 4`, 4, `failed \(exit 4\) +- +0 +0`},
+		"typo":    {acquire + `FORGEYARD_JOB_RESULT=ok forgeyard release`, 0, `unknown +- +0 +0`},
 	} {
 		s := "acme/environment:" + name
 		q.b.runAsJob(q.nodes[0], c.code, "S="+s+"; "+c.script)
@@ -55,5 +58,5 @@ func TestRelease_InsideOnceDoesNotWarnOfTheResultVariable(t *testing.T) {
 	const steps = `eval "$(forgeyard acquire --scope acme/environment:prod --for 1h)"; forgeyard release`
 	out := q.b.runAsJob(q.nodes[0], 0, `forgeyard once --operation acme/release.publish --subject shop --key v1 -- sh -c '`+steps+`'`)
 	require.Contains(t, out, "is released")
-	require.NotContains(t, out, "FORGEYARD_RESULT")
+	require.NotContains(t, out, "RESULT")
 }

@@ -18,7 +18,8 @@ func parseJobResult(r *pb.LocalReleaseRequest) (lease.JobResult, error) {
 	case result.Status != lease.JobFailed && result.ExitCode != 0:
 		return lease.JobResult{}, &inputError{"exit_code", strconv.Itoa(result.ExitCode), "needs the result failed"}
 	}
-	if r.GetSucceeded() {
+	wasCancelled := len(r.GetCancelledAt()) > 0 // such a job may have done only a part of its work
+	if r.GetSucceeded() && !wasCancelled {
 		result.Status = lease.JobSucceeded
 	}
 	return result, nil

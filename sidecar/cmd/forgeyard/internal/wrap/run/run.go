@@ -157,7 +157,7 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		return r.finishLost(err)
 	}
 	code := wrap.CodeOfWork(group, r.killed)
-	r.result = judgeCommand(err, cmp.Or(group.Code(), code))
+	r.result = judgeCommand(err, cmp.Or(group.Code(), code), len(r.cancelTimes) > 0)
 	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, hold, code)
 	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
