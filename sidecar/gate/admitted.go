@@ -54,6 +54,13 @@ func (c *leaseCounters) isShared(h *hold) bool {
 	return counter != nil && counter.holds > 1
 }
 
+// hasHold reports whether any hold has the lease.
+func (c *leaseCounters) hasHold(lease string) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.byLease[lease] != nil
+}
+
 // CountAdmitted returns how many requests Admit has passed under a lease. known is false if no hold
 // has the lease, or if it is older than this process.
 func (g *Gate) CountAdmitted(lease string) (n int64, known bool) {

@@ -73,7 +73,7 @@ func (g *Gate) rememberEnd(h *hold) {
 		e.at = g.lossTime(h, &t)
 	} else {
 		e.state = ownership.Unowned
-		e.why = string(ownership.ReleasedByCaller)
+		e.why = string(cmp.Or(h.releaseReason, ownership.ReleasedByCaller))
 		e.at = g.clock.Now()
 		e.isLeaseShared = g.counters.isShared(h)
 	}
@@ -108,8 +108,9 @@ func (g *Gate) CheckEnded(key ownership.Key) *Refusal {
 	if e.isLeaseShared {
 		subject = "the hold of "
 	}
+	isLeaseHeld := e.isLeaseShared && g.counters.hasHold(e.lease)
 	return &Refusal{
-		Code: CodeNoHold, HoldEnded: true,
+		Code: CodeNoHold, HoldEnded: true, LeaseHeld: isLeaseHeld,
 		Term:   ownership.Term{Scope: e.scope, Holder: e.holder, UID: e.uid, Lease: e.lease, Epoch: e.epoch, State: e.state},
 		Detail: subject + e.holder.String() + " on " + e.scope.String() + formatEnd(e.at, e.why) + "; nothing was sent",
 	}

@@ -76,3 +76,12 @@ func TestForget_RemembersTheLast4096Holds(t *testing.T) {
 	require.Nil(t, g.CheckEnded(first))
 	require.Contains(t, g.CheckEnded(e.Term.Key).Detail, "(released)")
 }
+
+func TestAdmit_NamesWhyAHoldWasReleased(t *testing.T) {
+	t.Parallel()
+	_, g, e := setupDeployment(t)
+	e.Term.State, e.Term.Reason = ownership.Releasing, ownership.CallerGone
+	g.Publish(e)
+	g.Forget(e.Term.Key)
+	requireRejected(t, g, e.Term.Key, gate.CodeNoHold, "(caller-gone)")
+}

@@ -14,6 +14,8 @@ type hold struct {
 	inFlight atomic.Int64
 	counter  atomic.Pointer[leaseCounter] // nil: it has no lease
 	lostAt   atomic.Pointer[time.Time]    // nil: it was not published as Lost
+
+	releaseReason ownership.Reason // why its release began; only Publish and Forget use it
 }
 
 // Publish adds holds, or replaces their entries. Calls of Publish, Trust and Forget must not overlap.
@@ -27,6 +29,9 @@ func (g *Gate) Publish(entries ...node.Entry) {
 		g.counters.assignLease(h, e.Term.Lease, e.Restored)
 		if e.Term.State == ownership.Lost {
 			h.lostAt.Store(new(g.lossTime(h, &e.Term)))
+		}
+		if e.Term.State == ownership.Releasing && h.releaseReason == ownership.NoReason {
+			h.releaseReason = e.Term.Reason
 		}
 		h.entry.Store(&e)
 		g.verdicts.wakeHold(e.Term.Key)

@@ -61,6 +61,8 @@ type Refusal struct {
 	Unanswered bool
 	// HoldEnded says that the key is of a hold that the gate only remembers. Term then has no key and no deadlines.
 	HoldEnded bool
+	// LeaseHeld says that only the hold has ended, as after a nested run: another hold still has its lease.
+	LeaseHeld bool
 
 	mayWait bool
 	isLost  bool

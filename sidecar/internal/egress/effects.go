@@ -45,20 +45,22 @@ type RunningEffect struct {
 }
 
 // Refuse records an effect that does not begin: in the log, in the metrics and, if its hold is
-// known, in the journal. A flood of stale writes is only counted.
+// known, in the journal. A flood of requests without a valid hold is only counted.
 func (x Effects) Refuse(e effect.Effect, why *gate.Refusal) {
+	count := x.countRefusal(e, why)
+	isEndedFlood := why.HoldEnded && !count.isLogged
 	var span tracing.Span
-	if !why.Term.Scope.IsZero() { // a caller without a hold writes no span
+	if !why.Term.Scope.IsZero() && !isEndedFlood { // a caller without a hold writes no span
 		_, span = x.startFenceSpan(why.Term)
 	}
-	x.recordRefusal(span, e, why)
+	x.recordRefusal(span, e, why, count)
 }
 
-func (x Effects) recordRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) {
+func (x Effects) recordRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal, count refusalCount) {
 	e = x.withHoldAndID(why.Term, e)
-	isLogged := x.logAndCountRefusal(span, e, why)
+	x.logRefusal(span, e, why, count)
 	hasHold := !e.Scope.IsZero() && !why.HoldEnded
-	if isLogged && hasHold && e.Provider != "" {
+	if count.isLogged && hasHold && e.Provider != "" {
 		x.Journal.Refuse(e, string(why.Code))
 	}
 }
@@ -79,7 +81,7 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 		permit.Done()
 		if refused != nil {
 			refused.Term = t
-			x.recordRefusal(span, asked, refused)
+			x.recordRefusal(span, asked, refused, x.countRefusal(asked, refused))
 		} else {
 			x.Journal.AppendOutcomes() // the first caller may not have its response yet
 			endFenceSpan(span, *prior, replayed, nil)
@@ -90,7 +92,7 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 		free()
 		permit.Done()
 		refused.Effect = e.ID
-		x.logAndCountRefusal(span, e, refused)
+		x.logRefusal(span, e, refused, x.countRefusal(e, refused))
 		return nil, nil, refused
 	}
 	x.Metrics.Running.Inc()
@@ -161,13 +163,11 @@ func (x Effects) withHoldAndID(t ownership.Term, e effect.Effect) effect.Effect 
 	return e
 }
 
-// logAndCountRefusal logs and counts a refusal, and ends its span.
-func (x Effects) logAndCountRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal) (isLogged bool) {
+// logRefusal ends the span of a refusal, and logs it unless it is part of a flood.
+func (x Effects) logRefusal(span tracing.Span, e effect.Effect, why *gate.Refusal, count refusalCount) {
 	endFenceSpan(span, e, notSent, why)
-	x.Metrics.Refused.WithLabelValues(string(why.Code)).Inc()
-	staleWrites := x.countStaleWrite(e, why)
-	if !isRecorded(staleWrites) {
-		return false
+	if !count.isLogged {
+		return
 	}
 	fields := []zap.Field{
 		zap.String("code", string(why.Code)), zap.String("detail", why.Detail), zap.String("node", x.Node),
@@ -177,9 +177,11 @@ func (x Effects) logAndCountRefusal(span tracing.Span, e effect.Effect, why *gat
 		fields = append(fields, zap.Stringer("scope", e.Scope), zap.Stringer("epoch", e.Epoch),
 			zap.String("state", string(why.Term.State)), zap.String("lease", e.Lease), zap.Stringer("holder", why.Term.Holder))
 	}
-	if staleWrites > 0 {
-		fields = append(fields, zap.Uint64("rejected_writes", staleWrites))
+	if count.staleWrites > 0 {
+		fields = append(fields, zap.Uint64("rejected_writes", count.staleWrites))
+	}
+	if count.droppedLines > 0 {
+		fields = append(fields, zap.Uint64("dropped_lines", count.droppedLines))
 	}
 	x.Log.Warn("effect refused", fields...)
-	return true
 }

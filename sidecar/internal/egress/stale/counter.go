@@ -48,6 +48,7 @@ type Counter struct {
 	byLease map[string]*leaseCount
 	byAge   []string
 	queue   []*leaseCount // those to report, at most maxLeases
+	lines   logLimit
 }
 
 // NewCounter returns a Counter without counts. It starts nothing.

@@ -1,5 +1,5 @@
 // Package stale counts the writes that the gate rejects because their lease is lost, superseded or ended,
-// and reports the totals to the authority.
+// and reports the totals to the authority. It also limits the log lines of other requests without a valid hold.
 //
 // # Guarantees
 //
