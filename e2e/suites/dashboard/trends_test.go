@@ -188,6 +188,11 @@ func checkListOfScopes(t *testing.T, s *stack, v visitor) {
 	require.NoError(t, err, "%s", out)
 	assert.Regexp(t, `rack-1 +free .*\n.*rack-2 +drained `, string(out))
 	assert.Contains(t, string(out), "2 of 3")
+
+	byArgument, err := s.newCommand(nil, "scopes", "acme/device:*", "--limit", "2").CombinedOutput()
+	require.NoError(t, err, "%s", byArgument)
+	assert.Contains(t, string(byArgument), "2 of 3")
+	assert.Error(t, s.newCommand(nil, "scopes", "acme/device:*", "--scope", prod).Run())
 }
 
 func TestTrends_PassChecksInChromium(t *testing.T) {

@@ -18,7 +18,8 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 		Use: "leases", Short: "List the leases with their holders",
 		Long: "List the leases with their holders, newest first. EXPIRES IN is how long a lease would\n" +
 			"last if its node stopped renewing it now. It does not say when the scope becomes free.\n" +
-			"A list with ended leases also shows the result of each job, its wait and its writes.",
+			"A list with ended leases also shows when and why each ended, the result of its job,\n" +
+			"its wait and its writes.",
 	}
 	cmd.Flags().StringVar(&r.Scope, "scope", "", scopeFilterHelp)
 	cmd.Flags().StringVar(&r.Tenant, "tenant", "", tenantFilterHelp)
@@ -37,6 +38,7 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 	showsHistory := slices.ContainsFunc(rows, func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) })
 	titles := []any{"SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE"}
 	if showsHistory {
+		titles = append(titles, "ENDED", "WHY")
 		titles = withHistoryTitles(titles...)
 	}
 	origins.writeHeader(g, titles...)
@@ -51,6 +53,7 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 		}
 		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
 		if showsHistory {
+			cells = append(cells, show.When(l.GetEndedAt()), l.GetEndReason())
 			cells = withHistoryCells(l, cells...)
 		}
 		origins.writeRow(g, l.GetOrigin(), cells...)

@@ -22,9 +22,17 @@ func newScopesCommand(a *cli.App) *cobra.Command {
 	r := &pb.ListScopesRequest{}
 	pages := cli.Pages{Limit: 1000}
 	cmd := &cobra.Command{
-		Use: "scopes", Short: "List all scopes with their state, holder and last grant", Args: cmdline.NoArgs,
-		Long: "List the scopes that were ever granted, by name. The dashboard has the same list, with\ncharts of waiting, holding and blocked time.",
-		RunE: func(cmd *cobra.Command, _ []string) error {
+		Use: "scopes [scope or pattern]", Short: "List all scopes with their state, holder and last grant", Args: cobra.MaximumNArgs(1),
+		Long: "List the scopes that were ever granted, by name. The dashboard has the same list, with\n" +
+			"charts of waiting, holding and blocked time. Both say held where explain says owned, and\n" +
+			"blocked where it says blocked-for-reconciliation.",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && r.Scope != "" {
+				return cmdline.Usagef("--scope %q: cannot be combined with the argument %q; give only one of them", r.Scope, args[0])
+			}
+			if len(args) > 0 {
+				r.Scope = args[0]
+			}
 			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, pb.NewScopeServiceClient(conn).ListScopes)
 				if status.Code(err) == codes.Unimplemented {
