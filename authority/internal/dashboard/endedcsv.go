@@ -18,7 +18,7 @@ const (
 func (leasesData) MaxCSVRows() int { return maxEndedCSVRows }
 
 // exportEndedLeases returns the newest ended leases that match the filter, as CSV. The first columns are
-// those of the export of held leases.
+// those of the export of held leases, but the epoch is in full.
 func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
 	records := [][]string{{
 		"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link",
@@ -46,7 +46,7 @@ func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
 
 func formatEndedRecord(l lease.Lease) []string {
 	record := []string{
-		stateEnded, l.Scope.String(), l.Holder.String(), l.Node, l.Epoch.Short(), l.AcquiredAt.UTC().Format(time.RFC3339), "",
+		stateEnded, l.Scope.String(), l.Holder.String(), l.Node, l.Epoch.String(), l.AcquiredAt.UTC().Format(time.RFC3339), "",
 		l.Origin.By, l.Origin.Link, l.EndedAt.UTC().Format(time.RFC3339), string(l.EndReason),
 	}
 	return append(record, formatJobCells(l)...)

@@ -84,6 +84,9 @@ func (d *Dashboard) publicHandler(name string, h handler) http.Handler {
 		if err != nil {
 			v = d.errorView(q, err)
 		}
+		if v.Status >= http.StatusBadRequest && q.exportFormat() == "json" {
+			v = toJSONError(v)
+		}
 		send := d.prepareResponse(w, q, v)
 		d.metrics.pages.WithLabelValues(name).Observe(d.Clock.Boot().Sub(began).Seconds())
 		send()
@@ -93,9 +96,12 @@ func (d *Dashboard) publicHandler(name string, h handler) http.Handler {
 // signedInHandler serves a page to a user who is signed in and may read.
 func (d *Dashboard) signedInHandler(name string, h handler) http.Handler {
 	return d.publicHandler(name, func(r *request) (_ view, err error) {
-		var ok bool
-		if r.Session, ok = d.Sessions.Of(r.Request); !ok {
-			return view{Redirect: pageURL("/sign-in", "next", r.returnPath())}, nil
+		rejection, ok := d.authenticateRequest(r)
+		if !ok {
+			return rejection, nil
+		}
+		if err := r.checkExportFormat(name); err != nil { // else a token could get any page
+			return view{}, err
 		}
 		if r.Method == http.MethodPost && !r.Sent(r.PostFormValue("secret")) {
 			return d.rejectForeignForm(r)
@@ -123,7 +129,10 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 		if v.File.Name != "" {
 			w.Header().Set("Content-Disposition", `attachment; filename="`+v.File.Name+`"`)
 		}
-		return func() { _ = v.File.Write(w) } // a browser that is gone reads nothing
+		return func() {
+			w.WriteHeader(cmp.Or(v.Status, http.StatusOK))
+			_ = v.File.Write(w) // a browser that is gone reads nothing
+		}
 	case v.Embedded && len(d.EmbedIn) > 0:
 		w.Header().Set("Content-Security-Policy", contentSecurityPolicy+strings.Join(d.EmbedIn, " "))
 	}

@@ -1,6 +1,7 @@
 package dashboard_test
 
 import (
+	"fmt"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,5 +32,7 @@ func TestEndedLease_ShowsItsResultInPagesAndCSV(t *testing.T) {
 	for _, path := range []string{"/scope?s=" + prod, "/leases?state=ended", "/job?id=" + h.GetLease()} {
 		require.Contains(t, v.waitForText(path, "failed (exit 3)").Text(), "0 sent", path)
 	}
-	require.Contains(t, v.open("/leases?state=ended&as=csv").HTML, ",released,failed,3,0.000,0,0\n")
+	exported := v.open("/leases?state=ended&as=csv").HTML
+	require.Contains(t, exported, ",released,failed,3,0.000,0,0\n")
+	require.Contains(t, exported, fmt.Sprintf(",node-a,%d,", h.GetEpoch()))
 }

@@ -1,0 +1,61 @@
+package dashboard_test
+
+import (
+	"encoding/json"
+	"io"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// requestWithToken sends a request as a script does: without cookies, and without following a redirect.
+func (s *stack) requestWithToken(method, path, token string) (status int, body string) {
+	s.t.Helper()
+	req, err := http.NewRequestWithContext(s.t.Context(), method, "https://"+s.authority.People+path, nil)
+	require.NoError(s.t, err)
+	req.Header.Set("Authorization", "Bearer "+token)
+	resp, err := s.newVisitor().HTTP.Transport.RoundTrip(req)
+	require.NoError(s.t, err)
+	defer resp.Body.Close()
+	text, err := io.ReadAll(resp.Body)
+	require.NoError(s.t, err)
+	return resp.StatusCode, string(text)
+}
+
+func TestExport_AcceptsABearerTokenWithItsRoles(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	s.acquireScopes(s.startNode("node-a", "", steadySession()), "deployment:web-6", prod)
+	for _, path := range []string{"/scopes?as=json", "/scopes?as=csv", "/leases?as=csv"} {
+		require.Eventually(t, func() bool {
+			_, body := s.requestWithToken(http.MethodGet, path, tokenOf("developer"))
+			return strings.Contains(body, prod)
+		}, waitTimeout, often, path)
+		status, body := s.requestWithToken(http.MethodGet, path, tokenOf("stranger"))
+		assert.Equal(t, http.StatusOK, status, path)
+		assert.NotContains(t, body, "acme", path)
+	}
+
+	for _, c := range []struct {
+		method, path, user string
+		status             int
+		text               string
+	}{
+		{http.MethodGet, "/scopes", "oncall-1", http.StatusSeeOther, ""},
+		{http.MethodPost, "/freeze?as=csv", "oncall-1", http.StatusSeeOther, ""},
+		{http.MethodGet, "/scopes?as=xml", "developer", http.StatusBadRequest, "must be csv or json"},
+		{http.MethodGet, "/freeze?as=json", "oncall-1", http.StatusBadRequest, "has no export"},
+		{http.MethodGet, "/leases?as=json", "developer", http.StatusBadRequest, "must be csv on this page"},
+		{http.MethodGet, "/scopes?as=json", "nobody", http.StatusUnauthorized, "not known"},
+	} {
+		status, body := s.requestWithToken(c.method, c.path, tokenOf(c.user))
+		assert.Equal(t, c.status, status, c.path)
+		assert.Contains(t, body, c.text, c.path)
+		assert.Equal(t, strings.HasSuffix(c.path, "as=json"), json.Valid([]byte(body)), c.path)
+	}
+}
