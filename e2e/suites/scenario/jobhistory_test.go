@@ -11,7 +11,7 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 	const (
 		write   = `curl -sf -X PUT -d v1 "$FORGEYARD_URL_PLANS/plans/a"`
 		read    = `curl -s "$FORGEYARD_URL_PLANS/plans/a"`
-		cancel  = ` sh -c 'trap "exit 0" TERM; kill $PPID; while :; do sleep 0.1; done'`
+		cancel  = ` sh -c 'trap "exit 0" TERM; kill $RUN; while :; do sleep 0.1; done'`
 		acquire = `eval "$(forgeyard acquire --scope $S --for 1h)"; `
 	)
 	q := startQueue(t, "sqlite")
@@ -23,8 +23,8 @@ func TestEndedLease_HasResultAndSentWrites(t *testing.T) {
 		"success": {`forgeyard run --scope $S sh -c '` + write + `;` + read + `;` + write + `'`, 0, `succeeded +- +2 +0`},
 		"failure": {`forgeyard run --scope $S sh -c 'exit 3'`, 3, `failed \(exit 3\) +- +0 +0`},
 		"nested":  {`forgeyard run --scope $S sh -c "forgeyard run --scope $S false; true"`, 0, `succeeded +- +0 +0`},
-		"cancel":  {`forgeyard run --scope $S` + cancel, 0, `unknown +- +0 +0`},
-		"ordinal": {`forgeyard run --scope $S --ordinal 5` + cancel, 0, `unknown +- +0 +0`},
+		"cancel":  {`export RUN=$$; exec forgeyard run --scope $S` + cancel, 0, `unknown +- +0 +0`},
+		"ordinal": {`export RUN=$$; exec forgeyard run --scope $S --ordinal 5` + cancel, 0, `unknown +- +0 +0`},
 		"silent":  {acquire + `forgeyard release`, 0, `unknown +- +0 +0`},
 		"flag":    {acquire + `forgeyard release --succeeded`, 0, `succeeded +- +0 +0`},
 		"trap":    {acquire + `trap 'FORGEYARD_JOB_RESULT=$? forgeyard release' EXIT; exit 4`, 4, `failed \(exit 4\) +- +0 +0`},
