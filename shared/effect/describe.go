@@ -64,10 +64,11 @@ func (e Effect) isUnanswered() bool {
 	return e.Status == 0 && strings.HasPrefix(e.Reason, noResponsePrefix)
 }
 
-// formatName returns a short name that is safe to print. It drops a query, which can hold a secret.
+// formatName returns a short name that is safe to print. It drops a query, which can hold a secret,
+// and masks the rest.
 func formatName(name string) string {
 	name, _, _ = strings.Cut(name, "?")
-	runes := []rune(plaintext.Visible(name))
+	runes := []rune(plaintext.Visible(MaskSecrets(name)))
 	if len(runes) > maxNameRunes {
 		return string(runes[:maxNameRunes]) + "…"
 	}

@@ -1,10 +1,10 @@
 package stale
 
 import (
-	"regexp"
 	"strings"
 	"sync"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -41,8 +41,7 @@ type leaseCount struct {
 
 // Counter counts stale writes by lease. Use NewCounter.
 type Counter struct {
-	queued      chan struct{}  // has a value after the queue has grown
-	possibleKey *regexp.Regexp // matches whatever could be a hold key
+	queued chan struct{} // has a value after the queue has grown
 
 	mu      sync.Mutex
 	byLease map[string]*leaseCount
@@ -54,9 +53,8 @@ type Counter struct {
 // NewCounter returns a Counter without counts. It starts nothing.
 func NewCounter() *Counter {
 	return &Counter{
-		queued:      make(chan struct{}, 1),
-		possibleKey: regexp.MustCompile(`[0-9a-fA-F]{32,}`),
-		byLease:     map[string]*leaseCount{},
+		queued:  make(chan struct{}, 1),
+		byLease: map[string]*leaseCount{},
 	}
 }
 
@@ -106,10 +104,10 @@ func (c *Counter) signalQueued() {
 	}
 }
 
-// describeWrite masks whatever could be a hold key.
+// describeWrite masks whatever could be a hold key or a token.
 func (c *Counter) describeWrite(w Write) string {
-	operation := c.possibleKey.ReplaceAllString(w.Operation, "...")
-	provider := c.possibleKey.ReplaceAllString(w.Provider, "...")
+	operation := effect.MaskSecrets(w.Operation)
+	provider := effect.MaskSecrets(w.Provider)
 	return clipText(clipText(operation, maxOperation)+" at "+provider, maxDescription)
 }
 
