@@ -230,7 +230,8 @@ func (r *releaseRun) releaseHold(ctx context.Context, c *client.Client, h *pb.Ho
 		return nil
 	}
 	for _, part := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
-		r.reportResult(part, slices.ContainsFunc(others, func(o *pb.HoldEvent) bool { return o.GetLease() == part.GetLease() }))
+		isShared := slices.ContainsFunc(others, func(o *pb.HoldEvent) bool { return o.GetLease() == part.GetLease() })
+		r.reportResult(ctx, c, part, isShared)
 	}
 	return nil
 }
@@ -253,7 +254,7 @@ func newEndedBeforeError(scope, id, why string) error {
 }
 
 // reportResult says what has become of a scope. shared says that another hold has its lease too.
-func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
+func (r *releaseRun) reportResult(ctx context.Context, c *client.Client, last *pb.HoldEvent, shared bool) {
 	if r.reported[last.GetLease()] || r.repeats[last.GetHoldKey()] {
 		return
 	}
@@ -276,6 +277,7 @@ func (r *releaseRun) reportResult(last *pb.HoldEvent, shared bool) {
 	case last.GetBlockNotice() != "":
 		r.app.Say("%s", last.GetBlockNotice())
 	case last.GetUnknownEffects() > 0:
-		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects())))
+		left := wrap.ReadUnknownEffects(ctx, c.API(), last.GetScope(), last.GetLease())
+		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects()), left))
 	}
 }

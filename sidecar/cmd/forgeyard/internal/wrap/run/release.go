@@ -7,6 +7,8 @@ import (
 	"os"
 	"time"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
@@ -56,7 +58,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 				err = nil
 			}
 			r.reportRelease(err, left() <= 0)
-			r.reportUnknownOutcomes(h.Blocks())
+			r.reportUnknownOutcomes(ctx, h)
 			return
 		case <-signals:
 			cancelWait()
@@ -93,12 +95,19 @@ func (r *scopeRun) reportRelease(err error, over bool) {
 	}
 }
 
-// reportUnknownOutcomes prints why the release has blocked scopes, or else counts the unknown outcomes.
-func (r *scopeRun) reportUnknownOutcomes(blocks []string) {
+// reportUnknownOutcomes prints why the release has blocked scopes, or else what it has left unknown.
+func (r *scopeRun) reportUnknownOutcomes(ctx context.Context, h *client.Hold) {
+	blocks := h.Blocks()
 	for _, notice := range blocks {
 		r.app.Say("%s", notice)
 	}
-	if len(blocks) == 0 && r.status.Unknown > 0 {
-		r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown))
+	if len(blocks) > 0 || r.status.Unknown == 0 {
+		return
 	}
+	var left []effect.Effect
+	_ = r.app.Local(func(c pb.LocalServiceClient) error { // without the sidecar, the count is printed
+		left = wrap.ReadUnknownEffects(ctx, c, h.Scope().String(), h.Lease())
+		return nil
+	})
+	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left))
 }
