@@ -31,7 +31,8 @@ func BlockPrevention(open []effect.Effect) string {
 
 // ReopenCommand is the next step at a blocked scope for an operator. open are its effects without an
 // outcome, and silent the nodes that have not reported since a data loss. The epoch keeps a command
-// that is run late from reopening a later block.
+// that is run late from reopening a later block. The ids keep an outcome from going to an effect that a
+// node reports later, under the same epoch.
 //
 // The command needs no quotes: the names of scopes and nodes, and the ids of effects, have no character
 // that a shell interprets. If OUTCOME is not replaced, the command fails and names the allowed values.
@@ -39,10 +40,7 @@ func ReopenCommand(r Record, open []effect.Effect, silent []string) string {
 	line := fmt.Sprintf("forgeyard reopen %s --epoch %d", r.Scope, r.Epoch)
 	byID := func(a, b effect.Effect) int { return strings.Compare(a.ID, b.ID) }
 	for _, e := range slices.SortedFunc(slices.Values(open), byID) {
-		if len(open) > 1 {
-			line += " --effect " + e.ID
-		}
-		line += " --outcome OUTCOME"
+		line += " --effect " + e.ID + " --outcome OUTCOME"
 	}
 	if len(silent) > 0 {
 		line += " --without " + strings.Join(silent, ",")

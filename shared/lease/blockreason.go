@@ -18,13 +18,7 @@ func formatBlockReason(l Lease, q Quiescence) string {
 	if len(q.Left) == 0 {
 		return describeUncleanEnd(l, q.describeCounts())
 	}
-	cause := firstEffect(q.Left).DescribeUnknown()
-	switch others := max(q.Unknown, len(q.Left)) - 1; {
-	case others == 1:
-		cause += ", and 1 more effect has an unknown outcome"
-	case others > 1:
-		cause += fmt.Sprintf(", and %d more effects have an unknown outcome", others)
-	}
+	cause := q.describeEffects()
 	if q.Partial {
 		cause = joinDetail(cause, partialJournal)
 	}
@@ -32,6 +26,18 @@ func formatBlockReason(l Lease, q Quiescence) string {
 		return cause + " (" + l.formatName() + ")"
 	}
 	return joinDetail(cause, describeUncleanEnd(l, ""))
+}
+
+// describeEffects names the first effect that a receipt lists, and counts the others.
+func (q Quiescence) describeEffects() string {
+	cause := firstEffect(q.Left).DescribeUnknown()
+	switch others := max(q.Unknown, len(q.Left)) - 1; {
+	case others == 1:
+		cause += ", and 1 more effect has an unknown outcome"
+	case others > 1:
+		cause += fmt.Sprintf(", and %d more effects have an unknown outcome", others)
+	}
+	return cause
 }
 
 const partialJournal = "the journal of its node does not reach back to the grant"
@@ -87,6 +93,29 @@ func describeBlockAtEnd(l Lease, s Session, how endDetails) string {
 		reason = joinDetail(reason, "its processes were last seen running: "+l.Survivors())
 	}
 	return reason
+}
+
+// maxExtendedReason bounds, in bytes, a reason that names several leases.
+const maxExtendedReason = 400
+
+const moreUncleanEnds = "more leases have ended uncleanly"
+
+// extendBlockReason adds the cause of a further lease to the reason of a blocked scope with a capacity.
+// It cannot count the effects of all leases, because the evidence is not loaded when a lease ends.
+// It omits the id of l, because a reason with that id would send a second webhook for the same block.
+func extendBlockReason(rec Record, l Lease, q Quiescence) Change {
+	if strings.HasSuffix(rec.Reason, moreUncleanEnds) {
+		return Change{}
+	}
+	cause := "another lease, of " + l.Holder.String() + ", has ended uncleanly"
+	if len(q.Left) > 0 {
+		cause = q.describeEffects() + " (another lease, of " + l.Holder.String() + ")"
+	}
+	if len(rec.Reason)+len(cause) > maxExtendedReason {
+		cause = moreUncleanEnds
+	}
+	rec.Reason = joinDetail(rec.Reason, cause)
+	return Change{Scope: &rec}
 }
 
 // updateBlockReason makes the reason of a blocked scope follow its evidence. unlisted counts the

@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -53,6 +54,7 @@ func TestBlockReason_NamesTheEffectAndItsSetting(t *testing.T) {
 		{other(effect.CommandProvider, "sleep"), "the command `sleep` was killed, so its outcome is unknown", ""},
 		{other("db", "connect"), "the connection to db did not end cleanly, so its work may still be running", ""},
 		{other("plans", "PUT /a\n?token=secret"), `PUT /a\n at plans ended with an unknown outcome`, ""},
+		{other("chat", "POST /bot123456:AAH-SECRETtoken/send"), "POST /.../send at chat ended with an unknown outcome", ""},
 		{other("plans", strings.Repeat("é", 101)), strings.Repeat("é", 100) + "… at plans ended with an unknown outcome", ""},
 	} {
 		b := setup(t)
@@ -118,17 +120,49 @@ func TestBlockReason_KeepsADataLoss(t *testing.T) {
 	b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
 		Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: e, Quiescence: left,
 	}))
-	require.Regexp(t, "got 503.*; the database was restored$", b.c.Scope.Reason)
+	require.Regexp(t, "got 503.*; the database was restored, so work that the database has forgotten may still be running$", b.c.Scope.Reason)
 	b.requireReopens()
 }
 
-func TestReopenCommand_NamesEffectsOnlyIfThereAreSeveral(t *testing.T) {
+func TestReopenCommand_NamesEveryEffect(t *testing.T) {
 	t.Parallel()
 	r := setup(t).c.Scope
 	r.Epoch = 7
 	open := []effect.Effect{{ID: "E2"}, {ID: "E1"}}
 	const begin = "forgeyard reopen acme/environment:prod --epoch 7"
 	require.Equal(t, begin+" --without a,b --seen TEXT", lease.ReopenCommand(r, nil, []string{"a", "b"}))
-	require.Equal(t, begin+" --outcome OUTCOME --seen TEXT", lease.ReopenCommand(r, open[:1], nil))
+	require.Equal(t, begin+" --effect E2 --outcome OUTCOME --seen TEXT", lease.ReopenCommand(r, open[:1], nil))
 	require.Equal(t, begin+" --effect E1 --outcome OUTCOME --effect E2 --outcome OUTCOME --seen TEXT", lease.ReopenCommand(r, open, nil))
+}
+
+func TestReopen_RejectsAnEffectThatALaterReportHasReplaced(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.registerNodes("a")
+	b.releaseWithEffects(b.acquireAndClaim("a", "L1"), newUnknownWrite("E2", 202))
+	seen := []lease.Resolution{{Effect: "E1", Outcome: effect.Succeeded, Seen: "checked"}}
+	finding := lease.ResolveRequest{Actor: "person:ann", Seen: "checked", Resolutions: seen}
+	answer, ok := lease.MayReopen(b.facts, b.policy, b.c, lease.ReopenRequest{Epoch: b.c.Scope.Epoch, LeaseID: "R1", Finding: finding})
+	require.False(t, ok)
+	require.Contains(t, answer.Detail, `effect "E1"`)
+}
+
+func TestBlockReason_NamesFurtherLeasesOfACapacity(t *testing.T) {
+	t.Parallel()
+	const capacity = 20
+	b := setup(t)
+	b.policy.Requirement, b.policy.Capacity = lease.Capacity, capacity
+	b.registerNodes("a")
+	var held []lease.Ref
+	for i := range capacity {
+		id := fmt.Sprint("L", i)
+		held = append(held, b.leaseRef("a", id, b.acquireAndClaim("a", id)))
+	}
+	for i, ref := range held {
+		left := lease.Quiescence{Unknown: 1, Left: []effect.Effect{newUnknownWrite(fmt.Sprint("E", i), 500+i)}}
+		b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{Ref: ref, Why: lease.Released, Quiescence: left}))
+	}
+	require.Regexp(t, `^POST /rollouts at plans got 500, [^;]*lease L0 of [^;]*; POST /rollouts at plans got 501, `, b.c.Scope.Reason)
+	require.Regexp(t, `\); more leases have ended uncleanly$`, b.c.Scope.Reason)
+	require.Less(t, len(b.c.Scope.Reason), 500)
 }

@@ -63,7 +63,7 @@ func TestFC51_AScopeReopensWhenEveryNodeHasSpoken(t *testing.T) {
 	before := b.c.Scope
 	before.ForgottenAt = before.ForgottenAt.Add(-time.Hour)
 	require.Equal(t, lease.Busy, b.applyChange(lease.ReopenAfterCut(b.facts, b.policy, b.c, before)).Code, "the history was cut again since")
-	require.Equal(t, "the timeline changed", b.c.Scope.Reason)
+	require.Equal(t, "the timeline changed, so work that the database has forgotten may still be running", b.c.Scope.Reason)
 	ch, a := lease.ReopenAfterCut(b.facts, b.policy, b.c, b.c.Scope)
 	require.Equal(t, lease.Done, b.applyChange(ch, a).Code)
 	require.Equal(t, lease.Open, b.c.Scope.State)

@@ -6,9 +6,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// mayBeLost ends the audit line that reopens a scope after a data loss. The reason of the scope stays as
-// releases have printed it.
+// mayBeLost ends the audit line that reopens a scope after a data loss.
 const mayBeLost = "recent freezes may be lost, and so may ordinals that no node reports again"
+
+// mayStillRun follows the cause of a data loss in the reason of a scope.
+const mayStillRun = ", so work that the database has forgotten may still be running"
 
 // Forget applies a data loss of the store to one scope (DESIGN 5.8). Every earlier lease drains, because
 // the lost history may have replaced its holder. Unless the policy is free, the scope closes too, because
@@ -28,7 +30,7 @@ func (f Facts) Forget(p Policy, c Case, why string) Change {
 		rec.ForgottenAt = f.Stamp()
 		return ch.merge(Change{Scope: &rec})
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why+mayStillRun))
 }
 
 // forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on
@@ -101,7 +103,7 @@ func (f Facts) Testify(p Policy, c Case, w Witness) Change {
 	if p.OnUncleanEnd == FreeAfter || hasMovedOn {
 		return ch
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why+mayStillRun))
 }
 
 // describeWitnessConflict says how a witness contradicts a lease of another node, or returns "".

@@ -150,6 +150,8 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 	}
 	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(why), l, how.detail)}
 	wasOpen := c.Scope.State == Open
+	awaitsOperator := c.Scope.State == Blocked && !c.Scope.Forgotten && p.OnUncleanEnd != CleanAfter
+	leftWork := l.Purpose == Work && l.Unsettled && !isResetDue
 	switch {
 	case wasOpen && isResetDue:
 		ch = ch.merge(f.closeUntilReset(c.Scope, l))
@@ -159,6 +161,8 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		rec.Reason = describeBlockAtEnd(l, s, how)
 		ch.Scope = &rec
 		ch.Audit = append(ch.Audit, f.newAuditLine(Authority, ActionBlockedByLease, l, rec.Reason))
+	case awaitsOperator && leftWork:
+		ch = ch.merge(extendBlockReason(c.Scope, l, how.receipt))
 	}
 	if l.IsDelegation() {
 		return addDelegationEnd(ch, c, l)

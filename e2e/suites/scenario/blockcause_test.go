@@ -91,7 +91,7 @@ func TestBlockedScope_AfterADataLossTheAdvisedStepWorks(t *testing.T) {
 	require.NoError(t, b.authority.Recover("a restore"))
 	require.NoError(t, b.authority.Resurrect(t.Context()))
 	b.waitUntilExplained(scope, " --without node-b --seen")
-	b.requireAdviceWorks(node, scope, "recovery was requested: a restore")
+	b.requireAdviceWorks(node, scope, "recovery was requested: a restore, so work that the database has forgotten may still be running")
 }
 
 // holdAndKillNode acquires the scope on node-b, which then vanishes.
@@ -143,6 +143,7 @@ func (b *bench) requireAdviceWorks(node *cluster.Sidecar, scope, cause string) {
 	}
 	asOperator := " -c " + b.authority.OperatorConfig
 	if strings.Contains(advised, "OUTCOME") {
+		require.Contains(b.t, advised, " --effect ")
 		require.Contains(b.t, b.runAsJob(node, 2, advised+asOperator), "must be succeeded, failed or unknown")
 	}
 	b.runAsJob(node, 0, strings.ReplaceAll(advised, "OUTCOME", "failed")+asOperator)

@@ -205,7 +205,7 @@ func (m Merger) raiseEpoch(e epoch.Epoch) lease.Record {
 		return rec
 	}
 	if rec.State == lease.Open {
-		rec.State, rec.Reason = lease.Blocked, fmt.Sprintf("the database had lost the grant of epoch %d", e)
+		rec.State, rec.Reason = lease.Blocked, fmt.Sprintf("the database had lost the grant of epoch %d, so its work may still be running", e)
 	}
 	return m.awaitReports(rec)
 }
