@@ -18,13 +18,14 @@ type unknownEffects struct{ closing }
 
 func (unknownEffects) ListBlocked(_ context.Context, r *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
 	effects := []*pb.Effect{
-		{Id: "E1", Provider: "plans", Operation: "POST /rollouts", Status: 202},
-		{Id: "E2", Provider: "dns", Operation: "PUT /\x1b[2J"},
+		{Id: "E1", Lease: "L1", Provider: "plans", Operation: "POST /rollouts", Status: 202},
+		{Id: "E2", Lease: "L1", Provider: "dns", Operation: "PUT /\x1b[2J"},
 	}
 	list := &pb.ListBlockedResponse{}
 	for count, name := range []string{"acme/custom:none", "acme/custom:one", "acme/custom:two"} {
 		if scope.Match(r.GetScope(), name) {
-			list.Scopes = append(list.Scopes, &pb.ClosedState{Scope: name, Epoch: 8, Closure: &pb.Closure{Calls: effects[:count]}})
+			closure := &pb.Closure{Calls: effects[:count], Last: &pb.Lease{Id: "L1", EndReason: string(lease.Released)}}
+			list.Scopes = append(list.Scopes, &pb.ClosedState{Scope: name, Epoch: 8, Closure: closure})
 			list.Total++
 		}
 	}
@@ -97,4 +98,34 @@ func TestReopen_QuotesAdvisedCommand(t *testing.T) {
 	code, _, said := reopen(t, config, "acme/custom:none", "--outcome", "failed", "--without", "pool-*", "--seen", "it's $OLD")
 	require.Equal(t, cli.ExitBlocked, code)
 	require.Contains(t, said, `--without 'pool-*' --seen 'it'\''s $OLD'`)
+}
+
+// changedClosure is unknownEffects with a change to what has blocked the scope.
+type changedClosure struct {
+	unknownEffects
+	change func(*pb.Closure)
+}
+
+func (c changedClosure) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
+	list, err := c.unknownEffects.ListBlocked(ctx, r)
+	c.change(list.GetScopes()[0].GetClosure())
+	return list, err
+}
+
+func TestReopen_NeedsEffectIDIfALaterReportCanReplaceTheEffect(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*pb.Closure){
+		"expired":       func(c *pb.Closure) { c.Last.EndReason = string(lease.Expired) },
+		"another lease": func(c *pb.Closure) { c.Last.Id = "L2" },
+		"unreported":    func(c *pb.Closure) { c.UnreportedNodes = []string{"n1"} },
+	} {
+		config := serveService(t, changedClosure{change: change})
+		code, rows, said := reopen(t, config, "acme/custom:one", "--epoch", "8", "--outcome", "failed", "--seen", "fine")
+		require.Equal(t, cli.ExitBlocked, code, name)
+		require.Empty(t, rows, name)
+		require.Contains(t, said, "forgeyard reopen acme/custom:one --epoch 8 --effect E1 --outcome OUTCOME --seen fine", name)
+
+		code, _, said = reopen(t, config, "acme/custom:one", "--effect", "E1", "--outcome", "failed", "--seen", "fine")
+		require.Zero(t, code, said)
+	}
 }

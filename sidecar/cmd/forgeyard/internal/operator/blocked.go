@@ -39,7 +39,7 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 					if n := len(list.GetScopes()) - len(urgent); n > 0 {
 						a.Say("not listed, because their reset hooks need no operator: %d. See `forgeyard devices`", n)
 					}
-					if left := reportsDueIn(cmd.Context(), c, urgent); left > 0 {
+					if left := reportsDueIn(cmd.Context(), c, formatWithoutFlag(urgent...) != ""); left > 0 {
 						a.Say("the nodes report their unfinished requests in %s, and scopes without any then reopen automatically. List them again after that", left)
 						return nil
 					}
@@ -59,8 +59,8 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 
 // reportsDueIn returns what is left of the pause after a data loss, if a scope waits for reports. Every node
 // counts as silent until then, also a connected one. It returns 0 if the status cannot be read.
-func reportsDueIn(ctx context.Context, c pb.ConcurrencyServiceClient, scopes []*pb.ClosedState) time.Duration {
-	if formatWithoutFlag(scopes...) == "" {
+func reportsDueIn(ctx context.Context, c pb.ConcurrencyServiceClient, hasSilentNodes bool) time.Duration {
+	if !hasSilentNodes {
 		return 0
 	}
 	status, err := c.GetStatus(ctx, &pb.GetStatusRequest{})
@@ -102,8 +102,10 @@ func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
 	a.Say("%s is %s: %s", s.GetScope(), strings.TrimSuffix(s.GetState(), "-for-reconciliation"), s.GetReason())
-	for _, e := range calls {
-		a.Say("%s", describeUnknownEffect(e))
+	if !isOnlyEffectInReason(s) {
+		for _, e := range calls {
+			a.Say("%s", describeUnknownEffect(e))
+		}
 	}
 	for _, line := range adviseReopen(s, calls, s.GetClosure().GetSilentNodes()) {
 		a.Say("%s", line)

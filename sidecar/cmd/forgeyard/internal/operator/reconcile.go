@@ -25,9 +25,10 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				reportsDue := reportsDueIn(cmd.Context(), c, len(r.GetEvidence().GetSilentNodes()) > 0)
 				return a.Print(r, func(g *show.Grid) {
 					writeEvidence(g, r.GetEvidence())
-					writeEvidenceNextStep(g, r.GetEvidence())
+					writeEvidenceNextStep(g, r.GetEvidence(), reportsDue)
 				})
 			})
 		}}

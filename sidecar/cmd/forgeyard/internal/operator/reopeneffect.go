@@ -42,6 +42,8 @@ func (r *reopenRun) chooseOnlyEffect(a *cli.App, args []string) error {
 		a.Say("%s has %d effects without an outcome, so nothing was changed: each needs --effect and --outcome", s.GetScope(), len(effects))
 	case len(r.outcomes) > 1:
 		a.Say("%s has one effect without an outcome, but --outcome is given %d times, so nothing was changed", s.GetScope(), len(r.outcomes))
+	case mayEffectsHaveChanged(s.GetClosure()):
+		a.Say("%s needs --effect, so nothing was changed: a node can report other effects than those that you have checked", s.GetScope())
 	default:
 		r.chosen = effects[0]
 		r.checked[0].Resolutions = []*pb.Resolution{{Effect: r.chosen.GetId(), Outcome: r.outcomes[0], Seen: r.seen}}
@@ -49,6 +51,17 @@ func (r *reopenRun) chooseOnlyEffect(a *cli.App, args []string) error {
 	}
 	r.printEffectsAndCommand(a, s)
 	return &cli.ExitError{Code: cli.ExitBlocked}
+}
+
+// mayEffectsHaveChanged reports whether the only effect of c may be another one than the operator has seen
+// under the same epoch. A release, also for a process that is gone, lists all effects of its lease at
+// once. After any other end, the node reports them later.
+func mayEffectsHaveChanged(c *pb.Closure) bool {
+	last := c.GetLast()
+	isOfLastLease := c.GetCalls()[0].GetLease() == last.GetId()
+	end := lease.EndReason(last.GetEndReason())
+	wasReleased := end == lease.Released || end == lease.CallerGone
+	return !isOfLastLease || !wasReleased || len(c.GetUnreportedNodes()) > 0
 }
 
 // printEffectResult names the effect that got the outcome, because the operator has not named it.

@@ -2,6 +2,8 @@ package operator
 
 import (
 	"fmt"
+	"strings"
+	"time"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -18,6 +20,12 @@ func describeUnknownEffect(m *pb.Effect) string {
 		return name + " has an unknown outcome"
 	}
 	return name + ": " + e.DescribeUnknown()
+}
+
+// isOnlyEffectInReason reports whether a line about the effects of s would only repeat its reason.
+func isOnlyEffectInReason(s *pb.ClosedState) bool {
+	effects, err := wire.FromEffects(s.GetClosure().GetCalls())
+	return err == nil && len(effects) == 1 && strings.Contains(s.GetReason(), effects[0].DescribeUnknown())
 }
 
 // adviseReopen returns the next step at a closed scope, and the setting that prevents a repeat. calls are
@@ -43,7 +51,8 @@ func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []stri
 }
 
 // writeEvidenceNextStep ends the evidence of a blocked scope that nobody holds and no reset hook takes.
-func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence) {
+// reportsDue is what is left of the pause after a data loss.
+func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duration) {
 	if e.GetScope().GetState() != string(lease.Blocked) || e.GetHolder() != nil {
 		return
 	}
@@ -51,6 +60,10 @@ func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence) {
 		if ended, err := wire.FromLease(l); err == nil && ended.IsResetDue() {
 			return
 		}
+	}
+	if reportsDue > 0 {
+		g.Line("\nThe nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", reportsDue)
+		return
 	}
 	var calls []*pb.Effect
 	for _, r := range e.GetEffects() {
