@@ -169,8 +169,8 @@ func checkUnknownCalls(f *facts) verdict {
 	}
 	for _, p := range f.peers {
 		for _, h := range p.Doubtful {
-			v.addFinding(Warning, "Node %s still holds %s, and has %s with an unknown outcome.", h.Node, h.Scope, formatCount(h.Unknown, "call")).withScope(h.Scope).
-				setAdvice("List the calls, and check the provider.", cliPrefix+"effects --state unknown --scope "+h.Scope.String())
+			v.addFinding(Warning, "Node %s still holds %s, and has %s with an unknown outcome.", h.Node, h.Scope, formatCount(h.Unknown, "write")).withScope(h.Scope).
+				setAdvice("List the writes, and check the provider.", cliPrefix+"effects --state unknown --scope "+h.Scope.String())
 		}
 	}
 	return v

@@ -24,7 +24,7 @@ func allChecks() []check {
 		{"epochs", "No epoch went backwards", requireRecords(checkEpochs)},
 		{"unreconciled", "No scope waits for an operator", requireRecords(checkUnreconciled)},
 		{"data-loss", "No decision may be lost", requireRecords(checkDataLoss)},
-		{"unknown-calls", "Every call has a known outcome", requireRecords(checkUnknownCalls)},
+		{"unknown-calls", "Every write has a known outcome", requireRecords(checkUnknownCalls)},
 		{"unknown-keys", "Every idempotency key has a known outcome", requireRecords(checkUnknownKeys)},
 		{"audit-chain", "The audit log is unbroken", checkAuditChain},
 		{"orphaned-reservations", "No reservation is orphaned", requireRecords(checkOrphanedReservations)},

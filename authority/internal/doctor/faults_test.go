@@ -57,7 +57,7 @@ func TestUnknownCalls_CountOnlyIfTheyWouldBlock(t *testing.T) {
 
 		changed := append(rules(3), policy.Rule{Match: shop, Why: "it deploys now", OnUncleanEnd: lease.ReconcileAfter})
 		require.Empty(t, b.Policies.Replace(policy.Config{Version: 1, Rules: changed}))
-		b.requireFinding("unknown-calls", Warning, "has 50 calls")
+		b.requireFinding("unknown-calls", Warning, "has 50 writes")
 	})
 }
 
@@ -156,7 +156,7 @@ func outcomeFaults() []fault {
 			b.block(staging, true)
 			b.doctor.cfg.Limits.Ignore = append(b.doctor.cfg.Limits.Ignore, "unreconciled") // the scope is blocked too
 		}},
-		{"a call of a running lease", "unknown-calls", Warning, "has 2 calls with an unknown outcome", func(b *bench) { b.connectOwner(b.node, b.held, 2) }},
+		{"a call of a running lease", "unknown-calls", Warning, "has 2 writes with an unknown outcome", func(b *bench) { b.connectOwner(b.node, b.held, 2) }},
 		{"a key that is unknown", "unknown-keys", Warning, "deploy-42", func(b *bench) {
 			lostKey(b)
 			b.node.BeginKey("deploy-42", 1)

@@ -154,7 +154,7 @@ func byKeyboard(b *browser) {
 func reopenWhatWasChecked(b *browser) {
 	b.runStep("tick", "It was not done")
 	b.runStep("fill", "What did you check?", "the provider still has plan 6")
-	b.runStep("click", "Resolve and reopen")
+	b.runStep("click", "Record and reopen")
 	b.runStep("see", "1 scope is open again.")
 	b.visitPage("/blocked", "blocked", "One decision can open 8.")
 	b.runStep("click", "tick all")

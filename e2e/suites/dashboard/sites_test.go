@@ -139,7 +139,7 @@ func TestAPersonMovesADomainAndTakesItBackByThePages(t *testing.T) {
 
 	v.waitForText("/leases", europe+" waits for an operator")
 	require.NotContains(t, v.open("/").Text(), "Nothing needs you")
-	require.Contains(t, v.open(scopePage(berlin)).Text(), "the calls of the other site are not known here")
+	require.Contains(t, v.open(scopePage(berlin)).Text(), "the writes of the other site are not known here")
 	checkEverySitePage(t, east)
 	v.pressUntilText("State ok", v.click(v.open(domainPagePath("/domain", europe)), "Open it"), "Open it", "scopes", "on", "seen", hostile, "name", europe)
 	require.NotContains(t, v.open("/leases").Text(), "waits for an operator")

@@ -103,7 +103,7 @@ func adviseManualReconcile(x Explanation) []string {
 	}
 	return []string{
 		fmt.Sprintf("%s. The claim expires in %s.", claimed, coordinator.RoundForDisplay(h.ExpiresIn)),
-		"Wait until that operator has resolved the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch),
+		"Wait until that operator has reopened the scope. To end the claim: " + forceReleaseCommandLine(x, h.Epoch),
 	}
 }
 
@@ -137,7 +137,7 @@ func describeSidecarReport(x Explanation) []string {
 	}
 	out := []string{}
 	for _, hold := range x.Holds {
-		out = append(out, fmt.Sprintf("Its sidecar reports: %s, calls in flight: %d, effects with an unknown outcome: %d.", hold.State, hold.InFlight, hold.Unknown))
+		out = append(out, fmt.Sprintf("Its sidecar reports: %s, writes in flight: %d, effects with an unknown outcome: %d.", hold.State, hold.InFlight, hold.Unknown))
 	}
 	return out
 }
