@@ -95,26 +95,24 @@ func describeBlockAtEnd(l Lease, s Session, how endDetails) string {
 	return reason
 }
 
-// maxExtendedReason bounds, in bytes, a reason that names several leases.
+// maxExtendedReason is the length, in bytes, beyond which a reason names no further lease.
 const maxExtendedReason = 400
-
-const moreUncleanEnds = "more leases have ended uncleanly"
 
 // extendBlockReason adds the cause of a further lease to the reason of a blocked scope with a capacity.
 // It cannot count the effects of all leases, because the evidence is not loaded when a lease ends.
 // It omits the id of l, because a reason with that id would send a second webhook for the same block.
 func extendBlockReason(rec Record, l Lease, q Quiescence) Change {
-	if strings.HasSuffix(rec.Reason, moreUncleanEnds) {
+	if len(rec.Reason) > maxExtendedReason {
 		return Change{}
 	}
 	cause := "another lease, of " + l.Holder.String() + ", has ended uncleanly"
 	if len(q.Left) > 0 {
 		cause = q.describeEffects() + " (another lease, of " + l.Holder.String() + ")"
 	}
-	if len(rec.Reason)+len(cause) > maxExtendedReason {
-		cause = moreUncleanEnds
-	}
 	rec.Reason = joinDetail(rec.Reason, cause)
+	if len(rec.Reason) > maxExtendedReason {
+		rec.Reason = joinDetail(rec.Reason, "any further leases are not named here")
+	}
 	return Change{Scope: &rec}
 }
 

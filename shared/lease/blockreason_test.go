@@ -163,6 +163,6 @@ func TestBlockReason_NamesFurtherLeasesOfACapacity(t *testing.T) {
 		b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{Ref: ref, Why: lease.Released, Quiescence: left}))
 	}
 	require.Regexp(t, `^POST /rollouts at plans got 500, [^;]*lease L0 of [^;]*; POST /rollouts at plans got 501, `, b.c.Scope.Reason)
-	require.Regexp(t, `\); more leases have ended uncleanly$`, b.c.Scope.Reason)
-	require.Less(t, len(b.c.Scope.Reason), 500)
+	require.Regexp(t, `\); any further leases are not named here$`, b.c.Scope.Reason)
+	require.Less(t, len(b.c.Scope.Reason), 600)
 }

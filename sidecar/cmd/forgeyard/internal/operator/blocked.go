@@ -101,11 +101,8 @@ func printUnknownCallAdvice(a *cli.App, scopes []*pb.ClosedState) {
 // printScopeAdvice says why s is closed, and gives the next step that `explain` gives.
 func printScopeAdvice(a *cli.App, s *pb.ClosedState) {
 	calls := s.GetClosure().GetCalls()
-	a.Say("%s is %s: %s", s.GetScope(), strings.TrimSuffix(s.GetState(), "-for-reconciliation"), s.GetReason())
-	if !isOnlyEffectInReason(s) {
-		for _, e := range calls {
-			a.Say("%s", describeUnknownEffect(e))
-		}
+	for _, line := range describeClosure(s) {
+		a.Say("%s", line)
 	}
 	for _, line := range adviseReopen(s, calls, s.GetClosure().GetSilentNodes()) {
 		a.Say("%s", line)

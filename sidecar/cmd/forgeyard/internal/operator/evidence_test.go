@@ -41,3 +41,15 @@ func TestAdviseReopen_TellsAViewerToAskAnOperator(t *testing.T) {
 	closed.ReopenDenied = true
 	require.Equal(t, []string{lease.AskOperator}, adviseReopen(closed, nil, nil))
 }
+
+func TestDescribeClosure_NamesTheOnlyEffectOnce(t *testing.T) {
+	t.Parallel()
+	const prod = "acme/environment:prod"
+	write := &pb.Effect{Id: "E1", Scope: prod, Provider: "plans", Operation: "POST /rollouts", State: "unknown", Status: 202}
+	closure := &pb.Closure{Cause: causeUnknownOutcome, Calls: []*pb.Effect{write}}
+	closed := &pb.ClosedState{Scope: prod, State: "blocked-for-reconciliation", Reason: "node a went silent", Closure: closure}
+	require.Len(t, describeClosure(closed), 1)
+	require.Contains(t, describeClosure(closed)[0], prod+" is blocked: POST /rollouts at plans got 202")
+	closure.Cause = "silent-node"
+	require.Len(t, describeClosure(closed), 2)
+}

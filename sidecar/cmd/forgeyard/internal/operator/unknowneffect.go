@@ -12,6 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
+// causeUnknownOutcome is the cause of a closure whose nodes have reported an effect without an outcome.
+const causeUnknownOutcome = "unknown-outcome"
+
 // describeUnknownEffect names an effect without an outcome, and says why it has none.
 func describeUnknownEffect(m *pb.Effect) string {
 	name := fmt.Sprintf("effect %s of %s", m.GetId(), show.When(m.GetStartedAt()))
@@ -22,10 +25,20 @@ func describeUnknownEffect(m *pb.Effect) string {
 	return name + ": " + e.DescribeUnknown()
 }
 
-// isOnlyEffectInReason reports whether a line about the effects of s would only repeat its reason.
-func isOnlyEffectInReason(s *pb.ClosedState) bool {
-	effects, err := wire.FromEffects(s.GetClosure().GetCalls())
-	return err == nil && len(effects) == 1 && strings.Contains(s.GetReason(), effects[0].DescribeUnknown())
+// describeClosure says why s is closed, and names each effect without an outcome. If one effect is the
+// whole cause, one line does both.
+func describeClosure(s *pb.ClosedState) []string {
+	state := s.GetScope() + " is " + strings.TrimSuffix(s.GetState(), "-for-reconciliation")
+	calls := s.GetClosure().GetCalls()
+	effects, err := wire.FromEffects(calls)
+	if err == nil && len(effects) == 1 && s.GetClosure().GetCause() == causeUnknownOutcome {
+		return []string{fmt.Sprintf("%s: %s (effect of %s)", state, effects[0].DescribeUnknown(), show.When(calls[0].GetStartedAt()))}
+	}
+	lines := []string{state + ": " + s.GetReason()}
+	for _, e := range calls {
+		lines = append(lines, describeUnknownEffect(e))
+	}
+	return lines
 }
 
 // adviseReopen returns the next step at a closed scope, and the setting that prevents a repeat. calls are
