@@ -99,7 +99,8 @@ func TestRunHandsItsScopeOnWhenItSucceeds(t *testing.T) {
 	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	code, _ := p.end()
 	require.Zero(t, code, p.stderr())
-	require.Equal(t, node.Ending{HandOnTo: heir.status().Request, Result: lease.JobResult{Status: lease.JobSucceeded}}, released(t, s).Ending)
+	// The command was told to end, so its result is unknown, but it has exited with 0.
+	require.Equal(t, node.Ending{HandOnTo: heir.status().Request}, released(t, s).Ending)
 	code, _ = heir.end()
 	require.Zero(t, code)
 	stranger.end()
