@@ -24,7 +24,7 @@ func (unknownEffects) ListBlocked(_ context.Context, r *pb.ListBlockedRequest) (
 	list := &pb.ListBlockedResponse{}
 	for count, name := range []string{"acme/custom:none", "acme/custom:one", "acme/custom:two"} {
 		if scope.Match(r.GetScope(), name) {
-			closure := &pb.Closure{Calls: effects[:count], Last: &pb.Lease{Id: "L1", EndReason: string(lease.Released)}}
+			closure := &pb.Closure{Calls: effects[:count], Last: &pb.Lease{Id: "L1", EndReason: string(lease.Released), Exclusive: true}}
 			list.Scopes = append(list.Scopes, &pb.ClosedState{Scope: name, Epoch: 8, Closure: closure})
 			list.Total++
 		}
@@ -117,6 +117,7 @@ func TestReopen_NeedsEffectIDIfALaterReportCanReplaceTheEffect(t *testing.T) {
 	for name, change := range map[string]func(*pb.Closure){
 		"expired":       func(c *pb.Closure) { c.Last.EndReason = string(lease.Expired) },
 		"another lease": func(c *pb.Closure) { c.Last.Id = "L2" },
+		"shared scope":  func(c *pb.Closure) { c.Last.Exclusive = false },
 		"unreported":    func(c *pb.Closure) { c.UnreportedNodes = []string{"n1"} },
 	} {
 		config := serveService(t, changedClosure{change: change})

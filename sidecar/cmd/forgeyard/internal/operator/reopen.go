@@ -44,9 +44,10 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "reopen <scope or pattern>...", Short: "Reopen blocked scopes that you have checked",
 		Long: "Record what you have checked, and reopen blocked scopes.\n\n" +
-			"If one effect of the scope has an unknown outcome, give --outcome. If several have, or if the\n" +
-			"lease expired or was revoked, give --effect and --outcome for each. `forgeyard blocked` prints\n" +
-			"that command. Add --epoch if the scope may have been reopened and blocked again since your check.\n\n" +
+			"If one effect of the scope has an unknown outcome, give --outcome. Give --effect and --outcome\n" +
+			"for each effect if there are several, if the lease expired or was revoked, or if the scope admits\n" +
+			"several holders. `forgeyard blocked` prints that command. Add --epoch if the scope may have been\n" +
+			"reopened and blocked again since your check.\n\n" +
 			"A pattern matches only scopes that had no request in flight. Each scope succeeds or fails\n" +
 			"separately. The exit code is 118 if one of them stays closed.",
 		Example: "  forgeyard reopen acme/environment:prod --outcome failed --seen 'no deployment 42 at the provider'\n" +
@@ -68,7 +69,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
-	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of an effect with an unknown outcome, needed if there are several, or if the lease expired or was revoked; can be repeated")
+	cmd.Flags().StringArrayVar(&r.effects, "effect", nil, "id of the effect that --outcome belongs to; can be repeated")
 	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "outcome of the effect: succeeded, failed, or unknown, which keeps its key refused")
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")

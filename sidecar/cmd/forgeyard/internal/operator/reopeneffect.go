@@ -55,13 +55,14 @@ func (r *reopenRun) chooseOnlyEffect(a *cli.App, args []string) error {
 
 // mayEffectsHaveChanged reports whether the only effect of c may be another one than the operator has seen
 // under the same epoch. A release, also for a process that is gone, lists all effects of its lease at
-// once. After any other end, the node reports them later.
+// once. After any other end, the node reports them later. On a shared scope, another holder can add its own.
 func mayEffectsHaveChanged(c *pb.Closure) bool {
 	last := c.GetLast()
 	isOfLastLease := c.GetCalls()[0].GetLease() == last.GetId()
 	end := lease.EndReason(last.GetEndReason())
 	wasReleased := end == lease.Released || end == lease.CallerGone
-	return !isOfLastLease || !wasReleased || len(c.GetUnreportedNodes()) > 0
+	hasAllReports := wasReleased && len(c.GetUnreportedNodes()) == 0
+	return !isOfLastLease || !hasAllReports || !last.GetExclusive()
 }
 
 // printEffectResult names the effect that got the outcome, because the operator has not named it.

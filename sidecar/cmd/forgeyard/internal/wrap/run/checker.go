@@ -91,7 +91,8 @@ func (c *checker) checkAll(ctx context.Context, signals <-chan os.Signal) error 
 	return nil
 }
 
-// handleJobEvent asks for a check whenever the request of the job is parked by another block.
+// handleJobEvent asks for a check whenever the request of the job is parked by another block, or the
+// reason of the block has changed.
 func (c *checker) handleJobEvent(ctx context.Context, e client.Event) {
 	isNew := e.Place.Parked != c.parked
 	c.parked = e.Place.Parked
