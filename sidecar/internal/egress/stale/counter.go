@@ -67,7 +67,7 @@ func (c *Counter) Count(t ownership.Term, w Write) uint64 {
 	defer c.mu.Unlock()
 	count := c.byLease[t.Lease]
 	if count == nil {
-		count = &leaseCount{Total: Total{Scope: t.Scope, Lease: t.Lease, Epoch: t.Epoch, First: c.describeWrite(w)}}
+		count = &leaseCount{Total: Total{Scope: t.Scope, Lease: t.Lease, Epoch: t.Epoch, First: describeWrite(w)}}
 		c.addLocked(count)
 	}
 	count.Writes++
@@ -105,7 +105,7 @@ func (c *Counter) signalQueued() {
 }
 
 // describeWrite masks whatever could be a hold key or a token.
-func (c *Counter) describeWrite(w Write) string {
+func describeWrite(w Write) string {
 	operation := effect.MaskSecrets(w.Operation)
 	provider := effect.MaskSecrets(w.Provider)
 	return clipText(clipText(operation, maxOperation)+" at "+provider, maxDescription)
