@@ -72,6 +72,17 @@ func (b *bench) interval() {
 	b.beats()
 }
 
+// awaitNextAccount confirms heartbeats until the keeper sends an account. One heartbeat may not be
+// enough: the keeper can handle it before the response to the last account.
+func (b *bench) awaitNextAccount() *call {
+	b.t.Helper()
+	b.eventually(func() bool {
+		b.interval()
+		return b.link.asked(accounts) > 0
+	}, "the account was not sent again")
+	return b.link.next(accounts)
+}
+
 // TestI6_AReturningNodeAccountsForWhatItKnows over a restart, in a new session.
 func TestI6_AReturningNodeAccountsForWhatItKnows(t *testing.T) {
 	t.Parallel()
@@ -114,8 +125,7 @@ func TestI6_AnAccountNamesWhatIsUnknown(t *testing.T) {
 	b.interval()
 	require.Zero(t, b.link.asked(accounts), "nothing is new")
 	b.journal.Reconcile(e.ID, effect.Failed, "no such plan")
-	b.interval()
-	require.Zero(t, b.link.next(accounts).command.Account.Unknown)
+	require.Zero(t, b.awaitNextAccount().command.Account.Unknown)
 }
 
 // TestI7_ANodeLearnsWhatSomebodyElseSaw: the effect was resolved elsewhere, and
@@ -151,8 +161,7 @@ func TestI6_AnAccountThatWasRefusedComesAgain(t *testing.T) {
 	b.restart()
 	b.returned(expired(l))
 	b.link.next(accounts).answer(lease.Answer{Code: lease.Rejected, Reason: lease.SessionExpired})
-	b.interval()
-	b.settled(b.link.next(accounts), l)
+	b.settled(b.awaitNextAccount(), l)
 }
 
 // TestI6_AnotherJournalAccountsForNothing: it must not say 0.
