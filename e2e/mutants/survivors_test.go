@@ -8,6 +8,7 @@ func survivorGuards() []mutant {
 	return []mutant{
 		{"I5: a receipt needs a search that finds no process", survivors, "if len(found) == 0 && p.isFinal {", "if p.isFinal {", storyBreaks("survivor-after-a-release", "I5")},
 		{"I5: survivors are reported", survivors, "if isStillHeld || ", "if true || isStillHeld || ", story("survivor-after-a-forced-release")},
+		{"I5: survivors are reported under all scopes of their command", survivors, "if other != h && other.stage.isHeld() {", "if false {", story("survivor-under-two-scopes")},
 		{"I5: time ends no drain with survivors", settle, "if l.hasSurvivors() && !f.isSessionSilent(s, f.scopeLockDelay(p)) {", "if false {", rules + " -run=Survivors"},
 		{"I5: survivors block a scope whatever its policy", settle, "if l.hasSurvivors() && !how.clean {", "if false {", storyBreaks("survivor-and-a-long-restart", "I5")},
 		{"I5: no reset and no check beside survivors", "shared/lease/survivors.go", "if i < 0 || c.Scope.State != Blocked {", "if i < 0 || true {", rules + " -run=Survivors"},

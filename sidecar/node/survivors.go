@@ -287,8 +287,7 @@ func (n *survivors) onAllGone(h *hold) {
 	n.resetHooks.startDueHooks()
 }
 
-// reportSurvivors repeats the report in each interval, because the authority may have lost it. A lease
-// that another hold still has needs none: it stays, and nothing would take the report back.
+// reportSurvivors repeats the report in each interval, because the authority may have lost it.
 func (n *survivors) reportSurvivors(h *hold) {
 	p := n.byHold[h]
 	names := describeSurvivors(p.found)
@@ -296,17 +295,43 @@ func (n *survivors) reportSurvivors(h *hold) {
 		p.reported = true
 		n.addReport(Report{What: SurvivorsFound, Lease: h.leaseRef(), Detail: names})
 	}
+	for _, affected := range n.listAffectedHolds(h) {
+		if n.sendSurvivorReport(affected, names) {
+			p.reportAt = n.fromNow(n.cfg.Budget.Interval)
+		}
+	}
+}
+
+// listAffectedHolds returns h, and the holds that its command still has. The command is killed when it
+// loses one scope, and what survives that works in all of them. The node may be cut off before the
+// others end, so they are reported now.
+func (n *survivors) listAffectedHolds(h *hold) []*hold {
+	affected := []*hold{h}
+	if _, hasCommand := n.findTree(h, commandVariable(h.request)); !hasCommand {
+		return affected
+	}
+	for _, other := range h.request.holds {
+		if other != h && other.stage.isHeld() {
+			affected = append(affected, other)
+		}
+	}
+	return affected
+}
+
+// sendSurvivorReport reports whether it has sent one. A lease that another hold still has needs none: it
+// stays, and nothing would take the report back.
+func (n *survivors) sendSurvivorReport(h *hold, names string) bool {
 	ref := h.leaseRef()
 	if h.isUse() {
 		ref = h.delegation.LeaseRef
 	}
-	isStillHeld := slices.ContainsFunc(n.holds.byLease[h.lease], func(other *hold) bool { return other.stage.isHeld() })
+	isStillHeld := slices.ContainsFunc(n.holds.byLease[h.lease], func(other *hold) bool { return other != h && other.stage.isHeld() })
 	if isStillHeld || !n.session.isActive() || n.reporting[ref.Lease] {
-		return
+		return false
 	}
 	n.reporting[ref.Lease] = true
-	p.reportAt = n.fromNow(n.cfg.Budget.Interval)
 	n.session.sendCommand(Command{Result: &ResultCommand{LeaseRef: ref, Survivors: names}})
+	return true
 }
 
 func (n *survivors) handleReportReply(r *Reply) {
