@@ -87,6 +87,11 @@ func (s *Service) receiveDomainState(ctx context.Context, before, after domain.S
 			t.gains[d.Pattern] = d
 		}
 	}
+	for _, p := range t.listConfirmedAfterRestore(after) {
+		if err := s.markLostImport(ctx, t, p); err != nil {
+			return withoutGains(a.Message, t.gains), false, err
+		}
+	}
 	if a.Copy == nil && len(t.gains) == 0 {
 		return a.Message, false, nil
 	}
