@@ -28,6 +28,7 @@ func arrivalRules() []mutant {
 		{"S15: an owner is later than every move of the site that confirms it", "shared/domain/learn.go", "r.Last.Generation = max(r.Last.Generation, c.Last.Generation)", "", "./shared/domain -run=TestS15_AnOwnerIsLater"},
 		{"S16: a handover before the join carries state", "shared/domain/learn.go", " || r.Unfetched && r.Partner(s.Site) == from", "", inMemoryTest("TestS16_AHandoverBeforeTheJoin")},
 		{"S16: an owner lists what it lifts after a lost import", sitesFolder + "lostimport.go", "if c.isImported() || c.From != t.from {", "if true {", story("sites-failover-loses-the-import")},
+		{"S14: a receipt shows a snapshot after the site has come back", "authority/internal/engine/decide/decider.go", " && g < loaded.Generation", "", storyBreaks("sites-receipt-shows-a-snapshot", "I5")},
 		{"S16: a domain comes only with its whole copy", sitesFolder + "transfer.go", "a.Copy != nil && c.Final != t.gains[p].Nonce:", "false:", inMemoryTest("TestS16_ManyKeys")},
 		{"S16: a takeover imports the copy", sitesFolder + "transfer.go", "if !dryRun {", "if false {", inMemoryTest("TestS16_ATakeoverHasWhat")},
 		{"S16: a copy is imported once", sitesFolder + "transfer.go", "if !c.isImported() {", "if true {", inMemoryTest("TestS16_ASiteThatTakesBack")},

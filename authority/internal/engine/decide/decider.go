@@ -260,8 +260,10 @@ func replayStoredResult(c Command, earlier store.Stored) Result {
 }
 
 // checkWitnessesNotAhead fails with *AheadError if a witness is ahead of the store. A witness of an
-// older generation does not count, because every later grant is above it. Neither does one in a
-// domain that the site does not serve, whose generation is raised before the site serves it.
+// older generation does not count, because its data loss has been handled. The generation of its domain
+// alone does not show that: it also rises when a site starts from a snapshot that nobody has noticed.
+// Neither does a witness count in a domain that the site does not serve, whose generation is raised
+// before the site serves it.
 func checkWitnessesNotAhead(f lease.Facts, cmds []Command, loaded store.Loaded) error {
 	var found *AheadError
 	for _, c := range cmds {
@@ -271,7 +273,8 @@ func checkWitnessesNotAhead(f lease.Facts, cmds []Command, loaded store.Loaded) 
 				continue
 			}
 			g := w.Epoch.Generation()
-			if g < f.GenerationOf(w.Scope) || !f.Serves(w.Scope) {
+			isHandled := g < f.GenerationOf(w.Scope) && g < loaded.Generation
+			if isHandled || !f.Serves(w.Scope) {
 				continue
 			}
 			if found != nil && g <= found.Witness { // report the highest generation
