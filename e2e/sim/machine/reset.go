@@ -86,6 +86,9 @@ func (p *process) endReset(r *reset, result node.Reset) {
 func (p *process) pollDirtyDevices() {
 	p.After(cleanEvery, p.pollDirtyDevices)
 	c := p.uplink.current
+	if p.Site.IsJoining() { // two authorities that have not joined must not use one device
+		return
+	}
 	if !p.uplink.isUsable() || !p.judge.AnyBlocked(p.hasHook) { // that saves time only
 		return
 	}
