@@ -172,8 +172,7 @@ func (g *waitGraph) findHolderObstacles(j *machine.Job, name string) (stuck []bo
 			stuck = append(stuck, g.stuck[other])
 		}
 	}
-	isNested := j.Plan().Inside != ""
-	if isNested && g.site.Judge.HasSurvivors(sc) { // the run before it shares the lease until its last process ends
+	if j.WaitsForSurvivor(sc) {
 		stuck = append(stuck, false)
 	}
 	return stuck

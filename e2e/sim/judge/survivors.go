@@ -28,6 +28,11 @@ func (s *Survivor) End() {
 // HasSurvivors reports whether such a process lives in a scope. An operator can see that on its machine.
 func (j *Judge) HasSurvivors(s scope.Scope) bool { return len(j.ledgerOf(s).survivors) > 0 }
 
+// HasSurvivors reports whether such a process lives under g.
+func (g *Grant) HasSurvivors() bool {
+	return slices.ContainsFunc(g.ledger.survivors, func(s *Survivor) bool { return s.Grant == g })
+}
+
 // NoteContact notes that its node has known of the process during an undisturbed exchange with the
 // authority. That is too late if the authority has opened the scope or granted it again.
 func (s *Survivor) NoteContact() {

@@ -6,6 +6,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // awaitPoll is the pause between two checks of a job for the end of the jobs that it awaits.
@@ -17,6 +18,16 @@ func (j *Job) Awaited() []*Job { return slices.DeleteFunc(slices.Clone(j.awaited
 // IsInside reports whether j runs inside other, at any depth.
 func (j *Job) IsInside(other *Job) bool {
 	return j.parent != nil && (j.parent == other || j.parent.IsInside(other))
+}
+
+// WaitsForSurvivor reports whether a process has outlived its run under a lease that j is to share with a
+// job around it. That run shares the lease until its last process ends.
+func (j *Job) WaitsForSurvivor(s scope.Scope) bool {
+	if j.parent == nil {
+		return false
+	}
+	isOccupied := func(g *judge.Grant) bool { return g.Scope() == s && g.HasSurvivors() }
+	return slices.ContainsFunc(j.parent.grants, isOccupied) || j.parent.WaitsForSurvivor(s)
 }
 
 // checkSoleUser judges I1 for a job that begins to work: whoever else acts under its leases is a job that it
