@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -153,6 +154,25 @@ func TestS16_AHandoverBeforeTheJoinCarriesEverythingAndKeepsWhatTheJoinerHad(t *
 	west.lift(reserved.ID)
 	west.move(acme, "east")
 	require.Equal(t, idempotency.Replayed, east.nodes[0].beginKey("at west").Code)
+}
+
+func TestS8_NoTakeoverFromASiteThatHasNotJoined(t *testing.T) {
+	t.Parallel()
+	c, east, west := addedButNotJoined(t)
+	east.handOverOffline(europe, "west")
+	west.node("n").hold("environment:prod")
+	require.Error(t, west.join("east"), "east hears from west, but the join is rejected")
+	west.down()
+	west.nodes = nil
+	c.pass(time.Minute)
+
+	err := east.takeOver(europe, false)
+	require.Equal(t, domain.NotNow, refusal(t, err))
+	require.ErrorContains(t, err, "west may not have joined yet")
+	require.Equal(t, "west", east.domain(europe).Site)
+
+	require.NoError(t, east.takeOver(europe, true))
+	require.Equal(t, "east", east.domain(europe).Site)
 }
 
 func TestS16_AJoinIsRefusedIfItWouldDropAnything(t *testing.T) {

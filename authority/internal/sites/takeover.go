@@ -52,6 +52,11 @@ func (s *Service) TakeOver(ctx context.Context, p access.Person, t TakeOver) (Ta
 	if err := s.checkSitesAreDown(ctx, r, out.From, t); err != nil {
 		return Taken{}, err
 	}
+	if !t.Destroyed {
+		if err := s.checkOwnersHaveJoined(ctx, r.State, rows); err != nil {
+			return Taken{}, err
+		}
+	}
 	var copied takeoverImport
 	take := func(state domain.State, f domain.Facts) (domain.Change, error) {
 		request := domain.TakeOver{Rows: rows, DownSince: t.DownSince.UTC(), Destroyed: t.Destroyed, By: p.Principal(), Why: t.Reason}
@@ -115,6 +120,30 @@ func (s *Service) checkSitesAreDown(ctx context.Context, r domaincache.Records, 
 	if r.Now.Sub(t.DownSince) < s.cfg.DownFor {
 		return domain.Refuse(domain.StillUp, "down since %s: the other site must have been down for %s, and it is %s",
 			t.DownSince.UTC().Format(time.RFC3339), s.cfg.DownFor, r.Now.UTC().Format(time.RFC3339))
+	}
+	return nil
+}
+
+// checkOwnersHaveJoined fails for a domain that was handed to a site that may not have joined. Such a site
+// knows of no other one. When it is back it asks nobody, and grants beside the new owner.
+func (s *Service) checkOwnersHaveJoined(ctx context.Context, state domain.State, rows []domain.Row) error {
+	for _, row := range rows {
+		owner, isOtherSite := state.Peer(row.Site)
+		hasSentHistory := len(owner.Heard) > 0
+		if !isOtherSite || !row.Unfetched || hasSentHistory {
+			continue
+		}
+		all, err := s.readCopies(ctx)
+		if err != nil {
+			return err
+		}
+		sendsHistories := all.Peers[owner.Name] // they came in the same release as copies
+		if sendsHistories {
+			return domain.Refuse(domain.NotNow,
+				"%s may not have joined yet, and would then grant in %s again when it is back; "+
+					"start it and run `forgeyard sites join` there, or add --destroyed if it will never grant there again",
+				owner.Name, row.Pattern)
+		}
 	}
 	return nil
 }
