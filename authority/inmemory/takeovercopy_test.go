@@ -217,6 +217,38 @@ func TestS16_ACopyContinuesAfterARestoreOfEitherSite(t *testing.T) {
 	}
 }
 
+func TestS16_ARestoredOwnerWaitsUntilItHasCheckedItsCopy(t *testing.T) {
+	t.Parallel()
+	c, east, west := ownerAndStandby(t)
+	failing := false
+	west.cfg.Hook = func(at memory.Point) error {
+		if failing && at.Call == "ReadCopies" {
+			return errors.New("the table is locked")
+		}
+		return nil
+	}
+	backup := west.db.Snapshot()
+	west.replace(east)
+	c.cut = true
+	east.up()
+	west.down()
+	west.db.Restore(backup, memory.Dump)
+	west.up()
+	c.pass(2 * time.Minute)
+	west.learn(west.byFile(east)) // east learns of the takeover, and ends its leases
+	c.pass(pollTime)
+
+	answer := west.byFile(east)
+	failing = true
+	_, err := west.Sites.Learn(t.Context(), answer)
+	failing = false
+	require.Error(t, err)
+	require.False(t, west.domain(acme).Serves("west"), "the request stays open")
+
+	west.learn(west.byFile(east))
+	require.True(t, west.domain(acme).Serves("west"))
+}
+
 func TestS16_ADomainThatIsSplitOffKeepsItsCopy(t *testing.T) {
 	t.Parallel()
 	c, east, west := ownerAndStandby(t)

@@ -55,6 +55,7 @@ func recoveryRules() []mutant {
 		{"a former row admits nobody", dir + "recovery/membership.go", "case a.Verified && isMember(predecessor):", "case slices.ContainsFunc(others, isMember) && !a.Verified:\n\t\treturn []store.ReplicaRow{own}, true, false\n\tcase a.Verified && isMember(predecessor):", storyBreaks("restart-on-a-copy-without-marker", "I2")},
 		{"a commit of a member admits nobody", dir + "recovery/membership.go", "ok && row.Membership == store.Unmanaged && ", "ok && ", storyBreaks("failover-before-an-admission", "I11")},
 		{"a restore marker does not replace a silent member", dir + "recovery/membership.go", "a.Verified && !slices.ContainsFunc(others, isMember)", "a.Verified", storyBreaks("failover-newcomer-with-a-marker", "I11")},
+		{"S14: a receipt shows a snapshot after the site has come back", dir + "decide/decider.go", " && g < loaded.Generation", "", storyBreaks("sites-receipt-shows-a-snapshot", "I5")},
 		{"nothing is claimed during the pause of a newcomer", "shared/lease/claim.go", "f.Switchover || f.Forgotten() > 0", "f.Switchover", storyBreaks("failover-loses-a-claim-at-a-newcomer", "I6")},
 	}
 }

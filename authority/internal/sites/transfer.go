@@ -87,10 +87,10 @@ func (s *Service) receiveDomainState(ctx context.Context, before, after domain.S
 			t.gains[d.Pattern] = d
 		}
 	}
-	for _, p := range t.listConfirmedAfterRestore(after) {
-		if err := s.markLostImport(ctx, t, p); err != nil {
-			return withoutGains(a.Message, t.gains), false, err
-		}
+	waiting := slices.Sorted(maps.Keys(t.gains))
+	confirmed := t.listConfirmedAfterRestore()
+	if err := s.markLostImports(ctx, t, confirmed); err != nil {
+		return withOpenRequests(a.Message, append(waiting, confirmed...)), false, err
 	}
 	if a.Copy == nil && len(t.gains) == 0 {
 		return a.Message, false, nil
@@ -99,8 +99,7 @@ func (s *Service) receiveDomainState(ctx context.Context, before, after domain.S
 	if err == nil && a.Copy != nil {
 		all, behind, err = s.storeUpdates(ctx, t, all, a)
 	}
-	waiting := maps.Clone(t.gains)
-	for _, p := range slices.Sorted(maps.Keys(t.gains)) {
+	for _, p := range slices.Clone(waiting) {
 		if err != nil {
 			break
 		}
@@ -116,17 +115,17 @@ func (s *Service) receiveDomainState(ctx context.Context, before, after domain.S
 			all, err = s.importDomain(ctx, t, all, p, c)
 		}
 		if err == nil {
-			delete(waiting, p)
+			waiting = slices.DeleteFunc(waiting, func(other domain.Pattern) bool { return other == p })
 		}
 	}
-	return withoutGains(a.Message, waiting), behind, err
+	return withOpenRequests(a.Message, waiting), behind, err
 }
 
-// withoutGains returns an answer that leaves the requests for some domains open.
-func withoutGains(a domain.Message, waiting map[domain.Pattern]domain.Entry) domain.Message {
+// withOpenRequests returns an answer that leaves the requests for some domains open.
+func withOpenRequests(a domain.Message, waiting []domain.Pattern) domain.Message {
 	a.Domains = slices.Clone(a.Domains)
 	for i, d := range a.Domains {
-		if _, ok := waiting[d.Pattern]; ok {
+		if slices.Contains(waiting, d.Pattern) {
 			a.Domains[i].Nonce = ""
 			a.Domains[i].Waits = "more of its freezes, drains, ordinals and keys come with the next response"
 		}
