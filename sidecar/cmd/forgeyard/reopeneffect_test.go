@@ -124,6 +124,7 @@ func TestReopen_NeedsEffectIDIfALaterReportCanReplaceTheEffect(t *testing.T) {
 		code, rows, said := reopen(t, config, "acme/custom:one", "--epoch", "8", "--outcome", "failed", "--seen", "fine")
 		require.Equal(t, cli.ExitBlocked, code, name)
 		require.Empty(t, rows, name)
+		require.Equal(t, name == "shared scope", strings.Contains(said, "another holder"), said)
 		require.Contains(t, said, "forgeyard reopen acme/custom:one --epoch 8 --effect E1 --outcome OUTCOME --seen fine", name)
 
 		code, _, said = reopen(t, config, "acme/custom:one", "--effect", "E1", "--outcome", "failed", "--seen", "fine")

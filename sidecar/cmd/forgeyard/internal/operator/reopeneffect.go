@@ -42,6 +42,8 @@ func (r *reopenRun) chooseOnlyEffect(a *cli.App, args []string) error {
 		a.Say("%s has %d effects without an outcome, so nothing was changed: each needs --effect and --outcome", s.GetScope(), len(effects))
 	case len(r.outcomes) > 1:
 		a.Say("%s has one effect without an outcome, but --outcome is given %d times, so nothing was changed", s.GetScope(), len(r.outcomes))
+	case isShared(s.GetClosure()):
+		a.Say("%s needs --effect, so nothing was changed: another holder can have added an effect since you checked", s.GetScope())
 	case mayEffectsHaveChanged(s.GetClosure()):
 		a.Say("%s needs --effect, so nothing was changed: a node can report other effects than those that you have checked", s.GetScope())
 	default:
@@ -55,15 +57,18 @@ func (r *reopenRun) chooseOnlyEffect(a *cli.App, args []string) error {
 
 // mayEffectsHaveChanged reports whether the only effect of c may be another one than the operator has seen
 // under the same epoch. A release, also for a process that is gone, lists all effects of its lease at
-// once. After any other end, the node reports them later. On a shared scope, another holder can add its own.
+// once. After any other end, the node reports them later.
 func mayEffectsHaveChanged(c *pb.Closure) bool {
 	last := c.GetLast()
 	isOfLastLease := c.GetCalls()[0].GetLease() == last.GetId()
 	end := lease.EndReason(last.GetEndReason())
 	wasReleased := end == lease.Released || end == lease.CallerGone
 	hasAllReports := wasReleased && len(c.GetUnreportedNodes()) == 0
-	return !isOfLastLease || !hasAllReports || !last.GetExclusive()
+	return !isOfLastLease || !hasAllReports
 }
+
+// isShared reports whether the last lease of c allowed other holders beside it.
+func isShared(c *pb.Closure) bool { return c.GetLast() != nil && !c.GetLast().GetExclusive() }
 
 // printEffectResult names the effect that got the outcome, because the operator has not named it.
 // If the scope stays closed for lack of an outcome, it prints the command that gives one.
