@@ -106,7 +106,11 @@ func lockDir(dir string) (unlock func(), err error) {
 		f.Close()
 		return nil, fmt.Errorf("%s is in use by another call of init or add-user: %w", dir, err)
 	}
-	return func() { f.Close() }, nil
+	unlock = func() {
+		_ = unix.Flock(int(f.Fd()), unix.LOCK_UN) // a child that is just starting may have a copy of the descriptor
+		f.Close()
+	}
+	return unlock, nil
 }
 
 // listExistingFiles lists the files that Make would have to overwrite.
