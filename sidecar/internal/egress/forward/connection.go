@@ -126,13 +126,33 @@ func (w destination) newConnectEffect() effect.Effect {
 
 // passToHandler passes a connection of the holder's user to the Take function of the provider.
 func (f *Forwarder) passToHandler(caller socketConn, w destination) {
-	if refused := w.checkCallerUser(caller); refused != nil {
+	refused := w.checkCallerUser(caller)
+	switch {
+	case refused == nil:
+		w.acknowledgeConnect(caller)
+		w.take(w.key, caller)
+	case !w.isConnect && isClosedUnused(caller): // no request is lost, so there is nothing to record
+		caller.Close()
+	default:
 		f.recordRefusal(w, refused)
 		w.rejectCaller(caller, refused)
-		return
 	}
-	w.acknowledgeConnect(caller)
-	w.take(w.key, caller)
+}
+
+// isClosedUnused reports whether a caller has closed its connection without sending anything. Port checks
+// do that, and so do HTTP clients with a spare connection. The kernel no longer knows their user.
+func isClosedUnused(caller socketConn) bool {
+	raw, err := caller.SyscallConn()
+	if err != nil {
+		return false
+	}
+	isAtEnd := false
+	err = raw.Control(func(fd uintptr) {
+		var one [1]byte
+		n, _, err := syscall.Recvfrom(int(fd), one[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+		isAtEnd = n == 0 && err == nil
+	})
+	return err == nil && isAtEnd
 }
 
 // checkUserAndAdmit admits only the holder's user, and only while the hold is owned.

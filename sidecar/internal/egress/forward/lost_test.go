@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -39,6 +40,18 @@ func TestAnOwnAddressStaysOpenUntilTheLostHoldIsForgotten(t *testing.T) {
 	b.gate.Forget(b.hold.Term.Key)
 	_, err = net.Dial("tcp", address)
 	require.ErrorIs(t, err, syscall.ECONNREFUSED)
+}
+
+func TestAnUnusedConnectionIsNotRecordedAsRejected(t *testing.T) {
+	t.Parallel()
+	b := setupWith(t, taking(), nil)
+	for range 200 { // most are closed before the forwarder asks for their user
+		require.NoError(t, b.dial().Close())
+	}
+	_, err := io.ReadAll(b.dial())
+	require.NoError(t, err)
+	b.stop()
+	require.Empty(t, b.journal.List(journal.Filter{}))
 }
 
 func TestAnOwnAddressClosesAfterARelease(t *testing.T) {
