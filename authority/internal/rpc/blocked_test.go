@@ -51,7 +51,7 @@ func TestI6_OneDecisionOpensOnlyWhatWasSeenAndHasNoUnknownCall(t *testing.T) {
 	b := setup(t)
 	holder := b.join("node-a", "acme")
 	call := effectUnder(holder.hold(prod), "started")
-	holder.reportEffects(call)
+	holder.storeEffects(call)
 	holder.hold(clean)
 	holder.hold(changed)
 	b.expire()

@@ -23,6 +23,19 @@ func (s *sidecar) reportEffects(effects ...*pb.Effect) *pb.HeartbeatAnswer {
 	return s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Heartbeat{Heartbeat: beat}}).GetHeartbeat()
 }
 
+// storeEffects sends effects until the authority has taken them, as a sidecar does. The response to one
+// heartbeat does not wait for a slow store.
+func (s *sidecar) storeEffects(effects ...*pb.Effect) {
+	s.t.Helper()
+	const maxHeartbeats = 100
+	for range maxHeartbeats {
+		if s.reportEffects(effects...).GetEffectsTaken() {
+			return
+		}
+	}
+	require.FailNow(s.t, "the authority does not take the effects")
+}
+
 func (s *sidecar) evidence(scope string) *pb.DownFrame {
 	s.t.Helper()
 	return s.roundTrip(&pb.UpFrame{Body: &pb.UpFrame_Evidence{Evidence: &pb.EvidenceQuery{Scope: scope}}})
@@ -40,22 +53,22 @@ func TestI6_WhatHeartbeatsCarryIsEvidence(t *testing.T) {
 	held := holder.hold(prod)
 	require.False(t, holder.reportEffects().GetEffectsTaken(), "there is nothing to take")
 	e := effectUnder(held, "started")
-	require.True(t, holder.reportEffects(e).GetEffectsTaken())
-	require.True(t, other.reportEffects(effectUnder(held, "started")).GetEffectsTaken(), "taken, and left out: the lease is of another node")
+	holder.storeEffects(e)
+	other.storeEffects(effectUnder(held, "started")) // taken, and left out: the lease is of another node
 	left := other.evidence(prod).GetEvidence().GetEffects()
 	require.Len(t, left, 1)
 	require.Equal(t, e.GetId(), left[0].GetEffect().GetId())
 	require.Equal(t, "node-a", left[0].GetEffect().GetNode())
 	e.State = "succeeded"
-	holder.reportEffects(e)
+	holder.storeEffects(e)
 	e.State = "started"
-	holder.reportEffects(e) // late
+	holder.storeEffects(e) // late
 	require.Equal(t, "succeeded", other.evidence(prod).GetEvidence().GetEffects()[0].GetEffect().GetState())
 
 	const freely = "acme/environment:free-1"
 	free := effectUnder(holder.hold(freely), "started")
 	free.Scope = freely
-	require.True(t, holder.reportEffects(free).GetEffectsTaken())
+	holder.storeEffects(free)
 	require.Empty(t, other.evidence(freely).GetEvidence().GetEffects(), "nobody will ask what it left")
 
 	malformed := effectUnder(held, "perhaps")
