@@ -72,15 +72,15 @@ func (b *bench) interval() {
 	b.beats()
 }
 
-// awaitNextAccount confirms heartbeats until the keeper sends an account. One heartbeat may not be
-// enough: the keeper can handle it before the response to the last account.
-func (b *bench) awaitNextAccount() *call {
+// beatUntilCall confirms heartbeats until the keeper makes a call of a kind. One heartbeat may not be
+// enough: the keeper can handle it before the response to the last such call.
+func (b *bench) beatUntilCall(kind func(*call) bool) *call {
 	b.t.Helper()
 	b.eventually(func() bool {
 		b.interval()
-		return b.link.asked(accounts) > 0
-	}, "the account was not sent again")
-	return b.link.next(accounts)
+		return b.link.asked(kind) > 0
+	}, "the keeper has not made the call")
+	return b.link.next(kind)
 }
 
 // TestI6_AReturningNodeAccountsForWhatItKnows over a restart, in a new session.
@@ -125,7 +125,7 @@ func TestI6_AnAccountNamesWhatIsUnknown(t *testing.T) {
 	b.interval()
 	require.Zero(t, b.link.asked(accounts), "nothing is new")
 	b.journal.Reconcile(e.ID, effect.Failed, "no such plan")
-	require.Zero(t, b.awaitNextAccount().command.Account.Unknown)
+	require.Zero(t, b.beatUntilCall(accounts).command.Account.Unknown)
 }
 
 // TestI7_ANodeLearnsWhatSomebodyElseSaw: the effect was resolved elsewhere, and
@@ -161,7 +161,7 @@ func TestI6_AnAccountThatWasRefusedComesAgain(t *testing.T) {
 	b.restart()
 	b.returned(expired(l))
 	b.link.next(accounts).answer(lease.Answer{Code: lease.Rejected, Reason: lease.SessionExpired})
-	b.settled(b.awaitNextAccount(), l)
+	b.settled(b.beatUntilCall(accounts), l)
 }
 
 // TestI6_AnotherJournalAccountsForNothing: it must not say 0.

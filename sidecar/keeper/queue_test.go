@@ -123,8 +123,7 @@ func TestAWaiterIsToldWhoGoesFirst(t *testing.T) {
 	b := setup(t)
 	key, asked := b.enqueued(b.patiently())
 	for position := 2; position > 0; position-- {
-		b.eventually(func() bool { b.interval(); return b.link.asked(queuePolls) > 0 }, "nobody asks")
-		c := b.link.next(queuePolls)
+		c := b.beatUntilCall(queuePolls)
 		require.Equal(t, asked.Request, c.place)
 		queueState, now := queueStatus(asked, waitqueue.Waiting), *neighbour
 		now.Lease = fmt.Sprint("N", position)
