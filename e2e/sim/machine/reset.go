@@ -86,7 +86,7 @@ func (p *process) endReset(r *reset, result node.Reset) {
 func (p *process) pollDirtyDevices() {
 	p.After(cleanEvery, p.pollDirtyDevices)
 	c := p.uplink.current
-	if p.Site.IsJoining() { // two authorities that have not joined must not use one device
+	if p.Site.LacksJoin() { // its authority would grant a device that the other one uses
 		return
 	}
 	if !p.uplink.isUsable() || !p.judge.AnyBlocked(p.hasHook) { // that saves time only

@@ -35,7 +35,7 @@ func (s *Site) JoinAfterHandover(founder *Site, moving string) {
 				if !s.Person.registerOtherSite(ctx, r.Sites.JoinSite) {
 					s.notes.Count(RefusedJoin)
 					moving = string(founder.findDomainToHandOver())
-					if founder.stored.Covering(domain.Pattern(moving)).Restored.Has(s.Name) {
+					if founder.waitsForOtherSite(domain.Pattern(moving)) {
 						s.joinRefusals++
 					}
 				}
@@ -55,14 +55,18 @@ func (s *Site) findDomainToHandOver() domain.Pattern {
 	return tenant
 }
 
-// canHandOverBeforeJoin is false after a data loss: the site then needs a response of the other one, which
-// only the join makes possible.
+// canHandOverBeforeJoin is false if the site needs a response of the other one, which only the join makes possible.
 func (s *Site) canHandOverBeforeJoin(p domain.Pattern) bool {
-	r := s.stored.Covering(p)
-	return r.Site != s.other.Name && !r.Restored.Has(s.other.Name)
+	return s.stored.Covering(p).Site != s.other.Name && !s.waitsForOtherSite(p)
 }
 
-// mostJoinRefusals is how often the operator tries a join that a restored founder cannot help with.
+// waitsForOtherSite is true after a data loss, and in a domain with a standby after the site has come back.
+func (s *Site) waitsForOtherSite(p domain.Pattern) bool {
+	r := s.stored.Covering(p)
+	return r.Restored.Has(s.other.Name) || r.Unconfirmed
+}
+
+// mostJoinRefusals is how often the operator tries a join that a waiting founder cannot help with.
 const mostJoinRefusals = 20
 
 // removeOtherSite undoes the first step of a join, as the manual advises if neither the handover nor the
@@ -82,9 +86,10 @@ func (p *Person) removeOtherSite(ctx context.Context, r *Replica) bool {
 }
 
 // IsJoining reports whether the join of the two sites has begun, and is not complete.
-func (s *Site) IsJoining() bool {
-	return s.other != nil && !(s.stored.InUse() && s.other.stored.InUse())
-}
+func (s *Site) IsJoining() bool { return s.LacksJoin() || s.other != nil && s.other.LacksJoin() }
+
+// LacksJoin reports whether the join has begun, and this authority still knows no other site.
+func (s *Site) LacksJoin() bool { return s.other != nil && !s.stored.InUse() }
 
 // registerOtherSite fetches the code of the other site, and confirms it.
 func (p *Person) registerOtherSite(ctx context.Context, meet func(context.Context, inmemory.Person, inmemory.Introduction) (inmemory.Met, error)) bool {

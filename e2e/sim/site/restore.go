@@ -31,7 +31,7 @@ const heardWithin = 10 * time.Second
 
 func (s *Site) takeDump() {
 	d := &dump{Snapshot: s.database.Snapshot(), takenAt: s.storedUntil(), at: s.agenda.Now()}
-	d.lacksJoin = s.other != nil && !s.stored.InUse()
+	d.lacksJoin = s.LacksJoin()
 	for _, r := range s.replicas {
 		d.disks = append(d.disks, r.disk.clone())
 	}
