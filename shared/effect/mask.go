@@ -1,13 +1,14 @@
 package effect
 
 import (
-	"regexp"
 	"strings"
 	"unicode"
 )
 
 const (
-	secretMask = "..."
+	secretMask   = "..."
+	hexDigits    = "0123456789abcdefABCDEF"
+	minKeyDigits = 32
 	// A path segment counts as a token if it has minTokenBytes, with minTokenMarks digits or capital letters.
 	minTokenBytes = 20
 	minTokenMarks = 5
@@ -16,14 +17,32 @@ const (
 // MaskSecrets hides the parts of an operation that look like a secret: 32 or more hexadecimal digits in
 // a row, such as a hold key, and each path segment that looks like a token. It cannot find every secret.
 func MaskSecrets(operation string) string {
-	possibleKey := regexp.MustCompile(`[0-9a-fA-F]{32,}`)
 	segments := strings.Split(operation, "/")
 	for i, segment := range segments {
 		if i > 0 && isTokenLike(segment) {
 			segments[i] = secretMask
 		}
 	}
-	return possibleKey.ReplaceAllString(strings.Join(segments, "/"), secretMask)
+	return maskKeys(strings.Join(segments, "/"))
+}
+
+// maskKeys hides each run of minKeyDigits or more hexadecimal digits.
+func maskKeys(text string) string {
+	var masked strings.Builder
+	for {
+		start := strings.IndexAny(text, hexDigits)
+		if start < 0 {
+			return masked.String() + text
+		}
+		rest := strings.TrimLeft(text[start:], hexDigits)
+		digits := text[start : len(text)-len(rest)]
+		if len(digits) >= minKeyDigits {
+			digits = secretMask
+		}
+		masked.WriteString(text[:start])
+		masked.WriteString(digits)
+		text = rest
+	}
 }
 
 func isTokenLike(segment string) bool {
