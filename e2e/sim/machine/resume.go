@@ -22,6 +22,9 @@ func isHeldState(s ownership.State) bool { return s == ownership.Owned || s == o
 // was before w.
 func (p *process) followSuspensions(w *node.Work) {
 	for _, j := range p.jobs {
+		if j.State == Waiting { // it has no command yet, and may still get leases of its own
+			continue
+		}
 		n := &j.pause.needs
 		n.suspended = n.suspended || len(j.keys) > 0 && slices.Contains(w.Suspend, j.keys[0])
 		if !n.suspended {
