@@ -31,16 +31,23 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	if err != nil {
 		return err
 	}
+	repeatsRefusal := c.From == c.To && c.To != store.NodeAdmitted
+	if repeatsRefusal {
+		if err := e.checkReadIsCurrent(ctx, g); err != nil {
+			return err
+		}
+	}
 	// A late replica may know that the node was admitted after the stored decision, so this one needs a time of its own.
-	repeatsOldRefusal := c.To != store.NodeAdmitted && before.ChangedAt.Before(e.History().LostAt)
+	repeatsOldRefusal := repeatsRefusal && before.ChangedAt.Before(e.History().LostAt)
+	after := before
 	if c.From != c.To || repeatsOldRefusal {
 		if err := e.store.ChangeNode(ctx, c); err != nil {
 			return err
 		}
-	}
-	after, err := e.readNode(ctx, c)
-	if err != nil {
-		return err
+		after, err = e.readNode(ctx, c)
+		if err != nil {
+			return err
+		}
 	}
 	if after.State != c.To {
 		return fmt.Errorf("%w: node %s is not %q any more", store.ErrConflict, c.Name, c.To)
@@ -50,6 +57,18 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	}
 	e.restrictions.learnRows(round, restriction.Rows{Nodes: []store.Node{before}}, restriction.Rows{Nodes: []store.Node{after}})
 	return e.logNodeDecision(g, after)
+}
+
+// checkReadIsCurrent fails with store.ErrConflict if the database has lost data since generation g. A read
+// alone does not notice an older copy of the database.
+func (e *Engine) checkReadIsCurrent(ctx context.Context, g epoch.Generation) error {
+	if err := e.Renew(ctx); err != nil {
+		return err
+	}
+	if e.highestGeneration() != g {
+		return fmt.Errorf("%w: the database may have lost data since it was read", store.ErrConflict)
+	}
+	return nil
 }
 
 func (e *Engine) changeNodeUnlessSame(ctx context.Context, c store.NodeChange) error {
