@@ -172,7 +172,7 @@ func (g *waitGraph) findHolderObstacles(j *machine.Job, name string) (stuck []bo
 			stuck = append(stuck, g.stuck[other])
 		}
 	}
-	if j.WaitsForSurvivor(sc) {
+	if j.WaitsForEndedJob(sc) {
 		stuck = append(stuck, false)
 	}
 	return stuck

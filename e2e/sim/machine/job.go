@@ -44,9 +44,10 @@ type Job struct {
 	attempt *attempt // nil: it has no key
 	family
 
-	startedAt time.Duration
-	grants    []*judge.Grant // that it works under
-	succeeded bool           // its sidecar has taken that with its release, and not acknowledged it yet
+	startedAt  time.Duration
+	grants     []*judge.Grant // that it works under
+	isSettling bool           // it has done its work, and releases later
+	succeeded  bool           // its sidecar has taken that with its release, and not acknowledged it yet
 
 	stream     *stream
 	holdStatus // the last

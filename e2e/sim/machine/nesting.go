@@ -20,14 +20,17 @@ func (j *Job) IsInside(other *Job) bool {
 	return j.parent != nil && (j.parent == other || j.parent.IsInside(other))
 }
 
-// WaitsForSurvivor reports whether a process has outlived its run under a lease that j is to share with a
-// job around it. That run shares the lease until its last process ends.
-func (j *Job) WaitsForSurvivor(s scope.Scope) bool {
+// WaitsForEndedJob reports whether a job that has ended still occupies a lease that j is to share with a
+// job around it. That lasts until it has released, and until its last process has ended.
+func (j *Job) WaitsForEndedJob(s scope.Scope) bool {
 	if j.parent == nil {
 		return false
 	}
-	isOccupied := func(g *judge.Grant) bool { return g.Scope() == s && g.HasSurvivors() }
-	return slices.ContainsFunc(j.parent.grants, isOccupied) || j.parent.WaitsForSurvivor(s)
+	isOccupied := func(g *judge.Grant) bool {
+		settles := func(other *Job) bool { return other.isSettling && slices.Contains(other.grants, g) }
+		return g.Scope() == s && (g.HasSurvivors() || slices.ContainsFunc(j.host.jobs, settles))
+	}
+	return slices.ContainsFunc(j.parent.grants, isOccupied) || j.parent.WaitsForEndedJob(s)
 }
 
 // checkSoleUser judges I1 for a job that begins to work: whoever else acts under its leases is a job that it

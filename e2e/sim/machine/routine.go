@@ -90,10 +90,12 @@ func (j *Job) finishWork() {
 		return
 	}
 	j.endHolds(node.Settle{Hold: j.keys[0]}, "settled")
+	j.isSettling = true
 	j.actor.After(j.plan.Each, j.release)
 }
 
 func (j *Job) release() {
+	j.isSettling = false
 	if j.isAcquire() {
 		j.callSidecar(j.releaseOtherHolds)
 	}
