@@ -171,8 +171,10 @@ func (p *pair) releasesByForce(node *cluster.Sidecar) {
 	epoch := hangs.waitForLine("epoch ")
 	p.mustRun("concurrency", "force-release", scope, "--epoch", epoch, "--reason", "it hangs")
 	require.Contains(p.t, hangs.requireExit(115), "it hangs")
+	require.Eventually(p.t, func() bool { // the run can end before the authority has its release
+		return strings.Contains(p.mustRun("concurrency", "blocked"), scope)
+	}, waitTimeout, 50*time.Millisecond)
 	p.startJob(node, scope, "true").requireExit(118)
-	require.Contains(p.t, p.mustRun("concurrency", "blocked"), scope)
 	p.mustRun("concurrency", "reconcile", scope, "--reason", "to look")
 	resolve := []string{"concurrency", "resolve", scope, "--reopen", "the plan is there"}
 	for _, line := range strings.Split(p.mustRun("concurrency", "evidence", scope), "\n") {

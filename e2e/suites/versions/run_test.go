@@ -52,10 +52,11 @@ func (u user) waitForWaiters(scope string, want int) {
 
 // job is a `forgeyard run` of a shell script. The script goes on past `read` when told to.
 type job struct {
-	t   *testing.T
-	cmd *exec.Cmd
-	in  io.WriteCloser
-	out *bufio.Scanner
+	t    *testing.T
+	cmd  *exec.Cmd
+	in   io.WriteCloser
+	out  *bufio.Scanner
+	pipe *os.File // that out reads
 }
 
 // startJob begins a run on a node and returns at once.
@@ -67,7 +68,7 @@ func (u user) startJob(node *cluster.Sidecar, scope, script string, flags ...str
 	require.NoError(u.t, err)
 	out, theirs, err := os.Pipe()
 	require.NoError(u.t, err)
-	require.NoError(u.t, out.SetReadDeadline(time.Now().Add(3*waitTimeout)))
+	j.pipe = out
 	j.in, j.out, j.cmd.Stdout, j.cmd.Stderr = in, bufio.NewScanner(out), theirs, theirs
 	require.NoError(u.t, j.cmd.Start())
 	u.t.Cleanup(func() {
@@ -79,9 +80,16 @@ func (u user) startJob(node *cluster.Sidecar, scope, script string, flags ...str
 	return j
 }
 
+// startReadTimeout bounds one wait for output. The job itself may live as long as its test.
+func (j *job) startReadTimeout() {
+	j.t.Helper()
+	require.NoError(j.t, j.pipe.SetReadDeadline(time.Now().Add(3*waitTimeout)))
+}
+
 // waitForLine waits for a line that begins with the text, and returns the rest of it.
 func (j *job) waitForLine(text string) string {
 	j.t.Helper()
+	j.startReadTimeout()
 	var heard []string
 	for j.out.Scan() {
 		if rest, ok := strings.CutPrefix(j.out.Text(), text); ok {
@@ -103,6 +111,7 @@ func (j *job) goesOn(line string) {
 // wait waits for the end of the run, and returns its exit code and what it said last.
 func (j *job) wait() (code int, said string) {
 	j.t.Helper()
+	j.startReadTimeout()
 	var heard []string
 	for j.out.Scan() {
 		heard = append(heard, j.out.Text())
