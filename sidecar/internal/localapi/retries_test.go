@@ -99,9 +99,22 @@ func TestI7_NoReleaseIsConfirmedThatDidNotHappen(t *testing.T) {
 	key := acquire(t, s, `{"scope":"`+retried+`"}`).HoldKey
 	post(t, s, "/v1/release", `{"hold_key":"`+key+`"}`)
 	requireRefused(t, s, "/v1/release", `{"hold_key":"`+key+`","succeeded":true}`, http.StatusNotFound, "released already, without this succeeded")
-	key = acquire(t, s, `{"scope":"`+retried+`","detach":"0.001s"}`).HoldKey
+	key = acquireBriefly(t, s).HoldKey
 	call(t, s, "/v1/watch?hold_key="+key, "")
 	requireRefused(t, s, "/v1/release", `{"hold_key":"`+key+`"}`, http.StatusNotFound, "had ended before its release (caller-gone)")
+}
+
+// acquireBriefly returns a hold that soon ends by itself. It asks again if one ends before its response.
+func acquireBriefly(t *testing.T, s *sidecartest.Sidecar) (held event) {
+	t.Helper()
+	for {
+		code, text := call(t, s, "/v1/acquire", `{"scope":"`+retried+`","detach":"0.05s"}`)
+		if code == http.StatusOK {
+			require.NoError(t, json.Unmarshal([]byte(text), &held))
+			return held
+		}
+		require.Contains(t, text, "caller-gone")
+	}
 }
 
 func TestI7_ACallThatBreaksOffLeavesTheHoldToItsRetry(t *testing.T) {
