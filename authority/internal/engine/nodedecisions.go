@@ -33,8 +33,12 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	}
 	repeatsRefusal := c.From == c.To && c.To != store.NodeAdmitted
 	if repeatsRefusal {
-		if err := e.checkReadIsCurrent(ctx, g); err != nil {
+		isCurrent, err := e.isReadCurrent(ctx, g)
+		if err != nil {
 			return err
+		}
+		if !isCurrent {
+			return fmt.Errorf("%w: the database may have lost data since it was read", store.ErrConflict)
 		}
 	}
 	// A late replica may know that the node was admitted after the stored decision, so this one needs a time of its own.
@@ -57,18 +61,6 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	}
 	e.restrictions.learnRows(round, restriction.Rows{Nodes: []store.Node{before}}, restriction.Rows{Nodes: []store.Node{after}})
 	return e.logNodeDecision(g, after)
-}
-
-// checkReadIsCurrent fails with store.ErrConflict if the database has lost data since generation g. A read
-// alone does not notice an older copy of the database.
-func (e *Engine) checkReadIsCurrent(ctx context.Context, g epoch.Generation) error {
-	if err := e.Renew(ctx); err != nil {
-		return err
-	}
-	if e.highestGeneration() != g {
-		return fmt.Errorf("%w: the database may have lost data since it was read", store.ErrConflict)
-	}
-	return nil
 }
 
 func (e *Engine) changeNodeUnlessSame(ctx context.Context, c store.NodeChange) error {

@@ -9,6 +9,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -79,15 +80,20 @@ func (e *Engine) refreshRestrictions(ctx context.Context) error {
 	if !hasChanges {
 		return nil
 	}
-	// A read does not notice an older copy of the database, in which a restriction is missing.
+	isCurrent, err := e.isReadCurrent(ctx, g)
+	if isCurrent {
+		k.applyReading(r)
+	}
+	return err
+}
+
+// isReadCurrent reports whether what was read under generation g can be trusted. A read alone does not
+// notice an older copy of the database, in which a restriction or its undoing is missing.
+func (e *Engine) isReadCurrent(ctx context.Context, g epoch.Generation) (bool, error) {
 	if err := e.Renew(ctx); err != nil {
-		return err
+		return false, err
 	}
-	if e.highestGeneration() != g {
-		return nil
-	}
-	k.applyReading(r)
-	return nil
+	return e.highestGeneration() == g, nil
 }
 
 func (e *Engine) readRestrictions(ctx context.Context) (r restrictionReading, err error) {
