@@ -69,7 +69,7 @@ func all() []mutant {
 		{"I10: people decide only about a node all of whose tenants they administer", "authority/internal/coordinator/operator/fleet.go", "all := checkAdminOfTenants(p, n.Tenants) == nil", "all := true", "./authority/internal/rpc -run=TestI10_"},
 		{"I6: after a cut a scope opens over no silent node", "shared/lease/resolve.go", "case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:", "case false:", rules},
 		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/dataloss.go", "f.hasFormerHolders(c) ||", "", rules},
-		{"I6: a word from before the last lease was over does not count", "authority/internal/coordinator/reports.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/internal/coordinator -run=TestFC51"},
+		{"I6: a word from before the last lease was over does not count", "authority/internal/coordinator/evidence.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/internal/coordinator -run=TestFC51"},
 		{"I6: reopening needs every effect resolved", "shared/lease/resolve.go", "case len(c.Evidence) > 0:", "case false:", rules},
 		{"an open scope is not reopened", "shared/lease/reopen.go", "case f.Seen(p, c.Scope).State == Open:", "case false:", rules + " -run=TestAReopeningAppliesOnly"},
 		{"I6: a reopening names the epoch that was seen", "shared/lease/reopen.go", "case c.Scope.Epoch != r.Epoch:", "case false:", rules + " -run=TestAReopeningAppliesOnly"},

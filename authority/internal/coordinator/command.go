@@ -2,12 +2,17 @@ package coordinator
 
 import (
 	"context"
+	"crypto/cipher"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
@@ -81,4 +86,109 @@ func (c *Core) IdentifyCommand(principal, id string, sum Digests) (decide.Comman
 		return decide.Command{}, err
 	}
 	return cmd, nil
+}
+
+// Digests tells a retry from another request with the same command id.
+type Digests struct {
+	verb    string
+	current [sha256.Size]byte  // is stored
+	former  *[sha256.Size]byte // is only compared; may be nil
+}
+
+// Digest hashes what two requests with one command id must have in common. Nonces and fresh
+// identifiers stay out of it.
+//
+// The result is stored, so the verb and the JSON of the request are a stored format. That includes
+// the names and the order of the fields of every struct in it. A new field must add nothing while it
+// is zero: tag it omitzero, or append it only when it is set. testdata/digests.txt pins each command.
+func Digest(verb string, request any) Digests {
+	return Digests{verb: verb, current: hashRequest(verb, request)}
+}
+
+// WithFormer also accepts the digest of the request in the form that release 0.1 hashed.
+func (d Digests) WithFormer(request any) Digests {
+	d.former = new(hashRequest(d.verb, request))
+	return d
+}
+
+func hashRequest(verb string, request any) [sha256.Size]byte {
+	text, err := json.Marshal(request)
+	if err != nil { // requests are plain values
+		text = []byte(err.Error())
+	}
+	return sha256.Sum256(append([]byte("forgeyard-command-v1\x00"+verb+"\x00"), text...))
+}
+
+// FormerFinding is a Finding as release 0.1 hashed it.
+type FormerFinding struct {
+	Resolutions []lease.Resolution
+	Reopen      bool
+	Seen        string
+}
+
+// ToFormerFinding reports false if f uses a newer field: release 0.1 cannot have stored it.
+func ToFormerFinding(f Finding) (FormerFinding, bool) {
+	return FormerFinding{f.Resolutions, f.Reopen, f.Seen}, len(f.Without) == 0 && f.Reason == ""
+}
+
+// detachedCallTimeout bounds a call that continues after its caller has disconnected.
+const detachedCallTimeout = time.Minute
+
+// Call changes something outside the transactions of the engine, and returns its encoded response.
+type Call func(context.Context) ([]byte, error)
+
+// RunOrReplay returns the stored response of cmd, or runs call and stores its response. The response is
+// valid if the code of the answer is Done. It is encrypted in the store, because it can be a join token.
+//
+// Errors are not stored. A retry that arrives before the response is stored runs call again, and then
+// both callers get the response that was stored first.
+func (c *Core) RunOrReplay(ctx context.Context, cmd decide.Command, call Call) ([]byte, lease.Answer, error) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), detachedCallTimeout)
+	defer cancel()
+	aead, err := access.NewCipher(c.cfg.Sealer.Key[:], "forgeyard stored responses v1")
+	if err != nil {
+		return nil, lease.Answer{}, err
+	}
+	var response []byte
+	var sealed string
+	isRetry, err := c.hasStoredResult(ctx, cmd.Command)
+	if err == nil && !isRetry {
+		response, err = call(ctx)
+		sealed = base64.StdEncoding.EncodeToString(aead.Seal(nil, nil, response, []byte(cmd.Principal)))
+	}
+	if err != nil {
+		return nil, lease.Answer{}, err
+	}
+	a, _, err := c.Do(ctx, cmd.WithAction(decide.StoreResponse(sealed)))
+	switch {
+	case err == nil && a.Code == lease.Done:
+		response, err = decryptResponse(aead, cmd, a.Detail)
+	case !isRetry: // the call has taken effect, so it must not look rejected
+		c.cfg.Log.Warn("a response was not stored: a retry runs the call again", zap.String("actor", cmd.Principal), zap.String("detail", a.Detail), zap.Error(err))
+		return response, lease.Answer{Code: lease.Done}, nil
+	}
+	return response, a, err
+}
+
+// hasStoredResult rolls its transaction back, because a commit would use up the command id.
+func (c *Core) hasStoredResult(ctx context.Context, cmd store.Command) (found bool, _ error) {
+	errRollBack := errors.New("roll back")
+	err := c.cfg.Store.Transact(ctx, store.Batch{Commands: []store.Command{cmd}}, func(l store.Loaded) (store.Changes, error) {
+		_, found = l.Replayed[0]
+		return store.Changes{}, errRollBack
+	})
+	if !errors.Is(err, errRollBack) {
+		return false, fmt.Errorf("read the stored response: %w", err)
+	}
+	return found, nil
+}
+
+func decryptResponse(aead cipher.AEAD, cmd decide.Command, text string) ([]byte, error) {
+	sealed, errDecode := base64.StdEncoding.DecodeString(text)
+	response, err := aead.Open(nil, nil, sealed, []byte(cmd.Principal))
+	if errDecode != nil || err != nil {
+		return nil, &input.Error{Field: "command_id", Value: input.Clip(cmd.ID),
+			Problem: "has succeeded before, but its response has expired or the receipt key has changed; use a new one to run the call again"}
+	}
+	return response, nil
 }

@@ -1,18 +1,37 @@
 package coordinator
 
 import (
+	"context"
 	"errors"
 	"time"
 
 	"github.com/oklog/ulid/v2"
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/audit"
+	"github.com/forgeyard/concurrency/authority/internal/audit/chain"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/refusals"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/join"
 	"github.com/forgeyard/concurrency/authority/internal/resethooks"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // MaxRows is the size of the largest page, and bounds what background work reads at once.
@@ -67,3 +86,196 @@ func (c *Core) Facts(now time.Time) lease.Facts {
 		MaxTTL: c.cfg.MaxTTL, LockDelay: c.cfg.LockDelay, Domains: c.cfg.Engine.Domains().Map(), DataLoss: c.cfg.Engine.DataLoss(),
 	}
 }
+
+// Policies finds the policy of a scope and the configuration path it is from, and how
+// an operation of a tenant treats its idempotency keys.
+type Policies interface {
+	Find(s scope.Scope) policy.Found
+	Operation(tenant, operation string) idempotency.Policy
+	Rules() []policy.Rule
+	CheckListed(pattern string, mayShow func(entry string) bool) error
+	LongestDelay() time.Duration // the longest lock delay of any scope
+	HasDelegated() bool          // whether a rule has set delegate since this replica has started
+}
+
+// Engine decides commands and stores what they change. *engine.Engine implements it, and
+// documents the methods.
+type Engine interface {
+	Do(ctx context.Context, c decide.Command) (decide.Result, error)
+	DoAll(ctx context.Context, commands []decide.Command) []engine.Reply
+	Send(ctx context.Context, c decide.Command, done func(engine.Reply))
+	Beat(ctx context.Context, b lease.Beat) (lease.Answer, error)
+	SendBeat(lease.Beat, func(lease.Answer, error))
+	Renew(ctx context.Context) error
+	CountServedTime(ctx context.Context) error
+	CheckRenewalsAllowed() error
+	Set(ctx context.Context, session string, known []string) (store.Set, error)
+	Confirm(ctx context.Context, c store.Confirmation) (bool, error)
+	ChangeNode(ctx context.Context, c store.NodeChange) error
+	NewDryRun(ctx context.Context, scopes ...scope.Scope) (*engine.DryRun, error)
+	AddDeadlockCandidates(ctx context.Context, d *engine.DryRun) error
+	Domains() *domaincache.Cache
+	Cut(ctx context.Context, why string) error
+	History() engine.History
+	DataLoss() *lease.DataLoss
+	RefreshDataLoss(ctx context.Context) error
+	NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants []string) error
+	EndManualRecovery(ctx context.Context, d lease.DataLoss) error
+	CheckReadsComplete(ctx context.Context, since engine.History) error
+	StoreNow() time.Time
+	KeptUntil() time.Time
+	RestrictionKeeper
+}
+
+// Config of a Core. A field is needed unless its comment says what nil means.
+type Config struct {
+	Store       store.Store
+	Engine      Engine
+	Connections *connections.Registry
+	NotifyMoved func([]decide.Moved) // notifies the nodes of these sessions; must not block
+	Policies    Policies
+	Sealer      decide.Sealer
+	Clock       clock.Clock
+	Log         *zap.Logger
+	Metrics     prometheus.Registerer // nil: no metric is exported
+	Issuer      Issuer                // nil: nodes cannot enrol here
+	NewID       func() string         // returns a new ULID; nil: a random one
+	NodeGrants  *access.Nodes         // nil: a node may acquire in all of its tenants
+	JoinRules   *join.Rules           // nil: no identity token is accepted
+	Quotas      *quota.Limiter        // nil: none
+	Devices     *inventory.Current    // the same as that of the engine; nil: none
+	ResetHooks  *resethooks.Registry  // the one that Policies reads; nil: one that no policy reads
+	// Serial makes SettleLater block. It is for an engine that is not safe for concurrent use.
+	Serial bool
+	// Sleep suspends a call; nil: by a timer of Clock.
+	Sleep func(time.Duration)
+
+	MaxTTL     time.Duration // of any session
+	LockDelay  time.Duration
+	SweepGrace time.Duration // an expired lease that nobody requests is ended after it
+	Retention  store.Retention
+
+	Replica     string // the name of this replica, for display
+	Incarnation string
+	StoreKind   string // for display
+	Software    string
+}
+
+// Issuer makes node certificates.
+type Issuer interface {
+	// Check fails when the request could not be issued for this node.
+	Check(csrDER []byte, node string) error
+	// Issue returns the node's certificate chain. A life above 0 shortens the usual one.
+	Issue(csrDER []byte, node identity.Node, now time.Time, life time.Duration) ([][]byte, error)
+	// Roots are the certificates that nodes must trust; none: those that they
+	// were configured with.
+	Roots() [][]byte
+	// KeyID names the key that issues.
+	KeyID() string
+	// Life is the usual life of a certificate. None is valid for longer.
+	Life() time.Duration
+}
+
+// AuditLog returns the audit log. The replica must call its Run.
+func (c *Core) AuditLog() *audit.Log { return c.auditLog }
+
+// Refusals returns the recorder of refusals. The replica must call its Run.
+func (c *Core) Refusals() *refusals.Recorder { return c.refusals }
+
+func newAuditLog(cfg Config) *audit.Log {
+	return audit.New(audit.Config{
+		Store: cfg.Store, Engine: cfg.Engine, Key: chain.KeyOf(cfg.Sealer.Authority, cfg.Sealer.AllKeys()...), Retention: cfg.Retention.Audit,
+		Clock: cfg.Clock, Log: cfg.Log, Metrics: cfg.Metrics,
+	})
+}
+
+func newRefusals(cfg Config) *refusals.Recorder {
+	return refusals.New(refusals.Config{
+		Store: cfg.Store, Now: func() time.Time { return cfg.Engine.KeptUntil() }, Retention: cfg.Retention.Ended,
+		Clock: cfg.Clock, Log: cfg.Log, Metrics: cfg.Metrics,
+	})
+}
+
+// PublicErrorText returns the text of an error for a caller. The error of a store may name the user, the
+// host and the database, so only its kind is shown. The whole error belongs in the log.
+func PublicErrorText(err error) string {
+	for _, kind := range []struct {
+		err    error
+		advice string
+	}{
+		{store.ErrOutcomeUnknown, "send the request again with the same id to learn it"},
+		{store.ErrUnavailable, "the authority cannot use its database; try again"},
+		{store.ErrConflict, "try again"},
+		{store.ErrBehind, "try again"},
+		{context.DeadlineExceeded, "the authority did not finish in time"},
+		{context.Canceled, "the request was given up"},
+	} {
+		if errors.Is(err, kind.err) {
+			return kind.err.Error() + ": " + kind.advice
+		}
+	}
+	if heldUp, ok := errors.AsType[*domaincache.HeldUpError](err); ok {
+		return heldUp.Public()
+	}
+	return err.Error()
+}
+
+// Scope reads a scope in its effective state: a takeover closes it without changing its record
+// (S10), and a data loss closes an unseen one only with its next transaction.
+func (c *Core) Scope(ctx context.Context, s scope.Scope) (store.ScopeView, error) {
+	view, err := c.cfg.Store.Scope(ctx, s)
+	if err != nil {
+		return store.ScopeView{}, err
+	}
+	view.Record.Scope = s
+	f := c.Facts(c.cfg.Engine.StoreNow())
+	if f.Domains == nil && !f.DataLoss.IsOpen() {
+		return view, nil
+	}
+	if view.Record.State == "" { // it has no row
+		view.Record.State = lease.Open
+	}
+	p := c.cfg.Policies.Find(s).Policy
+	if closed := f.CloseUnseen(p, view.Record).Scope; closed != nil && !device.IsQueue(s) {
+		view.Record = *closed
+	}
+	view.Record = f.Seen(p, view.Record)
+	return view, nil
+}
+
+// CheckOwnedHere fails with a *domain.RefusedError that names the owner of another site's scope. Check the
+// rights of the caller first.
+func (c *Core) CheckOwnedHere(s scope.Scope) error {
+	return SiteError(c.Facts(c.cfg.Engine.StoreNow()).Elsewhere(s))
+}
+
+// SiteError returns a refusal with the reason lease.OtherSite as an error, and nil for none.
+func SiteError(a *lease.Answer) error {
+	if a == nil {
+		return nil
+	}
+	return &domain.RefusedError{Reason: domain.OtherSite, Detail: a.Detail, Site: a.Site}
+}
+
+// RestrictionKeeper is the part of an Engine that keeps what forbids through a data loss.
+type RestrictionKeeper interface {
+	MaintainRestrictions(ctx context.Context) (hasMerged bool, _ error)
+	Restrictions() engine.RestrictionStatus
+	PlanImport(ctx context.Context, f restriction.Fact) (decide.Command, error)
+	SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error)
+	RevokeJoinToken(ctx context.Context, t store.JoinToken) error
+}
+
+// MaintainRestrictions lets the engine merge after a data loss. A replica that is late can bring a freeze or an
+// ordinal for a scope that is delegated again, or lift what a queue waits for.
+func (c *Core) MaintainRestrictions(ctx context.Context) error {
+	hasMerged, err := c.cfg.Engine.MaintainRestrictions(ctx)
+	if !hasMerged {
+		return err
+	}
+	_, unrecalled := c.recallDelegations(ctx, "*", "restrictions were restored after a data loss")
+	return errors.Join(err, unrecalled, c.cfg.Store.Rouse(ctx))
+}
+
+// ActionWriteRejected is the audit line for the first stale write of a lease.
+const ActionWriteRejected = "write-rejected"

@@ -2,11 +2,16 @@ package coordinator
 
 import (
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -44,4 +49,130 @@ func (c *Core) RecheckQueues() {
 	if err := c.cfg.Store.Rouse(ctx); err != nil {
 		c.cfg.Log.Error("queues were not checked again after a change of the policies", zap.Error(err))
 	}
+}
+
+// Parting describes the leases that still drain after a node's session has ended.
+type Parting struct {
+	Leases   int           // of the node, which drain
+	SilentIn time.Duration // when the last of them can be granted to others
+
+	scopes string // of those leases, a line each; a slice would make the released type incomparable
+}
+
+// Scopes lists the scopes of the leases.
+func (p Parting) Scopes() (all []scope.Scope) {
+	for name := range strings.Lines(p.scopes) {
+		s, _ := scope.Parse(strings.TrimSuffix(name, "\n")) // it was stored
+		all = append(all, s)
+	}
+	return all
+}
+
+// EndSession ends the node's session, if it has one, and lets its leases drain. The
+// sweeper does what is left when this replica dies in between.
+func (c *Core) EndSession(ctx context.Context, r lease.RevokeRequest) (Parting, error) {
+	a, _, err := c.Do(ctx, decide.Command{Action: decide.Revoke(r)})
+	if err != nil {
+		return Parting{}, fmt.Errorf("end session: %w", err)
+	}
+	if s := a.Session; s != nil { // the sidecar fetches its set, is rejected and stops, whichever replica it uses
+		c.cfg.NotifyMoved([]decide.Moved{{Session: s.ID, Node: s.Node, Version: s.Version(c.cfg.Engine.History().Generation)}})
+	}
+	held, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Node: r.Node})
+	if err != nil {
+		return Parting{}, err
+	}
+	held = slices.DeleteFunc(held, func(l lease.Lease) bool { return !lease.SameNode(r.Tenants, []string{l.Scope.Tenant()}) })
+	scopes := make([]scope.Scope, 0, len(held))
+	var names strings.Builder
+	for _, l := range held {
+		scopes = append(scopes, l.Scope)
+		fmt.Fprintln(&names, l.Scope)
+	}
+	c.SettleAll(context.WithoutCancel(ctx), scopes)
+	out := Parting{Leases: len(held), SilentIn: a.RetryAfter, scopes: names.String()}
+	now := c.cfg.Engine.StoreNow()
+	for _, l := range held {
+		if l.State == lease.Draining { // since an earlier decision
+			out.SilentIn = max(out.SilentIn, l.DrainUntil.Add(c.cfg.LockDelay).Sub(now))
+		}
+	}
+	return out, nil
+}
+
+// recallDelegations recalls those of the scopes that match a pattern. It also locks the scopes whose holder
+// may get one, so that a release in flight is either recalled or sees what was committed before this call.
+func (c *Core) recallDelegations(ctx context.Context, pattern, why string) (anyHeld bool, _ error) {
+	held, err := c.listLeasesIfDelegating(ctx, pattern, lease.Holder{})
+	var commands []decide.Command
+	for _, l := range held {
+		if !l.IsRecalled() && (l.IsDelegation() || c.cfg.Policies.Find(l.Scope).Policy.AllowsDelegation(l.Scope)) {
+			commands = append(commands, decide.Command{Action: decide.Recall(l.Scope, why)})
+		}
+	}
+	for _, r := range c.cfg.Engine.DoAll(ctx, commands) {
+		if r.Err != nil {
+			return true, fmt.Errorf("recall the delegations of %s: %w", pattern, r.Err)
+		}
+	}
+	return len(held) > 0, err
+}
+
+// RecallAndWait recalls the delegations of a pattern, and blocks for up to lease.RecallTimeout. It returns
+// those that have not ended by then.
+func (c *Core) RecallAndWait(ctx context.Context, pattern, why string) ([]lease.Lease, error) {
+	if anyHeld, err := c.recallDelegations(ctx, pattern, why); err != nil || !anyHeld {
+		return nil, err
+	}
+	for waited := time.Duration(0); ; {
+		left, err := c.listDelegations(ctx, pattern)
+		if err != nil || len(left) == 0 || waited >= lease.RecallTimeout {
+			return left, err
+		}
+		pause := min(waited+10*time.Millisecond, lease.RecallTimeout-waited)
+		c.cfg.Sleep(pause)
+		waited += pause
+	}
+}
+
+// RecallAfterReload recalls every delegation. It blocks for at most recheckTimeout.
+func (c *Core) RecallAfterReload(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, recheckTimeout)
+	defer cancel()
+	if _, err := c.recallDelegations(ctx, "*", "the configuration was reloaded"); err != nil {
+		c.cfg.Log.Error("delegations were not recalled: the new configuration applies to them within a minute", zap.Error(err))
+	}
+}
+
+// RecallForHandovers recalls the delegations for which a handover waits.
+func (c *Core) RecallForHandovers(ctx context.Context) error {
+	domains := c.cfg.Engine.Domains().Map()
+	if !domains.HandsOver() {
+		return nil
+	}
+	all, err := c.listDelegations(ctx, "*")
+	var due []scope.Scope
+	for _, d := range all {
+		if !d.IsRecalled() && domains.Of(d.Scope.String()).Handover.To != "" {
+			due = append(due, d.Scope)
+		}
+	}
+	c.SettleAll(ctx, due)
+	return err
+}
+
+func (c *Core) listDelegations(ctx context.Context, pattern string) ([]lease.Lease, error) {
+	return c.listLeasesIfDelegating(ctx, pattern, lease.Holder{Kind: lease.HolderDelegation})
+}
+
+// listLeasesIfDelegating reads nothing for an authority that does not use delegation.
+func (c *Core) listLeasesIfDelegating(ctx context.Context, pattern string, holder lease.Holder) ([]lease.Lease, error) {
+	if !c.cfg.Policies.HasDelegated() {
+		return nil, nil
+	}
+	held, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: store.Selection{}.And(pattern), Holder: holder})
+	if err != nil {
+		return nil, fmt.Errorf("list the delegations of %s: %w", pattern, err)
+	}
+	return held, nil
 }
