@@ -26,7 +26,7 @@ func deadlockGuards() []mutant {
 		{"FC-107: a request for several units can be part of a cycle", "shared/waitqueue/deadlock.go", "return a.Units > 1", "return false", story("deadlock-behind-several-units")},
 		{"FC-107: a wait for the request around it hides no deadlock", "sidecar/node/lineage.go", "if !n.couldHideDeadlock(r, earlier) {", "if true {", story("deadlock-inside-a-waiting-request")},
 		{"FC-33: a queued request shares the lease that opens around it", "sidecar/node/claims.go", "n.turns.onHoldOpened(h)", "", story("shared-lease-of-a-waiting-request")},
-		{"an operation under way passes a quota", nodes + "limits.go", "if ticket.Depth > 0 {", "if false {", pipelines},
+		{"an operation under way passes a quota", nodes + "coordinator.go", "if ticket.Depth > 0 {", "if false {", pipelines},
 		{"the next job of a keep passes a quota", decide + "limit.go", "s.promoteIfNextJob(f, r.Waiter).Continues || ", "", pipelines},
 		{"a nested request passes a quota", decide + "limit.go", ">= depth {", ">= depth+100 {", pipelines},
 		{"a level of nesting passes a quota only once", decide + "limit.go", "s.nestingDepth(operationOf(r.Waiter)) >= depth", "s.nestingDepth(operationOf(r.Waiter)) > 0", pipelines},

@@ -8,7 +8,7 @@ func graceGuards() []mutant {
 	return []mutant{
 		{"a hold continues only under the same history token", suspension, "n.loseAllHolds(historyGap)", "", storyBreaks("grace-forgotten-successor", "I5")},
 		{"search: a hold continues only under the same history token", suspension, "n.loseAllHolds(historyGap)", "", model + "suspended"},
-		{"a data loss changes the token", "authority/internal/coordinator/nodes/set.go", "h.LostAt.UnixMicro()", "1", storyBreaks("grace-forgotten-successor", "I5")},
+		{"a data loss changes the token", "authority/internal/coordinator/nodes/session.go", "h.LostAt.UnixMicro()", "1", storyBreaks("grace-forgotten-successor", "I5")},
 		{"a paused command has not ended", suspension, "n.work.Suspend = append(", "h.activity = finished; n.work.Suspend = append(", story("grace-is-over")},
 		{"a suspension cuts what is in flight", suspension, "n.work.Suspend = append(n.work.Suspend, h.term.Key)", "", story("grace-cuts-calls")},
 		{"only a paused command is suspended", suspension, "wait == 0 && !isPaused(h)", "isPaused == nil", story("grace-run-is-paused")},

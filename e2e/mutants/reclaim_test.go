@@ -21,7 +21,7 @@ func reclaimRules() []mutant {
 		{"a job waits for its own former grant", "authority/internal/engine/decide/group.go", "l.EndReason == lease.HistoryWasCut &&", "false &&", story("data-loss-brings-back-an-unused-grant")},
 		{"a call in flight ends no lost grant", "authority/internal/sweeper/reports.go", "if mayReclaim && ", "if false && ", story("reclaim-after-a-report")},
 		{"a lost grant replaces no later lease", lostGrant, "l.Epoch > held.Epoch || ", "", rules + " -run=TestALostGrantThatMustEnd"},
-		{"a late retry does not reclaim a lease that has ended", "authority/internal/coordinator/nodes/reclaim.go", "if len(known) > 0 {", "if len(known) < 0 {", inMemory + " -run=TestALostGrantIsReclaimed"},
+		{"a late retry does not reclaim a lease that has ended", "authority/internal/coordinator/nodes/lease.go", "if len(known) > 0 {", "if len(known) < 0 {", inMemory + " -run=TestALostGrantIsReclaimed"},
 		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", storyBreaks("reclaim-not-from-a-cut-off-replica", "I5")},
 		{"a provisional renewal bridges no gap", "sidecar/node/trust.go", "return !n.hasPassed(n.Deadline) && n.versions", "return n.versions", node + " -run=TestAProvisionalRenewalBridgesNoGap"},
 		{"an unused grant is not reclaimed", reclaims, "h.isRenewed() && !released", "!released", node + " -run=TestAnUnusedGrantIsNotReclaimed"},

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
@@ -256,4 +257,73 @@ func (c *Coordinator) Cancel(ctx context.Context, caller Caller, r Request, requ
 		return coordinator.RefuseCommand(err)
 	}
 	return c.core.Do(ctx, id.WithAction(decide.Cancel(scopes, r.Session, r.Nonce, request)))
+}
+
+// formerGiveUp is a GiveUp as release 0.1 hashed it.
+type formerGiveUp struct {
+	Ref
+	Why        lease.EndReason
+	Quiescence lease.Quiescence
+	Succeeded  bool
+	HandOnTo   string
+}
+
+func (r Acquisition) digests() coordinator.Digests {
+	sum := coordinator.Digest("acquire", r.digestFields(r.GivesUp))
+	if len(r.GivesUp) == 0 {
+		return sum
+	}
+	former := make([]formerGiveUp, len(r.GivesUp))
+	for i, g := range r.GivesUp {
+		if g.KeepFor != 0 { // release 0.1 cannot have stored this request
+			return sum
+		}
+		former[i] = formerGiveUp{g.Ref, g.Why, g.Quiescence, g.Succeeded, g.HandOnTo}
+	}
+	return sum.WithFormer(r.digestFields(former))
+}
+
+func (r Acquisition) digestFields(givesUp any) []any {
+	fields := []any{r.Session, r.Asks, r.Holder, r.Purpose, r.ID, r.Mode, r.Priority, r.Ordinal, r.Lineage, r.Operation, r.Heir, r.Override, givesUp}
+	if r.usesKeep() { // any other request keeps the digest that it had without these fields
+		fields = append(fields, r.KeepFor, r.IfKept)
+	}
+	if len(r.Any) > 0 {
+		fields = append(fields, r.Any)
+	}
+	return fields
+}
+
+// checkConfined refuses work that is not confined on a scope whose policy requires it. Reset hooks and
+// reconcilers have to inspect the service itself, and get only scopes that are closed.
+func checkConfined(r Acquisition, found policy.Resolution) error {
+	if r.Confined || r.Purpose != lease.Work {
+		return nil
+	}
+	for _, d := range found.Scopes {
+		if rule, required := d.Why["confine"]; required {
+			return &policy.InvalidError{Field: "scope", Value: d.Scope.String(), Allowed: "is only for confined jobs (" + rule + "). " +
+				"Start the job with `forgeyard run --confine`; `forgeyard acquire` and other clients work inside such a run. If the job has that flag, upgrade its sidecar"}
+		}
+	}
+	return nil
+}
+
+// checkScopesListed rejects work on a scope that its tenant does not list. A reset hook, a reconciler
+// and a request that demands a keep are granted only a scope that was used before. They pass, so that
+// a scope that was removed from the list can be reopened, and its pipeline can finish.
+func (c *Coordinator) checkScopesListed(w waitqueue.Waiter) error {
+	if w.Purpose != lease.Work || w.IfKept {
+		return nil
+	}
+	mayAcquire := func(entry string) bool {
+		example, err := scope.Parse(strings.ReplaceAll(entry, "*", "x"))
+		return err == nil && c.core.CheckMayAcquire(w.Node, example) == nil
+	}
+	for _, a := range w.Asks {
+		if err := c.core.CheckScopeListed(a.Scope, mayAcquire); err != nil {
+			return err
+		}
+	}
+	return nil
 }

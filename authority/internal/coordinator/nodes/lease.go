@@ -3,12 +3,17 @@ package nodes
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -133,4 +138,149 @@ func (c *Coordinator) planScopeCommand(caller Caller, r Request, text string, su
 		return resultPlan(coordinator.RefuseCommand(err))
 	}
 	return Plan{command: new(id.WithAction(action(s)))}
+}
+
+// RecordResult records the ordinal and the failed reset of a lease whose release has not recorded them.
+// It is idempotent, so no response is stored, and the clock of the node does not matter.
+func (c *Coordinator) RecordResult(ctx context.Context, caller Caller, r Ref, ordinal uint64, resetFailed string) (lease.Answer, bool, error) {
+	s, err := input.ParseScope("scope", r.Scope)
+	if err := cmp.Or(err, input.CheckULID("lease", r.Lease), input.CheckOptionalText("reset_failed", resetFailed, input.MaxReason)); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	if denied := c.cfg.NodeGrants.MayAcquire(caller.Node, s); denied != nil {
+		return coordinator.Refuse(lease.NotAllowed, denied.Error())
+	}
+	switch missing, err := c.isOrdinalMissing(ctx, s, r, ordinal); {
+	case err != nil:
+		return lease.Answer{}, false, err
+	case !missing && resetFailed == "": // the usual case after a failover, so it takes no lock
+		return lease.Answer{Code: lease.AlreadyEnded, Detail: "the ordinal was recorded before"}, false, nil
+	case !missing:
+		ordinal = 0
+	}
+	return c.core.Do(ctx, decide.Command{Action: decide.RecordResult(s, lease.ResultRequest{
+		Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Ordinal: ordinal, ResetFailed: resetFailed,
+	})})
+}
+
+// isOrdinalMissing reports whether the scope lacks an ordinal. The rule checks the lowering in its record.
+func (c *Coordinator) isOrdinalMissing(ctx context.Context, s scope.Scope, r Ref, ordinal uint64) (bool, error) {
+	view, err := c.cfg.Store.Scope(ctx, s)
+	if err != nil {
+		return false, fmt.Errorf("read scope: %w", err)
+	}
+	if ordinal <= view.Record.Ordinal {
+		return false, nil
+	}
+	view.Record.Scope = s
+	takenBack, err := c.isTakenBackInAuditLog(ctx, view.Record, r)
+	return !takenBack, err
+}
+
+// RecordSurvivors records that processes still run under a lease whose hold has ended. It is idempotent,
+// so no response is stored. It changes only a lease of the caller, so the caller needs no right to
+// acquire the scope: it may have lost that right since the grant.
+func (c *Coordinator) RecordSurvivors(ctx context.Context, caller Caller, r Ref, survivors string) (lease.Answer, bool, error) {
+	s, err := input.ParseScope("scope", r.Scope)
+	if err := cmp.Or(err, input.CheckULID("lease", r.Lease), input.CheckOptionalText("survivors", survivors, input.MaxReason)); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	return c.core.Do(ctx, decide.Command{Action: decide.RecordResult(s, lease.ResultRequest{
+		Session: r.Session, Nonce: r.Nonce, Lease: r.Lease, Epoch: r.Epoch, Survivors: survivors,
+	})})
+}
+
+// Reclaim makes a lease live again that drains because of a failover. It is idempotent, so no response is stored.
+func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
+	s, err := input.ParseScope("scope", r.Scope)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	return c.core.Do(ctx, decide.Command{Action: decide.Reclaim(s, r.toLeaseRef())})
+}
+
+// ReclaimLostGrant stores a lease again whose grant a failover has lost. held is the node's copy of it.
+// It is idempotent, so no response is stored.
+func (c *Coordinator) ReclaimLostGrant(ctx context.Context, caller Caller, r Request, held lease.Lease, reservation string, seal epoch.Receipt) (lease.Answer, bool, error) {
+	forged := c.checkSeal(caller, held.Scope, held.Epoch, seal)
+	named := lease.Use{Scope: held.Scope, Lease: held.ID, Holder: held.Holder, Origin: held.Origin, Lineage: held.Lineage}
+	if err := cmp.Or(checkUse(caller, named), forged); err != nil {
+		return coordinator.Refuse(lease.InvalidRequest, err.Error())
+	}
+	known, err := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scope: held.Scope, FromID: held.ID, Search: held.ID, State: lease.Ended, Ended: true, Limit: 1})
+	if err != nil {
+		return lease.Answer{}, false, fmt.Errorf("look up lease %s: %w", held.ID, err)
+	}
+	if len(known) > 0 { // a late retry; transactions load no tombstones
+		return lease.Answer{Code: lease.Lost, Detail: "the lease has ended"}, false, nil
+	}
+	held.Session, held.Node = r.Session, caller.Node
+	a, replayed, err := c.core.Do(ctx, decide.Command{Action: decide.ReclaimLostGrant(r.Nonce, held, reservation)})
+	if err == nil && a.Code == lease.Claimed {
+		c.cfg.Quotas.CountLeases(*a.Lease)
+	}
+	return a, replayed, err
+}
+
+// Held returns a live lease that the caller's node holds with exactly this epoch, or may hold under a
+// delegation. For any other lease it returns ErrNotFound.
+func (c *Coordinator) Held(ctx context.Context, caller Caller, text, id string, e epoch.Epoch) (lease.Lease, error) {
+	s, err := input.ParseScope("scope", text)
+	if err != nil {
+		return lease.Lease{}, err
+	}
+	notFound := fmt.Errorf("lease %s of %s with epoch %s: %w: this node has no such live lease", input.Clip(id), s, e, coordinator.ErrNotFound)
+	if access.NodeMay(caller.Node, caller.Tenants, s) != nil {
+		return lease.Lease{}, notFound
+	}
+	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
+		return lease.Lease{}, err
+	}
+	view, err := c.cfg.Store.Scope(ctx, s)
+	if err != nil {
+		return lease.Lease{}, err
+	}
+	for _, l := range view.Leases {
+		if l.Delegates(e) && input.CheckULID("lease", id) == nil {
+			l.ID, l.Epoch = id, e
+		}
+		if l.ID == id && l.Epoch == e && l.Node == caller.Node && l.State == lease.Live {
+			return l, nil
+		}
+	}
+	return lease.Lease{}, notFound
+}
+
+// WhyNotOwner says why a job whose own site is down must not come to this one for these scopes or
+// patterns. It returns an empty text if this site grants all of them. It does not read the store.
+func (c *Coordinator) WhyNotOwner(caller Caller, texts []string) (string, error) {
+	if len(texts) == 0 || len(texts) > lease.MaxScopes {
+		return "", &input.Error{Field: "scopes", Value: strconv.Itoa(len(texts)), Problem: fmt.Sprintf("must be 1 to %d scopes", lease.MaxScopes)}
+	}
+	facts := c.core.Facts(c.StoreNow())
+	for _, text := range texts {
+		pattern, err := domain.ParsePattern(text)
+		if err != nil {
+			return "", input.ScopeError("scopes", text, err)
+		}
+		if tenant, _, _ := strings.Cut(string(pattern), "/"); !access.NodeOf(caller.Tenants, tenant) {
+			return fmt.Sprintf("node %s is not enrolled for the tenant %s", caller.Node, tenant), nil
+		}
+		if facts.Domains == nil {
+			return "its authority has joined no other site", nil
+		}
+		if barred := facts.Barred(string(pattern), true); barred != nil {
+			return barred.Detail, nil
+		}
+	}
+	return "", nil
 }

@@ -4,15 +4,19 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strconv"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -196,3 +200,206 @@ func (c *Coordinator) CloseAndReport(ctx context.Context, caller Caller, r Reque
 	}
 	return a, replayed, err
 }
+
+// ErrNodeRevoked says that an operator has revoked or removed the node.
+var ErrNodeRevoked = errors.New(string(lease.NodeRevoked))
+
+// admitAndRecordVisit records the visit of a node. It returns the stored node, and why it is refused, or "".
+func (c *Coordinator) admitAndRecordVisit(ctx context.Context, caller Caller, r Registration) (_ store.Node, refusal string, err error) {
+	software := buildinfo.WithRelease(r.Software)
+	if input.CheckOptionalName("software", software) != nil {
+		software = "unreadable" // only displayed, so no reason to reject the node
+	}
+	if refusal, err := c.nodeRefusalReason(ctx, caller); err != nil || refusal != "" {
+		return store.Node{}, refusal, err
+	}
+	n, err := c.cfg.Store.SeeNode(ctx, store.Visit{
+		Node: caller.Node, Tenants: caller.Tenants, Certificate: caller.Certificate, Via: c.cfg.Replica,
+		Software: software, OneJob: r.OneJob,
+	})
+	if err != nil {
+		return store.Node{}, "", fmt.Errorf("admit node: %w", err)
+	}
+	return n, n.Refuses(caller.Certificate), nil
+}
+
+// nodeRefusalReason returns why the caller is not served, or "" if it is.
+func (c *Coordinator) nodeRefusalReason(ctx context.Context, caller Caller) (string, error) {
+	named, err := c.cfg.Store.Named(ctx, caller.Node)
+	if err != nil {
+		return "", fmt.Errorf("admit node: %w", err)
+	}
+	return store.Refusal(named, caller.Tenants, caller.Certificate), nil
+}
+
+// endSessionIfRevoked checks the node again after its session was created. A revocation that
+// came in between is either found here, or finds the session and ends it.
+func (c *Coordinator) endSessionIfRevoked(ctx context.Context, caller Caller) (refusal string, err error) {
+	refusal, err = c.nodeRefusalReason(ctx, caller)
+	if err != nil || refusal == "" {
+		return "", err
+	}
+	_, err = c.core.EndSession(ctx, lease.RevokeRequest{Node: caller.Node, Tenants: caller.Tenants, Actor: lease.Authority, Reason: refusal})
+	return refusal, err
+}
+
+// revocationReason says who revoked the node and why, as far as that can be read.
+func (c *Coordinator) revocationReason(ctx context.Context, caller Caller) string {
+	why, err := c.nodeRefusalReason(ctx, caller)
+	if err != nil {
+		return err.Error()
+	}
+	return why
+}
+
+func (c *Coordinator) refuseNode(caller Caller, refusal string, err error) (lease.Answer, bool, error) {
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	c.metrics.refusedNodes.Inc()
+	c.cfg.Log.Warn("node refused", zap.String("node", caller.Node), zap.String("reason", refusal))
+	return coordinator.Refuse(lease.NodeRevoked, refusal)
+}
+
+// describeConflictHosts tells the two processes of a node conflict apart, by what the one with the session
+// has reported. It returns "" if that is not known.
+func (c *Coordinator) describeConflictHosts(ctx context.Context, caller Caller, address string) string {
+	named, err := c.cfg.Store.Named(ctx, caller.Node)
+	if err != nil { // the refusal is complete without it
+		return ""
+	}
+	for _, n := range named {
+		if h := n.Health; n.Of(caller.Tenants) && h.Host != "" {
+			return fmt.Sprintf(". The node last reported from host %s at %s; this process connects from %s", h.Host, h.Address, address)
+		}
+	}
+	return ""
+}
+
+// dropRequestsOfExpiredSession ends the waiting requests of a node whose new process must wait for its
+// session. An expiry pause keeps them for a process that may renew, and the new one cannot cancel them.
+func (c *Coordinator) dropRequestsOfExpiredSession(ctx context.Context, caller Caller) error {
+	if c.cfg.Engine.History().Pause == 0 { // the sweeper ends them
+		return nil
+	}
+	waiting, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Node: caller.Node})
+	if err != nil {
+		return fmt.Errorf("list waiting requests: %w", err)
+	}
+	var commands []decide.Command
+	for _, w := range waiting {
+		if lease.SameNode(caller.Tenants, []string{w.Asks[0].Scope.Tenant()}) {
+			commands = append(commands, decide.Command{Action: decide.DropIfSessionExpired(w)})
+		}
+	}
+	for _, reply := range c.cfg.Engine.DoAll(ctx, commands) {
+		if reply.Err != nil {
+			return fmt.Errorf("end a waiting request: %w", reply.Err)
+		}
+	}
+	return nil
+}
+
+// Heartbeat renews a session. anew says that the node must register again, with
+// its receipts (DESIGN 5.8): it has applied a set that the store has never had,
+// or the generation has risen since it joined, so that what it was granted may
+// have been lost.
+func (c *Coordinator) Heartbeat(ctx context.Context, caller Caller, b lease.Beat, joined epoch.Generation) (a lease.Answer, anew bool, err error) {
+	a, err = c.cfg.Engine.Beat(ctx, b)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	return c.finishHeartbeat(ctx, caller, b, joined, a)
+}
+
+// SendHeartbeat is Heartbeat without waiting. done must not block.
+func (c *Coordinator) SendHeartbeat(ctx context.Context, caller Caller, b lease.Beat, joined epoch.Generation, done func(a lease.Answer, anew bool, err error)) {
+	c.cfg.Engine.SendBeat(b, func(a lease.Answer, err error) {
+		switch {
+		case err != nil:
+			done(lease.Answer{}, false, err)
+		case a.Code == lease.Renewed && !isAheadOfStore(b, a):
+			done(c.finishHeartbeat(ctx, caller, b, joined, a))
+		default: // it may need the store, and other heartbeats must not wait for that
+			go func(a lease.Answer) { done(c.finishHeartbeat(ctx, caller, b, joined, a)) }(a)
+		}
+	})
+}
+
+func isAheadOfStore(b lease.Beat, a lease.Answer) bool {
+	return a.Code == lease.Renewed && a.Version.Before(b.Applied)
+}
+
+func (c *Coordinator) finishHeartbeat(ctx context.Context, caller Caller, b lease.Beat, joined epoch.Generation, a lease.Answer) (lease.Answer, bool, error) {
+	if a.Reason == lease.NodeRevoked {
+		a.Detail = c.revocationReason(ctx, caller)
+		return a, false, nil
+	}
+	if isAheadOfStore(b, a) {
+		c.metrics.ahead.Inc()
+		c.cfg.Log.Error("node reports a set ahead of the store", zap.String("node", caller.Node),
+			zap.Uint64("applied", b.Applied.Version), zap.Uint64("stored", a.Version.Version))
+		return lease.Answer{}, true, c.endSessionAheadOfStore(ctx, b)
+	}
+	return a, a.Code == lease.Renewed && a.Version.Generation > joined, nil
+}
+
+// endSessionAheadOfStore ends a session that is ahead of the store. The receipts of its node may never
+// raise the generation of the sets: they can be older, or of a domain. The node would stay ahead for ever.
+func (c *Coordinator) endSessionAheadOfStore(ctx context.Context, b lease.Beat) error {
+	_, _, err := c.core.Do(ctx, decide.Command{Action: decide.Outdate(b.Session, b.Nonce)})
+	return err
+}
+
+// MaxKnown bounds the leases and requests that a node names when it fetches its set.
+const MaxKnown = 20000
+
+// Set is a session's set of leases as its node may apply it.
+type Set struct {
+	store.Set
+	Remaining time.Duration // of the session, counted from the sending of the request
+	Refused   lease.Reason  // empty: the set holds
+	Detail    string        // of the refusal
+	// History is an opaque token. If two sets have the same, the store has lost no data between them.
+	History string
+}
+
+// FetchSet reads the set of the caller's session.
+func (c *Coordinator) FetchSet(ctx context.Context, caller Caller, session, nonce string, known []string) (Set, error) {
+	if len(known) > MaxKnown {
+		return Set{}, &input.Error{Field: "known", Value: fmt.Sprint(len(known)), Problem: fmt.Sprintf("must be at most %d", MaxKnown)}
+	}
+	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
+		return Set{}, err
+	}
+	got, err := c.cfg.Engine.Set(ctx, session, known)
+	if err != nil {
+		return Set{}, err
+	}
+	s := got.Session
+	switch {
+	case s.ID == "" || s.Node != caller.Node || !lease.SameNode(s.Tenants, caller.Tenants):
+		return Set{Refused: lease.SessionUnknown}, nil
+	case s.End == lease.SessionRevoked:
+		return Set{Refused: lease.NodeRevoked, Detail: c.revocationReason(ctx, caller)}, nil
+	case s.End != lease.SessionOpen:
+		return Set{Refused: lease.SessionEnded}, nil
+	case s.Nonce != nonce:
+		return Set{Refused: lease.WrongNonce}, nil
+	}
+	history := c.cfg.Engine.History()
+	if got.Version.Generation != history.Generation { // the token would be that of another history
+		return Set{}, fmt.Errorf("fetch set: %w: the set was read before the generation rose", store.ErrConflict)
+	}
+	got.Owed = slices.DeleteFunc(got.Owed, func(l lease.Lease) bool { return !access.NodeOf(caller.Tenants, l.Scope.Tenant()) }) // of another node with the same name
+	for i, l := range got.Leases {
+		got.Leases[i].Labels = c.core.Inventory().LabelsOfLease(l)
+		if s.Grace > 0 {
+			got.Leases[i].OnUncleanEnd = c.cfg.Policies.Find(l.Scope).Policy.OnUncleanEnd
+		}
+	}
+	return Set{Set: got, Remaining: c.core.Facts(got.Now).Remaining(s), History: historyToken(history)}, nil
+}
+
+// historyToken is valid for the generation of h only.
+func historyToken(h engine.History) string { return strconv.FormatInt(h.LostAt.UnixMicro(), 36) }
