@@ -18,7 +18,7 @@ func delegationRules() []mutant {
 		{"FC-38: a request with an ordinal is no use", uses, "plain := Manner{", "plain := Manner{Ordinal: r.Ordinal, ", storyBreaks("delegation-and-an-older-build", "acknowledged")},
 		{"no use begins after a recall", delegations, " || l.IsRecalled()", "", story("delegation-idle")},
 		{"an idle delegation is not busy", "sidecar/node/refusals.go", "a.Reason == lease.Recalling", "false", story("delegation-idle")},
-		{"a freeze recalls its delegations", "authority/internal/coordinator/operator/reserve.go", "a = c.recallForReservation(ctx, a)", "", storyBreaks("delegation-freeze", "acknowledged")},
+		{"a freeze recalls its delegations", "authority/internal/coordinator/operator/reservations.go", "a = c.recallForReservation(ctx, a)", "", storyBreaks("delegation-freeze", "acknowledged")},
 		{"a freeze warns of delegations that a restore has lost", "authority/internal/engine/history.go", "since.MayLackLeases || ", "", storyBreaks("delegation-restore-and-freeze", "acknowledged")},
 		{"a freeze warns of delegations that a failover hides", "authority/internal/engine/history.go", "if err := e.Renew(ctx); err != nil {", "if err := ctx.Err(); err != nil {", storyBreaks("delegation-failover-during-a-freeze", "acknowledged")},
 		{"I5: a delegation that a set has overtaken is not used", delegations, "overtaken || d.closed", "overtaken && d.closed", storyBreaks("delegation-late-grant", "I5")},

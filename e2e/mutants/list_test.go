@@ -66,7 +66,7 @@ func all() []mutant {
 		{"the name in a cookie of an older release is not trusted", "authority/internal/dashboard/signin/session.go", "if t.Provider == \"\" || t.Provider != s.provider {", "if false {", "./authority/internal/dashboard/signin -run=TestCookiesBetween"},
 		{"a certificate of an identity token does not renew itself", "authority/internal/coordinator/nodes/enrolment.go", "if caller.RenewsByToken {", "if false {", "./authority/internal/rpc -run=TestAnIdentityTokenGets"},
 		{"I10: a name is enrolled for its own tenants only", "authority/internal/coordinator/nodes/enrolment.go", "case n.State == store.NodeAdmitted && len(n.Tenants) > 0:", "case false:", "./authority/internal/rpc -run=TestAnExistingName"},
-		{"I10: people decide only about a node all of whose tenants they administer", "authority/internal/coordinator/operator/fleet.go", "all := checkAdminOfTenants(p, n.Tenants) == nil", "all := true", "./authority/internal/rpc -run=TestI10_"},
+		{"I10: people decide only about a node all of whose tenants they administer", "authority/internal/coordinator/operator/nodes.go", "all := checkAdminOfTenants(p, n.Tenants) == nil", "all := true", "./authority/internal/rpc -run=TestI10_"},
 		{"I6: after a cut a scope opens over no silent node", "shared/lease/resolve.go", "case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:", "case false:", rules},
 		{"I6: after a cut a lease that only its node knows keeps the scope closed", "shared/lease/dataloss.go", "f.hasFormerHolders(c) ||", "", rules},
 		{"I6: a word from before the last lease was over does not count", "authority/internal/coordinator/evidence.go", "!w.reportedAt.Before(r.ForgottenAt.Add(longest))", "longest > 0", "./authority/internal/coordinator -run=TestFC51"},

@@ -1,13 +1,16 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/textlist"
+	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -250,3 +253,168 @@ func forceReleaseCommandLine(x Explanation, epoch fmt.Stringer) string {
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format(time.RFC3339) }
+
+// advisePipelineKeep is for a scope that a pipeline keeps between two of its jobs.
+func advisePipelineKeep(x Explanation) []string {
+	h := x.Holder
+	return []string{
+		fmt.Sprintf("The pipeline %s has kept the scope for its next job since %s, until %s. Nothing runs under the keep.", h.Holder.ID, formatTime(h.Since), formatTime(h.Until)),
+		"Wait until that job has ended, or until the keep has expired.",
+		"If the pipeline will not continue, end the keep: " + forceReleaseCommandLine(x, h.Epoch),
+		"The scope is then free at once, and a job of that pipeline with --if-kept is refused.",
+	}
+}
+
+// explainBlock adds what the advice for a blocked or quarantined scope needs.
+func (c *Coordinator) explainBlock(ctx context.Context, p access.Person, view store.ScopeView, x *Explanation) error {
+	x.MayReopen = MayReopen(p, view.Record)
+	if view.Record.State != lease.Blocked && view.Record.State != lease.Quarantined {
+		return nil
+	}
+	left, err := c.core.Left(ctx, view)
+	if err != nil {
+		return err
+	}
+	x.OpenEffects = lease.UnresolvedEffects(left.Effects)
+	return nil
+}
+
+// MayReopen reports whether p has the role that reopens the closed scope r.
+func MayReopen(p access.Person, r lease.Record) bool {
+	role := access.ForceRelease
+	if r.State == lease.Quarantined {
+		role = access.Admin
+	}
+	return p.MayOn(role, r.Scope.String()) == nil
+}
+
+// AskToReopen is the next step for a reader who may not reopen a scope in this state.
+func AskToReopen(state lease.ScopeState) string {
+	if state == lease.Quarantined {
+		return "Ask an operator with the role " + string(access.Admin) + " to repair the scope and reopen it."
+	}
+	return lease.AskOperator + "."
+}
+
+func describeBlock(x Explanation) string { return fmt.Sprintf("%s is blocked: %s.", x.Scope, x.Reason) }
+
+func adviseBlocked(x Explanation) []string {
+	out := []string{describeBlock(x)}
+	if slices.ContainsFunc(x.Unsettled, func(l lease.Lease) bool { return !l.Accounted }) {
+		out = append(out, "When its node comes back and every write has an outcome, the scope reopens by itself.")
+	}
+	awaitsReports := len(x.Silent) > 0 && x.TimePause > 0 // every node counts as silent during the pause
+	if awaitsReports {
+		left := coordinator.RoundForDisplay(x.TimePause)
+		return append(out, fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
+	}
+	out = append(out, adviseReopen(x, "Check the provider"))
+	if prevention := lease.BlockPrevention(x.OpenEffects); prevention != "" {
+		out = append(out, prevention+".")
+	}
+	return out
+}
+
+func adviseQuarantined(x Explanation) []string {
+	return []string{
+		fmt.Sprintf("%s is quarantined: %s.", x.Scope, x.Reason),
+		adviseReopen(x, "Repair it"),
+	}
+}
+
+// adviseAfterLostStore is for a scope that only an operator can open after a data loss.
+func adviseAfterLostStore(x Explanation) []string {
+	return []string{
+		describeBlock(x),
+		"The store and its restore marker were lost. The scope may have been blocked, quarantined or frozen, and it does not reopen by itself.",
+		adviseReopen(x, "Check the provider"),
+	}
+}
+
+// adviseReopen returns the one step that the reader has the right to take. first is what an operator
+// does before the command.
+func adviseReopen(x Explanation, first string) string {
+	if !x.MayReopen {
+		return AskToReopen(lease.ScopeState(x.State))
+	}
+	return first + ", then: " + reopenCommandLine(x)
+}
+
+func reopenCommandLine(x Explanation) string {
+	record := lease.Record{Scope: x.Scope, Epoch: x.Epoch}
+	return lease.ReopenCommand(record, x.OpenEffects, x.Silent)
+}
+
+// adviseCleaning is for a scope whose reset hook is running.
+func adviseCleaning(x Explanation) []string {
+	h := x.Holder
+	activity := "resetting the scope"
+	if x.IsChecked {
+		activity = "checking the health of the idle scope"
+	}
+	out := []string{fmt.Sprintf("Node %s has been %s since %s, with epoch %d.", h.Node, activity, formatTime(h.Since), h.Epoch)}
+	out = append(out, describeSidecarReport(x)...)
+	if x.Policy.ResetHook == lease.HealingHook {
+		return append(out, "Wait for the reset hook: the scope is free if the hook succeeds. A failure is retried, and only the last one quarantines the scope.")
+	}
+	return append(out, "Wait for the reset hook: the scope is free if the hook succeeds, and quarantined if it fails.")
+}
+
+// adviseAwaitingReset is for a scope that waits for its reset hook.
+func adviseAwaitingReset(x Explanation) []string {
+	r := x.Reset
+	switch {
+	case r.IsStopped:
+		return []string{
+			"No job gets the scope: " + r.String() + ".",
+			fmt.Sprintf("To continue the retries: forgeyard concurrency undrain %s --reason \"<why>\"", x.Scope),
+		}
+	case r.IsAutomatic:
+		out := []string{
+			"No job gets the scope yet: " + r.String() + ". No operator is needed, and waiting jobs keep their positions.",
+			describeResetHooks(x),
+		}
+		if x.MayReopen {
+			out = append(out, "If you have reset it by hand, reopen it: "+reopenCommandLine(x))
+		}
+		return out
+	}
+	out := []string{"The scope is blocked until it has been reset: " + x.Reason + ".", describeResetHooks(x)}
+	if r.IsOverdue {
+		out = append(out, "The reset is overdue. Check that a node with the hook is connected, and read the log of its sidecar.")
+	}
+	return append(out,
+		adviseReopen(x, "To open it without a hook, reset it by hand"),
+		"If the scope needs no reset, give it the policy on_unclean_end: free.")
+}
+
+func describeResetHooks(x Explanation) string {
+	switch {
+	case len(x.Cleaners) > 0:
+		return "These nodes have a reset hook for it, and the next free one runs it: " + strings.Join(x.Cleaners, ", ") + "."
+	case x.Policy.ResetHook != lease.NoResetHook:
+		return "A node has declared a reset hook for it, but has not asked this replica for work lately."
+	}
+	return "No node that is connected to this replica has a reset hook for it. Configure one where the device can be reached: `cleaning` in the sidecar's configuration."
+}
+
+// adviseDevice gives the labels of a device, and says what keeps it from jobs although nobody holds it.
+func adviseDevice(x Explanation) []string {
+	var out []string
+	if x.Device != nil && x.Device.Labels != "" {
+		out = append(out, "Its labels are "+string(x.Device.Labels)+".")
+	}
+	if x.State == StateOwned && x.Device != nil && x.Device.State == DeviceResetting {
+		out = append(out, "Its job has finished: "+x.Device.Reason+".")
+	}
+	if x.isDeviceWithheld() {
+		out = append(out, "It is not free for every job: "+x.Device.Reason+".")
+	}
+	return out
+}
+
+// isDeviceWithheld reports whether a free scope is a device that waits for a former name, or is kept for several.
+func (x Explanation) isDeviceWithheld() bool {
+	isFreeDevice := x.State == StateFree && x.Device != nil
+	return isFreeDevice && (x.Device.State == DeviceHeld || x.Device.State == DeviceKept)
+}

@@ -11,12 +11,14 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // DeviceState says whether a job can get a device, or else why not.
@@ -207,4 +209,120 @@ func (r deviceRecords) stateOfIdle(f lease.Facts, s scope.Scope) (state DeviceSt
 		return DeviceKept, holder.String() + " is served first, and waits for other scopes too"
 	}
 	return DeviceFree, ""
+}
+
+// explainFormerUses completes the rows of the devices that are in use under a former inventory, by their own
+// name or by another one.
+func (c *Coordinator) explainFormerUses(ctx context.Context, inv *inventory.Inventory, view View, rows []Device) error {
+	byQueue := map[scope.Scope]*inventory.Aliases{}
+	for i := range rows {
+		row, queue := &rows[i], inv.QueueOf(rows[i].Device)
+		if byQueue[queue] == nil {
+			listings, err := engine.ReadListings(ctx, c.cfg.Store, queue.Tenant())
+			if err != nil {
+				return err
+			}
+			byQueue[queue] = inv.FindAliases(queue, listings)
+		}
+		if row.State == DeviceHeld && byQueue[queue].Has(row.Scope) {
+			row.Reason = "it keeps its former labels until it is reset"
+		}
+		if row.State != DeviceFree {
+			continue
+		}
+		if err := c.showWithholdingAlias(ctx, view, row, byQueue[queue].Of(row.Scope)); err != nil {
+			return fmt.Errorf("read the former names of %s: %w", row.Scope, err)
+		}
+	}
+	return nil
+}
+
+// showWithholdingAlias shows a free device as held if it waits for one of its aliases.
+func (c *Coordinator) showWithholdingAlias(ctx context.Context, view View, row *Device, aliases []inventory.Alias) error {
+	if len(aliases) == 0 {
+		return nil
+	}
+	own, err := c.cfg.Store.Scope(ctx, row.Scope)
+	if err != nil {
+		return err
+	}
+	wasGranted := own.Record.Epoch > 0
+	for _, alias := range aliases {
+		if !alias.Withholds(lease.Open, wasGranted) { // in no state, so its record is not needed
+			continue
+		}
+		former, err := c.cfg.Store.Scope(ctx, alias.Scope)
+		if err != nil {
+			return err
+		}
+		if !alias.Withholds(former.Record.State, wasGranted) {
+			continue
+		}
+		row.State, row.Reason = DeviceHeld, view.Text(alias.Describe())
+		if view.Reads(alias.Scope) {
+			row.Leases = former.Leases
+		}
+		return nil
+	}
+	return nil
+}
+
+// LabelQueue is the requests that wait by labels, and that one device could serve.
+type LabelQueue struct {
+	Count int
+	// First are the first of them, with their positions among all requests for any device. They are left out
+	// for a user who does not read that queue.
+	First []coordinator.Place
+}
+
+// addLabelQueues gives each device the requests that it could serve.
+func (c *Coordinator) addLabelQueues(ctx context.Context, inv *inventory.Inventory, view View, rows []Device) error {
+	byQueue := map[scope.Scope][]waitqueue.Waiter{}
+	for i := range rows {
+		queue := inv.QueueOf(rows[i].Device)
+		waiters, isRead := byQueue[queue]
+		if !isRead {
+			var err error
+			if waiters, err = c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: queue, Limit: coordinator.MostAhead}); err != nil {
+				return fmt.Errorf("read the queue %s: %w", queue, err)
+			}
+			byQueue[queue] = waiters
+		}
+		c.addLabelQueue(&rows[i], view, queue, waiters)
+	}
+	return nil
+}
+
+func (c *Coordinator) addLabelQueue(row *Device, view View, queue scope.Scope, waiters []waitqueue.Waiter) {
+	rules, isVisible := c.core.DeviceRules(), view.Reads(queue)
+	fits := func(a waitqueue.DeviceAsk) bool { return row.Labels.Contains(a.Labels) }
+	for i, w := range waiters {
+		if !slices.ContainsFunc(w.Devices, fits) || rules.CheckUsable(w, row.Device) != nil {
+			continue
+		}
+		row.ByLabel.Count++
+		if isVisible && len(row.ByLabel.First) < shownQueue {
+			place := view.Place(w)
+			place.Position = i + 1
+			row.ByLabel.First = append(row.ByLabel.First, place)
+		}
+		if row.State == DeviceFree && len(w.Devices) > 1 && w.Parked == "" {
+			row.State, row.Reason = DeviceKept, "an earlier job waits for several devices; until then only a job that names this one gets it"
+		}
+	}
+}
+
+// adviseLabelQueue names the first request that waits for a device by its labels.
+func adviseLabelQueue(x Explanation) []string {
+	if x.Device == nil || x.Device.ByLabel.Count == 0 {
+		return nil
+	}
+	q := x.Device.ByLabel
+	text := fmt.Sprintf("Requests that wait for a device with its labels: %d.", q.Count)
+	if len(q.First) == 0 {
+		return []string{text + " You cannot see their queue."}
+	}
+	w := q.First[0].Waiter
+	return []string{fmt.Sprintf("%s The first one is %s on node %s, which wants %s. Another device may serve it. List them: forgeyard concurrency waiters --scope %s",
+		text, w.Holder, w.Node, strings.Join(w.Selectors(), " and "), w.Asks[0].Scope)}
 }

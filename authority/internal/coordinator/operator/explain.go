@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"time"
 
@@ -10,11 +11,13 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 const (
@@ -203,4 +206,209 @@ func (c *Coordinator) explainHistory(ctx context.Context, x *Explanation) error 
 	}
 	x.Audit, err = c.cfg.Store.Audit(ctx, x.Scope.String(), recentAudit)
 	return err
+}
+
+const (
+	situationCalls = 50
+	// sidecarQueryTimeout is how long a sidecar may take before its last report is used instead.
+	sidecarQueryTimeout = 150 * time.Millisecond
+)
+
+// Situation is the records of one scope as they are now, for a page that shows the scope or a
+// decision about it. Explanation is the same in sentences.
+type Situation struct {
+	Record   lease.Record
+	Policy   lease.Policy
+	Held     []lease.Lease // the oldest first
+	Sessions map[string]lease.Session
+	Queue    []waitqueue.Waiter // in order, at most coordinator.MostAhead
+	Past     []lease.Lease      // the latest ones that have ended, the newest first
+	Usual    coordinator.Usual
+	Promises []reservation.Reservation // alive, with the freezes that cover it
+	Pending  []lease.PendingForce      // wait for a second operator
+	Closure  *Closure                  // nil: it is open
+
+	Rejections []lease.Audit // the first stale writes of the latest leases that had one, the newest first
+}
+
+// Situation reads a scope for a user.
+func (c *Coordinator) Situation(ctx context.Context, p access.Person, text string) (Situation, error) {
+	if err := checkReadRole(p); err != nil {
+		return Situation{}, err
+	}
+	view, err := c.loadReadableScope(ctx, p, text)
+	if err != nil {
+		return Situation{}, err
+	}
+	sc := view.Record.Scope
+	s := Situation{Record: view.Record, Policy: c.cfg.Policies.Find(sc).Policy, Held: view.Leases, Sessions: view.Sessions}
+	x := Explanation{Scope: sc}
+	if err := errors.Join(c.explainReservations(ctx, ViewOf(p), &x), c.addEndedLeases(ctx, ViewOf(p), &s), c.addClosure(ctx, &s)); err != nil {
+		return Situation{}, err
+	}
+	s.Promises = x.Promises
+	if err := c.addRejections(ctx, ViewOf(p), &s); err != nil {
+		return Situation{}, err
+	}
+	if s.Pending, err = c.loadPendingForces(ctx, p, view); err != nil {
+		return Situation{}, err
+	}
+	if s.Record.Queued > 0 {
+		s.Queue, err = c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: sc, Limit: coordinator.MostAhead})
+	}
+	return s, err
+}
+
+func (c *Coordinator) addEndedLeases(ctx context.Context, v View, s *Situation) error {
+	sc := s.Record.Scope
+	latest, err := c.cfg.Store.LastLeases(ctx, []scope.Scope{sc}, len(s.Held)+2*coordinator.UsualOf)
+	for _, l := range latest[sc] {
+		if l.State == lease.Ended {
+			s.Past = append(s.Past, v.Lease(l))
+		}
+	}
+	s.Usual = coordinator.UsualDuration(s.Past)
+	return err
+}
+
+func (c *Coordinator) addClosure(ctx context.Context, s *Situation) error {
+	if s.Record.State == lease.Open {
+		return nil
+	}
+	closures, err := c.Closures(ctx, []lease.Record{s.Record})
+	if err == nil {
+		s.Closure = &closures[0]
+	}
+	return err
+}
+
+// Calls are the latest effects of one lease.
+type Calls struct {
+	// Asked says that the sidecar has just answered. Otherwise the lists have what it reported
+	// with its heartbeats, which leaves out calls that began and ended between two of them.
+	Asked    bool
+	InFlight []effect.Effect
+	Unknown  []effect.Effect
+	Answered []effect.Effect // the newest first
+}
+
+// CallsOf asks the holder's sidecar for the calls under a lease of a Situation.
+func (c *Coordinator) CallsOf(ctx context.Context, l lease.Lease) (Calls, error) {
+	asking, cancel := context.WithTimeout(ctx, sidecarQueryTimeout)
+	defer cancel()
+	who := []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}
+	if reports, _ := c.cfg.Connections.Inspect(asking, who, connections.Question{Effects: true, Limit: situationCalls, Scope: l.Scope.String()}); len(reports) > 0 {
+		calls := groupCallsByState(l, reports[0].Effects)
+		calls.Asked = true
+		return calls, nil
+	}
+	reported, err := c.cfg.Store.Effects(ctx, l.Scope, situationCalls)
+	effects := make([]effect.Effect, len(reported))
+	for i, e := range reported {
+		effects[i] = e.Effect
+	}
+	return groupCallsByState(l, effects), err
+}
+
+func groupCallsByState(l lease.Lease, effects []effect.Effect) (calls Calls) {
+	slices.SortStableFunc(effects, func(a, b effect.Effect) int { return b.StartedAt.Compare(a.StartedAt) })
+	for _, e := range effects {
+		switch {
+		case e.Lease != l.ID || e.IsKilledCommand():
+		case e.Open():
+			calls.InFlight = append(calls.InFlight, e)
+		case e.State == effect.Unknown:
+			calls.Unknown = append(calls.Unknown, e)
+		case e.Status != 0 || e.State == effect.Succeeded:
+			calls.Answered = append(calls.Answered, e)
+		}
+	}
+	return calls
+}
+
+// maxShownRejections bounds Situation.Rejections.
+const maxShownRejections = 5
+
+// addRejections reads the audit log only if a lease of s.Past has such a line, so that the search ends early.
+func (c *Coordinator) addRejections(ctx context.Context, v View, s *Situation) error {
+	marked := 0
+	for _, l := range s.Past {
+		if l.RejectedWrites() > 0 {
+			marked++
+		}
+	}
+	if marked == 0 {
+		return nil
+	}
+	filter := store.AuditFilter{On: new(s.Record.Scope.String()), Actions: []string{coordinator.ActionWriteRejected}}
+	lines, err := c.cfg.Store.FindAudit(ctx, filter, nil, min(marked, maxShownRejections))
+	for _, line := range lines {
+		s.Rejections = append(s.Rejections, v.Audit(line.Audit))
+	}
+	return err
+}
+
+// SiteState is what its domain means for a scope. Without sites it is zero.
+type SiteState struct {
+	Domain    domain.Pattern
+	Elsewhere string // names the other site that owns it
+	Waits     string // why this site grants nothing for now
+	Handover  string // the site that gets it
+	Unseen    bool   // a takeover has closed it, and no record says so
+	MovedAt   time.Time
+}
+
+// isWorthReporting reports whether there is something to report even of a scope that was never used here.
+func (s SiteState) isWorthReporting() bool { return s.Unseen || s.Waits != "" || s.Handover != "" }
+
+// readSiteState takes a record of Core.Scope. It reads the store only for a scope of a domain that
+// has not been opened since its takeover.
+func (c *Coordinator) readSiteState(ctx context.Context, rec lease.Record) (SiteState, error) {
+	f := c.core.Facts(c.StoreNow())
+	d := f.Domains.Of(rec.Scope.String())
+	if d == nil {
+		return SiteState{}, nil
+	}
+	s := SiteState{Domain: d.Pattern, MovedAt: d.Last.At}
+	if other := f.Elsewhere(rec.Scope); other != nil {
+		s.Elsewhere = other.Detail
+		return s, nil
+	}
+	s.Waits, s.Handover = f.Domains.Waits(*d), d.Handover.To
+	seen := f.Seen(c.cfg.Policies.Find(rec.Scope).Policy, lease.Record{Scope: rec.Scope, Epoch: rec.Epoch, State: lease.Open})
+	if seen.State == lease.Open {
+		return s, nil
+	}
+	stored, err := c.cfg.Store.Scope(ctx, rec.Scope)
+	s.Unseen = stored.Record.State == lease.Open || stored.Record.State == "" // else its row has a cause of its own
+	return s, err
+}
+
+// adviseSiteState says why the site grants nothing in the domain of the scope.
+func adviseSiteState(x Explanation) []string {
+	switch s := x.Site; {
+	case s.Elsewhere != "":
+		return []string{s.Elsewhere + ": ask there. This site only ends the leases that it still has."}
+	case s.Waits != "":
+		return []string{fmt.Sprintf("No new lease is granted for now: %s. See: forgeyard domains '%s'", s.Waits, s.Domain)}
+	case s.Handover != "":
+		return []string{fmt.Sprintf("%s is being handed over to site %s: holders finish, and new requests must ask there afterwards. See: forgeyard domains '%s'", s.Domain, s.Handover, s.Domain)}
+	}
+	return nil
+}
+
+// adviseAfterTakeover is for a scope that a takeover has closed.
+func adviseAfterTakeover(x Explanation) []string {
+	out := []string{describeBlock(x), adviseReopen(x, "Check the provider, and set the freezes of the other site again")}
+	if !x.MayReopen {
+		return out
+	}
+	return append(out, fmt.Sprintf("An administrator who has checked the whole domain can open it at once: forgeyard domains open '%s' --seen \"<what you checked>\"", x.Site.Domain))
+}
+
+// checkPatternOwnedHere refuses the name of a freeze or drain that lies wholly in the domains of
+// other sites. What this site still has of it is not the one that counts.
+func (c *Coordinator) checkPatternOwnedHere(pattern string) error {
+	refused, _ := c.core.Facts(c.StoreNow()).Foreign(pattern)
+	return coordinator.SiteError(refused)
 }

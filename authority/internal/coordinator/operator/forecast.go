@@ -3,13 +3,21 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -139,4 +147,221 @@ func compareQueueOrder(a, b waitqueue.Waiter) int { return a.Key().Compare(b.Key
 // needsPatience reports whether the sidecar of w gives up, unless its job is patient.
 func needsPatience(w waitqueue.Waiter) bool {
 	return w.Parked != "" && !w.Heir && !waitqueue.ReopensAutomatically(w.ParkedFor)
+}
+
+// previewText stands for the reason that the user has not typed yet.
+const previewText = "preview"
+
+// ReleaseForecast is what a force release does. The authority cannot know how a running job will end,
+// so it has a Forecast for each end.
+type ReleaseForecast struct {
+	Forecast                // if the job stops cleanly, or nothing runs
+	Unclean       *Forecast // if it leaves an unknown outcome, or its node does not confirm; nil: nothing runs
+	Within        time.Duration
+	NeedsApproval bool // the decision only records a request; the forecasts are for its approval
+}
+
+// ForecastForceRelease is the dry run of ForceRelease. It needs only the role Read.
+func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person, s scope.Scope, e epoch.Epoch, acceptUnreconciled bool) (out ReleaseForecast, _ error) {
+	if err := checkRoleOrHide(p, access.Read, s.String(), scopeNotFoundError(p, s)); err != nil {
+		return out, err
+	}
+	f, err := c.newForecaster(ctx, p, s)
+	if err != nil {
+		return out, err
+	}
+	requests, err := c.readScopeForceRequests(ctx, s)
+	if err != nil {
+		return out, err
+	}
+	r := lease.ForceReleaseRequest{Epoch: e, Actor: p.Principal(), Reason: previewText, AcceptUnreconciled: acceptUnreconciled}
+	results, err := f.Run(decide.ForceReleaseWithApproval(s, r, requests))
+	if out.NeedsApproval = err == nil && results[0].Answer.Reason == lease.SecondPersonNeeded; out.NeedsApproval {
+		results, err = f.Run(decide.ForceRelease(s, r))
+	}
+	if err != nil {
+		return out, err
+	}
+	a := results[0].Answer
+	if f.noteIfRejected(a); a.Code == lease.IsDraining {
+		unclean := f.cloneForecaster()
+		out.Within = a.Lease.DrainUntil.Add(max(f.policy(f.Scopes[s]).LockDelay, f.Session(a.Lease.Session).LockDelay)).Sub(c.StoreNow())
+		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
+		out.Unclean = new(unclean.buildForecast())
+	}
+	out.Forecast = f.buildForecast()
+	return out, err
+}
+
+// releaseAsHolder sends the release that the sidecar sends when its job has stopped.
+func (f *forecaster) releaseAsHolder(l lease.Lease, left lease.Quiescence) error {
+	ref := lease.Ref{Session: l.Session, Nonce: f.Session(l.Session).Nonce, Lease: l.ID, Epoch: l.Epoch}
+	_, err := f.Run(decide.Release(l.Scope, lease.ReleaseRequest{Ref: ref, Why: lease.Released, Quiescence: left}))
+	return err
+}
+
+// RevokeForecast is what the revocation of a node has done when its leases have drained.
+type RevokeForecast struct {
+	Forecast
+	Within time.Duration
+}
+
+// ForecastRevokeNode is the dry run of RevokeNode, for a row of Fleet.
+func (c *Coordinator) ForecastRevokeNode(ctx context.Context, p access.Person, n NodeRow) (out RevokeForecast, _ error) {
+	scopes, err := c.listScopesOfSession(ctx, n.Session)
+	if err != nil {
+		return out, err
+	}
+	f, err := c.newForecaster(ctx, p, scopes...)
+	if err != nil {
+		return out, err
+	}
+	results, err := f.Run(decide.Revoke(lease.RevokeRequest{Node: n.Name, Tenants: n.Session.Tenants, Actor: p.Principal(), Reason: previewText}))
+	if err != nil {
+		return out, err
+	}
+	out.Within = results[0].Answer.RetryAfter
+	err = errors.Join(f.Settle(), f.Advance(out.Within+c.cfg.Policies.LongestDelay(), n.Session.ID))
+	out.Forecast = f.buildForecast()
+	return out, err
+}
+
+// listScopesOfSession returns the scopes that a session holds or waits for.
+func (c *Coordinator) listScopesOfSession(ctx context.Context, s lease.Session) (scopes []scope.Scope, _ error) {
+	if s.ID == "" {
+		return nil, nil
+	}
+	set, err := c.cfg.Store.Set(ctx, s.ID, nil)
+	for _, l := range set.Leases {
+		scopes = append(scopes, l.Scope)
+	}
+	for _, w := range set.Waiters {
+		scopes = append(scopes, w.Scopes()...)
+	}
+	return scopes, err
+}
+
+// ForecastResolveKey is the dry run of ResolveKey. For each finding about one attempt, it returns the
+// response that a retry of the request then gets, or the rejection of the finding.
+func (c *Coordinator) ForecastResolveKey(ctx context.Context, p access.Person, attempt string, findings []KeyFinding) ([]idempotency.Answer, error) {
+	rec, err := c.findReadableAttempt(ctx, p, attempt)
+	if err != nil {
+		return nil, err
+	}
+	current, err := c.newKeyStateResolver(ctx)
+	if err != nil {
+		return nil, err
+	}
+	f, policy := c.core.Facts(c.StoreNow()), c.core.KeyPolicy(rec.Name)
+	retrier := lease.Session{ID: previewText, Nonce: previewText, Tenants: []string{rec.Name.Tenant}, TTL: time.Minute, ExpiresAt: f.Now.Add(time.Minute)}
+	retry := idempotency.BeginRequest{Attempt: c.cfg.NewID(), Caller: idempotency.Caller{Session: retrier.ID, Nonce: retrier.Nonce, Name: rec.Name, Digest: rec.Digest}}
+	out := make([]idempotency.Answer, len(findings))
+	for i, found := range findings {
+		records := idempotency.Case{Record: current(rec), Sessions: map[string]lease.Session{retrier.ID: retrier}}
+		found.Seen = cmp.Or(found.Seen, previewText)
+		if _, out[i] = idempotency.Resolve(f, policy, records, found.toResolveRequest(p, rec)); out[i].Code == idempotency.Resolved {
+			records.Record = *out[i].Record
+			_, out[i] = idempotency.Begin(f, policy, records, retry)
+		}
+	}
+	return out, nil
+}
+
+// ForecastReopen is the dry run of Reopen for a user who gives every call an outcome, and waits for no
+// silent node.
+func (c *Coordinator) ForecastReopen(ctx context.Context, p access.Person, closed []Closure) (Forecast, error) {
+	scopes := make([]scope.Scope, len(closed))
+	for i, one := range closed {
+		scopes[i] = one.Record.Scope
+	}
+	f, err := c.newForecaster(ctx, p, scopes...)
+	if err != nil {
+		return Forecast{}, err
+	}
+	var actions []decide.Action
+	silent := silentNodeCache{}
+	for _, one := range closed[:min(len(closed), engine.MaxDryRunScopes)] {
+		checked := Checked{Epoch: one.Record.Epoch}
+		for _, e := range one.Calls {
+			checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: e.Effect.ID, Outcome: effect.Failed, Seen: previewText})
+		}
+		cmd, refusal, err := c.buildReopenCommand(ctx, p, Reopening{CommandID: c.cfg.NewID(), Seen: previewText, Without: one.Silent}, checked, one.Record.Scope, silent)
+		if err != nil {
+			return Forecast{}, err
+		}
+		if f.noteIfRejected(refusal); refusal.Code == "" {
+			actions = append(actions, cmd.Action)
+		}
+	}
+	err = f.runDecision(actions...)
+	return f.buildForecast(), err
+}
+
+// ForecastPrioritize is the dry run of Prioritize.
+func (c *Coordinator) ForecastPrioritize(ctx context.Context, p access.Person, request string, priority int) (Forecast, error) {
+	w, err := c.checkPriorityChange(ctx, p, NewPriority{Request: request, Priority: priority, Reason: previewText})
+	if err != nil {
+		return Forecast{}, err
+	}
+	f, err := c.newForecaster(ctx, p, w.Scopes()...)
+	if err == nil {
+		err = c.cfg.Engine.AddDeadlockCandidates(ctx, f.DryRun)
+	}
+	if err != nil {
+		return Forecast{}, err
+	}
+	err = f.runDecision(decide.Prioritize(decide.NewPriority{Request: w.ID, Scopes: w.Scopes(), Priority: priority, Actor: p.Principal(), Reason: previewText}))
+	return f.buildForecast(), err
+}
+
+// ForecastReservation is the dry run of CreateReservation. It shows the moment of the decision, also if
+// the reservation starts later.
+func (c *Coordinator) ForecastReservation(ctx context.Context, p access.Person, r Promise) (Forecast, error) {
+	r.Why = cmp.Or(r.Why, previewText)
+	want, on, err := c.checkReservation(p, r)
+	if err != nil {
+		return Forecast{}, err
+	}
+	scopes, err := c.listAffectedScopes(ctx, want, on)
+	if err != nil {
+		return Forecast{}, err
+	}
+	f, err := c.newForecaster(ctx, p, scopes...)
+	if err != nil {
+		return Forecast{}, err
+	}
+	err = f.runDecision(c.buildReserveAction(p, on, want, r.For))
+	return f.buildForecast(), err
+}
+
+// ForecastReleaseReservation is the dry run of ReleaseReservation.
+func (c *Coordinator) ForecastReleaseReservation(ctx context.Context, p access.Person, id string) (Forecast, error) {
+	found, on, err := c.findReservationToChange(ctx, p, id)
+	if err != nil {
+		return Forecast{}, err
+	}
+	scopes, err := c.listAffectedScopes(ctx, found, on)
+	if err != nil {
+		return Forecast{}, err
+	}
+	f, err := c.newForecaster(ctx, p, scopes...)
+	if err != nil {
+		return Forecast{}, err
+	}
+	f.AddReservation(found)
+	err = f.runDecision(decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: previewText}))
+	return f.buildForecast(), err
+}
+
+// listAffectedScopes returns the scope of a reservation, or those of a freeze that are waited for.
+func (c *Coordinator) listAffectedScopes(ctx context.Context, r reservation.Reservation, on scope.Scope) (scopes []scope.Scope, _ error) {
+	if !on.IsZero() {
+		return []scope.Scope{on}, nil
+	}
+	waiting, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scopes: store.Selection{{r.On}}, Limit: coordinator.MaxRows})
+	for _, w := range waiting {
+		scopes = append(scopes, slices.DeleteFunc(w.Scopes(), func(s scope.Scope) bool { return !r.Covers(s) })...)
+	}
+	slices.SortFunc(scopes, scope.Scope.Compare)
+	return slices.Compact(scopes), err
 }

@@ -2,11 +2,17 @@ package operator
 
 import (
 	"context"
+	"fmt"
+	"strings"
 	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -103,4 +109,180 @@ func (c *Coordinator) Resolve(ctx context.Context, p access.Person, commandID, t
 		sum = sum.WithFormer([]any{text, former})
 	}
 	return c.runOperatorDecision(ctx, p, commandID, text, sum, found.Seen, func(s scope.Scope) decide.Action { return decide.Resolve(s, request) })
+}
+
+// MaxReopened is how many scopes one decision may name.
+const MaxReopened = 1000
+
+// Denied is the reason for a scope that the user may not reopen, or cannot see.
+const Denied lease.Reason = "denied"
+
+// Reopening is one decision of an operator about closed scopes.
+type Reopening struct {
+	CommandID string
+	Scopes    []Checked
+	Seen      string   // what the user has checked
+	Without   []string // nodes whose reports are not waited for, after a data loss
+}
+
+// Checked is a closed scope as the user saw it.
+type Checked struct {
+	Scope       string
+	Epoch       epoch.Epoch
+	Resolutions []lease.Resolution // for all of its effects without an outcome
+}
+
+// Reopened is the response for one scope.
+type Reopened struct {
+	Scope    string
+	Answer   lease.Answer
+	Replayed bool
+}
+
+// Open reports whether the scope is open now, by this decision or before it.
+func (r Reopened) Open() bool {
+	return r.Answer.Code == lease.Done || r.Answer.Code == lease.AlreadyEnded
+}
+
+// Reopen decides each scope by itself, and responds in the order of the request. A scope that is
+// refused stays as it was. After an error some scopes may be open: the same request with the same
+// command id finishes the others.
+func (c *Coordinator) Reopen(ctx context.Context, p access.Person, r Reopening) ([]Reopened, error) {
+	r.Seen = strings.TrimSpace(r.Seen)
+	scopes, err := r.validateAndParseScopes(p)
+	if err != nil {
+		return nil, err
+	}
+	out := make([]Reopened, len(scopes))
+	var commands []decide.Command
+	var answers []*Reopened
+	silent := silentNodeCache{}
+	for i, s := range scopes {
+		out[i].Scope = s.String()
+		cmd, refusal, err := c.buildReopenCommand(ctx, p, r, r.Scopes[i], s, silent)
+		switch {
+		case err != nil:
+			return nil, err
+		case refusal.Code != "":
+			out[i].Answer = refusal
+		default:
+			commands, answers = append(commands, cmd), append(answers, &out[i])
+		}
+	}
+	for i, reply := range c.cfg.Engine.DoAll(ctx, commands) {
+		if reply.Err != nil {
+			err = fmt.Errorf("reopen %s: %w", answers[i].Scope, reply.Err)
+			continue
+		}
+		answers[i].Answer, answers[i].Replayed = reply.Result.Answer, reply.Result.Replayed
+		if a := &answers[i].Answer; a.Reason == lease.ScopeQuarantined {
+			a.Detail = "a quarantined scope needs the role " + string(access.Admin) + ", which " + p.Name + " lacks on it"
+		}
+		c.logReopened(p, r.Seen, *answers[i])
+	}
+	return out, err
+}
+
+// buildReopenCommand returns the command for one scope, or its refusal.
+func (c *Coordinator) buildReopenCommand(ctx context.Context, p access.Person, r Reopening, one Checked, s scope.Scope, silent silentNodeCache) (cmd decide.Command, refusal lease.Answer, err error) {
+	if err := p.MayOn(access.ForceRelease, s.String()); err != nil {
+		return cmd, lease.Answer{Code: lease.Rejected, Reason: Denied, Detail: err.Error()}, nil
+	}
+	id, err := c.core.IdentifyCommand(p.Principal(), r.CommandID, coordinator.Digest("reopen", []any{s, one.Epoch, one.Resolutions, r.Seen, r.Without}))
+	if err != nil {
+		refusal, _, err = coordinator.RefuseCommand(err)
+		return cmd, refusal, err
+	}
+	id.ID += "/" + s.ID().String() // each scope is a command of its own
+	if other := c.core.Facts(c.StoreNow()).Elsewhere(s); other != nil {
+		return cmd, *other, nil
+	}
+	view, err := c.core.Scope(ctx, s)
+	if err != nil {
+		return cmd, refusal, err
+	}
+	site, err := c.readSiteState(ctx, view.Record)
+	if err != nil {
+		return cmd, refusal, err
+	}
+	unseen := site.Unseen
+	if unseen && one.Epoch == 0 { // no list has it, so the user has seen no epoch
+		one.Epoch = view.Record.Epoch
+	}
+	isClosedUnused := unseen || view.Record.Forgotten // by a takeover or a data loss
+	if view.Record.Epoch == 0 && !isClosedUnused {
+		return cmd, lease.Answer{Code: lease.Rejected, Reason: lease.NotBlocked, Detail: "the scope was never used"}, nil
+	}
+	found := lease.ResolveRequest{Actor: p.Principal(), Resolutions: one.Resolutions, Seen: r.Seen, ForgottenAt: view.Record.ForgottenAt}
+	if found.Silent, err = silent.silentNodes(ctx, c.core, view.Record); len(found.Silent) > 0 {
+		found.Without, found.Reason = r.Without, "they are not waited for"
+	}
+	return id.WithAction(decide.Reopen(s, lease.ReopenRequest{
+		Epoch: one.Epoch, LeaseID: c.cfg.NewID(), Quarantined: p.MayOn(access.Admin, s.String()) == nil, Finding: found,
+	})), refusal, err
+}
+
+func (c *Coordinator) logReopened(p access.Person, seen string, r Reopened) {
+	if !r.Replayed {
+		c.cfg.Log.Warn("decided by an operator", zap.String("action", "reopen"), zap.String("scope", r.Scope), zap.Stringer("epoch", r.Answer.Epoch),
+			zap.String("actor", p.Principal()), zap.String("reason", seen), zap.String("state", string(r.Answer.Code)), zap.String("detail", r.Answer.Detail))
+	}
+}
+
+// validateAndParseScopes returns the scopes of a request that is well formed.
+func (r Reopening) validateAndParseScopes(p access.Person) ([]scope.Scope, error) {
+	if err := p.May(access.ForceRelease); err != nil {
+		return nil, err
+	}
+	if len(r.Scopes) == 0 || len(r.Scopes) > MaxReopened {
+		return nil, &input.Error{Field: "scopes", Value: fmt.Sprint(len(r.Scopes)), Problem: fmt.Sprintf("must name 1 to %d scopes", MaxReopened)}
+	}
+	for _, node := range r.Without {
+		if err := input.CheckNode(node); err != nil {
+			return nil, err
+		}
+	}
+	scopes, named := make([]scope.Scope, len(r.Scopes)), map[scope.Scope]bool{}
+	for i, one := range r.Scopes {
+		field := fmt.Sprintf("scopes[%d].scope", i)
+		s, err := input.ParseScope(field, one.Scope)
+		if err != nil {
+			return nil, err
+		}
+		if named[s] {
+			return nil, &input.Error{Field: field, Value: one.Scope, Problem: "must be named once"}
+		}
+		if err := coordinator.CheckFinding(coordinator.Finding{Resolutions: one.Resolutions, Reopen: true, Seen: r.Seen}); err != nil {
+			return nil, err
+		}
+		scopes[i], named[s] = s, true
+	}
+	return scopes, nil
+}
+
+// EndRecovery lets the scopes that wait for an operator since the loss of the store open as after any data
+// loss: by the reports of nodes, or by a reset hook. It changes nothing if none waits, so it can be retried.
+func (c *Coordinator) EndRecovery(ctx context.Context, p access.Person, r Reopening) error {
+	if err := checkAdminOfTenants(p, nil); err != nil {
+		return err
+	}
+	if len(r.Scopes) > 0 || len(r.Without) > 0 {
+		return &input.Error{Field: "end_recovery", Value: "true", Problem: "concerns all scopes, so scopes and without_nodes must be empty"}
+	}
+	seen := strings.TrimSpace(r.Seen)
+	if err := input.CheckText("seen", seen, input.MaxReason); err != nil {
+		return err
+	}
+	loss := c.cfg.Engine.DataLoss()
+	if !loss.IsManual() {
+		return nil
+	}
+	if err := c.cfg.Engine.EndManualRecovery(ctx, *loss); err != nil {
+		return err
+	}
+	c.cfg.Log.Warn("decided by an operator", zap.String("action", "end-recovery"), zap.String("actor", p.Principal()), zap.String("reason", seen))
+	if err := c.cfg.Store.Record(ctx, lease.Audit{Actor: p.Principal(), Action: "recovery-ended", Reason: seen}); err != nil {
+		return fmt.Errorf("the recovery has ended, but its line is missing from the audit log: %w", err)
+	}
+	return nil
 }

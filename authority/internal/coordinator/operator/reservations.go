@@ -3,14 +3,265 @@ package operator
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
+
+// Promise is a reservation request: to reserve units of a scope, or to close scopes to new leases.
+type Promise struct {
+	CommandID string
+	Kind      reservation.Kind // "": units
+	On        string           // a scope; of a freeze a pattern of scopes of one tenant
+	Units     int              // 0: 1
+	Owner     string           // "": the user
+	Why       string
+	Cause     reservation.Cause
+	StartsAt  time.Time // zero: now
+	ExpiresAt time.Time
+	For       time.Duration // instead of ExpiresAt
+}
+
+// CreateReservation makes the reservation, freeze or drain, or says what is in the way.
+func (c *Coordinator) CreateReservation(ctx context.Context, p access.Person, r Promise) (lease.Answer, bool, error) {
+	want, on, err := c.checkReservation(p, r)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	if want.Kind == reservation.Units { // an idle delegation must not count as a holder in its way
+		if _, err := c.core.RecallAndWait(ctx, want.On, p.Principal()+" asks for a reservation"); err != nil {
+			return lease.Answer{}, false, err
+		}
+	}
+	a, replayed, err := c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("promise", []any{want, r.For}), c.buildReserveAction(p, on, want, r.For))
+	if err == nil && a.Code == lease.Done && a.Reservation != nil {
+		a = c.recallForReservation(ctx, a)
+	}
+	return a, replayed, err
+}
+
+func (c *Coordinator) buildReserveAction(p access.Person, on scope.Scope, want reservation.Reservation, lasts time.Duration) decide.Action {
+	want.ID = c.cfg.NewID()
+	return decide.Reserve(on, lease.ReserveRequest{Reservation: want, For: lasts, Actor: p.Principal()})
+}
+
+// checkReservation checks rights and values, and returns the reservation with its scope.
+func (c *Coordinator) checkReservation(p access.Person, r Promise) (want reservation.Reservation, on scope.Scope, err error) {
+	if err := checkAnyReserveRole(p); err != nil {
+		return want, on, err
+	}
+	if want, err = r.toReservation(p); err != nil {
+		return want, on, err
+	}
+	if on, err = normalizeReservationTarget(&want); err != nil {
+		return want, on, err
+	}
+	hidden := fmt.Errorf("%s of tenant %s: %w: you cannot see it", want.On, want.Tenant(), coordinator.ErrNotFound)
+	if err := checkMayReserve(p, want, hidden); err != nil {
+		return want, on, err
+	}
+	mayRead := func(entry string) bool { return p.MayOn(access.Read, entry) == nil }
+	return want, on, translatePolicyError(c.core.CheckPatternListed(want.On, mayRead))
+}
+
+func (r Promise) toReservation(p access.Person) (reservation.Reservation, error) {
+	out := reservation.Reservation{
+		Kind: r.Kind, On: r.On, Owner: strings.TrimSpace(r.Owner), Why: strings.TrimSpace(r.Why), Cause: r.Cause, Units: r.Units,
+		StartsAt: r.StartsAt.UTC().Truncate(time.Microsecond), ExpiresAt: r.ExpiresAt.UTC().Truncate(time.Microsecond),
+	}
+	if out.Kind == "" {
+		out.Kind = reservation.Units
+	}
+	if err := input.CheckOneOf("kind", out.Kind, reservation.Kinds()); err != nil {
+		return out, err
+	}
+	if err := input.CheckOptionalName("cause", string(out.Cause)); err != nil {
+		return out, err
+	}
+	if out.Kind == reservation.Units && out.Units == 0 {
+		out.Units = 1
+	}
+	if out.Owner == "" || out.Kind != reservation.Units {
+		out.Owner = p.Principal()
+	}
+	if out.Kind != reservation.Units && out.Units != 0 {
+		return out, &input.Error{Field: "units", Value: fmt.Sprint(out.Units), Problem: "must be absent: a " + string(out.Kind) + " closes the whole scope"}
+	}
+	if r.For < 0 || r.For > 0 && !r.ExpiresAt.IsZero() {
+		return out, &input.Error{Field: "last", Value: r.For.String(), Problem: "must be above 0, and replaces expires_at; give one of them"}
+	}
+	if err := input.CheckName("owner", out.Owner); err != nil {
+		return out, err
+	}
+	if out.Why != "" || out.Kind != reservation.Units {
+		return out, input.CheckText("why", out.Why, input.MaxReason)
+	}
+	return out, nil
+}
+
+// normalizeReservationTarget checks what r is on, and makes it canonical. The scope of a freeze
+// is zero.
+func normalizeReservationTarget(r *reservation.Reservation) (scope.Scope, error) {
+	if r.Kind == reservation.Freeze {
+		pattern, err := scope.ParsePattern(r.On)
+		if err == nil {
+			err = scope.CheckMatchable(pattern.String())
+		}
+		if err != nil {
+			return scope.Scope{}, input.ScopeError("on", r.On, err)
+		}
+		r.On = pattern.String()
+		return scope.Scope{}, nil
+	}
+	s, err := input.ParseScope("on", r.On)
+	if err != nil {
+		return scope.Scope{}, err
+	}
+	r.On = s.String()
+	return s, nil
+}
+
+// checkAnyReserveRole is the first check of every change of a reservation.
+func checkAnyReserveRole(p access.Person) error {
+	if p.May(access.Acquire) == nil {
+		return nil
+	}
+	return p.May(access.ManageReservation)
+}
+
+// checkMayReserve checks that the user may make or change r. The role Acquire is enough for
+// units that are reserved for the user. A user who sees nothing of what r is on gets the
+// error hidden.
+func checkMayReserve(p access.Person, r reservation.Reservation, hidden error) error {
+	own := r.Kind == reservation.Units && r.Owner == p.Principal()
+	if own && p.MayOn(access.Acquire, r.On) == nil {
+		return nil
+	}
+	err := p.MayOn(access.ManageReservation, r.On)
+	roles := []access.Role{access.Read, access.Acquire, access.ManageReservation}
+	if err != nil && !slices.ContainsFunc(roles, func(role access.Role) bool { return p.MayOnPart(role, r.On) }) {
+		return hidden
+	}
+	return err
+}
+
+// Extension moves the end of a reservation or freeze to a time, or by so much.
+type Extension struct {
+	CommandID string
+	ID        string
+	ExpiresAt time.Time
+	By        time.Duration // instead of ExpiresAt
+}
+
+// ExtendReservation keeps a reservation for longer, if there is room.
+func (c *Coordinator) ExtendReservation(ctx context.Context, p access.Person, r Extension) (lease.Answer, bool, error) {
+	if (r.By > 0) != r.ExpiresAt.IsZero() || r.By < 0 {
+		return lease.Answer{}, false, &input.Error{Field: "extend", Value: r.By.String(), Problem: "must be above 0, or replaced by expires_at; give one of them"}
+	}
+	found, on, err := c.findReservationToChange(ctx, p, r.ID)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	until := r.ExpiresAt.UTC().Truncate(time.Microsecond)
+	return c.runReservationCommand(ctx, p, r.CommandID, coordinator.Digest("prolong", []any{found.ID, until, r.By}),
+		decide.Prolong(on, lease.PromiseRequest{Seen: found, Until: until, For: r.By, Actor: p.Principal()}))
+}
+
+// ReleaseReservation cancels a reservation, or lifts a freeze or drain. name is its id. The only
+// freeze or drain on a scope or pattern can also be named by that scope or pattern.
+func (c *Coordinator) ReleaseReservation(ctx context.Context, p access.Person, commandID, name, why string) (lease.Answer, bool, error) {
+	found, on, err := c.findReservationToChange(ctx, p, name)
+	if err != nil {
+		return lease.Answer{}, false, err
+	}
+	why = strings.TrimSpace(why)
+	if why != "" || found.Kind != reservation.Units {
+		if err := input.CheckText("why", why, input.MaxReason); err != nil {
+			return lease.Answer{}, false, err
+		}
+	}
+	return c.runReservationCommand(ctx, p, commandID, coordinator.Digest("unpromise", []any{found.ID, why}),
+		decide.Unreserve(on, lease.PromiseRequest{Seen: found, Actor: p.Principal(), Why: why}))
+}
+
+// findReservationToChange finds a reservation by id or target, and checks that the user may change
+// it.
+func (c *Coordinator) findReservationToChange(ctx context.Context, p access.Person, name string) (reservation.Reservation, scope.Scope, error) {
+	var none reservation.Reservation
+	if err := checkAnyReserveRole(p); err != nil {
+		return none, scope.Scope{}, err
+	}
+	if err := input.CheckText("reservation", name, 2*scope.MaxName); err != nil {
+		return none, scope.Scope{}, err
+	}
+	filter := store.PromiseFilter{ID: name, Ended: true}
+	if strings.Contains(name, "/") {
+		filter = store.PromiseFilter{On: canonicalPattern(name)}
+		if err := c.checkPatternOwnedHere(filter.On); err != nil && p.MayOn(access.ManageReservation, filter.On) == nil {
+			return none, scope.Scope{}, err
+		}
+	}
+	found, err := c.cfg.Store.Promises(ctx, filter)
+	if err != nil {
+		return none, scope.Scope{}, err
+	}
+	found = slices.DeleteFunc(found, func(r reservation.Reservation) bool {
+		return errors.Is(checkMayReserve(p, r, coordinator.ErrNotFound), coordinator.ErrNotFound) || filter.ID == "" && r.Kind == reservation.Units
+	})
+	switch len(found) {
+	case 0:
+		return none, scope.Scope{}, fmt.Errorf("reservation %s: %w: it does not exist, or you cannot see it", name, coordinator.ErrNotFound)
+	case 1:
+	default:
+		return none, scope.Scope{}, &input.Error{Field: "reservation", Value: name, Problem: fmt.Sprintf("matches several reservations; use an id, for example %s or %s", found[0].ID, found[1].ID)}
+	}
+	if err := checkMayReserve(p, found[0], coordinator.ErrNotFound); err != nil {
+		return none, scope.Scope{}, err
+	}
+	if found[0].Kind == reservation.Freeze {
+		return found[0], scope.Scope{}, nil
+	}
+	on, err := scope.Parse(found[0].On)
+	return found[0], on, err
+}
+
+// canonicalPattern is the one spelling of a scope or pattern.
+func canonicalPattern(text string) string {
+	if pattern, err := scope.ParsePattern(text); err == nil {
+		return pattern.String()
+	}
+	return text
+}
+
+func (c *Coordinator) runReservationCommand(ctx context.Context, p access.Person, commandID string, sum coordinator.Digests, action decide.Action) (lease.Answer, bool, error) {
+	id, err := c.core.IdentifyCommand(p.Principal(), commandID, sum)
+	if err != nil {
+		return coordinator.RefuseCommand(err)
+	}
+	a, replayed, err := c.core.Do(ctx, id.WithAction(action))
+	if r := a.Reservation; err == nil && !replayed && a.Code == lease.Done && r != nil {
+		c.cfg.Log.Info("reservation "+string(r.State), zap.String("id", r.ID), zap.String("on", r.On), zap.Stringer("what", r), zap.String("actor", p.Principal()))
+	}
+	if a.Reservation != nil && a.Reservation.Kind == reservation.Freeze && !a.Reservation.State.Alive() {
+		c.core.RecheckQueues() // those who wait for its scopes, which this transaction did not lock (FC-40)
+	}
+	return a, replayed, err
+}
 
 // PromiseQuery selects reservations. Zero fields select all that are alive.
 type PromiseQuery struct {
@@ -72,4 +323,50 @@ func adviseReservations(x Explanation) []string {
 		}
 	}
 	return out
+}
+
+// maxNamedDelegations is how many delegations a warning names.
+const maxNamedDelegations = 10
+
+// recallForReservation recalls the delegations under the reservation, freeze or drain that a has made. It
+// adds a warning to a if nodes may still grant some of these scopes.
+func (c *Coordinator) recallForReservation(ctx context.Context, a lease.Answer) lease.Answer {
+	before := c.cfg.Engine.History()
+	left, err := c.core.RecallAndWait(ctx, a.Reservation.On, "the scope is "+a.Reservation.String())
+	if err == nil && c.cfg.Policies.HasDelegated() {
+		err = c.cfg.Engine.CheckReadsComplete(ctx, before)
+	}
+	var warning string
+	switch {
+	case err != nil:
+		c.cfg.Log.Warn("delegations were not recalled", zap.Error(err))
+		warning = "delegations were not recalled, so jobs can start on delegated scopes for another minute"
+	case len(left) > 0:
+		warning = "jobs can start until these nodes hear of it or become uncertain: " + formatDelegations(left)
+	default:
+		return a
+	}
+	a.Detail = strings.TrimPrefix(a.Detail+"; "+warning, "; ")
+	return a
+}
+
+func formatDelegations(all []lease.Lease) string {
+	var names []string
+	for _, d := range all {
+		names = append(names, fmt.Sprintf("%s is delegated to %s", d.Scope, d.Node))
+	}
+	text := textlist.JoinFirst(names, maxNamedDelegations, ", ")
+	if len(all) > maxNamedDelegations {
+		text += ": forgeyard leases --holder delegation"
+	}
+	return text
+}
+
+func adviseDelegated(x Explanation) []string {
+	h := x.Holder
+	return []string{
+		fmt.Sprintf("The scope is delegated to node %s since %s. That node grants it to its own jobs, so one of them may be running.", h.Node, formatTime(h.Since)),
+		fmt.Sprintf("Any other request recalls the delegation. If the node stays silent, its session expires in %s.", coordinator.RoundForDisplay(h.ExpiresIn)),
+		"List its uses: forgeyard audit " + x.Scope.String(),
+	}
 }

@@ -1,0 +1,400 @@
+package operator
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/typed"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// defaultPageSize is the size of a page of a stored list, when the caller names none.
+const defaultPageSize = 1000
+
+// Readable selects the scopes that a user reads, for the filters of the store.
+func Readable(p access.Person) store.Selection {
+	return store.Selection{}.And(p.Patterns(access.Read)...)
+}
+
+// parseScopeSelection checks the filters scope and tenant of a list, and the role Read. It returns the scopes
+// that match both and that the user reads. one is set if the filter is a scope and no pattern.
+func parseScopeSelection(p access.Person, scopeOrPattern, tenant string) (of store.Selection, one scope.Scope, err error) {
+	if err := cmp.Or(checkReadRole(p), checkOptionalTenant(tenant)); err != nil {
+		return nil, one, err
+	}
+	of = Readable(p).OfTenant(tenant)
+	switch {
+	case scopeOrPattern == "" || scopeOrPattern == access.AllTenants:
+		return of, one, nil
+	case strings.Contains(scopeOrPattern, "*"):
+		pattern, err := scope.ParsePattern(scopeOrPattern)
+		return of.And(pattern.String()), one, cmp.Or(input.ScopeError("scope", scopeOrPattern, err), input.CheckName("scope", scopeOrPattern))
+	}
+	if one, err = input.ParseScope("scope", scopeOrPattern); err != nil || !of.Selects(one.String()) {
+		return of.And(), one, err
+	}
+	return store.Selection{{one.String()}}, one, nil
+}
+
+func checkOptionalTenant(tenant string) error {
+	if tenant == "" {
+		return nil
+	}
+	return input.ScopeError("tenant", tenant, scope.CheckTenant(tenant))
+}
+
+// parseHolderFilter reads a holder as any message prints it, or a kind alone.
+func parseHolderFilter(text string) (lease.Holder, error) {
+	kind, id, _ := strings.Cut(typed.Holder(text), ":")
+	h, kinds := lease.Holder{Kind: lease.HolderKind(kind), ID: id}, append(lease.HolderKinds(), lease.HolderPerson, lease.HolderPipeline, lease.HolderDelegation)
+	if text != "" && !slices.Contains(kinds, h.Kind) {
+		return h, &input.Error{Field: "holder", Value: input.Clip(text), Problem: "must read kind:id, for example deployment:web-42, or be a kind alone; use the search for a part of an id"}
+	}
+	return h, input.CheckOptionalName("holder", id)
+}
+
+// bookmark is what the token of a stored list holds.
+type bookmark struct {
+	AsOf  time.Time    `json:"a,omitzero"` // the store's time at the first page
+	After store.Cursor `json:"c"`
+}
+
+// paging is one page of a list that the store pages and counts.
+type paging struct {
+	list  page.List
+	limit int
+	asOf  time.Time
+	after *store.Cursor // nil: the first page
+}
+
+func (c *Coordinator) parsePageRequest(list page.List, r page.Request) (paging, error) {
+	pg := paging{list: list, limit: r.Within(defaultPageSize, coordinator.MaxRows).Limit, asOf: c.cfg.Engine.StoreNow()}
+	mark, err := page.After[bookmark](list, r.Token)
+	if mark != nil {
+		pg.asOf, pg.after = mark.AsOf, &mark.After
+	}
+	return pg, err
+}
+
+// storeLimit is the limit for the store: one more row shows whether there is a next page.
+func (pg paging) storeLimit() int { return pg.limit + 1 }
+
+// buildPage makes the page from the rows that the store returned. It counts only if they are not the
+// whole list.
+func buildPage[T any](pg paging, rows []T, cursor func(T) store.Cursor, count func() (int, error)) (page.Of[T], error) {
+	total := len(rows)
+	if pg.after != nil || len(rows) > pg.limit {
+		counted, err := count()
+		if err != nil {
+			return page.Of[T]{}, err
+		}
+		total = max(total, counted) // rows can end between the two reads
+	}
+	return page.Cut(pg.list, rows, pg.limit, total, func(row T) bookmark { return bookmark{pg.asOf, cursor(row)} }), nil
+}
+
+// LeaseQuery selects leases. Zero fields select all that have not ended.
+type LeaseQuery struct {
+	Scope  string // a scope or a pattern
+	Tenant string
+	Node   string
+	State  string
+	Holder string // kind:id, or a kind
+	Search string // text in scope, holder, node or id
+	Ended  bool   // those that have ended too
+	FromID string `json:"-"` // only this id and higher ones
+
+	Page page.Request `json:"-"` // 1000 rows unless it names a limit; at most 10000
+}
+
+// toStoreFilter checks every field but State and Page.
+func (q LeaseQuery) toStoreFilter(p access.Person) (store.LeaseFilter, error) {
+	of, one, err := parseScopeSelection(p, q.Scope, q.Tenant)
+	holder, errHolder := parseHolderFilter(q.Holder)
+	if err == nil && q.Node != "" {
+		err = input.CheckNode(q.Node)
+	}
+	f := store.LeaseFilter{Scope: one, Scopes: of, Node: q.Node, Holder: holder, Search: q.Search, FromID: q.FromID, Ended: q.Ended}
+	return f, cmp.Or(err, errHolder, input.CheckOptionalName("q", q.Search))
+}
+
+// LeaseRow is a lease with the liveness of its session. The claim of an operator has no session,
+// and is alive until it expires.
+type LeaseRow struct {
+	Lease     lease.Lease
+	Alive     bool
+	ExpiresIn time.Duration
+}
+
+// Leases returns a page of the leases that the user reads, newest first.
+func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery) (none page.Of[LeaseRow], _ error) {
+	f, err := q.toStoreFilter(p)
+	pg, errPage := c.parsePageRequest(page.Named("leases", q), q.Page)
+	pg.asOf = time.Time{} // a lease keeps its place when it ends
+	f.State, f.After, f.Limit = lease.State(q.State), pg.after, pg.storeLimit()
+	if err := cmp.Or(err, input.CheckFilter("state", f.State, []lease.State{lease.Granted, lease.Live, lease.Draining, lease.Ended}), errPage); err != nil {
+		return none, err
+	}
+	if f.State != "" {
+		f.Ended = f.State == lease.Ended
+	}
+	rows, err := c.cfg.Store.Leases(ctx, f)
+	if err != nil {
+		return none, err
+	}
+	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountLeases(ctx, f) })
+	if err != nil || len(rows) == 0 {
+		return page.Of[LeaseRow]{Total: found.Total}, err
+	}
+	sessions, err := c.sessionsByID(ctx)
+	if err != nil {
+		return none, err
+	}
+	facts, view := c.core.Facts(c.cfg.Engine.StoreNow()), ViewOf(p)
+	return page.Map(found, func(l lease.Lease) LeaseRow {
+		row := LeaseRow{Lease: view.Lease(l)}
+		if l.State != lease.Ended {
+			of := facts.Summarize(l, sessions[l.Session])
+			row.Alive, row.ExpiresIn = of.Alive, of.ExpiresIn
+		}
+		return row
+	}), nil
+}
+
+func (c *Coordinator) sessionsByID(ctx context.Context) (map[string]lease.Session, error) {
+	all, err := c.cfg.Store.Sessions(ctx)
+	if err != nil {
+		return nil, err
+	}
+	out := make(map[string]lease.Session, len(all))
+	for _, s := range all {
+		out[s.ID] = s
+	}
+	return out, nil
+}
+
+// Effects that one node is asked for.
+const (
+	defaultEffects = 100
+	maxEffects     = 1000
+)
+
+// EffectQuery selects effects of the connected sidecars.
+type EffectQuery struct {
+	Node  string
+	Scope string
+	State string
+	Limit int // the newest of each node; 0: 100, at most 1000
+
+	Page page.Request `json:"-"` // all rows unless it names a limit
+}
+
+// EffectRow is an effect with the node whose journal holds it.
+type EffectRow struct {
+	Node   string
+	Effect effect.Effect
+}
+
+// EffectList is a page of effects, with the nodes whose effects are not all in the list.
+type EffectList struct {
+	page.Of[EffectRow]
+	Unreachable []string // did not answer
+	Cut         []string // have more than EffectQuery.Limit
+}
+
+// Effects asks the connected sidecars for their newest effects, and returns a page of them,
+// newest first.
+func (c *Coordinator) Effects(ctx context.Context, p access.Person, q EffectQuery) (EffectList, error) {
+	s, err := checkListFilters(p, q.Scope, q.Node)
+	if err := cmp.Or(err, input.CheckFilter("state", effect.State(q.State), effect.States())); err != nil {
+		return EffectList{}, err
+	}
+	var out EffectList
+	if s.IsZero() || p.Reads(s) {
+		if out, err = c.fetchSidecarEffects(ctx, p, s, q); err != nil {
+			return EffectList{}, err
+		}
+	}
+	key := func(r EffectRow) store.Cursor { return store.Cursor{At: r.Effect.StartedAt, ID: r.Effect.ID} }
+	out.Of, err = page.Slice(page.Named("effects", q), q.Page.Within(0, coordinator.MaxRows), out.Rows, key, compareNewestFirst)
+	return out, err
+}
+
+// fetchSidecarEffects returns all rows of the list, in no order.
+func (c *Coordinator) fetchSidecarEffects(ctx context.Context, p access.Person, s scope.Scope, q EffectQuery) (out EffectList, err error) {
+	nodes, err := c.nodesInSession(ctx, p)
+	if err != nil {
+		return out, err
+	}
+	var targets []connections.Node
+	for _, n := range nodes {
+		if q.Node == "" || q.Node == n.Name {
+			targets = append(targets, n.toConnectionNode())
+		}
+	}
+	limit := page.Request{Limit: q.Limit}.Within(defaultEffects, maxEffects).Limit
+	reports, missing := c.cfg.Connections.Inspect(ctx, targets, connections.Question{Effects: true, Limit: limit + 1, Scope: s.String(), State: q.State})
+	out.Unreachable = c.namesWithReplicaHint(missing, nodes)
+	for _, r := range reports {
+		if len(r.Effects) > limit {
+			r.Effects, out.Cut = r.Effects[:limit], append(out.Cut, r.Node)
+		}
+		for _, e := range r.Effects {
+			if p.Reads(e.Scope) && (s.IsZero() || e.Scope == s) && (q.State == "" || string(e.State) == q.State) {
+				out.Rows = append(out.Rows, EffectRow{Node: r.Node, Effect: e})
+			}
+		}
+	}
+	if !s.IsZero() {
+		err = c.addStoredEffects(ctx, &out, s, q)
+	}
+	return out, err
+}
+
+// addStoredEffects adds what nodes have reported of a scope, as its evidence has it: some of
+// them may be disconnected.
+func (c *Coordinator) addStoredEffects(ctx context.Context, to *EffectList, s scope.Scope, q EffectQuery) error {
+	reported, err := c.cfg.Store.Effects(ctx, s, maxEffects+1)
+	listed := make(map[string]bool, len(to.Rows))
+	for _, r := range to.Rows {
+		listed[r.Effect.ID] = true
+	}
+	for i, e := range reported {
+		switch {
+		case listed[e.Effect.ID] || q.Node != "" && q.Node != e.Node || q.State != "" && q.State != string(e.Effect.State):
+		case i < maxEffects:
+			to.Rows = append(to.Rows, EffectRow{Node: e.Node, Effect: e.Effect})
+		case !slices.Contains(to.Cut, e.Node):
+			to.Cut = append(to.Cut, e.Node)
+		}
+	}
+	return err
+}
+
+// shownQueue is how many requests of a scope's queue Explain lists.
+const shownQueue = 10
+
+// parked is the state in a filter that selects the waiting requests which let others pass.
+const parked waitqueue.State = "parked"
+
+// WaiterQuery selects requests. Zero fields select all that wait.
+type WaiterQuery LeaseQuery
+
+// Waiters returns a page of the requests for scopes that the user reads. Those that wait come
+// first, in the order in which they are served, each with its position. The others follow, newest
+// first.
+func (c *Coordinator) Waiters(ctx context.Context, p access.Person, q WaiterQuery) (none page.Of[coordinator.Place], _ error) {
+	f, err := q.toStoreFilter(p)
+	pg, errPage := c.parsePageRequest(page.Named("waiters", q), q.Page)
+	if err := cmp.Or(err, errPage); err != nil {
+		return none, err
+	}
+	f.AsOf, f.After, f.Limit = pg.asOf, pg.after, pg.storeLimit()
+	rows, err := c.cfg.Store.Waiters(ctx, f)
+	if err != nil {
+		return none, err
+	}
+	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountWaiters(ctx, f) })
+	if err != nil {
+		return none, err
+	}
+	waiters := page.Map(found, ViewOf(p).Place)
+	return waiters, c.addPositions(ctx, waiters.Rows, f.Scope)
+}
+
+func (q WaiterQuery) toStoreFilter(p access.Person) (store.WaiterFilter, error) {
+	l, err := LeaseQuery(q).toStoreFilter(p)
+	state := waitqueue.State(q.State)
+	f := store.WaiterFilter{Scope: l.Scope, Scopes: l.Scopes, Node: l.Node, Holder: l.Holder, Search: l.Search, FromID: l.FromID, Ended: l.Ended}
+	switch state {
+	case waitqueue.Waiting, parked:
+		f.Ended, f.Parked = false, state == parked
+	case waitqueue.Granted, waitqueue.Left:
+		f.Ended, f.State = true, state
+	}
+	return f, cmp.Or(err, input.CheckFilter("state", state, []waitqueue.State{waitqueue.Waiting, parked, waitqueue.Granted, waitqueue.Left}))
+}
+
+// addPositions gives each waiting request its position in the queue of one scope. Without a scope
+// it is the position in that visible queue in which the request is furthest back.
+func (c *Coordinator) addPositions(ctx context.Context, waiters []coordinator.Place, in scope.Scope) error {
+	var waiting []string
+	for _, p := range waiters {
+		if p.Waiter.State == waitqueue.Waiting {
+			waiting = append(waiting, p.Waiter.ID)
+		}
+	}
+	if len(waiting) == 0 {
+		return nil
+	}
+	positions, err := c.cfg.Store.Positions(ctx, waiting)
+	for i, p := range waiters {
+		for _, a := range p.Waiter.Asks {
+			if in.IsZero() || a.Scope == in {
+				waiters[i].Position = max(waiters[i].Position, positions[store.InQueue{Request: p.Waiter.ID, Scope: a.Scope.ID()}])
+			}
+		}
+	}
+	return err
+}
+
+// explainQueue adds who waits for the scope.
+func (c *Coordinator) explainQueue(ctx context.Context, view View, x *Explanation) error {
+	if x.Queued == 0 {
+		return nil
+	}
+	waiting, err := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scope: x.Scope, Limit: coordinator.MostAhead})
+	for i, w := range waiting[:min(len(waiting), shownQueue)] {
+		x.Queue = append(x.Queue, view.Place(w))
+		x.Queue[i].Position = i + 1
+	}
+	if i := slices.IndexFunc(waiting, func(w waitqueue.Waiter) bool { return blocksLaterRequests(w, x.Scope) }); i >= 0 {
+		first := view.Place(waiting[i])
+		x.First = &first
+	}
+	return err
+}
+
+// blocksLaterRequests reports whether later requests for s must wait for w, even when s is free: w waits
+// for all of its scopes together. A parked request lets others pass.
+func blocksLaterRequests(w waitqueue.Waiter, s scope.Scope) bool {
+	return w.Parked == "" && slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return a.Scope == s && w.Takes(a) })
+}
+
+// CountTurnedAway counts for each scope the requests that it has turned away since its time, in
+// one call of the store. The result has no entry for a count of 0, nor for a scope that the user
+// does not read. A count can include requests with the same reason from the minute before.
+func (c *Coordinator) CountTurnedAway(ctx context.Context, p access.Person, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
+	if err := checkReadRole(p); err != nil {
+		return nil, err
+	}
+	since = maps.Clone(since)
+	maps.DeleteFunc(since, func(s scope.Scope, _ time.Time) bool { return !p.Reads(s) })
+	return c.cfg.Store.CountTurnedAway(ctx, since)
+}
+
+// TurnedAway lists the latest requests that a scope has turned away since a time, newest first.
+func (c *Coordinator) TurnedAway(ctx context.Context, p access.Person, s scope.Scope, since time.Time, limit int) ([]Request, error) {
+	if err := checkRoleOrHide(p, access.Read, s.String(), scopeNotFoundError(p, s)); err != nil {
+		return nil, err
+	}
+	records, err := c.cfg.Store.TurnedAway(ctx, s, since, min(max(limit, 1), store.RefusalsOfNode))
+	view, out := ViewOf(p), make([]Request, len(records))
+	for i, rec := range records {
+		out[i] = view.redactRequest(refusalToRequest(rec, true))
+	}
+	return out, err
+}
