@@ -10,9 +10,14 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/audit"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -118,6 +123,179 @@ func (a *auditData) Day(at int) string {
 	const day = "Monday 2 January"
 	if text := a.Rows[at].At.UTC().Format(day); at == 0 || text != a.Rows[at-1].At.UTC().Format(day) {
 		return text
+	}
+	return ""
+}
+
+// maxDecisionGap is how far apart the entries of one decision about many scopes can be.
+const maxDecisionGap = 30 * time.Second
+
+// auditRow is an entry of the audit log, or the entries of one decision about many scopes.
+type auditRow struct {
+	lease.Audit
+	Verb   string
+	Scopes []string // or patterns
+	Key    string   // instead of Scopes
+}
+
+// buildAuditRows takes lines, the newest first. It leaves out those that only repeat a user's decision.
+func buildAuditRows(lines []store.AuditLine) (rows []auditRow) {
+	decided := reasonsByStep(lines)
+	for _, line := range lines {
+		a := line.Audit
+		if isRedundantLine(a, decided) {
+			continue
+		}
+		if seen, ok := decided[auditStepOf(a, "reconcile-claimed")]; ok && a.Action == "scope-reopened" {
+			a.Reason = seen // without the reason for which the scope was closed
+		}
+		if n := len(rows) - 1; n >= 0 && rows[n].isContinuedBy(a) {
+			rows[n].Scopes = append(rows[n].Scopes, a.Scope)
+			continue
+		}
+		a.Reason = reasonWithoutActor(a)
+		row := auditRow{Audit: a, Verb: cmp.Or(actionPhrase(a.Action), a.Action)}
+		if strings.HasPrefix(a.Action, "idempotency-") {
+			row.Key = a.Scope
+		} else if a.Scope != "" {
+			row.Scopes = []string{a.Scope}
+		}
+		rows = append(rows, row)
+	}
+	return rows
+}
+
+// reasonWithoutActor drops "frozen by NAME" and the like from the start of a reason, because the row says that.
+func reasonWithoutActor(a lease.Audit) string {
+	for _, start := range []string{"frozen by ", "drained by ", "reserved for "} {
+		a.Reason = strings.TrimPrefix(a.Reason, start+a.Actor+" ")
+	}
+	return a.Reason
+}
+
+func (row auditRow) isContinuedBy(a lease.Audit) bool {
+	return a.Action == "scope-reopened" && row.Action == a.Action && row.Actor == a.Actor && row.Reason == a.Reason && row.At.Sub(a.At) < maxDecisionGap
+}
+
+// auditStep is one action of one transaction on one scope.
+type auditStep struct {
+	at            int64
+	scope, action string
+}
+
+func auditStepOf(a lease.Audit, action string) auditStep {
+	return auditStep{a.At.UnixMicro(), a.Scope, action}
+}
+
+// reasonsByStep returns the reasons of the lines, by their steps.
+func reasonsByStep(lines []store.AuditLine) map[auditStep]string {
+	out := make(map[auditStep]string, len(lines))
+	for _, line := range lines {
+		out[auditStepOf(line.Audit, line.Action)] = line.Reason
+	}
+	return out
+}
+
+// isRedundantLine reports whether a line of a user only says what follows from another line.
+func isRedundantLine(a lease.Audit, decided map[auditStep]string) bool {
+	if !strings.HasPrefix(a.Actor, store.PersonPrefix) {
+		return false
+	}
+	_, reopened := decided[auditStepOf(a, "scope-reopened")]
+	return strings.HasPrefix(a.Action, "lease-") || a.Action == "session-revoked" || a.Action == "reconcile-claimed" && reopened
+}
+
+const forceReleaseTopic = "force-release"
+
+// auditTopic is an option of the filter.
+type auditTopic struct {
+	name  string
+	verbs [][2]string // an action, and what a page says for it
+}
+
+func allAuditTopics() []auditTopic {
+	return []auditTopic{
+		{forceReleaseTopic, [][2]string{
+			{string(lease.ForceReleased), "force-released"}, {string(lease.ForcedUnreconciled), "force-released, without a check,"},
+			{"reopen-unreconciled", "opened, without a check,"}, {lease.ForceRequested, "asked for a force release of"},
+			{lease.ForceUnreconciledRequested, "asked for a force release, without a check, of"},
+		}},
+		{"outcome set", [][2]string{{"effect-resolved", "set the outcome of a write in"}, {"idempotency-resolved", "set the outcome of"}}},
+		{"blocked", [][2]string{
+			{lease.ActionBlockedByLease, "blocked, after an unclean end,"}, {"scope-blocked", "blocked, for a lost grant,"},
+			{string(lease.HistoryWasCut), "blocked, after a data loss,"}, {restriction.ActionQuarantined, "quarantined"},
+		}},
+		{"resets", [][2]string{
+			{lease.ActionResetDue, "closed, until its reset,"}, {lease.ActionResetFailed, "failed to reset, and will retry,"},
+			{webhook.ActionResetAwaited, "left to its reset hook"}, {webhook.ActionResetOverdue, "reported the overdue reset of"},
+			{"scope-cleaned", "reset"},
+		}},
+		{"data loss", [][2]string{
+			{restriction.ActionRestored, "restored a restriction of"}, {restriction.ActionLifted, "lifted again a restriction of"},
+			{"quarantine-lifted", "lifted again the quarantine of"},
+		}},
+		{"reopened", [][2]string{{"scope-reopened", "reopened"}, {"reconcile-claimed", "began to reconcile"}}},
+		{"freeze and override", [][2]string{
+			{"freeze-made", "froze"}, {"freeze-prolonged", "extended the freeze of"}, {"freeze-released", "lifted the freeze of"},
+			{store.FreezeOverridden, "overrode the freeze of"}, {"drain-made", "drained"}, {"drain-released", "lifted the drain of"},
+		}},
+		{"reservations and queues", [][2]string{
+			{"units-made", "reserved"}, {"units-prolonged", "extended the reservation of"}, {"units-released", "cancelled the reservation of"},
+			{"priority-changed", "changed a priority in"}, {"ordinal-lowered", "lowered the ordinal of"},
+			{"ordinal-passed", "rolled back past a higher ordinal of"}, {"ordinal-recorded", "reported a successful ordinal of"},
+			{"ordinal-not-recorded", "could not record a successful ordinal of"},
+		}},
+		{"nodes and tokens", [][2]string{
+			{"node-revoked", "revoked the node"}, {"node-removed", "removed the node"}, {"node-admitted", "restored the node"},
+			{"node-enrolled", "enrolled the node"}, {"join-token-made", "made a join token"}, {"join-token-revoked", "revoked a join token"},
+		}},
+		{"rejected writes", [][2]string{{coordinator.ActionWriteRejected, "rejected a stale write to"}}},
+		{"sites and domains", siteActionPhrases()},
+	}
+}
+
+func siteActionPhrases() [][2]string {
+	return [][2]string{
+		{string(domain.SiteAdded), "added a site"}, {string(domain.SiteJoined), "joined a site"},
+		{string(domain.SiteRemoved), "removed a site"}, {string(domain.CameBack), "restarted"},
+		{string(domain.PutBack), "detected that it was restored"}, {string(domain.Defended), "rejected an outdated claim to"},
+		{string(domain.Made), "made the domain"}, {string(domain.Confirmed), "was confirmed as the owner of"},
+		{string(domain.GivenUp), "got no response about"}, {string(domain.Gained), "gained"},
+		{string(domain.Lost), "lost"}, {string(domain.Tied), "met a second owner of"},
+		{string(domain.Opened), "opened, after its takeover,"}, {string(domain.StandbyNamed), "named a standby of"},
+		{string(domain.StandbyDismissed), "dismissed the standby of"}, {string(domain.StandbyLetGo), "removed the standby of"},
+		{string(domain.HandoverBegun), "began to hand over"}, {string(domain.HandoverCancelled), "cancelled the handover of"},
+		{string(domain.HandedOver), "handed over"}, {string(domain.TakenOver), "took over"},
+	}
+}
+
+func auditTopicNames() []string {
+	names := []string{"everything"}
+	for _, t := range allAuditTopics() {
+		names = append(names, t.name)
+	}
+	return names
+}
+
+// actionsOfTopic returns the actions of a topic. Everything has none.
+func actionsOfTopic(name string) (actions []string) {
+	all := allAuditTopics()
+	if at := slices.IndexFunc(all, func(t auditTopic) bool { return t.name == name }); at >= 0 {
+		for _, v := range all[at].verbs {
+			actions = append(actions, v[0])
+		}
+	}
+	return actions
+}
+
+// actionPhrase returns what a page says for an action, or nothing.
+func actionPhrase(action string) string {
+	for _, t := range allAuditTopics() {
+		for _, v := range t.verbs {
+			if v[0] == action {
+				return v[1]
+			}
+		}
 	}
 	return ""
 }

@@ -3,6 +3,7 @@ package dashboard
 import (
 	"cmp"
 	"encoding/csv"
+	"html/template"
 	"io"
 	"slices"
 	"strconv"
@@ -12,9 +13,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // stateEnded is the state of the filter that lists former leases.
@@ -136,4 +139,122 @@ func escapeCSVCell(text string) string {
 		return "'" + text
 	}
 	return text
+}
+
+// The export of ended leases reads them in pages, and keeps them in memory.
+const (
+	maxEndedCSVRows  = 10_000
+	endedCSVPageRows = 500
+)
+
+// MaxCSVRows returns how many ended leases an export has at most.
+func (leasesData) MaxCSVRows() int { return maxEndedCSVRows }
+
+// exportEndedLeases returns the newest ended leases that match the filter, as CSV. The first columns are
+// those of the export of held leases, but the epoch is in full.
+func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
+	records := [][]string{{
+		"state", "scope", "holder", "node", "epoch", "since", "waiting", "by", "link",
+		"ended", "end_reason", "result", "exit_code", "waited_seconds", "sent_writes", "rejected_writes",
+	}}
+	q := r.endedLeasesQuery()
+	q.Page.Token = ""
+	q.Page.Limit = endedCSVPageRows
+	for range maxEndedCSVRows / endedCSVPageRows {
+		found, err := d.Operator.Leases(r.Context(), r.Person, q)
+		if err != nil {
+			return view{}, err
+		}
+		for _, row := range found.Rows {
+			records = append(records, formatEndedRecord(row.Lease))
+		}
+		if found.Next == "" {
+			break
+		}
+		q.Page.Token = found.Next
+	}
+	write := func(w io.Writer) error { return writeEscapedCSV(w, records) }
+	return view{File: &file{Type: "text/csv; charset=utf-8", Name: "ended-leases.csv", Write: write}}, nil
+}
+
+func formatEndedRecord(l lease.Lease) []string {
+	record := []string{
+		stateEnded, l.Scope.String(), l.Holder.String(), l.Node, l.Epoch.String(), l.AcquiredAt.UTC().Format(time.RFC3339), "",
+		l.Origin.By, l.Origin.Link, l.EndedAt.UTC().Format(time.RFC3339), string(l.EndReason),
+	}
+	return append(record, formatJobCells(l)...)
+}
+
+// formatJobCells returns the last five cells of a record. A number that is unknown stays empty, so that
+// no sum takes it for 0.
+func formatJobCells(l lease.Lease) []string {
+	if !l.HasJob() {
+		return make([]string, 5)
+	}
+	result := l.JobResult()
+	status := lease.JobResult{Status: result.Status}.String()
+	exitCode, sent := "", ""
+	if result.ExitCode != 0 {
+		exitCode = strconv.Itoa(result.ExitCode)
+	}
+	if l.SentWrites().Known {
+		sent = l.SentWrites().String()
+	}
+	waited := strconv.FormatFloat(l.Waited().Seconds(), 'f', 3, 64)
+	return []string{status, exitCode, waited, sent, strconv.FormatUint(l.RejectedWrites(), 10)}
+}
+
+const shownChains = 8
+
+type waitingData struct {
+	Rows    []*overview.Scope
+	Pager   pager
+	Waiting int // requests in all rows of the list
+	Stuck   int // scopes that open only when somebody acts
+	Window  picture.Window
+	Chains  []overview.Chain
+	Lost    overview.Losses
+}
+
+func (d *Dashboard) showWaitingPage(r *request) (view, error) {
+	q, err := r.parseSearch()
+	if err != nil {
+		return view{}, err
+	}
+	rows := filterRows(r.Board.Queues, func(s *overview.Scope) bool {
+		return q.matchesAny(s.Name) || slices.ContainsFunc(s.Queue, func(w *waitqueue.Waiter) bool { return q.matchesAny(w.Node) || q.matchesHolder(w.Holder, w.Origin) })
+	})
+	sortByRequestedColumn(r, rows, map[string]func(a, b *overview.Scope) int{
+		"waiting": func(a, b *overview.Scope) int { return cmp.Compare(len(b.Queue), len(a.Queue)) },
+		"longest": func(a, b *overview.Scope) int { return a.Oldest.Compare(b.Oldest) },
+	})
+	data := waitingData{
+		Waiting: overview.WaitingFor(rows), Stuck: len(filterRows(rows, func(s *overview.Scope) bool { return s.State.NeedsOperator() })),
+		Window: picture.Last(r.Board.Now, time.Hour), Chains: r.Board.Chains(shownChains), Lost: d.Overview.Losses(r.Context(), r.Person),
+	}
+	data.Rows, data.Pager = paginateRows(r, rows)
+	return view{Template: "waiting", Nav: "waiting", Shape: fixedShape, Data: data}, nil
+}
+
+// Arrivals draws a queue as steps, one for each request, from its arrival until now. Of a long
+// queue it draws every few.
+func (d waitingData) Arrivals(s *overview.Scope) template.HTML {
+	const height, most = 20, 20
+	const minWidth = 1.5 // percent of a narrow column, so that a job that has just arrived is visible
+	arrivals := make([]time.Time, len(s.Queue))
+	for i, w := range s.Queue {
+		arrivals[i] = w.EnqueuedAt
+	}
+	slices.SortFunc(arrivals, time.Time.Compare)
+	steps := min(len(arrivals), most)
+	step, c := min(height/steps, 5), d.Window.Lane(24)
+	for i := range steps {
+		c.Box("queue", min(d.Window.X(arrivals[i*len(arrivals)/steps]), 100-minWidth), 100, height/2-(i+1)*step, step)
+	}
+	return c.HTML()
+}
+
+// Share draws the time that was lost at one scope, beside the most that was lost at any.
+func (d waitingData) Share(l overview.Loss) template.HTML {
+	return picture.New(20).Box("wait", 0, 100*float64(l.Total)/float64(max(d.Lost.Scopes[0].Total, 1)), -4, 8).HTML()
 }

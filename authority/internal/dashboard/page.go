@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"html/template"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,10 +16,14 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/signin"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/store"
 )
 
 // pageTimeout bounds all that one page reads and decides.
@@ -185,3 +191,111 @@ func (r *request) Here() template.URL { return template.URL(sanitizeRedirectPath
 
 // Command returns the id of the command that a form makes.
 func (*request) Command() string { return ulid.Make().String() }
+
+// message is a page that has one thing to say.
+type message struct{ Headline, Text string }
+
+func messageView(status int, headline, text string) view {
+	return view{Template: "message", Status: status, Data: message{headline, text}}
+}
+
+// errorView is the one place that translates the errors of the use cases. The text of a store's
+// error stays in the log, because it may name the database and its user.
+func (d *Dashboard) errorView(r *request, err error) view {
+	if why, refused := errors.AsType[refusal](siteErrorToRefusal(err)); refused {
+		return messageView(http.StatusConflict, "This site cannot show that.", why.Error())
+	}
+	switch {
+	case errors.Is(err, access.ErrDenied):
+		d.metrics.refusals.WithLabelValues("role").Inc()
+		return messageView(http.StatusForbidden, "You may not do that.", err.Error())
+	case errors.Is(err, coordinator.ErrNotFound):
+		return messageView(http.StatusNotFound, "Not found.", err.Error())
+	case input.IsError(err):
+		return messageView(http.StatusBadRequest, "This address is not understood.", err.Error())
+	case errors.Is(err, context.Canceled):
+		return messageView(http.StatusServiceUnavailable, "This replica is stopping.", "load the page again")
+	}
+	d.Log.Warn("a page of the dashboard has failed", zap.String("path", r.URL.Path), zap.Error(err))
+	if errors.Is(err, store.ErrOutcomeUnknown) || r.Method == http.MethodPost && r.Board != nil {
+		return messageView(http.StatusServiceUnavailable, "It is unknown whether your decision was stored.",
+			"the database did not respond. Reload this page to send the same decision again: it takes effect once")
+	}
+	r.Board = d.Overview.LastSeen(r.Person)
+	return view{Template: "error", Status: http.StatusServiceUnavailable, Shape: "error"}
+}
+
+func (d *Dashboard) rejectForeignForm(r *request) (view, error) {
+	d.metrics.refusals.WithLabelValues("foreign-form").Inc()
+	d.Log.Warn("a form was refused: it did not come from a page of this session", zap.String("path", r.URL.Path), zap.String("origin", r.Header.Get("Origin")))
+	return messageView(http.StatusForbidden, "Nothing was changed.", "this form came from another site, or from before you signed in again. Load its page again"), nil
+}
+
+func (d *Dashboard) showNotFoundPage(*request) (view, error) {
+	return messageView(http.StatusNotFound, "There is no such page.", "the API is under /v1/concurrency/, and /openapi.json describes it"), nil
+}
+
+// missingRole is a role that the user does not have, with those who have it.
+type missingRole struct {
+	Role access.Role
+	Who  []string
+}
+
+// Lacks returns nil if the user has a role on a scope or pattern.
+func (r *request) Lacks(role access.Role, on any) *missingRole {
+	if r.Person.MayOn(role, string(toVerbatim(on))) == nil {
+		return nil
+	}
+	return &missingRole{Role: role, Who: r.WhoMay(role, on)}
+}
+
+// WhoMay names the users and groups that have a role on a scope or pattern. It names nobody where
+// the user reads nothing.
+func (r *request) WhoMay(role access.Role, on any) []string {
+	if text := string(toVerbatim(on)); r.Person.MayOnPart(access.Read, text) {
+		return r.d.Users.WhoMay(role, text)
+	}
+	return nil
+}
+
+// LacksEverywhere returns nil if the user has a role anywhere.
+func (r *request) LacksEverywhere(role access.Role) *missingRole {
+	if r.Person.May(role) == nil {
+		return nil
+	}
+	return r.Lacks(role, access.WholeTenant(r.SomeTenant()))
+}
+
+// Hide replaces the names of scopes that the user may not read.
+func (r *request) Hide(text string) string { return operator.ViewOf(r.Person).Text(text) }
+
+// ReadsAll reports whether the user reads every scope of every tenant.
+func (r *request) ReadsAll() bool { return slices.Contains(r.Person.Patterns(access.Read), "*") }
+
+// SomeTenant returns a tenant of the user, for examples.
+func (r *request) SomeTenant() string {
+	var own, ofNode string
+	if !r.ReadsAll() {
+		own, _, _ = strings.Cut(strings.Join(firstN(r.Person.Patterns(access.Read), 1), ""), "/")
+	}
+	if r.Board != nil && len(r.Board.Nodes) > 0 {
+		ofNode = r.Board.Nodes[0].Tenant()
+	}
+	return cmp.Or(own, ofNode, "acme")
+}
+
+// grant is a role with the patterns on which the user has it.
+type grant struct {
+	Role access.Role
+	On   []string
+}
+
+// Roles returns the roles of the user.
+func (r *request) Roles() (out []grant) {
+	for _, role := range access.Roles() {
+		if on := r.Person.Patterns(role); len(on) > 0 {
+			out = append(out, grant{role, on})
+		}
+	}
+	return out
+}

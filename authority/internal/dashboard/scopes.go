@@ -1,13 +1,29 @@
 package dashboard
 
 import (
+	"cmp"
+	"errors"
+	"fmt"
+	"html/template"
+	"net/http"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 type scopesData struct {
@@ -65,4 +81,322 @@ func toScopeExportRow(s operator.ListedScope) []any {
 		lastGranted = s.LastGranted.UTC().Format(time.RFC3339)
 	}
 	return []any{s.Scope.String(), string(s.State), holders, s.Waiting, lastGranted}
+}
+
+// How many rows of each kind the page of a scope shows.
+const (
+	shownHolders      = 20
+	shownWaiters      = 15
+	shownPast         = 10
+	shownCalls        = 3
+	shownReservations = 3
+)
+
+// scopeData is one scope as it is now. The pages of the scope, of its jobs and of decisions about
+// it share it.
+type scopeData struct {
+	operator.Situation
+	Scope   scope.Scope
+	Holders []liveLease
+	Shut    *reservation.Reservation // the freeze, drain or reservation that is active on it
+	Calls   operator.Calls           // of the only holder, or of the last one if its command was killed
+	Window  picture.Window
+	Device  *operator.Device // on the page of a scope that is in the inventory
+
+	Reopening operator.Forecast // of a closed scope that the user may reopen
+
+	r *request
+}
+
+// liveLease is a lease that has not ended.
+type liveLease struct {
+	lease.Lease
+	Word overview.State
+	Host *overview.Node // nil: a user holds it, or the session has ended
+	// FreeBy is when the scope is granted again at the latest, if the lease is ended now or drains.
+	FreeBy time.Time
+}
+
+func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
+	s, err := d.Operator.Situation(r.Context(), r.Person, text)
+	if err != nil {
+		return nil, err
+	}
+	now := d.Operator.StoreNow()
+	data := &scopeData{Situation: s, Scope: s.Record.Scope, r: r}
+	for _, l := range s.Held {
+		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), FreeBy: s.Sessions[l.Session].ExpiresAt.Add(s.Policy.LockDelay)}
+		if h.Word = overview.StateOf(l, h.Host, s.Usual, now); l.State == lease.Draining {
+			h.FreeBy = l.DrainUntil.Add(s.Policy.LockDelay)
+		}
+		data.Holders = append(data.Holders, h)
+	}
+	if at := slices.IndexFunc(s.Promises, func(p reservation.Reservation) bool { return p.State == reservation.Active }); at >= 0 {
+		data.Shut = &s.Promises[at]
+	}
+	data.Window = picture.Before(now, data.timelineStart(now))
+	return data, nil
+}
+
+// timelineStart is the first time that the pictures should show.
+func (s *scopeData) timelineStart(now time.Time) time.Time {
+	times := []time.Time{now}
+	for _, l := range s.Held {
+		times = append(times, l.AcquiredAt)
+	}
+	for _, w := range s.Waiters() {
+		times = append(times, w.EnqueuedAt)
+	}
+	if len(s.Past) > 0 && (len(s.Held) == 0 || s.Closure != nil) {
+		times = append(times, s.Past[0].AcquiredAt)
+	}
+	since := slices.MinFunc(times, time.Time.Compare)
+	return since.Add(-now.Sub(since) / 2) // with some of what was before
+}
+
+func (d *Dashboard) showScopePage(r *request) (view, error) {
+	if r.Value("at") != "" {
+		return d.showScopeAtPage(r)
+	}
+	return d.showPresentScope(r)
+}
+
+// isScopeUnknown reports whether an error says that this site has no record of a scope that the user reads.
+func isScopeUnknown(err error) bool {
+	other, ok := errors.AsType[*domain.RefusedError](err)
+	return errors.Is(err, coordinator.ErrNotFound) || ok && other.Reason == domain.OtherSite
+}
+
+func (d *Dashboard) showPresentScope(r *request) (view, error) {
+	s, err := d.loadScopeData(r, r.Value("s"))
+	if isScopeUnknown(err) {
+		similar, err := d.findMatches(r, r.Value("s"))
+		return view{Template: "find", Status: http.StatusNotFound, Data: similar}, err
+	}
+	if err != nil {
+		return view{}, err
+	}
+	if s.Device, err = d.Operator.Device(r.Context(), r.Person, s.Scope); err != nil {
+		return view{}, err
+	}
+	if s.Closure != nil {
+		return d.showClosedScope(r, s)
+	}
+	if h := s.Only(); h != nil {
+		s.Calls, err = d.Operator.CallsOf(r.Context(), h.Lease)
+	}
+	return view{Template: "scope", Nav: "leases", Shape: fixedShape, Data: s}, err
+}
+
+func (d *Dashboard) showClosedScope(r *request, s *scopeData) (_ view, err error) {
+	c := s.Closure
+	if len(c.KilledCommands()) > 0 {
+		if s.Calls, err = d.Operator.CallsOf(r.Context(), c.Last); err != nil {
+			return view{}, err
+		}
+	}
+	if r.Person.MayOn(s.Role(), s.Scope.String()) == nil {
+		s.Reopening, err = d.Operator.ForecastReopen(r.Context(), r.Person, []operator.Closure{*c})
+	}
+	shape := fmt.Sprint(c.Record.Epoch, c.Cause, len(c.Calls), c.Unreported(), c.Present.ID)
+	nav := "blocked"
+	if c.Cause == operator.CauseResetting {
+		nav = "leases"
+	}
+	return view{Template: "scope-closed", Nav: nav, Shape: shape, Data: s}, err
+}
+
+// LastCalls returns the latest calls of Calls that got a response.
+func (s *scopeData) LastCalls() []effect.Effect { return firstN(s.Calls.Answered, shownCalls) }
+
+// submitOutcomesAndReopen records the outcomes of the calls of one scope, and reopens it.
+func (d *Dashboard) submitOutcomesAndReopen(r *request) (view, error) {
+	e, err := r.parseEpochField()
+	if err != nil {
+		return view{}, err
+	}
+	checked := operator.Checked{Scope: r.Value("s"), Epoch: e}
+	for _, id := range r.PostForm["call"] {
+		checked.Resolutions = append(checked.Resolutions, lease.Resolution{Effect: id, Outcome: effect.State(r.Value("outcome-" + id)), Seen: r.Value("seen")})
+	}
+	answers, err := d.Operator.Reopen(r.Context(), r.Person, r.buildReopenCommand(checked))
+	if err == nil {
+		err = errorIfRejected(answers[0].Answer, false, nil)
+	}
+	return reopenedView(answers), err
+}
+
+// Only returns the holder of a scope that has exactly one, or nil.
+func (s *scopeData) Only() *liveLease {
+	if len(s.Holders) != 1 {
+		return nil
+	}
+	return &s.Holders[0]
+}
+
+// NeedsSecondOperator reports whether a force release needs a second operator.
+func (s *scopeData) NeedsSecondOperator() bool { return s.Policy.ForceReleasePeople > 1 }
+
+// Role returns what a user needs to reopen the scope.
+func (s *scopeData) Role() access.Role {
+	if s.Record.State == lease.Quarantined {
+		return access.Admin
+	}
+	return access.ForceRelease
+}
+
+// ClosedState returns the word for a scope that is not open.
+func (s *scopeData) ClosedState() overview.State { return overview.ClosedState(*s.Closure) }
+
+// Shown returns the holders that get a line.
+func (s *scopeData) Shown() []liveLease { return firstN(s.Holders, shownHolders) }
+
+// Notes returns the reservations that are in force, or begin first.
+func (s *scopeData) Notes() []reservation.Reservation {
+	return firstN(slices.SortedFunc(slices.Values(s.Promises), func(a, b reservation.Reservation) int { return a.StartsAt.Compare(b.StartsAt) }), shownReservations)
+}
+
+// Former returns the former holders that get a line.
+func (s *scopeData) Former() []lease.Lease { return firstN(s.Past, shownPast) }
+
+// Next returns the first request that no other scope has parked, or nil. Only a dry run can tell whether it is granted.
+func (s *scopeData) Next() *waitqueue.Waiter {
+	if at := slices.IndexFunc(s.Queue, func(w waitqueue.Waiter) bool { return w.Parked == "" || w.ParkedBy == s.Scope }); at >= 0 {
+		return &s.Queue[at]
+	}
+	return nil
+}
+
+// queueRow is a request with its position in the queue of one scope.
+type queueRow struct {
+	waitqueue.Waiter
+	Position  int
+	Passed    []string          // holders that came earlier and are now behind it
+	PassUntil time.Time         // zero unless it is a set that others may pass now
+	Others    []*overview.Scope // that it needs too, and that the user may read
+	Hidden    int               // that the user may not
+}
+
+// Waiters returns the requests that get a line.
+func (s *scopeData) Waiters() []queueRow {
+	out := make([]queueRow, min(len(s.Queue), shownWaiters))
+	for i := range out {
+		out[i] = s.buildQueueRow(i)
+	}
+	return out
+}
+
+func (s *scopeData) buildQueueRow(at int) queueRow {
+	q := queueRow{Waiter: s.Queue[at], Position: at + 1}
+	if q.LetsPass(s.Scope, s.r.Board.Now) {
+		q.PassUntil = q.Waiter.PassUntil(s.Scope)
+	}
+	for _, behind := range s.Queue[at+1:] {
+		if behind.Placed().Before(q.Placed()) {
+			q.Passed = append(q.Passed, behind.Holder.ID)
+		}
+	}
+	for _, other := range q.Scopes() {
+		switch {
+		case other == s.Scope:
+		case s.r.Person.Reads(other):
+			q.Others = append(q.Others, s.r.Board.Scope(other))
+		default:
+			q.Hidden++
+		}
+	}
+	return q
+}
+
+// Lane draws the former holders, and h if it is not nil.
+func (s *scopeData) Lane(h *liveLease) template.HTML {
+	w, c := s.Window, s.Window.Lane(34)
+	var posts []time.Time
+	for _, l := range s.Past {
+		if len(s.Holders) <= 1 && w.Shows(l.AcquiredAt, l.EndedAt) {
+			c.Bar("past", w.X(l.AcquiredAt), w.X(l.EndedAt), formatShortHolder(l.Holder, l.Node))
+			posts = append(posts, l.AcquiredAt)
+		}
+	}
+	if s.Closure != nil {
+		c.Box("bad", w.X(s.Closure.Since), 100, -2, 4)
+	}
+	if h != nil {
+		c.Bar("held", w.X(h.AcquiredAt), 100, formatShortHolder(h.Holder, h.Node))
+		posts = append(posts, h.AcquiredAt)
+		if usual := h.AcquiredAt.Add(s.Usual.Median); s.Usual.Known() && !h.IsKeep() && usual.Before(w.Now) {
+			c.Box("warn", w.X(usual), 100, 12, 4)
+		}
+	}
+	for _, at := range posts {
+		if at.After(w.From) {
+			c.Post(w.X(at))
+		}
+	}
+	return c.HTML()
+}
+
+// WaitLane draws a request that waits since then.
+func (s *scopeData) WaitLane(since time.Time) template.HTML {
+	return s.Window.Lane(34).Box("wait", s.Window.X(since), 100, -5, 10).HTML()
+}
+
+// scopeAtData is a scope at a time that the user has chosen.
+type scopeAtData struct {
+	operator.PastScope
+	Window picture.Window
+}
+
+// showScopeAtPage falls back to the present if the time is wrong.
+func (d *Dashboard) showScopeAtPage(r *request) (view, error) {
+	var data scopeAtData
+	at, err := r.parseTimeField("at", moment.Last)
+	if err == nil {
+		data.PastScope, err = d.Operator.ScopeAt(r.Context(), r.Person, r.Value("s"), at)
+	}
+	if err == nil {
+		data.Window = data.chooseWindow(d.Operator.StoreNow())
+		return view{Template: "scope-at", Nav: "leases", Data: data}, nil
+	}
+	if input.IsError(err) {
+		r.Problem = err.Error()
+	} else if !isScopeUnknown(err) {
+		return view{}, err
+	}
+	v, err := d.showPresentScope(r)
+	v.Status, v.Shape = cmp.Or(v.Status, http.StatusBadRequest), ""
+	return v, err
+}
+
+// chooseWindow returns a window with the starts and ends of all that gets a line.
+func (s scopeAtData) chooseWindow(now time.Time) picture.Window {
+	var times []time.Time
+	for _, l := range s.ShownHolders() {
+		times = append(times, l.AcquiredAt, cmp.Or(l.EndedAt, now))
+	}
+	for _, w := range s.ShownQueue() {
+		times = append(times, w.EnqueuedAt, cmp.Or(w.EndedAt, now))
+	}
+	return picture.Around(s.At, times)
+}
+
+// ShownHolders returns the holders that get a line.
+func (s scopeAtData) ShownHolders() []lease.Lease { return firstN(s.Holders, pageRows) }
+
+// ShownQueue returns the requests that get a line.
+func (s scopeAtData) ShownQueue() []waitqueue.Waiter { return firstN(s.Queue, pageRows) }
+
+// HolderLane draws a lease from its grant to its end.
+func (s scopeAtData) HolderLane(l lease.Lease, now time.Time) template.HTML {
+	return s.Window.Lane(34).Bar("held", s.Window.X(l.AcquiredAt), s.Window.X(cmp.Or(l.EndedAt, now)), formatShortHolder(l.Holder, l.Node)).HTML()
+}
+
+// WaitLane draws a request from its arrival until it left the queue.
+func (s scopeAtData) WaitLane(w waitqueue.Waiter, now time.Time) template.HTML {
+	return s.Window.Lane(34).Box("wait", s.Window.X(w.EnqueuedAt), s.Window.X(cmp.Or(w.EndedAt, now)), -5, 10).HTML()
+}
+
+// scopeAtURL returns the page of a scope at the grant of a lease.
+func scopeAtURL(l lease.Lease) template.URL {
+	return pageURL("/scope", "s", l.Scope, "at", l.AcquiredAt.UTC().Format(time.RFC3339Nano))
 }

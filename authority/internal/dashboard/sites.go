@@ -2,14 +2,21 @@ package dashboard
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"errors"
 	"fmt"
 	"html/template"
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
+	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
+	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
@@ -166,4 +173,250 @@ func (r *request) DomainOf(name any) *sites.Domain {
 		return nil
 	}
 	return d
+}
+
+// noStandby is the value of the choice that lets a standby go. No site can have this name.
+const noStandby = "-"
+
+// siteErrorToRefusal makes a rejection by a rule of the sites show up in the form. Other errors
+// pass unchanged.
+func siteErrorToRefusal(err error) error {
+	if refused, ok := errors.AsType[*domain.RefusedError](err); ok {
+		return refusal{lease.Answer{Detail: refused.Detail}}
+	}
+	if errors.Is(err, domaincache.ErrWaits) {
+		return refusal{lease.Answer{Detail: err.Error()}}
+	}
+	return err
+}
+
+// domainForecast is the dry run of the decision of a form.
+type domainForecast func(*request, *domainData) (sites.Forecast, error)
+
+// newDomainFormHandler returns the handler of a form that needs nothing but its domain.
+func (d *Dashboard) newDomainFormHandler(template string, forecast domainForecast) handler {
+	return func(r *request) (view, error) {
+		data, err := d.loadDomainWithPreview(r, forecast)
+		return view{Template: template, Nav: "sites", Data: data}, err
+	}
+}
+
+func (d *Dashboard) loadDomainWithPreview(r *request, forecast domainForecast) (*domainData, error) {
+	data, err := d.loadDomainData(r)
+	if err != nil {
+		return nil, err
+	}
+	found, err := forecast(r, data)
+	found.Rejection = r.Hide(found.Rejection)
+	data.Preview, err = toPreview(r, found, err)
+	return data, err
+}
+
+// chosenSite returns the site that the select of a form shows.
+func (r *request) chosenSite(of *domainData) string {
+	var first string
+	if len(of.All.Sites) > 0 {
+		first = of.All.Sites[0].Name
+	}
+	return cmp.Or(r.Value("site"), of.Standby, first)
+}
+
+func (d *Dashboard) forecastHandover(r *request, of *domainData) (sites.Forecast, error) {
+	w, err := r.parseHandoverRequest(of.Asked)
+	if err != nil {
+		return sites.Forecast{}, err
+	}
+	w.Site = r.chosenSite(of)
+	return d.Sites.ForecastHandover(r.Context(), r.Person, w)
+}
+
+func (d *Dashboard) forecastCancelHandover(r *request, of *domainData) (sites.Forecast, error) {
+	return d.Sites.ForecastCancelHandover(r.Context(), r.Person, string(of.Pattern))
+}
+
+func (d *Dashboard) forecastStandby(r *request, of *domainData) (sites.Forecast, error) {
+	if of.Standby != "" {
+		return d.Sites.ForecastDismissStandby(r.Context(), r.Person, string(of.Asked))
+	}
+	return d.Sites.ForecastNameStandby(r.Context(), r.Person, sites.Wish{Pattern: string(of.Asked), Site: r.chosenSite(of)})
+}
+
+func (d *Dashboard) forecastOpenDomain(r *request, of *domainData) (sites.Forecast, error) {
+	o := r.buildOpening(of.Asked)
+	o.Scopes = o.Scopes || !r.IsResent() // its box is ticked at first
+	return d.Sites.ForecastOpen(r.Context(), r.Person, o)
+}
+
+// showTakeOverForm has no preview: submitTakeOver responds with the dry run.
+func (d *Dashboard) showTakeOverForm(r *request) (view, error) {
+	data, err := d.loadDomainData(r)
+	return view{Template: "take-over", Nav: "sites", Data: data}, err
+}
+
+// checkDomainAdmin returns the form's pattern, and fails unless the user administers it. Call it
+// before reading the rest of the form.
+func (r *request) checkDomainAdmin() (domain.Pattern, error) {
+	text := typed.Word(r.Value("d"))
+	p, err := domain.ParsePattern(text)
+	if err != nil {
+		return "", input.ScopeError("domain", text, err)
+	}
+	return p, r.Person.MayOn(access.Admin, string(p))
+}
+
+// checkDomainConfirmed is checkDomainAdmin for a form in which the user must type the pattern
+// again.
+func (r *request) checkDomainConfirmed() (domain.Pattern, error) {
+	p, err := r.checkDomainAdmin()
+	if err != nil {
+		return "", err
+	}
+	return p, r.checkTypedName("name", string(p))
+}
+
+func (r *request) buildSiteRequest(p domain.Pattern) sites.Wish {
+	return sites.Wish{Pattern: string(p), Site: r.Value("site"), Reason: r.Value("reason"), Offline: r.Value("offline") != ""}
+}
+
+func (r *request) parseHandoverRequest(p domain.Pattern) (sites.HandoverWish, error) {
+	text := r.Value("timeout")
+	timeout, err := moment.Duration(cmp.Or(text, "0s"))
+	if err != nil {
+		return sites.HandoverWish{}, &input.Error{Field: "timeout", Value: input.Clip(text), Problem: moment.Problem(err)}
+	}
+	return sites.HandoverWish{
+		Wish: r.buildSiteRequest(p), Timeout: timeout, IgnorePolicies: r.Value("ignore-policies") != "", DropReservations: r.Value("drop-reservations") != "",
+	}, nil
+}
+
+func (r *request) buildOpening(p domain.Pattern) sites.Opening {
+	return sites.Opening{Pattern: string(p), Scopes: r.Value("scopes") != "", Keys: r.Value("keys") != "", Seen: r.Value("seen")}
+}
+
+// handoverData is what a handover would hit.
+type handoverData struct {
+	*domainData
+	Held, Waiting int
+}
+
+func (d *Dashboard) showHandoverForm(r *request) (view, error) {
+	of, err := d.loadDomainWithPreview(r, d.forecastHandover)
+	if err != nil {
+		return view{}, err
+	}
+	inside := of.Inside()
+	moves := func(s *overview.Scope) bool {
+		name := domain.Pattern(s.Name)
+		return of.Asked.Contains(name) && !slices.ContainsFunc(inside, func(p string) bool { return domain.Pattern(p).Contains(name) })
+	}
+	return view{Template: "handover", Nav: "sites", Data: handoverData{
+		domainData: of, Waiting: overview.WaitingFor(filterRows(r.Board.Queues, moves)),
+		Held: len(filterRows(r.Board.Leases, func(h *overview.Held) bool { return moves(h.Of) })),
+	}}, nil
+}
+
+func (d *Dashboard) submitHandover(r *request) (view, error) {
+	p, err := r.checkDomainConfirmed()
+	if err != nil {
+		return view{}, err
+	}
+	w, err := r.parseHandoverRequest(p)
+	if err == nil {
+		_, err = d.Sites.Handover(r.Context(), r.Person, w)
+	}
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+}
+
+func (d *Dashboard) submitCancelHandover(r *request) (view, error) {
+	p, err := r.checkDomainAdmin()
+	if err == nil {
+		_, err = d.Sites.CancelHandover(r.Context(), r.Person, string(p))
+	}
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+}
+
+func (d *Dashboard) submitStandby(r *request) (view, error) {
+	p, err := r.checkDomainConfirmed()
+	switch w := r.buildSiteRequest(p); {
+	case err != nil:
+	case w.Site == noStandby:
+		_, err = d.Sites.DismissStandby(r.Context(), r.Person, w.Pattern, w.Reason)
+	default:
+		_, err = d.Sites.NameStandby(r.Context(), r.Person, w)
+	}
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+}
+
+func (d *Dashboard) submitOpenDomain(r *request) (view, error) {
+	p, err := r.checkDomainConfirmed()
+	o := r.buildOpening(p)
+	switch {
+	case err != nil:
+	case !o.Scopes && !o.Keys:
+		err = &input.Error{Field: "open", Problem: "must be the scopes, the idempotency keys or both"}
+	default:
+		_, err = d.Sites.Open(r.Context(), r.Person, o)
+	}
+	return view{Redirect: domainPageURL(p)}, siteErrorToRefusal(err)
+}
+
+// takeOverData is the operator's takeover request, with what its dry run has found.
+type takeOverData struct {
+	sites.TakeOver
+	sites.Taken
+	Own string
+}
+
+// Down names the sites that are said to be down, as the user has to type them.
+func (t takeOverData) Down() string { return strings.Join(t.Taken.From, " ") }
+
+// Since is the time in a form that means the same when it is sent back.
+func (t takeOverData) Since() string { return t.DownSince.UTC().Format(time.RFC3339) }
+
+// ClosedNames names the first scopes that stay closed.
+func (t takeOverData) ClosedNames() string {
+	const listed = 20
+	var names []string
+	for _, rec := range t.Taken.Closed {
+		names = append(names, rec.Scope.String())
+	}
+	return textlist.JoinFirst(names, listed, ", ")
+}
+
+// Shown is a hash of the decision on the page of the dry run.
+func (t takeOverData) Shown() string {
+	shown := []any{t.Since(), t.Down(), t.Destroyed}
+	for _, d := range t.Domains {
+		shown = append(shown, d.Pattern)
+	}
+	return fmt.Sprintf("%x", sha256.Sum256(fmt.Appendln(nil, shown...)))
+}
+
+// submitTakeOver first responds with a dry run. It takes over only what that page has shown, and
+// only when the operator has typed again which site is down.
+func (d *Dashboard) submitTakeOver(r *request) (view, error) {
+	p, err := r.checkDomainAdmin()
+	if err != nil {
+		return view{}, err
+	}
+	t := takeOverData{Own: d.Sites.Notice(r.Person).Site, TakeOver: sites.TakeOver{
+		Pattern: string(p), From: r.Value("from"), Destroyed: r.Value("destroyed") != "", Reason: r.Value("reason"), DryRun: true,
+	}}
+	if t.DownSince, err = r.parseTimeField("down_since", moment.Last); err != nil {
+		return view{}, err
+	}
+	switch t.Taken, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver); {
+	case err != nil:
+		return view{}, siteErrorToRefusal(err)
+	case len(t.Domains) == 0: // as when the form is sent again
+		return view{Redirect: domainPageURL(p)}, nil
+	case r.Value("shown") != t.Shown():
+		return view{Template: "take-over-confirm", Nav: "sites", Data: t}, nil
+	}
+	if err := r.checkTypedName("name", t.Down()); err != nil {
+		return view{}, err
+	}
+	t.DryRun = false
+	_, err = d.Sites.TakeOver(r.Context(), r.Person, t.TakeOver)
+	return view{Redirect: domainPageURL(t.Domains[0].Pattern)}, siteErrorToRefusal(err)
 }
