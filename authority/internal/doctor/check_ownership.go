@@ -1,11 +1,15 @@
 package doctor
 
 import (
+	"context"
 	"fmt"
 	"math"
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -190,4 +194,118 @@ func checkUnknownKeys(f *facts) verdict {
 		found.setAdvice("Check the provider, then record what you saw with `idempotency resolve`.", cliPrefix+"idempotency --state unknown")
 	}
 	return v
+}
+
+// mayHaveContradictoryRecords is also true after a reset hook has failed on a scope with a data loss.
+func mayHaveContradictoryRecords(r lease.Record) bool {
+	return r.State == lease.Quarantined && r.Forgotten
+}
+
+// hasContradictoryRecords distinguishes the two causes of a quarantine. The authority itself finds a
+// contradiction, and a node reports a failed reset hook.
+func (f *facts) hasContradictoryRecords(r lease.Record) bool {
+	if !mayHaveContradictoryRecords(r) {
+		return false
+	}
+	actor, found := f.quarantinedBy[r.Scope]
+	if !found {
+		return !reasonNamesResetHook(r)
+	}
+	return actor == lease.Authority
+}
+
+// readQuarantines reads who has quarantined the scopes whose record does not tell the cause. After an
+// error the remaining ones count as not found.
+func (d *Doctor) readQuarantines(ctx context.Context, f *facts) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	f.quarantinedBy = map[scope.Scope]string{}
+	for _, r := range f.Scopes {
+		if !mayHaveContradictoryRecords(r) {
+			continue
+		}
+		filter := store.AuditFilter{On: new(r.Scope.String()), Actions: []string{restriction.ActionQuarantined}}
+		latest, err := d.core.Store.FindAudit(ctx, filter, nil, 1)
+		if err != nil {
+			return
+		}
+		if len(latest) > 0 {
+			f.quarantinedBy[r.Scope] = latest[0].Actor
+		}
+	}
+}
+
+// maxAdvisedNames bounds the effects and nodes in a command, which every finding of its scope repeats.
+const maxAdvisedNames = 10
+
+// tenantDataLoss stands for the scopes of a tenant that one data loss has closed. They wait for the same nodes.
+type tenantDataLoss struct {
+	tenant string
+	at     time.Time
+}
+
+func dataLossOf(r lease.Record) tenantDataLoss {
+	return tenantDataLoss{r.Scope.Tenant(), r.ForgottenAt.UTC()}
+}
+
+// readSilentNodes reads which nodes the scopes that a data loss has closed wait for. It stops at an
+// error: the findings then advise `evidence`, which reads them again.
+func (d *Doctor) readSilentNodes(ctx context.Context, f *facts) {
+	ctx, cancel := context.WithTimeout(ctx, readTimeout)
+	defer cancel()
+	f.silentNodes = map[tenantDataLoss][]string{}
+	for _, r := range f.Scopes {
+		_, isRead := f.silentNodes[dataLossOf(r)]
+		if !r.Forgotten || isRead {
+			continue
+		}
+		nodes, err := d.cfg.Core.SilentNodes(ctx, r)
+		if err != nil {
+			return
+		}
+		f.silentNodes[dataLossOf(r)] = nodes
+	}
+}
+
+// adviseReopen sets the next step of a finding about the scope r, whose effects without an outcome are open.
+func (f *facts) adviseReopen(found *finding, r lease.Record, open []effect.Effect) {
+	var silent []string
+	areNodesKnown := true
+	if r.Forgotten {
+		silent, areNodesKnown = f.silentNodes[dataLossOf(r)]
+	}
+	isClosed := r.State == lease.Blocked || r.State == lease.Quarantined
+	isTooLong := len(open)+len(silent) > maxAdvisedNames
+	switch {
+	case len(silent) > 0 && f.history.Pause > 0: // every node counts as silent during the pause
+		found.setAdvice("Wait until the nodes have reported their unfinished requests. Then see what the scope still needs.", explainCommand(found.scope))
+	case !isClosed || !areNodesKnown || isTooLong:
+		found.setAdvice("Show what the holder left behind, then reopen the scope.", evidenceCommand(found.scope))
+	default:
+		found.setAdvice(f.describeReopening(r, open), lease.ReopenCommand(r, open, silent))
+		found.toReopen = &r
+	}
+}
+
+// describeReopening says what an operator does before the command, and which setting prevents a repeat.
+func (f *facts) describeReopening(r lease.Record, open []effect.Effect) string {
+	switch {
+	case r.State == lease.Quarantined:
+		return "Repair it, then reopen the scope."
+	case f.policyInForce(r).OnUncleanEnd == lease.CleanAfter:
+		return "Check the nodes that have its reset hook. Or reset it by hand, then reopen the scope."
+	}
+	advice := "Check the provider, then reopen the scope."
+	if prevention := lease.BlockPrevention(open); prevention != "" {
+		advice += " " + prevention + "."
+	}
+	return advice
+}
+
+func groupEffectsByScope(calls []lease.Evidence) map[scope.Scope][]effect.Effect {
+	open := map[scope.Scope][]effect.Effect{}
+	for _, c := range calls {
+		open[c.Effect.Scope] = append(open[c.Effect.Scope], c.Effect)
+	}
+	return open
 }

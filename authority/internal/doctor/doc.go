@@ -1,11 +1,10 @@
 // Package doctor checks the health of an authority. A run gathers facts, passes them to the checks,
 // which are pure functions, and keeps the result. docs/reference/doctor.md describes each check.
 //
-//   - doctor.go runs the checks on a timer and on request. gather.go, holds.go and carriedstate.go do all I/O
-//     and keep what must outlive a run.
+//   - doctor.go runs the checks on a timer and on request, and serves the routes of the ops port.
+//   - gather.go does all I/O, and keeps what must outlive a run.
 //   - facts.go is the input of the checks, and checks.go lists them. They are in the files check_*.go.
-//   - view.go makes the Report of one user, ops.go the routes of the ops port, metrics.go and
-//     blockedscopes.go the gauges.
+//   - report.go makes the Report of one user, and metrics.go the gauges.
 //
 // # Guarantees
 //

@@ -3,7 +3,9 @@ package doctor
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 	"sync"
@@ -207,4 +209,96 @@ func (d *Doctor) logChanges(before, after Report) {
 				zap.Int("findings", len(c.Findings)+c.More), zap.String("first", c.Findings[0].Evidence))
 		}
 	}
+}
+
+// Limits are the part "doctor" of the configuration: from when on something is a finding.
+type Limits struct {
+	LongWait          time.Duration `config:"long_wait"`          // warn when a request has waited, or a handover has lasted, this long
+	QueueWindow       time.Duration `config:"queue_window"`       // warn when a queue has grown for this long
+	UnusedReservation time.Duration `config:"unused_reservation"` // warn when a reservation is unused this long after its start
+	Certificate       time.Duration `config:"certificate"`        // warn when a certificate expires within this time
+	SlowStore         time.Duration `config:"slow_store"`         // warn when a statement on one row takes longer
+	LongTransaction   time.Duration `config:"long_transaction"`   // warn when another client of the database has a transaction open this long
+	Ignore            []string      `config:"ignore"`             // ids of the checks to disable
+}
+
+// DefaultLimits returns the defaults.
+func DefaultLimits() Limits {
+	return Limits{
+		LongWait: 15 * time.Minute, QueueWindow: 5 * time.Minute, UnusedReservation: time.Hour,
+		Certificate: 30 * 24 * time.Hour, SlowStore: 500 * time.Millisecond, LongTransaction: 10 * time.Minute,
+	}
+}
+
+// WithDefaults returns l with the default for each limit that is zero.
+func (l Limits) WithDefaults() Limits {
+	d := DefaultLimits()
+	l.LongWait, l.QueueWindow = cmp.Or(l.LongWait, d.LongWait), cmp.Or(l.QueueWindow, d.QueueWindow)
+	l.UnusedReservation, l.Certificate = cmp.Or(l.UnusedReservation, d.UnusedReservation), cmp.Or(l.Certificate, d.Certificate)
+	l.SlowStore, l.LongTransaction = cmp.Or(l.SlowStore, d.SlowStore), cmp.Or(l.LongTransaction, d.LongTransaction)
+	return l
+}
+
+// The work of one run is bounded by these. docs/internals/details/limits.md lists them.
+const (
+	maxRows            = 100_000 // of each kind that has not ended; beyond: the checks are Unknown
+	epochsPerRun       = 5_000   // scopes
+	nodesPerRun        = 64      // that are asked for their holds, and as many that had a finding before
+	maxRegressedEpochs = 1_000   // regressed epochs that are kept between runs
+
+	callTimeout = 3 * time.Second // of a small call of the store; each call has two attempts
+	readTimeout = 6 * time.Second // of one that reads many rows
+	echoTimeout = 2 * time.Second
+
+	// The survey gets more than readTimeout for each record that the last one has read.
+	timeoutPerRecord = 100 * time.Microsecond
+	maxSurveyTimeout = 18 * time.Second
+
+	// pausePerRecord keeps the runs at a few percent of one core, however much is held.
+	pausePerRecord = 500 * time.Microsecond
+
+	reuseFor     = 3 * time.Second  // Fresh starts no run for so long after the last one
+	freshTimeout = 45 * time.Second // of Fresh
+	outdatedFrom = time.Minute      // a result is outdated when the next one is so late
+)
+
+// OpsPath is the route of all checks on the ops port. One check is at OpsPath/ID.
+const OpsPath = "/checks"
+
+// opsReport has no text of a finding or an error, because the ops port has no authentication.
+type opsReport struct {
+	Severity  string     `json:"severity"`
+	CheckedAt time.Time  `json:"checked_at,omitzero"`
+	Checks    []opsCheck `json:"checks"`
+}
+
+type opsCheck struct {
+	ID       string `json:"id"`
+	Title    string `json:"title"`
+	Severity string `json:"severity"`
+	Findings int    `json:"findings"`
+	Ignored  bool   `json:"ignored,omitempty"`
+}
+
+// ServeHTTP responds from the latest run. The status is 200 for OK, 429 for Warning and 503 for the
+// rest, which is how Consul's HTTP checks tell passing, warning and critical apart.
+func (d *Doctor) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	id := strings.TrimPrefix(strings.TrimPrefix(r.URL.Path, OpsPath), "/")
+	if id != "" && !slices.Contains(IDs(), id) {
+		http.Error(w, "no such check: must be one of "+strings.Join(IDs(), ", "), http.StatusNotFound)
+		return
+	}
+	report := d.buildReport(unrestrictedReader())
+	out, worst := opsReport{CheckedAt: report.At}, OK
+	for _, c := range report.Checks {
+		if id == "" || id == c.ID {
+			worst = max(worst, c.Severity)
+			out.Checks = append(out.Checks, opsCheck{ID: c.ID, Title: c.Title, Severity: c.Severity.String(), Findings: len(c.Findings) + c.More, Ignored: c.Ignored})
+		}
+	}
+	out.Severity = worst.String()
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.WriteHeader([...]int{OK: http.StatusOK, Warning: http.StatusTooManyRequests, Unknown: http.StatusServiceUnavailable, Critical: http.StatusServiceUnavailable}[worst])
+	_ = json.NewEncoder(w).Encode(out) // the caller has gone
 }

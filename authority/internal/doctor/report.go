@@ -1,9 +1,17 @@
 package doctor
 
 import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // Severity says how urgent a result is. A higher value is more urgent.
@@ -74,4 +82,121 @@ type StoreState struct {
 	CutAt      time.Time     // the last failover or restore with data loss; zero: none
 	Pause      time.Duration // what was left of the expiry pause; 0: none
 	PauseCause string        // start, stalled, parted (a clock jumped) or history-cut
+}
+
+// reader is what somebody may read.
+type reader struct {
+	all     bool
+	user    access.Person
+	tenants []string // in which the user reads at least one scope
+}
+
+func unrestrictedReader() reader { return reader{all: true} }
+
+func readerForUser(p access.Person) reader {
+	return reader{all: p.MayOn(access.Read, access.AllTenants) == nil, user: p, tenants: p.TenantsWith(access.Read)}
+}
+
+// isViewerOf reports whether the reader is a user who may not reopen the closed scope.
+func (r reader) isViewerOf(closed lease.Record) bool {
+	return r.user.Name != "" && !operator.MayReopen(r.user, closed)
+}
+
+func (r reader) canRead(f *finding) bool {
+	switch {
+	case r.all:
+		return true
+	case !f.scope.IsZero():
+		return r.user.Reads(f.scope)
+	case f.domain != "":
+		return f.domain == domain.Rest || r.user.MayOnPart(access.Read, string(f.domain))
+	case f.keysOf != "":
+		return r.user.MayOn(access.Read, access.WholeTenant(f.keysOf)) == nil
+	case f.Node != "":
+		return slices.ContainsFunc(f.tenants, func(t string) bool { return slices.Contains(r.tenants, t) })
+	}
+	return true
+}
+
+// buildReport limits the current run to what a reader may read.
+func (d *Doctor) buildReport(who reader) Report {
+	r := d.currentRun()
+	out := Report{At: r.at, Replicas: slices.Clone(r.replicas), Store: r.store}
+	for i, c := range allChecks() {
+		result := d.buildResult(c, r.verdicts[i], who)
+		out.Checks, out.Severity = append(out.Checks, result), max(out.Severity, result.Severity)
+	}
+	for i := range out.Replicas {
+		if !who.all {
+			out.Replicas[i].Nodes = 0
+		}
+	}
+	return out
+}
+
+func (d *Doctor) buildResult(c check, v verdict, who reader) Result {
+	out := Result{ID: c.id, Title: c.title, Summary: v.summary}
+	if slices.Contains(d.cfg.Limits.Ignore, c.id) {
+		out.Ignored, out.Summary = true, "doctor.ignore switches this check off."
+		return out
+	}
+	for i := range v.findings {
+		if f := &v.findings[i]; who.canRead(f) {
+			out.addFinding(f.redactFor(who))
+		}
+	}
+	_, plain := v.err.(plainError)
+	switch {
+	case v.err != nil && (plain || who.all):
+		out.Severity, out.Summary = max(out.Severity, Unknown), fmt.Sprintf("The check could not run: %v.", v.err)
+	case v.err != nil:
+		out.Severity, out.Summary = max(out.Severity, Unknown), "The check could not run."
+	case out.Severity == OK && !v.public && !who.all:
+		out.Summary = "Found nothing in what you may read."
+	}
+	return out
+}
+
+func (f *finding) redactFor(who reader) Finding {
+	out := f.Finding
+	if f.cause != nil && who.all {
+		out.Evidence += fmt.Sprintf(" The error is: %v.", f.cause)
+	}
+	if f.toReopen != nil && who.isViewerOf(*f.toReopen) {
+		out.Advice = operator.AskToReopen(f.toReopen.State)
+		out.Command = ""
+	}
+	return out
+}
+
+// addFinding counts a finding, and lists it if there is room.
+func (r *Result) addFinding(f Finding) {
+	if len(r.Findings) < MaxFindings {
+		r.Findings = append(r.Findings, f)
+	} else {
+		r.More++
+	}
+	r.Severity, r.Summary = max(r.Severity, f.Severity), "Found "+formatCount(len(r.Findings)+r.More, "problem")+"."
+}
+
+func (r Report) withFinding(id string, f Finding) Report {
+	r.Checks = slices.Clone(r.Checks)
+	for i := range r.Checks {
+		if c := &r.Checks[i]; c.ID == id && !c.Ignored && c.Severity != Unknown {
+			c.Findings = slices.Clone(c.Findings)
+			c.addFinding(f)
+			r.Severity = max(r.Severity, c.Severity)
+		}
+	}
+	return r
+}
+
+// peersToReplicas sorts the peers by name. The first peer is this replica.
+func peersToReplicas(peers []peer) []Replica {
+	var out []Replica
+	for i, p := range peers {
+		out = append(out, Replica{ID: p.id, Name: p.Name, Software: p.Software, StartedAt: p.started, SeenAt: p.seenAt, Nodes: p.Connected, This: i == 0})
+	}
+	slices.SortFunc(out, func(a, b Replica) int { return cmp.Or(strings.Compare(a.Name, b.Name), strings.Compare(a.ID, b.ID)) })
+	return out
 }
