@@ -8,10 +8,10 @@ func clockStepRules() []mutant {
 		uncounted = engine + " -run=TestFC24_AStepBackThatIsNotCounted"
 	)
 	return []mutant{
-		{"a replica pauses for a step that another has counted", dir + "clocksteps.go", "if count == h.steps.count {", "if true {", storyBreaks("clock-step-that-one-replica-misses", "I5")},
+		{"a replica pauses for a step that another has counted", dir + "storetime.go", "if count == h.steps.count {", "if true {", storyBreaks("clock-step-that-one-replica-misses", "I5")},
 		{"a step is counted before a transaction writes", dir + "history.go", "h.watch.Pause(at), e.checkClockStepsStoredLocked()", "h.watch.Pause(at), nil", missed + "/grant"},
 		{"a step is counted before a heartbeat gets its response", dir + "heartbeat.go", "return got, e.storeClockStep(ctx)", "return got, nil", missed + "/heartbeat"},
-		{"a step is counted before the next heartbeat", dir + "clocksteps.go", "return earliest, e.storeClockStep(ctx)", "return earliest, nil", uncounted},
+		{"a step is counted before the next heartbeat", dir + "storetime.go", "return earliest, e.storeClockStep(ctx)", "return earliest, nil", uncounted},
 		{"no heartbeat is stored by a clock that was set back", dir + "heartbeat.go", "beats[i].NotBefore = notBefore", "beats[i].NotBefore = notBefore.AddDate(-1, 0, 0)", uncounted},
 	}
 }

@@ -112,7 +112,7 @@ func all() []mutant {
 		torture("after a cut nobody is granted within the longest ttl (FC-98)", "cut-pause", rules),
 		{"a lowered max_ttl does not shorten the pause after a cut (FC-98)", "shared/lease/facts.go", "max(ttl, f.MaxTTL, f.Pause.Longest)", "max(ttl, f.MaxTTL)", rules},
 		{"a start after a cut pauses, however old the cut looks (FC-98)", "authority/internal/engine/register.go", " || st.Pausing || ", " || ", engine + " -run=TestFC98_AClockSteppedAhead"},
-		{"the pause after a cut ends only when it was waited out (FC-98)", "authority/internal/engine/renew.go", "if g == 0 || !waited {", "if g == 0 || !waited && false {", engine + " -run=TestFC98_AClockSteppedAhead"},
+		{"the pause after a cut ends only when it was waited out (FC-98)", "authority/internal/engine/register.go", "if g == 0 || !waited {", "if g == 0 || !waited && false {", engine + " -run=TestFC98_AClockSteppedAhead"},
 		{"I1: an empty store is refused", "authority/store/enlist/authority.go", " || expected == found {", " || expected == found || generation == 0 {", postgres + " -run=TestARunningReplicaLeavesASwapped"},
 		{"I2: a start notices a generation that was issued again", "authority/store/enlist/record.go", "case r.isGenerationReissued(f):", "case false:", postgres + " -run=TestFC97_AStartCompares.*/issued"},
 		{"I2: a running replica notices a generation that was issued again", "authority/store/enlist/decide.go", " || (inc.Used != 0 && last.isGenerationReissued(f))", "", postgres + " -run=TestI2_ARunningReplica"},

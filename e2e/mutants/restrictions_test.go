@@ -20,11 +20,11 @@ func restrictionRules() []mutant {
 		{"a readmission undoes only what it has seen", dir + "restriction/node.go", "case n.State == store.NodeAdmitted && row.State != store.NodeAdmitted:", "case false:", pure + "TestMergeNode"},
 		{"a later generation shows no repair", merge, " && rec.Epoch.Generation() == q.Epoch.Generation()", "", pure + "TestMerge_OnlyAnEpoch"},
 		{"a check-in with a problem keeps the restrictions", dir + "recovery/checkin.go", "keepRestrictions(in.Commits)", "nil", engine + " -run=TestMerge_TakesWhatAReplica"},
-		{"a refresh believes no older copy", dir + "restrictionrefresh.go", "err := e.Renew(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestRefresh_ForgetsNothing"},
-		{"a repeated revocation notices a restore", dir + "nodedecisions.go", "if repeatsRefusal {", "if false {", storyBreaks("revocation-before-a-restore-is-noticed", "acknowledged")},
-		{"a repeated revocation has a time of its own", dir + "nodedecisions.go", "c.From != c.To || repeatsOldRefusal", "c.From != c.To || repeatsOldRefusal && false", engine + " -run=TestMerge_ALateReadmission"},
+		{"a refresh believes no older copy", dir + "restrictions.go", "err := e.Renew(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestRefresh_ForgetsNothing"},
+		{"a repeated revocation notices a restore", dir + "revocations.go", "if repeatsRefusal {", "if false {", storyBreaks("revocation-before-a-restore-is-noticed", "acknowledged")},
+		{"a repeated revocation has a time of its own", dir + "revocations.go", "c.From != c.To || repeatsOldRefusal", "c.From != c.To || repeatsOldRefusal && false", engine + " -run=TestMerge_ALateReadmission"},
 		{"a check-in follows the join tokens", dir + "failover.go", "_, err := e.mergeJoinTokens(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestJoinToken_SurvivesAFailover"},
-		{"a join token is merged before its use", dir + "jointokens.go", "k.findJoinToken(hash); known != nil", "k.findJoinToken(hash); false", engine + " -run=TestJoinToken_IsRefusedBefore"},
+		{"a join token is merged before its use", dir + "revocations.go", "k.findJoinToken(hash); known != nil", "k.findJoinToken(hash); false", engine + " -run=TestJoinToken_IsRefusedBefore"},
 		{"a join token without a row is revoked", dir + "restriction/jointoken.go", "append(tokens, t.Revoke())", "append(tokens, *t)", engine + " -run=TestJoinToken_IsMergedAfter"},
 	}
 }

@@ -1,8 +1,10 @@
 package engine
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"go.uber.org/zap"
@@ -12,7 +14,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // writeNext runs the next batch. It blocks while no command is queued, and returns false when the
@@ -267,4 +271,139 @@ func errorClass(err error) string {
 		return classClockStep
 	}
 	return "other"
+}
+
+// maxIdleFollowUps limits the follow-up transactions in a row that change nothing.
+const maxIdleFollowUps = 8
+
+// followUp identifies a transaction for queues that an earlier one could not serve, because it had
+// not locked all that their waiters ask for.
+type followUp struct {
+	key  string
+	idle int // follow-ups before this one, in a row, that changed nothing
+}
+
+// enqueueFollowUps enqueues the follow-up transactions that a transaction asks for. They are hints:
+// what does not fit into the queue is marked as due, and the next sweep finds it.
+func (e *Engine) enqueueFollowUps(batch []*call, outcome decide.Outcome) {
+	idle := e.clearFollowUps(batch) + 1
+	if len(outcome.Served)+len(outcome.Ended)+len(outcome.Moved) > 0 {
+		idle = 0
+	}
+	for _, set := range outcome.Again {
+		next := followUp{key: fmt.Sprint(set), idle: idle}
+		if e.queuedFollowUps[next.key] {
+			continue
+		}
+		c := &call{
+			ctx:      context.Background(),
+			command:  decide.Command{Action: decide.Serve(set)},
+			response: make(chan Reply, 1),
+			followUp: next,
+		}
+		isQueued := false
+		if idle <= maxIdleFollowUps {
+			isQueued = tryEnqueue(e, e.commands, c) == nil
+		}
+		if !isQueued {
+			e.metrics.followUps.WithLabelValues("left").Inc()
+			continue
+		}
+		e.queuedFollowUps[next.key] = true
+		e.metrics.followUps.WithLabelValues("queued").Inc()
+	}
+}
+
+// clearFollowUps marks the follow-ups of a batch as no longer queued, and returns their highest
+// idle count.
+func (e *Engine) clearFollowUps(batch []*call) int {
+	idle := 0
+	for _, c := range batch {
+		if c.followUp.key != "" {
+			delete(e.queuedFollowUps, c.followUp.key)
+			idle = max(idle, c.followUp.idle)
+		}
+	}
+	return idle
+}
+
+// maxSurveys is how often one batch surveys the devices of one tenant. It needs more than one survey only
+// while replicas with different inventories take turns.
+const maxSurveys = 3
+
+// transactWithSurveys is transactWithLockRetry, and surveys the devices of a tenant when a grant needs that.
+func (e *Engine) transactWithSurveys(commands []decide.Command) (decide.Outcome, error) {
+	surveys := map[scope.Scope]int{}
+	for {
+		outcome, err := e.transactWithLockRetry(commands)
+		needed, isNeeded := errors.AsType[*decide.SurveyNeededError](err)
+		if !isNeeded {
+			e.decider.Devices.RecordEndedAliases(outcome.EndedAliases)
+			return outcome, err
+		}
+		surveys[needed.Queue]++
+		if surveys[needed.Queue] > maxSurveys {
+			err = fmt.Errorf("%w: the replicas have different inventories; reload all of them: %w", store.ErrConflict, err)
+			return decide.Outcome{}, err
+		}
+		if err := e.surveyDevices(needed); err != nil {
+			return decide.Outcome{}, fmt.Errorf("survey the devices of %s: %w", needed.Queue.Tenant(), err)
+		}
+	}
+}
+
+// surveyDevices announces this replica's inventory first, so that the read misses no grant under another one.
+func (e *Engine) surveyDevices(needed *decide.SurveyNeededError) error {
+	inv := e.decider.Devices.Free.Inventory()
+	if needed.Stored != needed.Needed {
+		announcement := []decide.Command{{Action: decide.AnnounceInventory(needed)}}
+		outcome, err := e.transactOnce(announcement, decide.Needs(announcement))
+		if err != nil {
+			return err
+		}
+		e.opts.OnCommit(announcement, outcome)
+		e.enqueueFollowUps(nil, outcome)
+	}
+	ctx, cancel := e.driver.txContext()
+	defer cancel()
+	listings, err := ReadListings(ctx, e.store, needed.Queue.Tenant())
+	if err != nil {
+		return err
+	}
+	e.decider.Devices.Surveys[needed.Queue] = decide.PoolSurvey{
+		Inventory: inv, Generation: needed.Generation, Version: needed.Needed, Aliases: inv.FindAliases(needed.Queue, listings),
+	}
+	return nil
+}
+
+// ReadListings returns the listing of each device of a tenant that is in use throughout the call. It reads
+// the leases first, because the end of a lease can close its scope, and a scope opens only for a new use.
+func ReadListings(ctx context.Context, s store.Store, tenant string) (map[scope.Scope]string, error) {
+	devices := store.Selection{{tenant + "/" + string(scope.Device) + ":*"}}
+	leases, err := s.Leases(ctx, store.LeaseFilter{Scopes: devices, Limit: math.MaxInt32})
+	if err != nil {
+		return nil, err
+	}
+	closed, err := s.ClosedAfter(ctx, devices, scope.ID{}, math.MaxInt32)
+	if err != nil {
+		return nil, err
+	}
+	listings := map[scope.Scope]string{}
+	for _, l := range leases {
+		listing := inventory.ListingOfLease(l)
+		if listing == "" {
+			view, err := s.Scope(ctx, l.Scope)
+			if err != nil {
+				return nil, err
+			}
+			listing = view.Record.Listing
+		}
+		listings[l.Scope] = listing
+	}
+	for _, rec := range closed {
+		if !device.IsQueue(rec.Scope) {
+			listings[rec.Scope] = rec.Listing
+		}
+	}
+	return listings, nil
 }
