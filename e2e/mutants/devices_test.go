@@ -11,13 +11,13 @@ func deviceRules() []mutant {
 		{"a request for a device overtakes none that was not loaded", decide + "devicequeue.go", "case isLocked && isInOrder:", "case isLocked && (isInOrder || true):", "./authority/internal/engine/decide -run=TestANewRequestTakesNoDevice"},
 		{"a refusal does not rely on the free list", decide + "devicequeue.go", "if !s.canDecideExactly(queue, involved) {", "if false {", lab},
 		{"I9: a freed device is offered beyond the head of the queue", decide + "devicequeue.go", "if !isWhole {", "if false {", lab},
-		{"a request by label overtakes none by name", decide + "devicestate.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
+		{"a request by label overtakes none by name", decide + "devicequeue.go", "first != nil && isEarlierKey", "false && isEarlierKey", lab},
 		{"a job for several devices keeps the free ones", decide + "devicequeue.go", "addDevices(reserved, choice)", "", story("devices-in-order")},
 		{"a nested job passes a job for several devices", decide + "devicequeue.go", " || w.Nested", "", story("devices-nested-passes")},
 		{"parallel jobs of one lineage are no deadlock", "shared/waitqueue/deadlock.go", " || slices.ContainsFunc(g.byScope[d], w.IsPeerOf)", "", story("devices-one-pipeline")},
 		{"FC-107: a request for any device can be part of a cycle", "shared/waitqueue/deadlock.go", "w.AsksForDevices() && g.blockingDevice != nil", "false", story("devices-deadlock")},
 		{"a device waits for its former name", decide + "terms.go", "if mayBeInUse && alias.Withholds(", "if mayBeInUse && false && alias.Withholds(", reloads},
 		{"a reset gets the labels of the use before it", decide + "terms.go", "return rec.Listing", `return ""`, reloads},
-		{"a replica notices a grant under another inventory", decide + "devicesurvey.go", " && survey.Version == stored {", " {", reloads},
+		{"a replica notices a grant under another inventory", decide + "devicelocks.go", " && survey.Version == stored {", " {", reloads},
 	}
 }

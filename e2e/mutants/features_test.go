@@ -33,7 +33,7 @@ func acknowledgedGuards() []mutant {
 		{"FC-38: a retried release stores its success again", "sidecar/node/callers.go", `if h.lease != "" {`, "if false {", "./sidecar/keeper -run=TestFC38_"},
 		{"S3: a site that may have lost a scope makes no keep", "shared/lease/keep.go", "case !f.Serves(l.Scope):", "case false:", story("sites-paused-owner-makes-no-keep")},
 		{"S16: a freeze at a replica that was down warns of other sites", "shared/lease/handover.go", "if f.Out {", "if false {", story("sites-freeze-at-a-site-that-was-down")},
-		{"FC-107: a quota hides no deadlock", "authority/internal/engine/decide/limit.go", "if a.Limited() && r.Wait > 0 {", "if false {", story("nested-request-behind-a-quota-of-two-members")},
+		{"FC-107: a quota hides no deadlock", "authority/internal/engine/decide/submit.go", "if a.Limited() && r.Wait > 0 {", "if false {", story("nested-request-behind-a-quota-of-two-members")},
 		{"S10: an unfetched handover does not undo a takeover", "shared/domain/learn.go", " || r.Last.Generation == d.Last.Generation", "", story("sites-takeover-of-an-unfetched-domain")},
 	}
 }

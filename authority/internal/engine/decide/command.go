@@ -1,12 +1,14 @@
 package decide
 
 import (
+	"maps"
 	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -313,4 +315,155 @@ func Outdate(session, nonce string) Action {
 		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return lease.Outdate(f, c.Sessions[session], nonce)
 		}}
+}
+
+// ForceReleaseWithApproval is ForceRelease under a policy that may need a second operator's
+// approval. requests are the audit lines of earlier requests for the scope. They may be read before
+// the transaction: a line never changes, and the rule checks under the lock whether it still applies.
+func ForceReleaseWithApproval(s scope.Scope, r lease.ForceReleaseRequest, requests []lease.Audit) Action {
+	a := ForceRelease(s, r)
+	a.rule = func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+		return lease.ForceReleaseByPeople(f, p, c, r, requests)
+	}
+	return a
+}
+
+// Reopen claims a closed scope for an operator, records the outcomes of its effects and reopens
+// it. It does all of this or nothing.
+func Reopen(sc scope.Scope, r lease.ReopenRequest) Action {
+	return Action{Verb: VerbResolve, Scope: sc, evidence: true,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
+			if refusal, ok := lease.MayReopen(f, s.policyOf(sc), s.buildCase(Action{Scope: sc}), r); !ok {
+				return refusal
+			}
+			step := s.runScopeRule(f, Reconcile(sc, r.Claim()))
+			if step.Answer.Code == lease.Acquired {
+				step = s.runScopeRule(f, Resolve(sc, r.Resolution()))
+			}
+			s.defect = step.Defect
+			return step.Answer
+		}}
+}
+
+// DrainByHolder closes a scope to new leases for the holder of a live lease, until an operator lifts
+// the drain. id names the drain.
+func DrainByHolder(sc scope.Scope, r lease.Ref, id, why string) Action {
+	return Action{Verb: VerbReserve, Scope: sc, Session: r.Session, allReservations: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			ch, held := lease.Renew(f, p, c, r, 0) // a renewal by 0 only checks the caller and its lease
+			if held.Code != lease.Renewed {
+				return ch, held
+			}
+			isOpenEndedDrain := func(d reservation.Reservation) bool {
+				return d.Kind == reservation.Drain && d.IsActiveAt(f.Now) && d.ExpiresAt.IsZero()
+			}
+			if slices.ContainsFunc(c.Promises, isOpenEndedDrain) {
+				return ch, lease.Answer{Code: lease.AlreadyEnded, Detail: "the device is drained already"}
+			}
+			return lease.Reserve(f, p, c, lease.ReserveRequest{Actor: "node:" + held.Lease.Node, Reservation: reservation.Reservation{
+				ID: id, Kind: reservation.Drain, On: sc.String(), Owner: held.Lease.Holder.String(), Cause: reservation.Unhealthy, Why: why,
+			}})
+		}}
+}
+
+// VerbRevoke is an operator's revocation of a node.
+const VerbRevoke Verb = "revoke"
+
+// Revoke ends the session of a node that may not act any more. It is
+// idempotent by its nature.
+func Revoke(r lease.RevokeRequest) Action {
+	return Action{Verb: VerbRevoke, Node: r.Node,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Revoke(f, findOpenSession(c, r.Node, r.Tenants), r)
+		}}
+}
+
+// findOpenSession returns the session of the node that has not ended, or nil.
+func findOpenSession(c lease.Case, node string, tenants []string) *lease.Session {
+	for _, id := range slices.Sorted(maps.Keys(c.Sessions)) {
+		if s := c.Sessions[id]; s.Node == node && lease.SameNode(tenants, s.Tenants) && s.End == lease.SessionOpen {
+			return &s
+		}
+	}
+	return nil
+}
+
+// DropIfSessionExpired removes a request from its queues during an expiry pause, because another process of
+// its node has asked for a session. A live session keeps its requests, so a clone cancels none.
+func DropIfSessionExpired(w waitqueue.Waiter) Action {
+	a := Refuse(w, lease.SessionExpired, "its session has expired, and another process of its node asks for one")
+	refuse := a.queueRule
+	a.queueRule = func(s *txState, f lease.Facts) lease.Answer {
+		if v, _ := s.lookupSession(w.Session); f.Alive(v) {
+			return lease.Answer{Code: lease.Busy, Detail: "its session is alive"}
+		}
+		return refuse(s, f)
+	}
+	a.Session = w.Session
+	return a
+}
+
+// VerbStoreResponse stores the response of a call that has run outside a transaction.
+const VerbStoreResponse Verb = "store-response"
+
+// StoreResponse changes no record. The result of its command has text as its detail.
+func StoreResponse(text string) Action {
+	return Action{Verb: VerbStoreResponse,
+		queueRule: func(*txState, lease.Facts) lease.Answer { return lease.Answer{Code: lease.Done, Detail: text} }}
+}
+
+// Needs says what a transaction for cmds must lock and load. Commands with an
+// ID appear in Batch.Commands in their order.
+func Needs(cmds []Command) store.Batch {
+	var b store.Batch
+	waiters := uniqueSet[string]{}
+	lineages := uniqueSet[string]{}
+	wholes := uniqueSet[scope.Scope]{}
+	scopes := uniqueSet[scope.Scope]{}
+	sessions := uniqueSet[string]{}
+	nodes := uniqueSet[string]{}
+	freezes := uniqueSet[string]{}
+	keys := uniqueSet[idempotency.Name]{}
+	for _, c := range cmds {
+		if c.ID != "" {
+			b.Commands = append(b.Commands, c.Command)
+		}
+		for _, sc := range c.Action.scopes() {
+			scopes.appendIfNew(&b.Scopes, sc)
+		}
+		waiters.appendIfNew(&b.Waiters, c.Action.waiter)
+		waiters.appendIfNew(&b.Waiters, c.Action.former)
+		for _, lineage := range lease.Wholes(c.Action.lineage) {
+			lineages.appendIfNew(&b.Lineages, lineage)
+		}
+		if c.Action.wholeQueue {
+			for _, sc := range c.Action.scopes() {
+				wholes.appendIfNew(&b.Whole, sc)
+			}
+		}
+		b.Overdue = b.Overdue || c.Action.overdue
+		b.Rings = b.Rings || c.Action.mayDeadlock
+		sessions.appendIfNew(&b.Sessions, c.Action.Session)
+		nodes.appendIfNew(&b.Nodes, c.Action.Node)
+		freezes.appendIfNew(&b.Freezes, c.Action.freeze)
+		keys.appendIfNew(&b.Keys, c.Action.key)
+		b.Evidence = b.Evidence || c.Action.evidence
+		b.Calendar = b.Calendar || c.Action.allReservations
+		for _, w := range c.Action.Witnesses {
+			scopes.appendIfNew(&b.Scopes, w.Scope)
+		}
+	}
+	return b
+}
+
+// uniqueSet collects distinct values; the zero value of T is left out.
+type uniqueSet[T comparable] map[T]bool
+
+func (s uniqueSet[T]) appendIfNew(to *[]T, v T) {
+	var zero T
+	if v == zero || s[v] {
+		return
+	}
+	s[v] = true
+	*to = append(*to, v)
 }

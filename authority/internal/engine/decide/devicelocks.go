@@ -1,10 +1,18 @@
 package decide
 
 import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+
 	"github.com/forgeyard/concurrency/authority/internal/inventory"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Devices is what a transaction knows of devices beside their records. The zero value knows none.
@@ -70,4 +78,207 @@ func appendMissing(to []scope.Scope, more ...scope.Scope) []scope.Scope {
 		known.appendIfNew(&to, sc)
 	}
 	return to
+}
+
+// A decision that may not rely on the free list needs the locks of the candidates of a request: the devices
+// that have its labels, and that its node can reach. The other devices stay unlocked (DESIGN 3, Devices).
+
+// areCandidatesLocked reports whether the transaction knows the state of every device that the requests could get.
+func (s *txState) areCandidatesLocked(requests ...waitqueue.Waiter) bool {
+	lacksLock := func(demand inventory.Demand) bool { return !s.isDemandLocked(demand) }
+	return !slices.ContainsFunc(s.currentInventory().ListDemands(requests...), lacksLock)
+}
+
+func (s *txState) isDemandLocked(demand inventory.Demand) bool {
+	isLocked, isKnown := s.devices.lockedDemands[demand]
+	if isKnown {
+		return isLocked
+	}
+	isLocked = true
+	for d := range s.currentInventory().ListCandidates(demand) {
+		if !s.isLocked(d) {
+			isLocked = false
+			break
+		}
+	}
+	if s.devices.lockedDemands == nil {
+		s.devices.lockedDemands = map[inventory.Demand]bool{}
+	}
+	s.devices.lockedDemands[demand] = isLocked
+	return isLocked
+}
+
+// canDecideExactly reports whether the whole queue is loaded, and all candidates of the requests are locked.
+func (s *txState) canDecideExactly(queue scope.Scope, requests []waitqueue.Waiter) bool {
+	return s.isWholeQueueLoaded(queue) && s.areCandidatesLocked(requests...)
+}
+
+// lockCandidates runs the transaction again with what canDecideExactly needs.
+func (s *txState) lockCandidates(queue scope.Scope, requests []waitqueue.Waiter) {
+	inv := s.currentInventory()
+	s.missingLocks = append(s.missingLocks, queue)
+	s.missingLocks = append(s.missingLocks, inv.ListCandidateScopes(inv.ListDemands(requests...))...)
+	s.missingQueues = append(s.missingQueues, queue)
+}
+
+// listRequestsBehindRefusal returns the requests on whose candidates the refusal of w depends. The others
+// count only if a device for w is free, because one of them may keep it without need.
+func (s *txState) listRequestsBehindRefusal(f lease.Facts, w waitqueue.Waiter) []waitqueue.Waiter {
+	queue := w.Asks[0].Scope
+	offer := s.offerDevices(f, queue)
+	for _, ask := range w.Devices {
+		for d := range offer.listFitting(ask.Labels) {
+			if s.decider.Devices.MayUse(w, d) {
+				return s.waitersFor([]scope.Scope{queue})
+			}
+		}
+	}
+	return []waitqueue.Waiter{w}
+}
+
+// lockForRecheck makes a Serve that names only a queue of devices lock the candidates of all its waiters.
+func (s *txState) lockForRecheck(scopes []scope.Scope) {
+	queue := scopes[0]
+	if len(scopes) > 1 || !device.IsQueue(queue) {
+		return
+	}
+	waiting := s.waitersFor(scopes)
+	if s.areCandidatesLocked(waiting...) {
+		return
+	}
+	s.lockCandidates(queue, waiting)
+	// If the next attempt lacks devices again, other replicas are adding waiters. They must not make it fail.
+	s.devices.demands = append(s.devices.demands, inventory.Demand{Queue: queue})
+}
+
+// listPossibleDemands covers the devices that a later attempt can lack, whatever state it finds them in.
+func (s *txState) listPossibleDemands() []inventory.Demand {
+	demands := slices.Clone(s.devices.demands)
+	for _, queue := range s.devices.queues {
+		if !slices.Contains(s.missingLocks, queue) {
+			continue
+		}
+		var waiting []waitqueue.Waiter
+		loaded := s.loaded.Queues[s.scopeID(queue)]
+		for _, id := range slices.Concat(loaded.Next, loaded.Parked) {
+			waiting = append(waiting, s.loaded.Waiters[id])
+		}
+		demands = append(demands, s.currentInventory().ListDemands(waiting...)...)
+		if !s.isWholeQueueLoaded(queue) {
+			demands = append(demands, inventory.Demand{Queue: queue})
+		}
+	}
+	seen := uniqueSet[inventory.Demand]{}
+	var distinct []inventory.Demand
+	for _, demand := range demands {
+		seen.appendIfNew(&distinct, demand)
+	}
+	return distinct
+}
+
+// The record of a queue of devices has the version of the inventory under which they are granted: its digest
+// and a counter. A replica stores the version of its own inventory, and then reads what is in use. While that
+// version stays, no replica grants under another inventory, so no alias can be added (DESIGN 3, Devices).
+
+// VerbAnnounceInventory is the command that stores the version of an inventory.
+const VerbAnnounceInventory Verb = "announce-inventory"
+
+// PoolSurvey is what a replica has read about the devices of one queue.
+type PoolSurvey struct {
+	Inventory  *inventory.Inventory
+	Generation epoch.Generation // a data loss can bring former uses back
+	Version    string           // the version of the queue before the read
+	Aliases    *inventory.Aliases
+}
+
+// SurveyNeededError says that a device cannot be granted before the replica has a new PoolSurvey.
+type SurveyNeededError struct {
+	Queue      scope.Scope
+	Generation epoch.Generation
+	Stored     string // the version that the queue has
+	Needed     string // equal to Stored if that is a version of this inventory
+}
+
+// Error implements error.
+func (e *SurveyNeededError) Error() string {
+	return fmt.Sprintf("decide: the inventory of %s has changed", e.Queue.Tenant())
+}
+
+// AnnounceInventory stores the version that e needs, unless another replica has been faster.
+func AnnounceInventory(e *SurveyNeededError) Action {
+	return Action{Verb: VerbAnnounceInventory, Scope: e.Queue,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			done := lease.Answer{Code: lease.Done}
+			if c.Scope.Listing != e.Stored || f.Generation != e.Generation {
+				return lease.Change{}, done
+			}
+			c.Scope.Listing = e.Needed
+			return lease.Change{Scope: &c.Scope}, done
+		}}
+}
+
+// nextVersion returns stored if it has the digest. Otherwise it raises the counter, so no version is used twice.
+func nextVersion(stored, digest string) string {
+	storedDigest, counter, _ := strings.Cut(stored, "/")
+	if storedDigest == digest {
+		return stored
+	}
+	n, _ := strconv.Atoi(counter) // 0 before the first version
+	return digest + "/" + strconv.Itoa(n+1)
+}
+
+// requireSurvey fails the transaction unless the replica knows all aliases of d.
+func (s *txState) requireSurvey(f lease.Facts, d *inventory.Device) {
+	if s.decider.Devices.Surveys == nil {
+		return
+	}
+	inv := s.currentInventory()
+	queue := inv.QueueOf(d)
+	survey := s.decider.Devices.Surveys[queue]
+	stored := s.scopeRecord(queue).Listing
+	if survey.Inventory == inv && survey.Generation == f.Generation && survey.Version == stored {
+		return
+	}
+	s.devices.surveyNeeded = &SurveyNeededError{
+		Queue:      queue,
+		Generation: f.Generation,
+		Stored:     stored,
+		Needed:     nextVersion(stored, inv.DigestOf(queue)),
+	}
+}
+
+// aliasesIn returns nil if the queue has no survey for the inventory in force.
+func (d Devices) aliasesIn(queue scope.Scope) *inventory.Aliases {
+	if survey := d.Surveys[queue]; survey.Inventory == d.Free.Inventory() {
+		return survey.Aliases
+	}
+	return nil
+}
+
+// aliasesOf returns the known aliases of a device of the inventory.
+func (d Devices) aliasesOf(listed *inventory.Device) []inventory.Alias {
+	return d.aliasesIn(d.Free.Inventory().QueueOf(listed)).Of(listed.Scope)
+}
+
+// RecordEndedAliases saves later transactions the locks of aliases whose use has ended.
+func (d Devices) RecordEndedAliases(ended []scope.Scope) {
+	for _, survey := range d.Surveys {
+		for _, sc := range ended {
+			survey.Aliases.Remove(sc)
+		}
+	}
+}
+
+// listEndedAliases returns the locked aliases that are not in use under an outdated listing any more.
+func (s *txState) listEndedAliases() []scope.Scope {
+	var out []scope.Scope
+	for _, queue := range s.devices.queues {
+		aliases := s.decider.Devices.aliasesIn(queue)
+		for sc := range s.ids {
+			if aliases.Has(sc) && !s.hasOutdatedListing(sc) {
+				out = append(out, sc)
+			}
+		}
+	}
+	return out
 }

@@ -1,6 +1,7 @@
 package decide
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -337,4 +338,55 @@ func (s *txState) bumpSetVersion(w waitqueue.Waiter) {
 		s.sessions.put(v.ID, v)
 		s.changedSessions[v.ID] = true
 	}
+}
+
+// minUnqueuedWait separates a job that has waited outside the queue from a request that was only slow to arrive.
+const minUnqueuedWait = time.Second
+
+// measureWait returns how long the job of w has waited since it first asked. It is 0 for an immediate grant.
+func (s *txState) measureWait(f lease.Facts, w waitqueue.Waiter) time.Duration {
+	askedAt := cmp.Or(w.AskedAt, w.EnqueuedAt, f.Now)
+	waited := f.Now.Sub(askedAt).Round(time.Millisecond)
+	if s.queues.newRequests[w.ID] && waited < minUnqueuedWait {
+		return 0
+	}
+	return waited
+}
+
+// addWaitedMark adds the wait of its job to a grant.
+func addWaitedMark(waited time.Duration, ch *lease.Change, granted *lease.Lease) {
+	if waited <= 0 {
+		return
+	}
+	markGrant(ch, granted, func(l lease.Lease) lease.Lease { return l.MarkWaited(waited) })
+}
+
+// preferPause returns the pause that keeps w from a grant, in place of a response that only says
+// that others go first or that no device is free. Nobody is served during a pause, and a caller
+// that skips a busy scope must not skip an outage.
+func (s *txState) preferPause(f lease.Facts, w waitqueue.Waiter, a lease.Answer) lease.Answer {
+	if a.Reason != lease.NoReason || a.Holder != nil {
+		return a
+	}
+	for _, ask := range s.asksThatCouldServe(w) {
+		answer, ok := f.Admit(s.policyOf(ask.Scope), s.settleScope(f, ask.Scope, w.Session), w.Request(ask))
+		if !ok && answer.Code == lease.Busy && answer.Reason != lease.NoReason {
+			return answer
+		}
+	}
+	return a
+}
+
+// asksThatCouldServe returns the asks of w, or one for each locked device that it could use.
+func (s *txState) asksThatCouldServe(w waitqueue.Waiter) []waitqueue.Ask {
+	if !w.AsksForDevices() {
+		return w.Asks
+	}
+	var asks []waitqueue.Ask
+	for _, d := range s.devices.byQueue[w.Asks[0].Scope] {
+		if d.FitsAnySelector(w) && s.decider.Devices.MayUse(w, d) {
+			asks = append(asks, waitqueue.Ask{Scope: d.Scope, Units: 1})
+		}
+	}
+	return asks
 }

@@ -1,7 +1,9 @@
 package decide
 
 import (
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -288,4 +290,164 @@ func (s *txState) addFollowUp(scopes []scope.Scope) {
 	if !slices.ContainsFunc(s.queues.followUps, func(known []scope.Scope) bool { return slices.Equal(known, scopes) }) {
 		s.queues.followUps = append(s.queues.followUps, scopes)
 	}
+}
+
+// Passed is a request that was granted while a set waited before it (DESIGN 3, Request 3).
+type Passed struct {
+	Waiter waitqueue.Waiter
+	Set    waitqueue.Waiter // the first one that it passed
+}
+
+// queueHead names the first requests of a queue that have to wait. A zero key means that there is none.
+type queueHead struct {
+	first      waitqueue.Key
+	impassable waitqueue.Key // the first one that a request for this scope alone may not pass
+}
+
+// blocksWaiter reports whether w has to wait for a request before it.
+func (h queueHead) blocksWaiter(w waitqueue.Waiter) bool {
+	if w.IsSet() {
+		return isEarlierKey(h.first, w.Key())
+	}
+	return isEarlierKey(h.impassable, w.Key())
+}
+
+// withWaiter returns the head after a request has joined the queue.
+func (h queueHead) withWaiter(k waitqueue.Key, passable bool) queueHead {
+	if !isEarlierKey(h.first, k) {
+		h.first = k
+	}
+	if !passable && !isEarlierKey(h.impassable, k) {
+		h.impassable = k
+	}
+	return h
+}
+
+// isEarlierKey reports whether there is a request with the key k, and it goes before other.
+func isEarlierKey(k, other waitqueue.Key) bool { return k.ID != "" && k.Compare(other) < 0 }
+
+// mayPassWaitingSets reports whether the policy lets a request such as w pass waiting sets.
+func (s *txState) mayPassWaitingSets(w waitqueue.Waiter) bool {
+	return !w.IsSet() && w.Takes(w.Asks[0]) && s.policyOf(w.Asks[0].Scope).PassFor > 0
+}
+
+// letsOthersPass reports whether others may pass w. They may not while w itself may be next.
+func (s *txState) letsOthersPass(f lease.Facts, w waitqueue.Waiter, sc scope.Scope) bool {
+	return w.LetsPass(sc, f.Now) && !s.queues.undecided[w.ID]
+}
+
+// lockSetsBefore runs the transaction again with the scopes of the sets in the queue of w, if w
+// could pass a set whose turn is undecided. A request that cannot wait needs that decision now.
+func (s *txState) lockSetsBefore(f lease.Facts, w waitqueue.Waiter) {
+	sc := w.Asks[0].Scope
+	set, ok := s.lookupWaiter(s.queues.heads[s.scopeID(sc)].impassable.ID)
+	if w.IsSet() || !ok || !set.LetsPass(sc, f.Now) {
+		return
+	}
+	for _, other := range s.waitersFor([]scope.Scope{sc}) {
+		if !s.areAllScopesLocked(other) {
+			s.missingLocks = append(s.missingLocks, other.Scopes()...)
+		}
+	}
+}
+
+// describeBlockingSet says which set keeps w from its scope, or returns "".
+func (s *txState) describeBlockingSet(f lease.Facts, w waitqueue.Waiter) string {
+	sc := w.Asks[0].Scope
+	first := s.queues.heads[s.scopeID(sc)].first
+	if w.IsSet() || !w.Takes(w.Asks[0]) || !isEarlierKey(first, w.Key()) {
+		return ""
+	}
+	set, _ := s.lookupWaiter(first.ID)
+	if why := set.WhyKept(sc, f.Now); why != "" {
+		return set.Holder.String() + " is served first: it " + why
+	}
+	return ""
+}
+
+// recordPassedSet records the set that w has passed with its grant, if there is one.
+func (s *txState) recordPassedSet(w waitqueue.Waiter) {
+	if !s.mayPassWaitingSets(w) || s.queues.changed.rows[w.ID].State != waitqueue.Granted {
+		return
+	}
+	if set := s.firstWaiter(w.Asks[0].Scope); set != nil && set.IsSet() && isEarlierKey(set.Key(), w.Key()) {
+		s.queues.passed = append(s.queues.passed, Passed{Waiter: w, Set: *set})
+	}
+}
+
+// VerbPrioritize is an operator's decision about the order of a queue.
+const VerbPrioritize Verb = "prioritize"
+
+// ActionPriorityChanged is the action of its lines in the audit log.
+const ActionPriorityChanged = "priority-changed"
+
+// NewPriority is an operator's decision to give a waiting request another priority.
+type NewPriority struct {
+	Request  string
+	Scopes   []scope.Scope // all that the request waits for
+	Priority int
+	Actor    string
+	Reason   string
+}
+
+// Prioritize moves a request in all of its queues at once. It loads those queues as a whole,
+// because the request can move behind others that are not at their head.
+func Prioritize(r NewPriority) Action {
+	return Action{Verb: VerbPrioritize, Scope: r.Scopes[0], others: r.Scopes[1:], waiter: r.Request, wholeQueue: true, mayDeadlock: true,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer { return s.changePriority(f, r) }}
+}
+
+// changePriority only changes the order. The end of the transaction serves the queues (I9).
+func (s *txState) changePriority(f lease.Facts, r NewPriority) lease.Answer {
+	w, ok := s.lookupWaiter(r.Request)
+	if ok && w.State == waitqueue.Waiting && s.areAllScopesLocked(w) {
+		w = s.expireOrPark(f, w)
+	}
+	moved := w.Prioritize(r.Priority, s.decider.Aging)
+	switch {
+	case !ok || w.State != waitqueue.Waiting:
+		return lease.Answer{Code: lease.Rejected, Reason: lease.NotWaiting, Detail: describeNotWaiting(r.Request, w)}
+	case !s.areAllScopesLocked(w):
+		detail := fmt.Sprintf("scopes: request %s waits for %v", w.ID, w.Scopes())
+		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: detail}
+	case moved.Validate() != nil:
+		return lease.Answer{Code: lease.Rejected, Reason: lease.InvalidRequest, Detail: moved.Validate().Error()}
+	case w.Priority == r.Priority:
+		detail := fmt.Sprintf("request %s of %s has the priority %d already", w.ID, w.Holder, w.Priority)
+		return lease.Answer{Code: lease.Done, Detail: detail}
+	}
+	cycle := s.findDeadlockCycle(moved)
+	if cycle != nil && s.findDeadlockCycle(w) == nil { // only a deadlock that the new priority causes counts
+		return lease.Answer{
+			Code: lease.Rejected, Reason: lease.Deadlock,
+			Detail: "with this priority each of these would wait for the next: " + strings.Join(append(cycle, cycle[0]), " -> "),
+		}
+	}
+	s.putWaiter(moved)
+	change := fmt.Sprintf("request %s of %s from priority %d to %d", w.ID, w.Holder, w.Priority, r.Priority)
+	for _, a := range w.Asks {
+		s.audit = append(s.audit, lease.Audit{
+			At: f.Stamp(), Actor: r.Actor, Action: ActionPriorityChanged, Scope: a.Scope.String(), Node: w.Node,
+			Epoch: s.scopeRecord(a.Scope).Epoch, Reason: change + ": " + r.Reason,
+		})
+	}
+	return lease.Answer{Code: lease.Done, Detail: "moved " + change}
+}
+
+func describeNotWaiting(id string, w waitqueue.Waiter) string {
+	switch w.State {
+	case waitqueue.Granted:
+		return "request " + id + " was granted already"
+	case waitqueue.Left:
+		return "request " + id + " has left the queue: " + string(w.Reason)
+	default:
+		return "request " + id + " is in no queue"
+	}
+}
+
+// findDeadlockCycle returns the cycle in which w would deadlock at its queue position, or nil
+// (FC-107).
+func (s *txState) findDeadlockCycle(w waitqueue.Waiter) []string {
+	others := slices.DeleteFunc(s.deadlockCandidates(), func(other waitqueue.Waiter) bool { return other.ID == w.ID })
+	return s.findDeadlock(append(others, w), s.lineageLeases(), w.Party())
 }

@@ -306,3 +306,146 @@ func (s *txState) cancelWaiter(f lease.Facts, session, nonce, id string) lease.A
 	s.putWaiter(w.Leave(f.Stamp(), lease.Cancelled, "by its own sidecar"))
 	return lease.Answer{Code: lease.Done}
 }
+
+// VerbLimit is the verb of a request that a grant, a quota or a rate refuses.
+const VerbLimit Verb = "limit"
+
+// Limit responds to a request with a refusal, and locks neither its scopes nor its session. It is a
+// command so that a retry gets the first response (I7). A request that has joined a queue under
+// another command id is not refused either.
+func Limit(w waitqueue.Waiter, refusal lease.Answer) Action {
+	return Action{Verb: VerbLimit, Holder: w.Holder.Kind, waiter: w.ID, request: &w,
+		queueRule: func(s *txState, f lease.Facts) lease.Answer {
+			known, ok := s.lookupWaiter(w.ID)
+			switch {
+			case !ok || known.Session != w.Session:
+				return refusal
+			case known.State == waitqueue.Granted:
+				return grantedResponse(nil)
+			}
+			return s.responseForWaiter(f, known)
+		}}
+}
+
+// SubmitUnqueued is Submit for a request that may not join a queue. It is granted if it can be
+// at once. Where it would have waited, the response is refusal with the present holder.
+func SubmitUnqueued(r Submission, refusal lease.Answer) Action {
+	r.Wait = 0
+	if r.Waiter.Mode == lease.ModeCancelPrevious { // it must not stop a holder that it cannot wait for
+		r.Waiter.Mode = lease.ModeQueue
+	}
+	action := Submit(r)
+	submit := action.queueRule
+	action.queueRule = func(s *txState, f lease.Facts) lease.Answer {
+		a := submit(s, f)
+		if !s.wouldHaveWaited(f, r, a) {
+			return a
+		}
+		a.Code = refusal.Code
+		a.Reason = refusal.Reason
+		a.Detail = refusal.Detail
+		a.RetryAfter = refusal.RetryAfter
+		return a
+	}
+	return action
+}
+
+// wouldHaveWaited reports whether a request with the response a would have joined a queue, had it been allowed to.
+func (s *txState) wouldHaveWaited(f lease.Facts, r Submission, a lease.Answer) bool {
+	if a.Code == lease.Busy {
+		return true
+	}
+	return a.Closed() && r.Waiter.Mode != lease.ModeRejectNew && s.waitsForClosedScopes(f, r.Waiter, r)
+}
+
+// Deny refuses a command for which its node lacks the rights, and locks nothing.
+func Deny(refusal lease.Answer) Action {
+	return Action{Verb: VerbLimit, queueRule: func(*txState, lease.Facts) lease.Answer { return refusal }}
+}
+
+// SubmitBeyondQuota is Submit for a request that exceeds a quota. It is submitted anyway if its operation is
+// under way, because the jobs that fill the quota may wait for that operation. That is so if it continues a
+// keep, or is nested at least depth levels deep. Otherwise the rule of limited decides, but a request that
+// would deadlock is refused as a deadlock.
+func SubmitBeyondQuota(r Submission, depth int, limited Action) Action {
+	action := Submit(r)
+	action.lineage = r.Waiter.Lineage
+	submit := action.queueRule
+	action.queueRule = func(s *txState, f lease.Facts) lease.Answer {
+		if s.promoteIfNextJob(f, r.Waiter).Continues || s.nestingDepth(operationOf(r.Waiter)) >= depth {
+			return submit(s, f)
+		}
+		a := limited.queueRule(s, f)
+		if a.Limited() && r.Wait > 0 {
+			// Look for a deadlock: the jobs that fill the quota may wait for this request, and it would retry for ever.
+			return *cmp.Or(s.checkDeadlock(r.Waiter.Enqueue(f.Stamp(), s.decider.Aging)), &a)
+		}
+		return a
+	}
+	return action
+}
+
+// formerRequestGrace is how long a request that has left its queues proves the position of its job. A
+// client looks for the next sidecar for half of that.
+const formerRequestGrace = time.Minute
+
+// restoreQueuePosition places a request that is sent again where its job has waited (DESIGN 3, Request 2).
+// Any caller can claim a wait. Without the former request as proof, the claim is worth no more than the
+// highest priority that the caller could have asked for instead.
+func (s *txState) restoreQueuePosition(w waitqueue.Waiter, r Submission) waitqueue.Waiter {
+	if r.MissedTurn {
+		return w
+	}
+	credit := min(r.Waited, time.Duration(r.MaxPriority-w.Priority)*s.decider.Aging)
+	if former, ok := s.lookupWaiter(r.Former); ok && isFormerRequest(former, w) {
+		credit = w.EnqueuedAt.Sub(former.Placed())
+	}
+	// No request may get older than MaxWait, or it could go before the next job of a keep.
+	credit = min(credit, lease.MaxWait-r.Wait).Truncate(time.Microsecond)
+	if credit <= 0 {
+		return w
+	}
+	w.PlacedAt = w.EnqueuedAt.Add(-credit)
+	return w.Prioritize(w.Priority, s.decider.Aging)
+}
+
+// isFormerRequest reports whether the job of w has waited as former until just now, and had no turn.
+func isFormerRequest(former, w waitqueue.Waiter) bool {
+	sameJob := former.Node == w.Node && former.Holder == w.Holder && slices.Equal(former.Scopes(), w.Scopes())
+	justLeft := former.State == waitqueue.Left && w.EnqueuedAt.Sub(former.EndedAt) <= formerRequestGrace
+	return sameJob && (former.State == waitqueue.Waiting || justLeft)
+}
+
+// planReplacement computes which waiting requests a new one replaces, and changes none of them. It serves
+// the queues first, so a request whose turn has come is granted and not replaced.
+func (s *txState) planReplacement(f lease.Facts, w waitqueue.Waiter, r Submission) waitqueue.Replacement {
+	if !w.Replaceable || len(r.GivesUp) > 0 {
+		return waitqueue.Replacement{Waiter: w}
+	}
+	s.ensureQueueHeads(f, w)
+	waiting := slices.DeleteFunc(s.waitersFor(w.Scopes()), func(other waitqueue.Waiter) bool {
+		why, _ := s.waitEndReason(f, other)
+		return why != lease.NoReason
+	})
+	return waitqueue.Latest(w, waiting, s.decider.Aging)
+}
+
+// replacedByNewerRefusal refuses a request that a waiting one would have replaced, had they arrived in order.
+func replacedByNewerRefusal(w, newer waitqueue.Waiter) lease.Answer {
+	why := "which asked later and waits already"
+	if w.Ordinal != 0 && newer.Ordinal != 0 {
+		why = fmt.Sprintf("which waits with the higher ordinal %d", newer.Ordinal)
+	}
+	return lease.Answer{Code: lease.Rejected, Reason: lease.ReplacedByNewer, Detail: fmt.Sprintf("by %s, %s", newer.Holder, why)}
+}
+
+// replaceWaiting takes requests out of their queues, because w has taken their place.
+func (s *txState) replaceWaiting(f lease.Facts, w waitqueue.Waiter, replaced []waitqueue.Waiter) {
+	for _, other := range replaced {
+		other, _ = s.lookupWaiter(other.ID)
+		if other.State == waitqueue.Waiting {
+			s.recordReplacement(f, other, w)
+			s.dequeueWaiter(f, other, lease.ReplacedByNewer, "by "+w.Holder.String())
+		}
+	}
+}

@@ -2,6 +2,7 @@ package decide
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -103,4 +104,57 @@ func (s *txState) firstWaiter(sc scope.Scope) *waitqueue.Waiter {
 		}
 	}
 	return first
+}
+
+// handLeaseToWaiter ends the lease that r names and grants its scope, under a new epoch, to
+// the request that was chosen for it, even when others wait. Nothing changes when that
+// request cannot be granted everything that it asks for.
+func (s *txState) handLeaseToWaiter(f lease.Facts, sc scope.Scope, r lease.ReleaseRequest, to string) lease.Answer {
+	w, ok := s.lookupWaiter(to)
+	if !ok || w.State != waitqueue.Waiting || !slices.Contains(w.Scopes(), sc) {
+		return noSuccessorRefusal("request %s is not in the queue of %s", to, sc)
+	}
+	if len(w.Asks) > 1 || w.AsksForDevices() { // its other scopes may be busy, even if they are locked
+		return noSuccessorRefusal("request %s waits for other scopes too; release %s instead", to, sc)
+	}
+	if why, detail := s.waitEndReason(f, w); why != lease.NoReason {
+		return noSuccessorRefusal("request %s: %s", to, detail)
+	}
+	successor, _ := s.lookupSession(w.Session)
+	if !f.Alive(successor) {
+		return noSuccessorRefusal("request %s: its node is silent", to)
+	}
+	r.Why = lease.HandedOff
+	ends, refused := s.planReleases(f, r.Session, []GiveUp{{Scope: sc, ReleaseRequest: r}})
+	if refused != nil {
+		return *refused
+	}
+	end := ends[0]
+	if _, known := end.after.Sessions[successor.ID]; !known {
+		end.after.Sessions[successor.ID] = successor
+	}
+	if refusal, ok := f.Admit(s.policyOf(sc), end.after, w.Request(w.Asks[0])); !ok {
+		return noSuccessorRefusal("request %s cannot be granted %s: %s: %s", to, sc, refusal.Reason, refusal.Detail)
+	}
+	s.passOn(f, ends, r.Session, w)
+	if s.policyOf(sc).OnUncleanEnd == lease.CleanAfter {
+		s.claimForSuccessor(f, successor, w.Asks[0])
+	}
+	return end.answer
+}
+
+// claimForSuccessor claims the grant of a successor at once. A device that is handed on was not
+// reset, and a grant that ends unclaimed would leave it to the next request as clean (FC-82).
+func (s *txState) claimForSuccessor(f lease.Facts, successor lease.Session, a waitqueue.Ask) {
+	c := s.buildCase(Action{Scope: a.Scope, Session: successor.ID})
+	ref := lease.Ref{Session: successor.ID, Nonce: successor.Nonce, Lease: a.Lease, Epoch: c.Scope.Epoch}
+	ch, answer := lease.Claim(f, s.policyOf(a.Scope), c, ref)
+	claimed, refused := s.validateChange(a.Scope, c, ch, answer)
+	if refused == nil {
+		s.applyValidated(claimed, "")
+	}
+}
+
+func noSuccessorRefusal(format string, args ...any) lease.Answer {
+	return lease.Answer{Code: lease.Rejected, Reason: lease.NoSuccessor, Detail: fmt.Sprintf(format, args...)}
 }

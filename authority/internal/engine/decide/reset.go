@@ -1,0 +1,265 @@
+package decide
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/oklog/ulid/v2"
+
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// VerbCleaned is the report of a session that it has run a reset hook.
+const VerbCleaned Verb = "cleaned"
+
+// Cleaned ends a lease under which the reset hook has run.
+func Cleaned(s scope.Scope, r lease.CleanedRequest) Action {
+	return Action{Verb: VerbCleaned, Scope: s, Session: r.Session, evidence: true,
+		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return lease.Cleaned(f, p, c, r)
+		}}
+}
+
+// Cleaning is the reason of a waiter that is parked until a reset hook has run.
+const Cleaning = string(lease.ScopeCleaning)
+
+// parkReason returns the reason for which w is parked. It differs from the refusal's
+// reason when the scope opens by itself, after a reset or a data loss.
+func (s *txState) parkReason(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) lease.Reason {
+	if s.isBlockedOnlyByReset(f, w, refusal) {
+		return lease.ScopeCleaning
+	}
+	if refusal.Reason != lease.ScopeBlocked || !s.opensWithoutOperator(f, w) {
+		return refusal.Reason
+	}
+	for _, a := range w.Asks { // the reason changes when the reports are overdue
+		if by, expected := f.ReopensBy(s.policyOf(a.Scope), s.scopeRecord(a.Scope)); expected {
+			s.scheduleQueueCheck(a.Scope, by)
+		}
+	}
+	return lease.HistoryCut
+}
+
+// isBlockedOnlyByReset reports whether w is refused only for as long as a reset takes.
+func (s *txState) isBlockedOnlyByReset(f lease.Facts, w waitqueue.Waiter, refusal lease.Answer) bool {
+	if refusal.Reason != lease.ScopeBlocked || !s.opensWithoutOperator(f, w) {
+		return false
+	}
+	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool { return s.isBlockedWithoutHook(a.Scope) })
+}
+
+// describeResetWait says why a locked scope is blocked until its reset, and what that reset is doing.
+func (s *txState) describeResetWait(sc scope.Scope) string {
+	reason := s.scopeRecord(sc).Reason
+	held := s.leasesOf(s.scopeID(sc))
+	switch {
+	case len(held) == 0:
+		return reason
+	case held[0].Purpose == lease.Clean:
+		return reason + "; node " + held[0].Node + " is resetting it"
+	case len(held) == 1:
+		return fmt.Sprintf("%s; no reset begins while %s holds it", reason, held[0].Holder)
+	}
+	return fmt.Sprintf("%s; no reset begins while %s and %d more hold it", reason, held[0].Holder, len(held)-1)
+}
+
+// describeDeviceReset names a device that w could have after its reset hook has run. It is empty if there is none.
+func (s *txState) describeDeviceReset(f lease.Facts, w waitqueue.Waiter) string {
+	for _, ask := range s.asksThatCouldServe(w) {
+		if !s.opensWithoutOperator(f, waitqueue.Waiter{Asks: []waitqueue.Ask{ask}}) || s.isBlockedWithoutHook(ask.Scope) {
+			continue
+		}
+		if s.scopeRecord(ask.Scope).State == lease.Blocked {
+			return ask.Scope.String() + " is reset first: " + s.describeResetWait(ask.Scope)
+		}
+		if held := s.leasesOf(s.scopeID(ask.Scope)); len(held) > 0 && held[0].Purpose == lease.Clean {
+			return "node " + held[0].Node + " is checking the health of " + ask.Scope.String()
+		}
+	}
+	return ""
+}
+
+// isBlockedWithoutHook reports whether a scope is blocked, and no reset hook may open it.
+func (s *txState) isBlockedWithoutHook(sc scope.Scope) bool {
+	return s.scopeRecord(sc).State == lease.Blocked && s.policyOf(sc).OnUncleanEnd != lease.CleanAfter
+}
+
+// opensWithoutOperator reports whether every scope that is closed to w opens without an operator:
+// after its reset hook, at the time of a reservation, or with the reports after a data loss. A request
+// that can wait at all can wait for that.
+func (s *txState) opensWithoutOperator(f lease.Facts, w waitqueue.Waiter) bool {
+	return !slices.ContainsFunc(w.Asks, func(a waitqueue.Ask) bool {
+		return s.needsOperatorToOpen(f, a)
+	})
+}
+
+// needsOperatorToOpen reports whether the scope of a is closed to it until an operator acts.
+func (s *txState) needsOperatorToOpen(f lease.Facts, a waitqueue.Ask) bool {
+	rec := s.scopeRecord(a.Scope)
+	policy := s.policyOf(a.Scope)
+	if f.AwaitsOperator(rec) || rec.State == lease.Quarantined {
+		return true
+	}
+	if s.isDrainedOrFrozen(f, a) {
+		return true
+	}
+	isClosedWithoutRecord := f.Seen(policy, rec).State != rec.State // no hook is woken for it
+	if isClosedWithoutRecord {
+		return true
+	}
+	_, expectsReports := f.ReopensBy(policy, rec)
+	return s.isBlockedWithoutHook(a.Scope) && !expectsReports
+}
+
+// OpenWithoutHook opens a scope that waits for a reset hook which no node has any more.
+func OpenWithoutHook(s scope.Scope) Action {
+	return Action{Verb: VerbSettle, Scope: s, evidence: true, rule: lease.OpenWithoutHook}
+}
+
+// closeIfResetWasMissed makes a free scope wait for its reset hook, if no lease of this site asked for the reset
+// after its last use. It reports whether it has closed the scope.
+func (s *txState) closeIfResetWasMissed(f lease.Facts, c lease.Case) bool {
+	rec := c.Scope
+	var why string
+	switch {
+	case inventory.HasSkippedReset(rec):
+		rec.Listing = ""
+		why = "it was used before the inventory listed it"
+	case f.MayLackResetSinceTakeover(rec):
+		why = "another site may have used it before the takeover"
+	default:
+		return false
+	}
+	c.Scope = rec
+	return len(c.Leases) == 0 && s.closeUntilReset(f, c, why)
+}
+
+// closeIfUnitsAreLeft makes a pool wait for its reset hook, if a change has passed on a lease and its successor
+// has left some of the used units to other jobs. Call it after the grant of that successor.
+func (s *txState) closeIfUnitsAreLeft(f lease.Facts, applied validatedChange) {
+	for _, former := range applied.change.Leases {
+		isPassedOn := former.EndReason == lease.HandedOff || former.EndReason == lease.Continued
+		if !isPassedOn {
+			continue
+		}
+		c := s.buildCase(Action{Scope: applied.scope})
+		var next lease.Lease
+		if at := slices.IndexFunc(c.Leases, func(l lease.Lease) bool { return l.Epoch == c.Scope.Epoch }); at >= 0 {
+			next = c.Leases[at]
+		}
+		if former.LeavesUnitsWithoutReset(next) {
+			s.closeUntilReset(f, c, "the next job has not taken all units of "+former.Holder.String())
+		}
+	}
+}
+
+// closeUntilReset blocks an open scope that has a reset hook. It reports whether it has.
+func (s *txState) closeUntilReset(f lease.Facts, c lease.Case, why string) bool {
+	p := s.policyOf(c.Scope.Scope)
+	if c.Scope.State != lease.Open || p.ResetHook == lease.NoResetHook {
+		return false
+	}
+	ch, err := f.CloseForMissedReset(p, c.Scope, deriveLeaseID(f, c.Scope), why)
+	if err != nil { // no epoch is left, so no grant follows either
+		return false
+	}
+	s.applyChange(Action{Scope: c.Scope.Scope}, ch, c.Apply(ch))
+	return true
+}
+
+// deriveLeaseID returns an id for the next lease of a scope. A decision may be repeated, so it is not random.
+func deriveLeaseID(f lease.Facts, rec lease.Record) string {
+	var id ulid.ULID
+	_ = id.SetTime(ulid.Timestamp(f.Now)) // fails only after the year 10889
+	return restriction.DeriveID(id, rec.Scope, rec.Epoch)
+}
+
+// A device name is unlisted if it was missing from the inventory at its first grant. Such a name is
+// probably misspelt. Its jobs run with a warning, and no hook runs for it. In any doubt the hook runs.
+
+// addUnlistedMarks completes the grant of a name that is unlisted, or was so at its last use.
+func (s *txState) addUnlistedMarks(f lease.Facts, ch *lease.Change, granted *lease.Lease) {
+	s.markIfUnlisted(f, ch, granted)
+	s.rememberOwedReset(ch, *granted)
+}
+
+// markIfUnlisted remembers an unlisted name at its grant, and puts the warning on the lease.
+func (s *txState) markIfUnlisted(f lease.Facts, ch *lease.Change, granted *lease.Lease) {
+	sc := granted.Scope
+	inv := s.currentInventory()
+	if !inv.Omits(sc, s.policyOf(sc)) {
+		return
+	}
+	before := s.scopeRecord(sc)
+	u, isUnlisted := inventory.ReadUnlisted(before)
+	if before.Epoch == 0 {
+		u, isUnlisted = inventory.Unlisted{SkipsReset: true, Nearest: inv.FindNearest(sc)}, true
+	}
+	if !isUnlisted {
+		return
+	}
+	knowsAllGrants := f.DataLoss == nil && f.Domains == nil
+	u.Epoch = ch.Scope.Epoch
+	u.SkipsReset = u.SkipsReset && knowsAllGrants
+	ch.Scope.Listing = u.Encode()
+	warning := s.decider.Devices.FormatWarning(inv, sc, u, granted.Node)
+	markGrant(ch, granted, func(l lease.Lease) lease.Lease { return l.MarkUnlisted(warning, u.SkipsReset) })
+}
+
+// rememberOwedReset keeps a skipped reset on the record through a grant that no longer skips it, such as that of
+// a job that continues a keep.
+func (s *txState) rememberOwedReset(ch *lease.Change, granted lease.Lease) {
+	sc := granted.Scope
+	if granted.Purpose != lease.Work || granted.SkipsReset() || !inventory.HasSkippedReset(s.scopeRecord(sc)) {
+		return
+	}
+	if s.decider.Policies(sc).ResetHook == lease.NoResetHook {
+		return
+	}
+	u, _ := inventory.ReadUnlisted(*ch.Scope)
+	u.Epoch = ch.Scope.Epoch
+	u.OwesReset = true
+	ch.Scope.Listing = u.Encode()
+}
+
+// removeSkippedReset returns the policy of a scope that no hook resets. After an unclean end it must not wait for one.
+func (s *txState) removeSkippedReset(sc scope.Scope, p lease.Policy) lease.Policy {
+	if p.OnUncleanEnd != lease.CleanAfter { // checked first, to avoid reading the record
+		return p
+	}
+	return s.currentInventory().AdjustPolicy(s.scopeRecord(sc), p)
+}
+
+// updateUnlisted keeps what a record remembers in step with a change that was just applied to before.
+func (s *txState) updateUnlisted(a Action, before lease.Record, ch lease.Change) {
+	u, isUnlisted := inventory.ReadUnlisted(before)
+	if !isUnlisted {
+		return
+	}
+	rec := s.scopeRecord(a.Scope)
+	if rec.Listing != before.Listing { // a grant has decided
+		return
+	}
+	isGrantedHere := slices.ContainsFunc(ch.Leases, func(l lease.Lease) bool { return l.Epoch == rec.Epoch })
+	if isGrantedHere && a.Verb != VerbReclaim { // a keep, or the lease of an operator
+		u.Epoch = rec.Epoch
+	}
+	if a.Verb == VerbForceRelease { // it raises the epoch without a grant
+		u.Epoch = rec.Epoch
+	}
+	if a.Verb == VerbCleaned || rec.Forgotten { // an older sidecar ignores the mark, and runs its hook
+		u.SkipsReset, u.OwesReset = false, false
+	}
+	rec.Listing = u.Encode()
+	isLeftToHook := rec.State != lease.Open || a.Verb == VerbCleaned
+	if isLeftToHook && s.currentInventory().Find(a.Scope) != nil {
+		rec.Listing = ""
+	}
+	if rec.Listing != before.Listing {
+		s.scopes.put(s.scopeID(a.Scope), rec)
+	}
+}
