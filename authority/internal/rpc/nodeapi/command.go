@@ -3,12 +3,18 @@ package nodeapi
 import (
 	"cmp"
 	"context"
+	"strings"
+	"time"
 
 	"google.golang.org/protobuf/proto"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -64,4 +70,297 @@ func (s *stream) planInlineCommand(f *pb.UpFrame) (nodes.Plan, error) {
 		return nodes.Plan{}, err
 	}
 	return a.(inlineAction).plan(s.service.Coordinator, s.caller()), nil
+}
+
+// action is what a command asks for: a value of one of the types below. Each has the arguments of one
+// method of the coordinator.
+type action any
+
+type (
+	acquire struct{ Acquisition nodes.Acquisition }
+	claim   struct{ Ref nodes.Ref }
+	release struct {
+		Ref    nodes.Ref
+		Ending nodes.Ending
+	}
+	acquireToCheck struct {
+		Acquisition nodes.Acquisition
+		Job         nodes.Acquisition
+	}
+	reportUses struct {
+		Request nodes.Request
+		Uses    []lease.Use
+	}
+	cancelRequest struct {
+		Request nodes.Request
+		ID      string
+		Scopes  []string
+	}
+	reclaim          struct{ Ref nodes.Ref }
+	reclaimLostGrant struct {
+		Request     nodes.Request
+		Lease       lease.Lease
+		Reservation string
+		Receipt     epoch.Receipt
+	}
+	convertUse struct {
+		Ref nodes.Ref
+		Use lease.Use
+	}
+	renew struct {
+		Ref    nodes.Ref
+		Extend time.Duration
+	}
+	cleaned struct {
+		Ref    nodes.Ref
+		Ending nodes.Ending
+		Failed string
+	}
+	account struct {
+		Ref        nodes.Ref
+		Quiescence lease.Quiescence
+	}
+	recordResult struct {
+		Ref         nodes.Ref
+		Ordinal     uint64
+		ResetFailed string
+	}
+	recordSurvivors struct {
+		Ref       nodes.Ref
+		Survivors string
+	}
+	resolve struct {
+		Ref     nodes.Ref
+		Finding coordinator.Finding
+	}
+	giveBack struct {
+		Request nodes.Request
+		Scope   string
+		Lineage string
+	}
+	drainDevice struct {
+		Ref    nodes.Ref
+		Reason string
+	}
+	closeSession struct {
+		Request       nodes.Request
+		NothingLeftIn epoch.Generation
+	}
+)
+
+// inlineAction is the action of a command for which isInlineCommand reports true.
+type inlineAction interface {
+	plan(*nodes.Coordinator, nodes.Caller) nodes.Plan
+}
+
+func (a acquire) plan(to *nodes.Coordinator, caller nodes.Caller) nodes.Plan {
+	return to.PlanAcquire(caller, a.Acquisition)
+}
+
+func (a claim) plan(to *nodes.Coordinator, caller nodes.Caller) nodes.Plan {
+	return to.PlanClaim(caller, a.Ref)
+}
+
+func (a release) plan(to *nodes.Coordinator, caller nodes.Caller) nodes.Plan {
+	return to.PlanRelease(caller, a.Ref, a.Ending)
+}
+
+func (a reportUses) plan(to *nodes.Coordinator, caller nodes.Caller) nodes.Plan {
+	return to.PlanReport(caller, a.Request, a.Uses)
+}
+
+// runAction blocks until the action is decided.
+func runAction(ctx context.Context, to *nodes.Coordinator, caller nodes.Caller, a action) (_ lease.Answer, replayed bool, _ error) {
+	switch a := a.(type) {
+	case inlineAction:
+		return to.Run(ctx, a.plan(to, caller))
+	case acquireToCheck:
+		return to.AcquireToCheck(ctx, caller, a.Acquisition, a.Job)
+	case cancelRequest:
+		return to.Cancel(ctx, caller, a.Request, a.ID, a.Scopes)
+	case reclaim:
+		return to.Reclaim(ctx, caller, a.Ref)
+	case reclaimLostGrant:
+		return to.ReclaimLostGrant(ctx, caller, a.Request, a.Lease, a.Reservation, a.Receipt)
+	case convertUse:
+		return to.Convert(ctx, caller, a.Ref, a.Use)
+	case renew:
+		return to.Renew(ctx, caller, a.Ref, a.Extend)
+	case cleaned:
+		return to.Cleaned(ctx, caller, a.Ref, a.Ending, a.Failed)
+	case account:
+		return to.Account(ctx, caller, a.Ref, a.Quiescence)
+	case recordResult:
+		return to.RecordResult(ctx, caller, a.Ref, a.Ordinal, a.ResetFailed)
+	case recordSurvivors:
+		return to.RecordSurvivors(ctx, caller, a.Ref, a.Survivors)
+	case resolve:
+		return to.Resolve(ctx, caller, a.Ref, a.Finding)
+	case giveBack:
+		return to.GiveBack(ctx, caller, a.Request, a.Scope, a.Lineage)
+	case drainDevice:
+		return to.DrainDevice(ctx, caller, a.Ref, a.Reason)
+	case closeSession:
+		return to.CloseAndReport(ctx, caller, a.Request, a.NothingLeftIn)
+	}
+	return lease.Answer{}, false, &input.Error{Field: "action", Problem: "must be given"}
+}
+
+// DecodeCommand reads a command as the wire carries it.
+func DecodeCommand(encoded []byte) (Command, error) {
+	var m pb.Command
+	if err := proto.Unmarshal(encoded, &m); err != nil {
+		return nil, &input.Error{Field: "command", Problem: err.Error()}
+	}
+	a, err := fromCommand(&m)
+	if err != nil {
+		return nil, err
+	}
+	return decodedCommand{a}, nil
+}
+
+func fromCommand(c *pb.Command) (action, error) {
+	request := toNodeRequest(c)
+	ref := func(r *pb.LeaseRef) nodes.Ref { return toLeaseRef(c, r) }
+	switch a := c.GetAction().(type) {
+	case *pb.Command_Acquire:
+		r := fromAcquire(request, a.Acquire)
+		if job := a.Acquire.GetCheckFor(); job != nil {
+			return acquireToCheck{r, fromAcquire(request, job)}, nil
+		}
+		var err error
+		r.GivesUp, err = fromGivesUp(c)
+		return acquire{r}, err
+	case *pb.Command_Claim:
+		return claim{ref(a.Claim)}, nil
+	case *pb.Command_Release:
+		ending, err := fromRelease(a.Release)
+		return release{ref(a.Release.GetLease()), ending}, err
+	case *pb.Command_ReportUses:
+		uses, err := fromUses(a.ReportUses.GetUses()...)
+		return reportUses{request, uses}, err
+	case *pb.Command_Cancel:
+		return cancelRequest{request, a.Cancel.GetRequest(), a.Cancel.GetScopes()}, nil
+	case *pb.Command_Reclaim:
+		return reclaim{ref(a.Reclaim)}, nil
+	case *pb.Command_ReclaimLostGrant:
+		return fromLostGrant(request, a.ReclaimLostGrant)
+	case *pb.Command_ConvertUse:
+		uses, err := fromUses(a.ConvertUse.GetUse())
+		if err != nil {
+			return nil, err
+		}
+		return convertUse{ref(a.ConvertUse.GetDelegation()), uses[0]}, nil
+	case *pb.Command_Renew:
+		//lint:ignore SA1019 the field was released, so it is still served
+		return renew{ref(a.Renew.GetLease()), a.Renew.GetExtend().AsDuration()}, nil
+	case *pb.Command_Cleaned:
+		ending, err := fromRelease(a.Cleaned.GetRelease())
+		return cleaned{ref(a.Cleaned.GetRelease().GetLease()), ending, a.Cleaned.GetFailed()}, err
+	case *pb.Command_Account:
+		quiescence, err := fromQuiescence(a.Account.GetUnknownEffects(), a.Account.GetLeft())
+		return account{ref(a.Account.GetLease()), quiescence}, err
+	case *pb.Command_Result:
+		if survivors := a.Result.GetSurvivors(); survivors != "" {
+			return recordSurvivors{ref(a.Result.GetLease()), survivors}, nil
+		}
+		return recordResult{ref(a.Result.GetLease()), a.Result.GetOrdinal(), a.Result.GetResetFailed()}, nil
+	case *pb.Command_Resolve:
+		return resolve{ref(a.Resolve.GetLease()), fromResolve(a.Resolve)}, nil
+	case *pb.Command_GiveBack:
+		return giveBack{request, a.GiveBack.GetScope(), a.GiveBack.GetLineage()}, nil
+	case *pb.Command_DrainDevice:
+		return drainDevice{ref(a.DrainDevice.GetLease()), a.DrainDevice.GetReason()}, nil
+	case *pb.Command_Close:
+		return closeSession{request, epoch.Generation(a.Close.GetNothingLeftIn())}, nil
+	}
+	return nil, &input.Error{Field: "action", Problem: "must be given"}
+}
+
+func toNodeRequest(c *pb.Command) nodes.Request {
+	return nodes.Request{CommandID: c.GetCommandId(), Session: c.GetSession(), Nonce: c.GetNonce()}
+}
+
+func toLeaseRef(c *pb.Command, r *pb.LeaseRef) nodes.Ref {
+	return nodes.Ref{Request: toNodeRequest(c), Scope: r.GetScope(), Lease: r.GetLease(), Epoch: epoch.Epoch(r.GetEpoch())}
+}
+
+func fromGivesUp(c *pb.Command) (all []nodes.GiveUp, err error) {
+	//lint:ignore SA1019 the field was released, so it is still served
+	for _, m := range c.GetAcquire().GetGivesUp() {
+		ending, err := fromRelease(m)
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, nodes.GiveUp{Ref: toLeaseRef(c, m.GetLease()), Ending: ending})
+	}
+	return all, nil
+}
+
+func fromLostGrant(r nodes.Request, m *pb.LostGrant) (action, error) {
+	held, err := wire.FromLease(m.GetLease())
+	if err != nil {
+		return nil, &input.Error{Field: "lease", Problem: err.Error()}
+	}
+	held.Ordinal = m.GetOrdinal()
+	return reclaimLostGrant{r, held, m.GetReservation(), m.GetReceipt()}, nil
+}
+
+func fromResolve(m *pb.Resolve) coordinator.Finding {
+	return coordinator.Finding{Resolutions: wire.FromResolutions(m.GetResolutions()), Reopen: m.GetReopen(), Seen: m.GetSeen()}
+}
+
+func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
+	out := nodes.Acquisition{
+		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Holder: wire.FromHolder(m.GetHolder()), Purpose: lease.Purpose(m.GetPurpose()),
+		Wait: m.GetWait().AsDuration(), Waited: m.GetWaited().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
+		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(), Live: m.GetLive(),
+		Covered: m.GetCovered(),
+		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), Enclosed: m.GetEnclosed(), FormerRequest: m.GetFormerRequest(), MissedTurn: m.GetMissedTurn(),
+		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()}, Any: m.GetAny(),
+		Asks: []nodes.Ask{{
+			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
+		}},
+	}
+	for _, a := range m.GetMore() {
+		out.Asks = append(out.Asks, nodes.Ask{
+			Scope: a.GetScope(), Units: int(a.GetUnits()), Lease: a.GetLeaseId(), Expected: (*epoch.Epoch)(a.ExpectedVersion), Reservation: a.GetReservation(),
+		})
+	}
+	return out
+}
+
+func fromRelease(m *pb.Release) (nodes.Ending, error) {
+	q, err := fromQuiescence(m.GetUnknownEffects(), m.GetLeft())
+	q.Partial = m.GetPartial()
+	return nodes.Ending{
+		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
+		Unfenced: m.GetUnfenced(), Delegation: lease.DelegationRequest{LeaseID: m.GetDelegation(), Uses: int(m.GetDelegatedUses())},
+		Result:     lease.JobResult{Status: lease.JobStatus(m.GetResult()), ExitCode: int(m.GetExitCode())},
+		SentWrites: lease.WriteCount{N: m.GetSentWrites(), Known: m != nil && m.SentWrites != nil},
+	}, err
+}
+
+func fromUses(all ...*pb.Use) (uses []lease.Use, err error) {
+	uses = make([]lease.Use, len(all))
+	for i, m := range all {
+		if uses[i], err = wire.FromUse(m); err != nil {
+			return nil, input.ScopeError("scope", m.GetLease().GetScope(), err)
+		}
+	}
+	return uses, nil
+}
+
+func fromQuiescence(unknown int32, left []*pb.Effect) (lease.Quiescence, error) {
+	effects, err := fromEffects("left", left)
+	return lease.Quiescence{Unknown: int(unknown), Left: effects}, err
+}
+
+// fromEffects reports a malformed effect as an input error in field.
+func fromEffects(field string, m []*pb.Effect) ([]effect.Effect, error) {
+	effects, err := wire.FromEffects(m)
+	if err != nil {
+		return nil, &input.Error{Field: field, Problem: err.Error()}
+	}
+	return effects, nil
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -259,4 +260,123 @@ func (s *stream) handleWaitingQuery(ctx context.Context, q *pb.WaitingQuery) *pb
 		return &pb.DownFrame{Body: toFault(err)}
 	}
 	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: rpc.ToWaiting(p, s.service.Coordinator.StoreNow())}}
+}
+
+// Protocol versions that this build speaks. Since version 2 it compares the site of a registration.
+const (
+	ProtocolMin = 1
+	ProtocolMax = 2
+)
+
+// negotiateProtocol returns the highest protocol that both sides speak. Without one, the error names the side
+// to upgrade. It is the detail of the sidecar's session from then on.
+func negotiateProtocol(r *pb.Register) (uint32, error) {
+	protocol := min(r.GetProtocolMax(), ProtocolMax)
+	if protocol >= max(ProtocolMin, r.GetProtocolMin()) {
+		return protocol, nil
+	}
+	older := ability.Sidecar
+	if r.GetProtocolMin() > ProtocolMax {
+		older = ability.Authority
+	}
+	return 0, status.Errorf(codes.FailedPrecondition, "no common version of the protocol: the sidecar speaks %d to %d, the authority %d to %d; upgrade the %s",
+		r.GetProtocolMin(), r.GetProtocolMax(), ProtocolMin, ProtocolMax, older)
+}
+
+// checkSite returns the refusal of a registration that is meant for another site, or nil. It comes
+// before everything else, so that nothing of the node is checked or stored here.
+func (s *Sessions) checkSite(r *pb.Register) *pb.Registered {
+	why := rpc.SiteMismatch(r.GetSite(), s.Site)
+	if why == "" {
+		return nil
+	}
+	return &pb.Registered{Code: string(lease.Rejected), Reason: string(lease.WrongSite), Detail: why, Site: s.Site}
+}
+
+// handleOwnerQuery says whether this site grants some scopes.
+func (s *stream) handleOwnerQuery(q *pb.CheckOwnerRequest) *pb.DownFrame {
+	why, err := s.service.Coordinator.WhyNotOwner(s.caller(), q.GetScopes())
+	if err != nil {
+		return &pb.DownFrame{Body: toFault(err)}
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Owner{Owner: &pb.CheckOwnerResponse{Owner: why == "", Detail: why}}}
+}
+
+// streamGroup stops the running streams and waits for them. Its zero value is ready, and stops all
+// of them at once.
+type streamGroup struct {
+	clock clock.Clock // of the gaps; nil: none
+
+	mu       sync.Mutex
+	streams  map[chan struct{}]struct{} // closed when that stream has to stop
+	stopping bool
+	running  sync.WaitGroup
+}
+
+// Streams are stopped one after the other, so that the other replicas do not get all reconnects at
+// once (FC-41).
+const (
+	stopGap       = time.Millisecond // between two streams
+	maxStopSpread = 2 * time.Second  // until the last one is signalled
+)
+
+// addStream returns ok false once the shutdown has begun.
+func (d *streamGroup) addStream() (stop <-chan struct{}, leave func(), ok bool) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.stopping {
+		return nil, nil, false
+	}
+	if d.streams == nil {
+		d.streams = map[chan struct{}]struct{}{}
+	}
+	own := make(chan struct{})
+	d.streams[own] = struct{}{}
+	d.running.Add(1)
+	return own, func() {
+		d.mu.Lock()
+		delete(d.streams, own)
+		d.mu.Unlock()
+		d.running.Done()
+	}, true
+}
+
+// stopAndWait waits within ctx. It is idempotent.
+func (d *streamGroup) stopAndWait(ctx context.Context) {
+	d.signalStreams(ctx)
+	done := make(chan struct{})
+	go func() {
+		d.running.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-ctx.Done():
+	}
+}
+
+// signalStreams signals each stream once, with gaps until ctx ends.
+func (d *streamGroup) signalStreams(ctx context.Context) {
+	d.mu.Lock()
+	first := !d.stopping
+	d.stopping = true
+	var streams []chan struct{}
+	for own := range d.streams {
+		streams = append(streams, own)
+	}
+	d.mu.Unlock()
+	if !first || len(streams) == 0 {
+		return
+	}
+	gap := min(stopGap, maxStopSpread/time.Duration(len(streams)))
+	for _, own := range streams {
+		close(own)
+		d.waitGap(ctx, gap)
+	}
+}
+
+func (d *streamGroup) waitGap(ctx context.Context, gap time.Duration) {
+	if d.clock != nil {
+		_ = clock.Wait(ctx, d.clock, gap) // the end of ctx only shortens the gap
+	}
 }

@@ -1,23 +1,29 @@
 package nodeapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
+	"net"
 	"slices"
 	"sync"
 
 	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/outbox"
+	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
@@ -234,3 +240,118 @@ func (s *stream) newResponder(ctx context.Context, f *pb.UpFrame) func(answer *p
 
 // caller is the node behind the stream.
 func (s *stream) caller() nodes.Caller { return s.peer.caller() }
+
+// startHeartbeat does not block. It calls done with the response, or with nil if the stream ends. Only a
+// heartbeat with effects needs a goroutine.
+func (s *stream) startHeartbeat(ctx context.Context, h *pb.Heartbeat, done func(*pb.DownFrame)) {
+	if err := s.checkOwnSession(h.GetSession(), h.GetNonce()); err != nil {
+		done(&pb.DownFrame{Body: toFault(err)})
+		return
+	}
+	if err := s.service.Coordinator.Expired(s.caller()); err != nil {
+		s.cancel(err)
+		done(nil)
+		return
+	}
+	awaitEffects := s.startStoringEffects(ctx, h.GetEffects())
+	beat := lease.Beat{Session: h.GetSession(), Nonce: h.GetNonce(), Applied: wire.FromVersion(h.GetApplied()), AcceptsProvisional: h.GetAcceptsProvisional()}
+	s.service.Coordinator.SendHeartbeat(ctx, s.caller(), beat, s.joinGeneration, func(a lease.Answer, anew bool, err error) {
+		switch {
+		case err != nil:
+			done(&pb.DownFrame{Body: toFault(err)})
+		case anew:
+			s.cancel(errRegisterAgain)
+			done(nil)
+		case awaitEffects == nil:
+			done(s.finishHeartbeat(ctx, h, a, false))
+		default:
+			go func(a lease.Answer) { done(s.finishHeartbeat(ctx, h, a, awaitEffects())) }(a)
+		}
+	})
+}
+
+// finishHeartbeat forwards the health report of a renewed session, and returns the response.
+func (s *stream) finishHeartbeat(ctx context.Context, h *pb.Heartbeat, a lease.Answer, effectsStored bool) *pb.DownFrame {
+	if a.Code == lease.Renewed {
+		s.forwardHealthReport(ctx, h.GetHealth())
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_Heartbeat{Heartbeat: &pb.HeartbeatAnswer{
+		Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail,
+		Version: wire.ToVersion(a.Version), Remaining: durationpb.New(a.Remaining), EffectsTaken: effectsStored && a.Code != lease.Provisional,
+		StoreTime: wire.ToTime(s.service.Coordinator.StoreNow()),
+	}}}
+}
+
+// forwardHealthReport does not wait for the store.
+func (s *stream) forwardHealthReport(ctx context.Context, m *pb.HealthReport) {
+	if m == nil || s.service.Health == nil {
+		return
+	}
+	r := wire.FromHealthReport(m)
+	r.Address = remoteAddress(ctx)
+	s.service.Health(store.HealthReport{Node: s.peer.Node, Tenants: s.peer.Tenants, Report: r, At: s.service.Coordinator.StoreNow()})
+}
+
+// remoteAddress returns the IP address that a call comes from, or "" if it is not known.
+func remoteAddress(ctx context.Context) string {
+	p, ok := peer.FromContext(ctx)
+	if !ok || p.Addr == nil {
+		return ""
+	}
+	host, _, _ := net.SplitHostPort(p.Addr.String())
+	return host
+}
+
+// startSpan returns the function that ends the span.
+func (s *stream) startSpan(ctx context.Context, f *pb.UpFrame) func(answer *pb.DownFrame) {
+	name := spanNameOf(f)
+	if s.service.Tracer == nil || name == "" {
+		return func(*pb.DownFrame) {}
+	}
+	_, span := s.service.Tracer.Serve(tracing.Continue(ctx, f.GetTraceparent()), name)
+	return func(answer *pb.DownFrame) {
+		span.End(func() tracing.Facts {
+			facts := spanFactsOf(f, answer)
+			facts.Node = s.peer.Node
+			return facts
+		})
+	}
+}
+
+// spanNameOf returns the name of a frame's span, or "" if it has none. The sidecar chooses the
+// heartbeats that have one.
+func spanNameOf(f *pb.UpFrame) tracing.Name {
+	switch c := f.GetCommand(); {
+	case c.GetAcquire() != nil:
+		return tracing.Acquire
+	case c.GetRelease() != nil, c.GetCleaned() != nil:
+		return tracing.Release
+	case f.GetHeartbeat() != nil && f.GetTraceparent() != "":
+		return tracing.Renew
+	case f.GetConfirm() != nil:
+		return tracing.Fence
+	case f.GetIdempotency().GetComplete() != nil:
+		return tracing.IdempotencyRecord
+	case f.GetIdempotency() != nil:
+		return tracing.IdempotencyCheck
+	}
+	return ""
+}
+
+func spanFactsOf(f *pb.UpFrame, down *pb.DownFrame) tracing.Facts {
+	if key := f.GetIdempotency(); key != nil {
+		return wire.KeyFacts(key.GetName().GetOperation(), down.GetIdempotency())
+	}
+	c, a, beat := f.GetCommand(), down.GetAnswer(), down.GetHeartbeat()
+	ref := cmp.Or(c.GetRelease().GetLease(), c.GetCleaned().GetRelease().GetLease(), f.GetConfirm().GetLease())
+	facts := tracing.Facts{
+		Result: cmp.Or(a.GetCode(), beat.GetCode()), Reason: cmp.Or(a.GetReason(), beat.GetReason()),
+		Scope: cmp.Or(c.GetAcquire().GetScope(), ref.GetScope()), Holder: wire.FromHolder(c.GetAcquire().GetHolder()).String(),
+		Lease: cmp.Or(a.GetLease().GetId(), ref.GetLease()), Epoch: cmp.Or(a.GetLease().GetEpoch(), ref.GetEpoch()),
+		HeldBy: wire.FromHolder(a.GetHolder().GetHolder()).String(), Effect: f.GetConfirm().GetEffect().GetId(),
+	}
+	if facts.Result == "" {
+		return facts.Unanswered()
+	}
+	return facts
+}

@@ -8,6 +8,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -16,6 +17,43 @@ import (
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
+
+// RenewCertificate implements the service. The certificate of the tunnel identifies the caller:
+// nothing in the request names a node or tenant.
+func (s *Sessions) RenewCertificate(ctx context.Context, r *pb.RenewCertificateRequest) (*pb.RenewCertificateResponse, error) {
+	peer, ok := peerFromContext(ctx)
+	if !ok {
+		return nil, status.Error(codes.Unauthenticated, "no node certificate")
+	}
+	got, err := s.Coordinator.RenewCertificate(ctx, peer.caller(), r.GetCsrDer())
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.RenewCertificateResponse{CertificateChainDer: got.Chain, CaDer: got.Roots}, nil
+}
+
+// ReportRejectedWrites adds rejected writes to the history of the leases of the calling node.
+func (s *Sessions) ReportRejectedWrites(ctx context.Context, r *pb.ReportRejectedWritesRequest) (*pb.ReportRejectedWritesResponse, error) {
+	peer, ok := peerFromContext(ctx)
+	if !ok {
+		return nil, status.Error(codes.Unauthenticated, "no node certificate")
+	}
+	if err := ability.Receive(ability.Authority, r); err != nil {
+		return nil, err
+	}
+	var reports []nodes.RejectedWrites
+	for _, w := range r.GetLeases() {
+		ref := w.GetLease()
+		reports = append(reports, nodes.RejectedWrites{
+			Scope: ref.GetScope(), Lease: ref.GetLease(), Epoch: epoch.Epoch(ref.GetEpoch()), Total: w.GetTotal(), First: w.GetFirst(),
+		})
+	}
+	retry, err := s.Coordinator.RecordRejectedWrites(ctx, peer.caller(), reports)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.ReportRejectedWritesResponse{Retry: retry}, nil
+}
 
 // TokenSigner signs fencing tokens for the leases that nodes hold.
 type TokenSigner struct {
