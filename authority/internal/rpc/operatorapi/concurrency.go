@@ -4,8 +4,10 @@ import (
 	"context"
 
 	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
@@ -197,4 +199,136 @@ func (s *ConcurrencyService) answerOrRefusal(scope string, a lease.Answer, repla
 		return nil, rpc.Refusal(scope, a, answer)
 	}
 	return answer, nil
+}
+
+func toAudit(a lease.Audit) *pb.AuditEntry {
+	return &pb.AuditEntry{
+		At: wire.ToTime(a.At), Actor: a.Actor, Action: a.Action, Scope: a.Scope, Lease: a.Lease,
+		Node: a.Node, Epoch: uint64(a.Epoch), Reason: a.Reason,
+	}
+}
+
+func toPolicy(p lease.Policy, source string) *pb.Policy {
+	return &pb.Policy{
+		Requirement: string(p.Requirement), MinTtl: durationpb.New(p.MinTTL), MaxTtl: durationpb.New(p.MaxTTL),
+		LockDelay: durationpb.New(p.LockDelay), ClaimTimeout: durationpb.New(p.ClaimTimeout), MaxHold: durationpb.New(p.MaxHold),
+		OnUncleanEnd: string(p.OnUncleanEnd), Supersedable: p.Supersedable, Source: source,
+	}
+}
+
+// Preview implements the service.
+func (s *ConcurrencyService) Preview(ctx context.Context, r *pb.PreviewRequest) (*pb.PreviewResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	found, err := s.Coordinator.Preview(ctx, p, operator.Preview{
+		Scopes: r.GetScopes(), Operation: lease.Operation(r.GetOperation()), Mode: lease.Mode(r.GetMode()), Priority: int(r.GetPriority()),
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.PreviewResponse{
+		Mode: string(found.Mode), MaxWait: durationpb.New(found.Wait), Supersedable: found.Supersedable, PolicyVersion: found.Version,
+		Replaceable: found.Replaceable,
+	}
+	for _, d := range found.Scopes {
+		out.Decisions = append(out.Decisions, &pb.Decision{
+			Scope: d.Scope.String(), Requirement: string(d.Requirement), Units: int32(d.Units), Of: int32(d.Of), Mode: string(d.Mode),
+			Supersedable: d.Supersedable, MaxPriority: int32(d.MaxPriority), MaxWait: durationpb.New(d.MaxWait), Why: d.Why,
+			PassFor: durationpb.New(d.PassFor),
+		})
+	}
+	return out, nil
+}
+
+// ScopeService implements pb.ScopeServiceServer; the caller is in the context.
+type ScopeService struct {
+	pb.UnsafeScopeServiceServer
+	Coordinator *operator.Coordinator
+}
+
+// ListScopes implements the service.
+func (s *ScopeService) ListScopes(ctx context.Context, r *pb.ListScopesRequest) (*pb.ListScopesResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	found, err := s.Coordinator.Scopes(ctx, p, r.GetScope(), page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListScopesResponse{NextPageToken: found.Next, Total: int32(found.Total)}
+	for _, listed := range found.Rows {
+		row := &pb.ListedScope{Scope: listed.Scope.String(), State: string(listed.State), Waiting: int32(listed.Waiting)}
+		for _, h := range listed.Holders {
+			row.Holders = append(row.Holders, wire.ToHolder(h))
+		}
+		if !listed.LastGranted.IsZero() {
+			row.LastGrantedAt = timestamppb.New(listed.LastGranted)
+		}
+		out.Scopes = append(out.Scopes, row)
+	}
+	return out, nil
+}
+
+// ListWaiters implements the service.
+func (s *ConcurrencyService) ListWaiters(ctx context.Context, r *pb.ListWaitersRequest) (*pb.ListWaitersResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	list, err := s.Coordinator.Waiters(ctx, p, operator.WaiterQuery{
+		Scope: r.GetScope(), Tenant: r.GetTenant(), Node: r.GetNode(), State: r.GetState(), Holder: r.GetHolder(), Search: r.GetQ(),
+		Ended: r.GetEnded(), Page: toPageRequest(r),
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.ListWaitersResponse{Waiters: s.toWaitingList(list.Rows), NextPageToken: list.Next, Total: int32(list.Total)}, nil
+}
+
+func (s *ConcurrencyService) toWaitingList(positions []coordinator.Place) []*pb.Waiting {
+	now := s.Coordinator.StoreNow()
+	var out []*pb.Waiting
+	for _, p := range positions {
+		out = append(out, rpc.ToWaiting(p, now))
+	}
+	return out
+}
+
+// RequestService implements pb.RequestServiceServer.
+type RequestService struct {
+	pb.UnimplementedRequestServiceServer
+	Coordinator *operator.Coordinator
+}
+
+// Explain implements the service.
+func (s *RequestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.ExplainResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	x, err := s.Coordinator.ExplainRequest(ctx, p, r.GetId())
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return rpc.ToExplainResponse(x, s.Coordinator.StoreNow()), nil
+}
+
+// Prioritize implements the service.
+func (s *RequestService) Prioritize(ctx context.Context, r *pb.PrioritizeRequest) (*pb.PrioritizeResponse, error) {
+	p, id, err := callerAndCommandID(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	if r.Priority == nil { // an absent one must not move the request to the end
+		return nil, rpc.ToStatus(&input.Error{Field: "priority", Problem: "must be given; higher goes first"})
+	}
+	a, replayed, err := s.Coordinator.Prioritize(ctx, p, operator.NewPriority{CommandID: id, Request: r.GetId(), Priority: int(r.GetPriority()), Reason: r.GetReason()})
+	answer, err := (&ConcurrencyService{Coordinator: s.Coordinator}).answerOrRefusal("priority not changed", a, replayed, err)
+	if err != nil {
+		return nil, err
+	}
+	return &pb.PrioritizeResponse{Answer: answer}, nil
 }

@@ -1,4 +1,4 @@
-// Package operatorapi serves the services in services.go to operators and their tools, as gRPC and
+// Package operatorapi serves the services in server.go to operators and their tools, as gRPC and
 // as JSON on one TLS port. The dashboard, the enrollment of nodes and the messages of other sites
 // use that port too. It converts messages and decides nothing. The tests named here are in package
 // rpc.

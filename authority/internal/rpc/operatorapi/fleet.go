@@ -2,12 +2,17 @@ package operatorapi
 
 import (
 	"context"
+	"maps"
 	"time"
 
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/durationpb"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/store"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
@@ -127,4 +132,60 @@ func (s *ConcurrencyService) RevokeJoinToken(ctx context.Context, r *pb.RevokeJo
 		return nil, rpc.ToStatus(err)
 	}
 	return &pb.RevokeJoinTokenResponse{}, nil
+}
+
+// EnrollmentService implements pb.EnrollmentServiceServer; the token in the request is the proof.
+type EnrollmentService struct {
+	pb.UnsafeEnrollmentServiceServer
+
+	Coordinator *nodes.Coordinator
+	Site        string // empty: the authority has no name
+}
+
+var _ pb.EnrollmentServiceServer = (*EnrollmentService)(nil)
+
+// Enroll implements the service.
+func (s *EnrollmentService) Enroll(ctx context.Context, r *pb.EnrollRequest) (*pb.EnrollResponse, error) {
+	if why := rpc.SiteMismatch(r.GetSite(), s.Site); why != "" {
+		return nil, status.Error(codes.FailedPrecondition, why)
+	}
+	got, err := s.Coordinator.Enroll(ctx, r.GetToken(), r.GetNode(), r.GetCsrDer(), r.GetOneJob())
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.EnrollResponse{CertificateChainDer: got.Chain, CaDer: got.Roots, Site: s.Site}, nil
+}
+
+// DeviceService implements pb.DeviceServiceServer; the caller is in the context.
+type DeviceService struct {
+	pb.UnsafeDeviceServiceServer
+	Coordinator *operator.Coordinator
+}
+
+// ListDevices implements the service.
+func (s *DeviceService) ListDevices(ctx context.Context, r *pb.ListDevicesRequest) (*pb.ListDevicesResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	found, err := s.Coordinator.Devices(ctx, p, operator.DeviceQuery{
+		Scope: r.GetScope(), Labels: r.GetLabels(), Page: page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())},
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListDevicesResponse{NextPageToken: found.Next, Total: int32(found.Total)}
+	for _, d := range found.Rows {
+		row := &pb.Device{Scope: d.Scope.String(), Labels: maps.Collect(d.Labels.All()), Nodes: d.Nodes, State: string(d.State), Reason: d.Reason}
+		for _, l := range d.Leases {
+			row.Leases = append(row.Leases, wire.ToLease(l, s.Coordinator.StoreNow()))
+		}
+		row.Waiting = int32(d.ByLabel.Count)
+		for _, place := range d.ByLabel.First {
+			w := place.Waiter
+			row.Waiters = append(row.Waiters, &pb.DeviceWaiter{Id: w.ID, Holder: wire.ToHolder(w.Holder), Labels: w.Selectors()})
+		}
+		out.Devices = append(out.Devices, row)
+	}
+	return out, nil
 }

@@ -2,15 +2,99 @@ package operatorapi
 
 import (
 	"context"
+	"fmt"
+	"time"
+
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/page"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/wire"
 )
+
+// ListBlocked implements the service.
+func (s *ConcurrencyService) ListBlocked(ctx context.Context, r *pb.ListBlockedRequest) (*pb.ListBlockedResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	closed, err := s.Coordinator.Blocked(ctx, p, r.GetScope(), page.Request{Token: r.GetPageToken(), Limit: int(r.GetLimit())})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListBlockedResponse{NextPageToken: closed.Next, Total: int32(closed.Total)}
+	now := s.Coordinator.StoreNow()
+	for _, c := range closed.Rows {
+		row := wire.ToClosed(c.Record)
+		row.Closure = toClosure(c, now)
+		row.ReopenDenied = !operator.MayReopen(p, c.Record)
+		out.Scopes = append(out.Scopes, row)
+	}
+	return out, nil
+}
+
+func toClosure(c operator.Closure, now time.Time) *pb.Closure {
+	out := &pb.Closure{
+		Cause: string(c.Cause), Since: wire.ToTime(c.Since), UnreportedNodes: c.Unreported(), SilentNodes: c.Silent,
+		Waiting: int32(c.Record.Queued), TurnedAway: int32(c.TurnedAway), Clean: c.Clean(),
+	}
+	if c.Cause == operator.CauseResetting { // programs of released versions know only the other cause
+		out.Cause, out.Resetting = string(operator.CauseReset), true
+	}
+	if c.Last.ID != "" {
+		out.Last = wire.ToLease(c.Last, now)
+	}
+	if c.Present.ID != "" {
+		out.Present = wire.ToLease(c.Present, now)
+	}
+	for _, e := range c.Calls {
+		out.Calls = append(out.Calls, wire.ToEffect(e.Effect, e.Node))
+	}
+	return out
+}
+
+// BlockedService implements pb.BlockedServiceServer; the caller is in the context.
+type BlockedService struct {
+	pb.UnsafeBlockedServiceServer
+	Coordinator *operator.Coordinator
+}
+
+// ReopenScopes implements the service.
+func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesRequest) (*pb.ReopenScopesResponse, error) {
+	p, id, err := callerAndCommandID(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	decision := operator.Reopening{CommandID: id, Seen: r.GetSeen(), Without: r.GetWithoutNodes()}
+	for _, c := range r.GetScopes() {
+		decision.Scopes = append(decision.Scopes, operator.Checked{
+			Scope: c.GetScope(), Epoch: epoch.Epoch(c.GetEpoch()), Resolutions: wire.FromResolutions(c.GetResolutions()),
+		})
+	}
+	if r.GetEndRecovery() {
+		if err := s.Coordinator.EndRecovery(ctx, p, decision); err != nil {
+			return nil, rpc.ToStatus(err)
+		}
+		return &pb.ReopenScopesResponse{}, nil
+	}
+	answers, err := s.Coordinator.Reopen(ctx, p, decision)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out, now := &pb.ReopenScopesResponse{}, s.Coordinator.StoreNow()
+	for _, a := range answers {
+		out.Scopes = append(out.Scopes, &pb.ReopenedScope{Scope: a.Scope, Open: a.Open(), Answer: wire.ToAnswer(a.Answer, a.Replayed, now)})
+	}
+	return out, nil
+}
 
 // GetEvidence implements the service.
 func (s *ConcurrencyService) GetEvidence(ctx context.Context, r *pb.GetEvidenceRequest) (*pb.GetEvidenceResponse, error) {
@@ -65,4 +149,46 @@ func (s *ConcurrencyService) ResolveScope(ctx context.Context, r *pb.ResolveScop
 		return nil, err
 	}
 	return &pb.ResolveScopeResponse{Answer: answer}, nil
+}
+
+// ListIdempotency implements the service.
+func (s *ConcurrencyService) ListIdempotency(ctx context.Context, r *pb.ListIdempotencyRequest) (*pb.ListIdempotencyResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	list, err := s.Coordinator.Keys(ctx, p, operator.KeyQuery{
+		State: idempotency.State(r.GetState()), Operation: r.GetOperation(), Tenant: r.GetTenant(), Page: toPageRequest(r),
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	out := &pb.ListIdempotencyResponse{NextPageToken: list.Next, Total: int32(list.Total)}
+	for _, rec := range list.Rows {
+		out.Records = append(out.Records, wire.ToKeyRecord(&rec))
+	}
+	return out, nil
+}
+
+// ResolveIdempotency implements the service.
+func (s *ConcurrencyService) ResolveIdempotency(ctx context.Context, r *pb.ResolveIdempotencyRequest) (*pb.ResolveIdempotencyResponse, error) {
+	p, err := access.PersonOf(ctx)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	a, err := s.Coordinator.ResolveKey(ctx, p, operator.KeyFinding{
+		Attempt: r.GetAttempt(), Seen: r.GetSeen(), Rerun: r.GetRerun(),
+		Outcome: idempotency.Outcome{State: idempotency.State(r.GetState()), Ref: r.GetRef()},
+	})
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	if a.Code == idempotency.Resolved {
+		return &pb.ResolveIdempotencyResponse{Record: wire.ToKeyRecord(a.Record)}, nil
+	}
+	code := codes.FailedPrecondition
+	if a.Code == idempotency.Rejected {
+		code = codes.InvalidArgument
+	}
+	return nil, status.Error(code, fmt.Sprintf("attempt %s: %s: %s", r.GetAttempt(), a.Code, a.Detail))
 }

@@ -3,20 +3,35 @@ package operatorapi
 import (
 	"context"
 	"crypto/tls"
+	"encoding/json"
+	"fmt"
 	"net"
 	"net/http"
 	"strings"
 	"time"
 
+	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/rest"
+	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/door"
+	"github.com/forgeyard/concurrency/shared/guard/signed"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/tracing"
+	"github.com/forgeyard/concurrency/shared/wire"
 )
 
 // Limits of a request, in bytes.
@@ -140,3 +155,162 @@ func (s *Server) Close(ctx context.Context) {
 		s.http.Close()
 	}
 }
+
+// Config is what the operator API serves, and to whom.
+type Config struct {
+	Certificate tls.Certificate
+	Users       *access.Users
+	Operator    *operator.Coordinator
+	Nodes       *nodes.Coordinator // nodes enrol on this port too
+	Doctor      *doctor.Doctor
+	SiteName    string // empty: the authority has none
+	Sites       *sites.Service
+	SiteLink    *transport.Link // nil: other sites are not served
+	Tracer      *tracing.Tracer // nil: off
+	Log         *zap.Logger
+
+	// Dashboard gets every path outside /v1/ and /openapi.json; without it they get 404. It
+	// authenticates its callers itself, and should do so before it reads a body. A body is limited
+	// to 1 MiB and 30 seconds. The context of a GET request ends when the server begins to stop.
+	Dashboard http.Handler
+}
+
+// serviceRegistrations lists the gRPC services of the operator API. A new service needs one line here, and
+// its routes below /v1/concurrency/ in proto/http.yaml.
+func (c Config) serviceRegistrations() []registration {
+	concurrency := replayingConcurrencyService{tracedConcurrencyService{&ConcurrencyService{Coordinator: c.Operator}, c.Tracer}}
+	return []registration{
+		newRegistration[pb.ConcurrencyServiceServer](concurrency, pb.RegisterConcurrencyServiceServer, pb.RegisterConcurrencyServiceHandlerServer),
+		newRegistration[pb.BlockedServiceServer](&BlockedService{Coordinator: c.Operator}, pb.RegisterBlockedServiceServer, pb.RegisterBlockedServiceHandlerServer),
+		newRegistration[pb.DeviceServiceServer](&DeviceService{Coordinator: c.Operator}, pb.RegisterDeviceServiceServer, pb.RegisterDeviceServiceHandlerServer),
+		newRegistration[pb.ScopeServiceServer](&ScopeService{Coordinator: c.Operator}, pb.RegisterScopeServiceServer, pb.RegisterScopeServiceHandlerServer),
+		newRegistration[pb.DoctorServiceServer](&DoctorService{Doctor: c.Doctor}, pb.RegisterDoctorServiceServer, pb.RegisterDoctorServiceHandlerServer),
+		newRegistration[pb.AuditServiceServer](&AuditService{Coordinator: c.Operator}, pb.RegisterAuditServiceServer, pb.RegisterAuditServiceHandlerServer),
+		newRegistration[pb.RequestServiceServer](&RequestService{Coordinator: c.Operator}, pb.RegisterRequestServiceServer, pb.RegisterRequestServiceHandlerServer),
+		newRegistration[pb.SiteServiceServer](replayingSiteService{c.newSiteService()}, pb.RegisterSiteServiceServer, pb.RegisterSiteServiceHandlerServer),
+		newRegistration[pb.EnrollmentServiceServer](&EnrollmentService{Coordinator: c.Nodes, Site: c.SiteName}, pb.RegisterEnrollmentServiceServer, nil),
+	}
+}
+
+func (c Config) newSiteService() *SiteService {
+	return &SiteService{Service: c.Sites, Link: c.SiteLink, Coordinator: c.Operator}
+}
+
+// registration registers one service for gRPC and for JSON.
+type registration func(*grpc.Server, *runtime.ServeMux) error
+
+// newRegistration joins a server with its generated functions. json is nil for a service without
+// routes.
+func newRegistration[S any](server S, calls func(grpc.ServiceRegistrar, S), json func(context.Context, *runtime.ServeMux, S) error) registration {
+	return func(g *grpc.Server, mux *runtime.ServeMux) error {
+		calls(g, server)
+		if json == nil {
+			return nil
+		}
+		return json(context.Background(), mux, server)
+	}
+}
+
+// withDashboard sends the requests that are not for the API to pages. Their GET requests end with
+// stopping, so that an event stream does not delay a stop.
+func withDashboard(stopping context.Context, api, dashboard http.Handler) http.Handler {
+	if dashboard == nil {
+		return api
+	}
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if door.IsCall(r) || r.URL.Path == rest.OpenAPIPath || strings.HasPrefix(r.URL.Path, "/v1/") {
+			api.ServeHTTP(w, r)
+			return
+		}
+		r = defaultBodyLimits().Bound(w, r)
+		if r.Method == http.MethodGet {
+			door.ServeUntil(stopping, dashboard, w, r)
+			return
+		}
+		dashboard.ServeHTTP(w, r)
+	})
+}
+
+// KeysPath is where the public keys of fencing tokens are served, without authentication.
+const KeysPath = "/v1/fencing-keys"
+
+// PublishKeys serves a key set. It is called before Serve.
+func (s *Server) PublishKeys(keys signed.Keys) error {
+	text, err := json.Marshal(keys)
+	if err != nil {
+		return fmt.Errorf("publish keys: %w", err)
+	}
+	s.api.Publish(KeysPath, "application/jwk-set+json", string(text))
+	return nil
+}
+
+// errorReporter decides what callers see of an error, and logs the rest.
+type errorReporter struct{ log *zap.Logger }
+
+// toPublicStatus logs server errors, and hides the text of internal ones.
+func (f errorReporter) toPublicStatus(call string, err error) *status.Status {
+	st := status.Convert(err).Proto()
+	switch code := codes.Code(st.GetCode()); code {
+	case codes.Internal, codes.Unknown, codes.Unavailable, codes.DeadlineExceeded:
+		f.log.Warn("a request failed", zap.String("call", call), zap.Stringer("code", code), zap.Error(rpc.Cause(err)))
+		if code == codes.Internal {
+			st.Message = "internal error: the log of the authority has the cause"
+		}
+	default:
+	}
+	st.Message = plaintext.Visible(st.GetMessage())
+	return status.FromProto(st)
+}
+
+// interceptUnary passes the error of every gRPC call through toPublicStatus.
+func (f errorReporter) interceptUnary(ctx context.Context, req any, info *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
+	answer, err := next(ctx, req)
+	if err != nil {
+		return nil, f.toPublicStatus(info.FullMethod, err).Err()
+	}
+	return answer, nil
+}
+
+// toProblem is the JSON counterpart of interceptUnary. Errors about the idempotency key follow
+// DESIGN 8.
+func (f errorReporter) toProblem(r *http.Request, err error) rest.Problem {
+	if door.TooLarge(r) {
+		limit := int64(maxBody)
+		if isSiteMessageRequest(r) {
+			limit = maxSiteMessageBody
+		}
+		p := rest.ProblemOf(status.New(codes.InvalidArgument, door.TooLargeText(limit)))
+		p.Status = http.StatusRequestEntityTooLarge
+		return p.WithReason("too-large")
+	}
+	p := rest.ProblemOf(f.toPublicStatus(r.Method+" "+r.URL.Path, err))
+	switch reason := lease.Reason(p.Reason); {
+	case reason == reasonKeyMissing:
+		return rest.KeyProblem(http.StatusBadRequest, p.Reason, p.Message)
+	case reason == lease.KeyConflict && r.Context().Value(keyInContext{}) != nil:
+		return rest.KeyProblem(http.StatusUnprocessableEntity, p.Reason, "the idempotency key was used for another request")
+	}
+	return p
+}
+
+// tracedConcurrencyService gives the request for a reservation a span.
+type tracedConcurrencyService struct {
+	*ConcurrencyService
+	tracer *tracing.Tracer
+}
+
+// CreateReservation implements the service.
+func (s tracedConcurrencyService) CreateReservation(ctx context.Context, r *pb.CreateReservationRequest) (*pb.CreateReservationResponse, error) {
+	if _, err := access.PersonOf(ctx); err != nil { // an unauthenticated caller must not create spans
+		return s.ConcurrencyService.CreateReservation(ctx, r)
+	}
+	ctx, span := s.tracer.Serve(ctx, tracing.ReservationAcquire)
+	made, err := s.ConcurrencyService.CreateReservation(ctx, r)
+	span.End(func() tracing.Facts {
+		return wire.ReservationFacts(r, made.GetReservation(), status.Code(err).String())
+	})
+	return made, err
+}
+
+// EnableTracing makes the server continue the traces of its callers. Call it before Serve.
+func (s *Server) EnableTracing(t *tracing.Tracer) { s.http.Handler = t.Handler(s.http.Handler) }
