@@ -26,7 +26,7 @@ func searched(name string) string { return siteSearch + strings.ReplaceAll(name,
 func siteRules() []mutant {
 	return []mutant{
 		{"S3: a site asks after its start", "shared/domain/comeback.go", `r.Unconfirmed = r.Site == e.Site && r.Standby != ""`, "", transcript("s3-queries-after-its-start")},
-		{"S4: every start is noticed", "authority/internal/sites/presence.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
+		{"S4: every start is noticed", "authority/internal/sites/service.go", "if err != nil || (!down && !r.Stale()) {", "if err != nil || !r.Stale() {\ns.cache.SetPresence(s.cache.Presence().CameBack(asked))", transcript("s4-every-start-is-noticed")},
 		{"S3: no renewals before the answer", "shared/domain/map.go", " || (r.Exit == NoExit && !r.Serves(s.Site))", "", transcript("s3-no-renewals-before-the-answer")},
 		{"S2: a generation rises by the other site's word only", "shared/lease/domain.go", "return d.Generation", "return max(d.Generation, f.Generation)", transcript("s2-rises-by-the-other-sites-word")},
 		{"S5: write before answering", "authority/internal/sites/message.go", "\tif err != nil {\n\t\treturn Letter{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", "\tif err != nil && !a.Answers {\n\t\treturn Letter{}, err\n\t}\n\ts.recordHeardFrom(ctx, q.From)", transcript("s5-write-before-answering")},
@@ -43,7 +43,7 @@ func siteRules() []mutant {
 		{"S8: the other site's ttl in that pause", "shared/domain/takeover.go", "max(r.Pause.For, p.Silence)", "min(e.f.Silence, p.Silence)", transcript("s8-the-other-sites-ttl")},
 		{"S8: only the standby takes over", "shared/domain/takeover.go", "|| !r.Involves(s.Site) ||", "||", transcript("s8-only-the-standby")},
 		{"S9: a restored standby hears first", "shared/domain/takeover.go", `(r.Restored.Has(other) || other == "")`, `other == ""`, transcript("s9-a-restored-standby-hears-first")},
-		{"S4: a row says whether its replica is in", "authority/internal/sites/presence.go", "s.replica.Incarnation, mark)", "s.replica.Incarnation, domain.Mark{In: true, Renewals: uint64(asked)})", transcript("s4-a-row-says-whether-it-is-in")},
+		{"S4: a row says whether its replica is in", "authority/internal/sites/service.go", "s.replica.Incarnation, mark)", "s.replica.Incarnation, domain.Mark{In: true, Renewals: uint64(asked)})", transcript("s4-a-row-says-whether-it-is-in")},
 		{"S4: the row moves twice", "shared/domain/presence.go", "w.increases >= 2", "w.increases >= 1", transcript("s4-the-row-moves-twice")},
 		// Both guards: the look has no end, and the replica is in from its last renewal.
 		{"S4: while the replica looks", "shared/domain/presence.go", "next.began = p.began", "", transcript("s4-while-the-replica-reads")},
@@ -74,8 +74,8 @@ func snapshotRules() []mutant {
 	return []mutant{
 		{"S14: a site grants nothing until the others have responded", "shared/domain/map.go", `case s.Unheard != "":`, "case false:", transcript("s14-a-snapshot-from-before-a-handover")},
 		{"S14: a site notices what another one has heard of it", history, "if e.Missing == 0 && !e.History.covers(m.Heard) {", "if false {", transcript("s14-forgotten-holders-first")},
-		{"S14: a snapshot is a data loss", "authority/internal/sites/presence.go", `why := describeUnhandledDataLoss(r); why != ""`, `why := describeUnhandledDataLoss(r); why != "" && r.State.Missing == 0`, transcript("s14-forgotten-holders-first")},
-		{"S14: a quiet site stores checkpoints", "authority/internal/sites/poll.go", "if !s.polls.isCheckpointDue(serial, at) {", "if true {", transcript("s14-forgotten-holders-first")},
+		{"S14: a snapshot is a data loss", "authority/internal/sites/service.go", `why := describeUnhandledDataLoss(r); why != ""`, `why := describeUnhandledDataLoss(r); why != "" && r.State.Missing == 0`, transcript("s14-forgotten-holders-first")},
+		{"S14: a quiet site stores checkpoints", "authority/internal/sites/message.go", "if !s.polls.isCheckpointDue(serial, at) {", "if true {", transcript("s14-forgotten-holders-first")},
 		{"S14: a serial that was used again hides no snapshot", history, "o.Serial() <= h[0].From", "o.Serial() <= h.Serial()", searched("snapshot, and a take-over")},
 		{"S14: one snapshot is one data loss", history, "return s.Reset && !known && s.Serial > o[0].From", "return known && false", searched("restored, with histories")},
 		{"S14: only a message about this start ends the wait", history, "if e.isHeardSinceStart(m) {", "if m.Answers {", searched("snapshot, and a late message")},

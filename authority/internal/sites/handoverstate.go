@@ -5,12 +5,18 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/textlist"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -174,4 +180,85 @@ func (s *Service) addLoweredOrdinals(ctx context.Context, m *domain.Map, l *Lugg
 		}
 	}
 	return nil
+}
+
+// Limits of the closed scopes in the snapshots of one answer.
+const (
+	maxClosedScopes = 2000
+	maxClosedReason = 400 // bytes
+)
+
+// closedScope is a scope that is blocked or quarantined at the owner of its domain.
+type closedScope struct {
+	Scope  scope.Scope      `json:"scope"`
+	Epoch  epoch.Epoch      `json:"epoch"`
+	State  lease.ScopeState `json:"state"`
+	Reason string           `json:"reason"`
+}
+
+func (c closedScope) toRecord() lease.Record {
+	return lease.Record{Scope: c.Scope, Epoch: c.Epoch, State: c.State, Reason: c.Reason}
+}
+
+// sortClosedScopes orders records by name, and keeps the first one of each scope.
+func sortClosedScopes(records []lease.Record) []lease.Record {
+	slices.SortStableFunc(records, func(a, b lease.Record) int { return strings.Compare(a.Scope.String(), b.Scope.String()) })
+	return slices.CompactFunc(records, func(a, b lease.Record) bool { return a.Scope == b.Scope })
+}
+
+// listClosedForCopies lists the closed scopes for snapshots. It leaves out blocked scopes that were never granted.
+// more says that the list is incomplete.
+func (s *Service) listClosedForCopies(ctx context.Context) (all []closedScope, more bool, _ error) {
+	records, err := s.replica.Store.ClosedAfter(ctx, nil, scope.ID{}, maxClosedScopes+1)
+	if err != nil {
+		return nil, false, fmt.Errorf("list the closed scopes: %w", err)
+	}
+	for _, r := range records[:min(len(records), maxClosedScopes)] {
+		if r.Epoch > 0 || r.State == lease.Quarantined {
+			reason := strings.ToValidUTF8(r.Reason[:min(len(r.Reason), maxClosedReason)], "")
+			all = append(all, closedScope{Scope: r.Scope, Epoch: r.Epoch, State: r.State, Reason: reason})
+		}
+	}
+	return all, len(records) > maxClosedScopes, nil
+}
+
+// closedScopesIn returns those that belong to a domain.
+func closedScopesIn(m *domain.Map, p domain.Pattern, all []closedScope) []closedScope {
+	return slices.DeleteFunc(slices.Clone(all), func(c closedScope) bool {
+		return c.Scope.IsZero() || !p.Contains(domain.Pattern(c.Scope.String())) || !isScopeInDomain(m, p, c.Scope)
+	})
+}
+
+// importClosedScopes closes the scopes here too. Opening their domain does not open them. Only a takeover needs
+// it, because a handover waits until no scope is closed.
+func (s *Service) importClosedScopes(ctx context.Context, from string, closed []closedScope, now time.Time) error {
+	commands := make([]decide.Command, len(closed))
+	for i, c := range closed {
+		fact := restriction.FromClosedScope(c.toRecord(), from, now)
+		var err error
+		commands[i], err = s.replica.Engine.PlanImport(ctx, fact)
+		if err != nil {
+			return fmt.Errorf("read what is stored of %s: %w", c.Scope, err)
+		}
+	}
+	if err := s.runCommands(ctx, commands); err != nil {
+		return fmt.Errorf("close the scopes that are closed at %s: %w", from, err)
+	}
+	return nil
+}
+
+// describeClosedScopes completes the audit line of a takeover. incomplete is snapshot.MoreClosed.
+func describeClosedScopes(closed []closedScope, incomplete bool) (text string) {
+	const listed = 10
+	names := make([]string, len(closed))
+	for i, c := range closed {
+		names[i] = c.Scope.String()
+	}
+	if len(names) > 0 {
+		text = "; these scopes were closed there, and stay closed: " + textlist.JoinFirst(names, listed, ", ")
+	}
+	if incomplete {
+		text += fmt.Sprintf("; more than %d scopes were closed there, and the others were not copied", maxClosedScopes)
+	}
+	return text
 }

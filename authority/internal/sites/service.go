@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -224,4 +225,147 @@ func (s *Service) recordEvent(e domain.Event) {
 	}
 	s.log.Log(level, string(e.Action),
 		zap.String("domain", string(e.Pattern)), zap.String("actor", cmp.Or(e.By, lease.Authority)), zap.String("detail", e.Detail))
+}
+
+const (
+	roundTimeout = 30 * time.Second
+	leaveTimeout = time.Second
+)
+
+// Run calls Attend, Tend and Talk until ctx is done. None of them waits for another one. Without a
+// name for the site it returns at once.
+func (s *Service) Run(ctx context.Context) {
+	if s.cfg.Name == "" {
+		return
+	}
+	var all sync.WaitGroup
+	tend, talk := make(chan struct{}, 1), make(chan struct{}, 1)
+	all.Go(func() { s.runPeriodically(ctx, "attend", nil, s.Attend) })
+	all.Go(func() { s.runPeriodically(ctx, "tend", tend, s.Tend) })
+	all.Go(func() {
+		s.runPeriodically(ctx, "talk", talk, func(context.Context) error {
+			for _, site := range s.Peers() {
+				all.Go(func() { s.Talk(ctx, site) })
+			}
+			return nil
+		})
+	})
+	for ctx.Err() == nil {
+		select {
+		case <-ctx.Done():
+		case <-s.changed:
+			signalNonBlocking(tend)
+			signalNonBlocking(talk)
+		}
+	}
+	all.Wait()
+	stop, cancel := context.WithTimeout(context.WithoutCancel(ctx), leaveTimeout)
+	defer cancel()
+	if err := s.Leave(stop); err != nil {
+		s.log.Info("the next replica may wait for this one", zap.Error(err))
+	}
+}
+
+func signalNonBlocking(c chan<- struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// runPeriodically runs a round every domain.AttendEvery, and when it is woken. It logs the first of
+// the failures in a row.
+func (s *Service) runPeriodically(ctx context.Context, what string, woken <-chan struct{}, round func(context.Context) error) {
+	timer := s.replica.Clock.NewTimer(0)
+	defer timer.Stop()
+	failedBefore := false
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		case <-woken:
+		}
+		bounded, cancel := context.WithTimeout(ctx, roundTimeout)
+		err := round(bounded)
+		cancel()
+		isExpected := ctx.Err() != nil || errors.Is(err, domaincache.ErrWaits)
+		if err != nil && !failedBefore && !isExpected {
+			s.log.Warn(what, zap.Error(err))
+		}
+		failedBefore = err != nil
+		timer.Reset(domain.AttendEvery)
+	}
+}
+
+// Attend renews the presence row of this replica, and records the site's return if it may have been
+// down, because another site may then have taken its domains over (S4). Call it every domain.AttendEvery, one
+// call at a time.
+func (s *Service) Attend(ctx context.Context) error {
+	asked := s.replica.Clock.Boot()
+	before := s.cache.Presence()
+	mark := before.Mark(asked)
+	a, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, mark)
+	if errors.Is(err, store.ErrBehind) {
+		return errors.Join(err, s.replica.Engine.Renew(ctx))
+	}
+	if err != nil {
+		return fmt.Errorf("renew the row of this replica: %w", err)
+	}
+	next, comeBack := before.Renewed(mark, asked, s.replica.Clock.Boot(), a.Others)
+	if err := s.cache.RefreshIfChanged(ctx, a.Domains); err != nil {
+		return err
+	}
+	s.cache.SetPresence(next)
+	if comeBack || s.cache.Stale(a.Generation) {
+		return s.recordSiteReturn(ctx, comeBack)
+	}
+	return nil
+}
+
+// recordSiteReturn stores that the site is back. Unless it may have been down, another replica can
+// have done that already.
+func (s *Service) recordSiteReturn(ctx context.Context, down bool) error {
+	asked := s.replica.Clock.Boot()
+	r, err := s.readRecords(ctx)
+	if err != nil || (!down && !r.Stale()) {
+		return err
+	}
+	if why := describeUnhandledDataLoss(r); why != "" { // the leases are as old as the domains
+		if err := s.replica.Engine.Cut(ctx, why); err != nil {
+			return err
+		}
+		r, err = s.readRecords(ctx)
+		if err != nil {
+			return err
+		}
+	}
+	_, err = s.applyRule(ctx, r, func(state domain.State, f domain.Facts) (domain.Change, error) {
+		return state.ComeBack(f, r.NewestSeen)
+	})
+	if err == nil {
+		s.cache.SetPresence(s.cache.Presence().CameBack(asked))
+	}
+	return err
+}
+
+// describeUnhandledDataLoss says what shows a data loss that the engine has not handled, or nothing.
+func describeUnhandledDataLoss(r domaincache.Records) string {
+	// A snapshot can have a pause of its own, which is over for the holders that were granted after it.
+	lacksNewPause := !r.Pausing || r.CutAt.Equal(r.State.CutAt)
+	switch {
+	case r.State.Missing != 0 && lacksNewPause:
+		return "another site knows of a change that the database lacks: this site was restored from a snapshot"
+	case r.Behind() && !r.Pausing:
+		return "the database has lost a change of the domains"
+	}
+	return ""
+}
+
+// Leave records in the row of this replica that it stops, so that the next one does not wait for it.
+// Call it after the last Attend.
+func (s *Service) Leave(ctx context.Context) error {
+	s.cache.SetPresence(domain.Presence{})
+	_, err := s.replica.Store.Attend(ctx, s.replica.Incarnation, domain.Mark{})
+	return err
 }
