@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"encoding/hex"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -187,4 +188,54 @@ func (l Loaded) OpenCut() (first time.Time) {
 		}
 	}
 	return first
+}
+
+// HealthReport is what a node has reported about itself.
+type HealthReport struct {
+	Node    string
+	Tenants []string
+	Report  nodehealth.Report
+	At      time.Time // of its arrival, by the store's clock
+}
+
+// EncodeHealth returns the text of the column that the SQL stores have for it.
+func EncodeHealth(h nodehealth.Health) string {
+	text, err := json.Marshal(h)
+	if err != nil { // a time beyond the year 9999
+		return ""
+	}
+	return string(text)
+}
+
+// DecodeHealth reads that column. What it cannot read counts as no report, because the row of a
+// node is needed to admit it.
+func DecodeHealth(text string) nodehealth.Health {
+	var h nodehealth.Health
+	if text == "" || json.Unmarshal([]byte(text), &h) != nil {
+		return nodehealth.Health{}
+	}
+	return h
+}
+
+// ResetHook is what a node has declared about one of its reset hooks.
+type ResetHook struct {
+	Match string `json:"match"`           // a scope pattern
+	Heals bool   `json:"heals,omitempty"` // it retries a failed reset, and checks idle scopes
+}
+
+// DeclaredHooks are the reset hooks of one node, in the order of its configuration.
+type DeclaredHooks struct {
+	Node    string
+	Tenants []string
+	Hooks   []ResetHook
+}
+
+// ResetHooks is optional. A store that has it also returns Node.ResetHooks. Without it, the authority
+// knows of no reset hook.
+type ResetHooks interface {
+	// SaveResetHooks replaces the hooks of a node. It skips a node that was never seen.
+	SaveResetHooks(ctx context.Context, d DeclaredHooks) error
+	// ListResetHooks returns the hooks of the nodes that are not removed, in any order. The node of one job
+	// is listed only while it has an open session. It runs with each sweep, so it must not read other nodes.
+	ListResetHooks(ctx context.Context) ([]DeclaredHooks, error)
 }

@@ -126,3 +126,59 @@ func Fold(text string) string {
 	}
 	return string(folded)
 }
+
+// Summaries are reads about many scopes at once.
+type Summaries interface {
+	// LastLeases returns the n leases with the highest epochs of each scope, ended or not, the
+	// highest first. Its cost does not grow with the past of a scope.
+	LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error)
+	// OpenEffects lists the reported effects without an outcome whose leases are unsettled or have
+	// not ended, by id.
+	OpenEffects(ctx context.Context) ([]lease.Evidence, error)
+	// EffectsUnder lists all that was reported under a lease, also if it is settled: the effects without
+	// an outcome first, then the newest first.
+	EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error)
+	// FindScopes returns the first scopes by name that were ever granted, are selected, and contain
+	// the text as Fold compares it. total counts all of those. It reads every scope.
+	FindScopes(ctx context.Context, of Selection, text string, limit int) (found []lease.Record, total int, err error)
+	// Ordinals returns the first selected scopes by id that follow after and have an ordinal. It reads
+	// every scope.
+	Ordinals(ctx context.Context, of Selection, after scope.ID, limit int) ([]lease.Record, error)
+}
+
+// Lookups is optional. Its reads use indexes and take no lock. Without it, the preview of a decision
+// reads all sessions and reservations.
+type Lookups interface {
+	// SessionsByID returns those of the sessions that exist, in any order.
+	SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error)
+	// ReservationsOn returns the pending and active reservations and drains of the scopes, and such
+	// freezes of their tenants, in any order.
+	ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error)
+}
+
+// RecordLookup is optional. Without it, a listing of idle devices reads each of them on its own.
+type RecordLookup interface {
+	// RecordsOf returns the records of those scopes that have one, in any order. It takes no lock.
+	RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error)
+}
+
+// ScopePages is optional. Without it, each page of the list of scopes loads all scopes.
+type ScopePages interface {
+	// ScopesAfter is FindScopes for the scopes whose names follow after. total also counts the earlier ones.
+	ScopesAfter(ctx context.Context, of Selection, after string, limit int) (found []lease.Record, total int, err error)
+}
+
+// Use is one scope that a session holds or waits for.
+type Use struct {
+	ID      string // of the lease, or of the request that waits
+	Waits   bool
+	Session string
+	Tenant  string
+}
+
+// Usages is the read that quotas need. Every store of this module implements it.
+type Usages interface {
+	// Usage lists, from one snapshot and in no order, each lease that has not ended and each
+	// scope of each request that waits. It leaves out the leases of operators, which have no session.
+	Usage(ctx context.Context) ([]Use, error)
+}

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -356,3 +357,38 @@ type Retention struct {
 	// when it is earlier, or when Now is zero.
 	Now time.Time
 }
+
+// PruneStep deletes one kind of old rows.
+type PruneStep struct {
+	Table string
+	// Delete deletes at most limit rows in a transaction of its own, and returns their number.
+	Delete func(ctx context.Context, limit int) (int, error)
+}
+
+// StepPruner is a store that splits Prune into steps, so that a caller can repeat those that are behind.
+type StepPruner interface {
+	// PruneSteps returns the steps of Prune, in its order. Each finds its rows by an index. Replicas
+	// that run a step at the same time delete different rows, and do not wait for each other.
+	PruneSteps(keep Retention) []PruneStep
+}
+
+// The errors that callers tell apart. Implementations translate their driver's
+// errors into these, once.
+var (
+	// ErrUnavailable: nothing was done; trying again may help.
+	ErrUnavailable = errors.New("store: unavailable")
+	// ErrConflict: serialization failure, deadlock, lock timeout or a lock set
+	// that kept growing; nothing was done.
+	ErrConflict = errors.New("store: conflict")
+	// ErrOutcomeUnknown: the commit was sent and got no response, or a warning. Only a retry with
+	// the same command ids shows the outcome.
+	ErrOutcomeUnknown = errors.New("store: commit outcome unknown")
+	// ErrLocked: another process has the embedded file.
+	ErrLocked = errors.New("store: in use by another process")
+	// ErrBehind: the store lacks commits that were acknowledged to this replica, so an older copy
+	// was restored, or another replica has detected a data loss. Nothing was done. Renew says which
+	// it is.
+	ErrBehind = errors.New("store: acknowledged commits are missing")
+	// ErrSchema: the schema is older or newer than this program.
+	ErrSchema = errors.New("store: schema version")
+)

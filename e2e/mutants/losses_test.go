@@ -15,7 +15,7 @@ func unseenScopeRules() []mutant {
 		{"I6: a receipt closes a scope whose domain a restore has lost", "shared/lease/forget.go", " && !f.isAheadOfDomain(rec)", "", storyBreaks("sites-restore-forgets-a-handover", "I6")},
 		{"I6: a restored site opens no scope of a domain that it may own", "shared/lease/domain.go", "f.DataLoss.Awaits(c.Scope.Scope.Tenant()) || ", "", rules + " -run=TestVacate"},
 		{"a scope of another site opens after the reports", sweeper + "reports.go", ", c.vacateScopesOfOtherSites(ctx, closed)", "", storyBreaks("sites-restore-of-a-former-owner", "I9")},
-		{"a short loss outlives its replica", "authority/store/dataloss.go", "d.StoredUntil = inc.StoredUntil", "", storyBreaks("reports-after-a-restart-of-every-replica", "expect")},
+		{"a short loss outlives its replica", "authority/store/replicas.go", "d.StoredUntil = inc.StoredUntil", "", storyBreaks("reports-after-a-restart-of-every-replica", "expect")},
 		{"I6: a merge closes a scope whose domain a restore has lost", "authority/internal/engine/restriction/merge.go", " && e.Generation() <= m.Facts.GenerationOf(rec.Scope)", "", storyBreaks("sites-merged-block-in-a-lost-domain", "I6")},
 		{"S16: a freeze that a data loss has dropped was not lifted", sitesFolder + "copysend.go", " && !l.hasLostData", "", storyBreaks("sites-lost-freeze-is-not-lifted", "acknowledged")},
 		{"S7: a handover waits for the nodes of unseen scopes", sitesFolder + "obstacles.go", "if hasScopesOfTenant(m, p, tenant) {", "if false {", inMemoryTest("TestS7_AHandoverWaitsForTheNodes")},
