@@ -27,7 +27,7 @@ func core() []mutant {
 		{"a grant that a set has lacked never opens (FC-92)", "sidecar/node/losses.go", "h.setStage(vanished)", "", story("grant-ends-before-its-claim")},
 		{"a lease with another epoch is another lease", "sidecar/node/sets.go", "l != nil && !h.matchesEpoch(&l.Lease)", "false", story("restore-grants-a-request-twice")},
 		{"after a refused handoff the hook waits for a set (I5)", "sidecar/node/releases.go", "n.resetHooks.scheduleHookIfListed(h)", "n.resetHooks.scheduleHook(h)", storyBreaks("restore-of-a-dump-forgets-a-handoff", "I5")},
-		{"an older copy of the store renews no session (I5)", "authority/store/memory/heartbeat.go", "c.checkMayServe(); err != nil", "c.checkMayServe(); err != nil && false", storyBreaks("heartbeat-while-a-restore-is-noticed", "I5")},
+		{"an older copy of the store renews no session (I5)", "authority/store/memory/transact.go", "c.checkMayServe(); err != nil", "c.checkMayServe(); err != nil && false", storyBreaks("heartbeat-while-a-restore-is-noticed", "I5")},
 		{"a receipt does not move the time of a cut (I6)", "shared/lease/forget.go", "if rec.ForgottenAt.IsZero() {", "if true {", story("restore-revoke-and-receipt")},
 		{"no report is final while a lost command may act (I6)", "sidecar/node/query.go", "s.Working == 0 && ", "", story("restore-under-a-paused-command")},
 		{"a hold is stored before it is claimed", "sidecar/node/claims.go", "h.toRecord(), n.accounts.startCover(h))", "n.accounts.startCover(h))", story("quick-restart")},

@@ -3,6 +3,7 @@ package memory
 import (
 	"cmp"
 	"context"
+	"strconv"
 	"sync"
 	"time"
 
@@ -138,3 +139,83 @@ func (s *Store) Close() error {
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	return runRead(ctx, s, "AuthorityID", func(db *Database) string { return db.AuthorityID() })
 }
+
+// Snapshot is a backup of a Database. It can be restored any number of times.
+type Snapshot struct {
+	records  *records
+	identity store.Identity
+}
+
+// Method is a way to restore a Snapshot.
+type Method string
+
+// The methods.
+const (
+	// Dump loads the records into a new database system.
+	Dump Method = "dump"
+	// FileCopy keeps the identity. Only the count of commits and the restore marker show it.
+	FileCopy Method = "file-copy"
+	// Failover promotes a standby: the same system on a new timeline.
+	Failover Method = "failover"
+)
+
+// Snapshot copies what is committed.
+func (db *Database) Snapshot() Snapshot {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	return Snapshot{records: db.clone(), identity: db.identity}
+}
+
+// Restore replaces the records. Calls that are in progress fail. Each Store stays open, and its
+// next call sees the restored records.
+func (db *Database) Restore(s Snapshot, how Method) {
+	db.mu.Lock()
+	defer db.mu.Unlock()
+	forEach(db.calls, (*call).abort)
+	db.records, db.identity = s.records.clone(), s.identity
+	db.histories++
+	switch name := strconv.Itoa(db.histories); how {
+	case Dump:
+		db.identity.System = name
+	case Failover:
+		db.identity.Timeline = name
+	}
+}
+
+// Hook is called between the steps of every call of a Store, on the goroutine of the caller. It
+// may suspend the call while other calls run. The call keeps its row locks meanwhile. An error
+// fails the call as the Step describes. A panic rolls the call back.
+type Hook func(Point) error
+
+// Point says where a call is when the hook runs.
+type Point struct {
+	Call  string // the method of store.Store
+	Step  Step
+	Ready func() bool // with StepWait: reports whether the wait has ended
+}
+
+// Step is a place at which a Hook is called.
+type Step string
+
+// The steps. Every call passes StepBegin and StepAnswer. Only Transact and Enlist pass
+// StepLocked and StepLoaded. They, SaveSites and ChangeRoster pass StepCommit.
+const (
+	// StepBegin comes before the call reaches the database. An error is store.ErrUnavailable.
+	StepBegin Step = "begin"
+	// StepWait says that another call has a lock that this one needs. If the hook returns while
+	// Ready is false, that is the lock timeout: store.ErrConflict. Transact and Enlist try three
+	// times. An error is store.ErrUnavailable.
+	StepWait Step = "wait"
+	// StepLocked comes after the scope locks and before the session locks. An error is
+	// store.ErrUnavailable.
+	StepLocked Step = "locked"
+	// StepLoaded comes after the clock was read and before the rules decide. An error is
+	// store.ErrUnavailable.
+	StepLoaded Step = "loaded"
+	// StepCommit comes before the commit. An error loses the commit: nothing is written, and the
+	// caller gets store.ErrOutcomeUnknown.
+	StepCommit Step = "commit"
+	// StepAnswer comes after the commit, when the locks are released. An error loses the response:
+	// store.ErrOutcomeUnknown for a write, store.ErrUnavailable for a read.
+	StepAnswer Step = "answer"
+)

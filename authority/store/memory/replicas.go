@@ -2,6 +2,7 @@ package memory
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
@@ -155,6 +156,249 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
 	return s.runWrite(ctx, "PrepareSwitchover", func(c *call) error {
 		c.authority.switchover, c.authority.switchoverAt = nonce, c.now()
+		return nil
+	})
+}
+
+// Enlist implements store.Store: it registers the replica.
+func (s *Store) Enlist(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
+	var st store.Standing
+	own := enlist.Record{Replica: inc.ID}
+	err := s.runWriteWithRetries(ctx, "Enlist", func(c *call) (err error) {
+		own.Commits = s.ackedCommits(inc.ID) + 1
+		st, err = c.registerReplica(inc, own.Commits)
+		own.Authority = c.AuthorityID()
+		return err
+	})
+	if err != nil {
+		return store.Standing{}, err
+	}
+	own.Generation, own.At, own.Longest = st.Generation, st.Now, st.Longest
+	s.db.mu.Lock()
+	defer s.db.mu.Unlock()
+	s.own = own
+	s.saveMarker()
+	return st, nil
+}
+
+func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Standing, error) {
+	last, first := c.store.lastMarker(), c.store.own.Replica == ""
+	if err := c.lockEveryScope(); err != nil {
+		return store.Standing{}, err
+	}
+	if err := c.lockRows(lockRoster, ""); err != nil {
+		return store.Standing{}, err
+	}
+	if err := c.runHook(Point{Step: StepLocked}, store.ErrUnavailable); err != nil {
+		return store.Standing{}, err
+	}
+	d, err := enlist.Decide(c.registrationFacts(inc, last.Replica), inc, last, first)
+	if err != nil {
+		return store.Standing{}, err
+	}
+	since, err := c.commitDataLoss(inc, d)
+	if err != nil {
+		return store.Standing{}, err
+	}
+	if d.Standing.Cut {
+		d.Standing.DataLoss = store.NewDataLoss(inc, d.Standing, since)
+		c.clearReportTimes()
+	}
+	if d.Authority != c.AuthorityID() {
+		c.cfg.Authority = d.Authority
+	}
+	c.saveAuthority(d)
+	c.saveReplicas(inc, d.Standing, commits)
+	return d.Standing, nil
+}
+
+// registrationFacts reads what the decision needs. former is the replica that the restore marker names.
+func (db *Database) registrationFacts(inc store.Incarnation, former string) enlist.Found {
+	a := db.authority
+	f := enlist.Found{Standing: db.replicaStatus(), Authority: db.AuthorityID(), Stored: a.registeredWith, UnsureAt: a.unsureAt}
+	f.CutAt, f.Pausing, f.ReclaimsIn, f.Silence.Stored = a.cutAt, a.pausing, a.reclaimsIn, a.longest
+	f.DataLoss = a.dataLoss
+	for _, s := range db.sessions.rows {
+		f.Silence.Sessions = max(f.Silence.Sessions, s.TTL+max(s.LockDelay, inc.LockDelay))
+	}
+	for _, r := range db.replicas.rows {
+		f.Silence.Replicas = max(f.Silence.Replicas, r.longest)
+		if r.id != inc.ID && f.Now.Sub(r.renewedAt).Abs() < inc.Live {
+			f.Others++
+		}
+		if r.id == former {
+			f.Commits = &r.commits
+		} else if f.Newest == nil || r.renewedAt.After(*f.Newest) {
+			f.Newest = &r.renewedAt
+		}
+	}
+	return f
+}
+
+// commitDataLoss commits the changes that a data loss makes to the scopes and leases. Without a
+// data loss it commits no change. It returns store.EarliestOpenLoss.
+func (c *call) commitDataLoss(inc store.Incarnation, d enlist.Decision) (since time.Time, err error) {
+	st := d.Standing
+	l := store.Loaded{Now: st.Now, Generation: st.Generation, Identity: st.Identity}
+	if !st.Cut || inc.Forget == nil {
+		return since, c.decideAndCommit(store.Batch{}, l, func(store.Loaded) (store.Changes, error) { return store.Changes{}, nil })
+	}
+	for sc, rec := range c.scopes.rows {
+		if rec.Epoch > 0 || rec.Forgotten {
+			c.loadScope(&l, sc.ID(), sc)
+		}
+	}
+	if l.Sessions, err = c.lockSessions(holderSessions(c.held.rows)); err != nil {
+		return since, err
+	}
+	since = store.EarliestOpenLoss(st.DataLoss, l.OpenCut())
+	err = c.decideAndCommit(store.Batch{}, l, func(l store.Loaded) (store.Changes, error) { return inc.Forget(l, d.Why) })
+	if err == nil && !since.IsZero() {
+		c.postponeSessionEnds(since, st.Now)
+	}
+	return since, err
+}
+
+// postponeSessionEnds lets the sessions that have ended between two times end at the later one.
+func (r *records) postponeSessionEnds(since, to time.Time) {
+	for _, s := range r.sessions.cloneRows(r.sessions.scan(matchAll)) {
+		if !s.EndedAt.Before(since) && s.EndedAt.Before(to) {
+			s.EndedAt = to
+			r.sessions.put(s)
+		}
+	}
+}
+
+func (r *records) saveAuthority(d enlist.Decision) {
+	a, st := &r.authority, d.Standing
+	a.generation, a.registeredWith, a.longest = st.Generation, st.Identity, st.Longest
+	a.cutAt, a.unsureAt, a.pausing, a.reclaimsIn = d.CutAt, d.UnsureAt, st.Pausing, st.ReclaimsIn
+	a.dataLoss = st.DataLoss
+	if st.Switchover {
+		a.switchover = ""
+	}
+}
+
+func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commits int64) {
+	now := db.now()
+	for _, r := range db.replicas.scan(matchAll) {
+		if r.id != inc.ID && (st.Cut || now.Sub(r.renewedAt) > enlist.Kept(inc)) {
+			db.replicas.delete(r)
+		} else if st.Raised {
+			kept := *r
+			if kept.checkIn = ""; st.Switchover {
+				kept.commits += enlist.Skipped
+			}
+			db.replicas.put(kept)
+		}
+	}
+	stored, exists := db.replicas.get(inc.ID)
+	if !exists && inc.Joins {
+		stored.membership = store.Joining
+	}
+	stored.id, stored.renewedAt, stored.commits, stored.longest = inc.ID, now, max(stored.commits, commits), inc.Silence()
+	db.replicas.put(stored)
+}
+
+// ReadRoster implements store.Recovery.
+func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
+	return runRead(ctx, s, "ReadRoster", func(*Database) store.Roster {
+		r := s.roster()
+		if s.own.Replica == "" { // two processes never share a marker here
+			r.Ended = s.lastMarker().Replica
+		}
+		return r
+	})
+}
+
+func (s *Store) roster() store.Roster {
+	return store.Roster{
+		Standing: s.db.replicaStatus(), Registered: s.db.authority.registeredWith, Acknowledged: s.own.Commits,
+		Replicas: mapSlice(s.db.replicas.scan(matchAll), func(r *replicaRow) store.ReplicaRow {
+			return store.ReplicaRow{ID: r.id, Membership: r.membership, Joins: r.joins, Commits: r.commits, RenewedAt: r.renewedAt, CheckIn: r.checkIn}
+		}),
+	}
+}
+
+// ChangeRoster implements store.Recovery.
+func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []store.ReplicaRow) error {
+	return s.runWrite(ctx, "ChangeRoster", func(c *call) error {
+		if err := c.lockRows(lockRoster, ""); err != nil {
+			return err
+		}
+		var changed []store.ReplicaRow
+		roster := s.roster()
+		c.runUnlocked(func() { changed = change(roster) })
+		if err := c.lockRows(lockReplica, mapSlice(changed, func(r store.ReplicaRow) string { return r.ID })...); err != nil {
+			return err
+		}
+		if err := c.runHook(Point{Step: StepCommit}, store.ErrOutcomeUnknown); err != nil {
+			return err
+		}
+		for _, r := range changed {
+			row, _ := c.replicas.get(r.ID)
+			row.membership, row.joins, row.checkIn, row.commits = r.Membership, r.Joins, r.CheckIn, max(row.commits, r.Commits)
+			c.replicas.put(row)
+		}
+		return nil
+	})
+}
+
+var _ store.DataLosses = (*Store)(nil)
+
+// ReadDataLoss implements store.DataLosses.
+func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
+	return runRead(ctx, s, "ReadDataLoss", func(db *Database) *lease.DataLoss { return db.authority.dataLoss })
+}
+
+// UpdateDataLoss implements store.DataLosses.
+func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
+	d.Tenants = slices.Clone(d.Tenants)
+	return s.runWrite(ctx, "UpdateDataLoss", func(c *call) error {
+		if c.authority.cutAt.Equal(d.At) {
+			c.authority.dataLoss = &d
+		}
+		return nil
+	})
+}
+
+var _ store.ClockSteps = (*Store)(nil)
+
+// CountClockStep implements store.ClockSteps.
+func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
+	err = s.runWrite(ctx, "CountClockStep", func(c *call) error {
+		c.authority.clockSteps++
+		count = c.authority.clockSteps
+		return nil
+	})
+	return zeroOnError(count, err)
+}
+
+var _ store.ServedTime = (*Store)(nil)
+
+// ReadServedTime implements store.ServedTime.
+func (s *Store) ReadServedTime(ctx context.Context, limit int) (store.ServedTimeRecords, error) {
+	return runRead(ctx, s, "ReadServedTime", func(db *Database) store.ServedTimeRecords {
+		holds := map[string]bool{}
+		for _, l := range db.leases.scan(func(l *lease.Lease) bool { return l.State != lease.Ended }) {
+			holds[l.Session] = true
+		}
+		now := db.now()
+		expired := slices.Concat(
+			db.sessions.scan(func(s *lease.Session) bool { return !s.ExpiresAt.After(now) && holds[s.ID] }),
+			db.sessions.scan(func(s *lease.Session) bool { return !s.ExpiresAt.After(now) && !holds[s.ID] && isOpen(s) }))
+		r := store.ServedTimeRecords{Text: db.authority.servedTime, Timeline: db.identity.Timeline, Expired: map[string]time.Time{}}
+		for _, s := range expired[:min(limit, len(expired))] {
+			r.Expired[s.ID] = s.ExpiresAt
+		}
+		return r
+	})
+}
+
+// SaveServedTime implements store.ServedTime.
+func (s *Store) SaveServedTime(ctx context.Context, text string) error {
+	return s.runWrite(ctx, "SaveServedTime", func(c *call) error {
+		c.authority.servedTime = text
 		return nil
 	})
 }

@@ -1,12 +1,18 @@
 package memory
 
 import (
+	"cmp"
 	"context"
 	"maps"
+	"sort"
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // sitesRow holds the sites and domains. Copies of it share what it points to, so nothing changes in place.
@@ -97,6 +103,99 @@ func (s *Store) HeardFrom(ctx context.Context, site string) error {
 		maps.Copy(heard, c.authority.sites.heard)
 		heard[site] = c.now()
 		c.authority.sites.heard = heard
+		return nil
+	})
+}
+
+// changeRow marks a scope whose ordinal has changed, or an idempotency record that has had an outcome.
+type changeRow struct {
+	id       [32]byte
+	scope    scope.Scope // zero: id is that of an idempotency record
+	pending  bool        // it needs a new position
+	position int64
+	lowered  int64
+}
+
+// replicationRow has the single values of store.Replication.
+type replicationRow struct {
+	head            int64
+	version, copies string
+}
+
+func (r *records) createChangeTable() {
+	t := newTable(func(c *changeRow) [32]byte { return c.id }, compareHashes, shallowCopy)
+	r.changes = t
+	r.pendingChanges = newPartialIndex(t, func(c *changeRow) bool { return c.pending }, t.order)
+	r.numberedChanges = newPartialIndex(t, func(c *changeRow) bool { return c.position > 0 }, func(a, b *changeRow) int { return cmp.Compare(a.position, b.position) })
+}
+
+func (db *Database) putScope(rec lease.Record) {
+	before, _ := db.scopes.get(rec.Scope)
+	if before.Ordinal != rec.Ordinal || before.OrdinalEpoch != rec.OrdinalEpoch || before.Lowering != rec.Lowering {
+		db.markChanged(rec.Scope.ID(), rec.Scope, rec.Ordinal < before.Ordinal)
+	}
+	db.scopes.put(rec)
+}
+
+func (db *Database) putKey(rec idempotency.Record) {
+	if rec.State.Terminal() {
+		db.markChanged(rec.Name.ID(), scope.Scope{}, false)
+	}
+	db.keys.put(rec)
+}
+
+func (db *Database) markChanged(id [32]byte, s scope.Scope, lowered bool) {
+	row, _ := db.changes.get(id)
+	if row.id, row.scope, row.pending = id, s, true; lowered {
+		row.lowered = max(db.authority.replication.head, 1)
+	}
+	db.changes.put(row)
+}
+
+// pruneChanges deletes the rows of idempotency records that were deleted.
+func (db *Database) pruneChanges(limit int) {
+	db.changes.prune(limit, func(c *changeRow) bool { return c.scope.IsZero() && db.keys.rows[c.id] == nil })
+}
+
+// ChangesAfter implements store.Replication.
+func (s *Store) ChangesAfter(ctx context.Context, after int64, limit int) (store.ChangePage, error) {
+	var page store.ChangePage
+	err := s.runWrite(ctx, "ChangesAfter", func(c *call) error {
+		head := &c.authority.replication.head
+		*head = max(*head, int64(c.authority.generation)<<epoch.CounterBits, 1) + 1
+		for _, row := range c.changes.cloneRows(firstN(c.pendingChanges.rows, limit)) {
+			*head++
+			row.pending, row.position = false, *head
+			c.changes.put(row)
+		}
+		rows := c.numberedChanges.rows
+		rows = rows[sort.Search(len(rows), func(i int) bool { return rows[i].position > after }):]
+		page = store.NewChangePage(mapSlice(firstN(rows, limit), c.readChangedRecord), limit, *head, len(c.pendingChanges.rows) > 0)
+		return nil
+	})
+	return zeroOnError(page, err)
+}
+
+func (db *Database) readChangedRecord(row *changeRow) store.ChangedRecord {
+	rec, _ := db.scopes.get(row.scope)
+	key, _ := db.keys.get(row.id)
+	return store.ChangedRecord{Position: row.position, Scope: row.scope, Ordinal: rec.Ordinal, LoweredAt: row.lowered, OrdinalState: rec.OrdinalState(), Key: key}
+}
+
+// ReadCopies implements store.Replication.
+func (s *Store) ReadCopies(ctx context.Context) (version, text string, err error) {
+	row, err := runRead(ctx, s, "ReadCopies", func(db *Database) replicationRow { return db.authority.replication })
+	return row.version, row.copies, err
+}
+
+// SaveCopies implements store.Replication.
+func (s *Store) SaveCopies(ctx context.Context, read, version, text string) error {
+	return s.runWrite(ctx, "SaveCopies", func(c *call) error {
+		row := &c.authority.replication
+		if row.version != read {
+			return store.ErrCopiesChanged
+		}
+		row.version, row.copies = version, text
 		return nil
 	})
 }
