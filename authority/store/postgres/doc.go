@@ -2,7 +2,7 @@
 // records in a Postgres database.
 //
 // A transaction takes one round trip if it can be decided on the record cache of this replica
-// (cache.go, proof.go). Any other takes two. The first pipeline begins the transaction, inserts the
+// (cache.go). Any other takes two. The first pipeline begins the transaction, inserts the
 // command ids and locks the scopes. Later statements of it load the leases, lock the sessions,
 // and read generation, identity and clock. The second pipeline writes and commits. Each
 // statement takes its snapshot when it runs, which is after the locks before it were granted

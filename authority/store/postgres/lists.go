@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -119,4 +120,107 @@ func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[stri
 // Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
 	return sqlread.IndexCounts(newQueryRunner(ctx, s.pool, sqlread.ScanPosition)(listDialect().Positions(requests)))
+}
+
+const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM unnest($1::bytea[]) AS s(id),
+	LATERAL (SELECT * FROM lease WHERE scope_id = s.id ORDER BY epoch DESC LIMIT $2) l ORDER BY l.epoch DESC`
+
+// LastLeases implements store.Store.
+func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
+	found, err := queryRows(ctx, s.pool, sqlread.ScanLease, lastLeases, columnArray(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
+	out := make(map[scope.Scope][]lease.Lease, len(scopes))
+	for _, l := range found {
+		out[l.Scope] = append(out[l.Scope], l)
+	}
+	return out, err
+}
+
+// OpenEffects implements store.Store.
+func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
+	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
+		AND e.lease = ANY(ARRAY(SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended')) ORDER BY e.id`)
+}
+
+// FindScopes implements store.Store.
+func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
+	rows, all := listDialect().Scopes(sqlread.RecordColumns, of, text, limit)
+	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
+	if err != nil || len(found) < limit {
+		return found, len(found), err
+	}
+	total, err := s.queryCount(ctx, all)
+	return found, total, err
+}
+
+// Ordinals implements store.Store.
+func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
+	return readList(ctx, s, listDialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
+}
+
+// EffectsUnder implements store.Store.
+func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
+	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
+}
+
+var (
+	_ store.Lookups      = (*Store)(nil)
+	_ store.RecordLookup = (*Store)(nil)
+)
+
+const recordsOfScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id = ANY($1::bytea[])`
+
+const namedSessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ANY($1::text[])`
+
+const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
+		WHERE r.scope_id = ANY($1::bytea[]) AND r.state IN ('pending', 'active')
+	UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
+		WHERE r.kind = 'freeze' AND r.tenant = ANY($2::text[]) AND r.state IN ('pending', 'active')`
+
+// SessionsByID implements store.Lookups.
+func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error) {
+	return queryRows(ctx, s.pool, sqlread.ScanSession, namedSessions, ids)
+}
+
+// RecordsOf implements store.RecordLookup.
+func (s *Store) RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error) {
+	ids, _ := scopeArrays(scopes)
+	return queryRows(ctx, s.pool, sqlread.ScanRecord, recordsOfScopes, ids)
+}
+
+// ReservationsOn implements store.Lookups.
+func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
+	ids, _ := scopeArrays(scopes)
+	return queryRows(ctx, s.pool, sqlread.ScanReservation, reservationsOnScopes, ids, store.TenantsOf(scopes))
+}
+
+var _ store.ScopePages = (*Store)(nil)
+
+// ScopesAfter implements store.ScopePages.
+func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {
+	rows, all := listDialect().ScopesAfter(sqlread.RecordColumns, of, after, limit)
+	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
+	if err != nil {
+		return nil, 0, err
+	}
+	total, err := s.queryCount(ctx, all)
+	return found, total, err
+}
+
+const usageQuery = `SELECT id, false, session, split_part(scope, '/', 1) FROM lease WHERE state <> 'ended' AND session <> ''
+	UNION ALL
+	SELECT p.waiter, true, p.session, (SELECT split_part(name, '/', 1) FROM scope WHERE id = p.scope_id) FROM place p WHERE p.standing <> 'past'`
+
+// Usage implements store.Usages.
+func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
+	return queryRows(ctx, s.pool, sqlread.ScanUse, usageQuery)
+}
+
+// Closed implements store.Store.
+func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
+	return s.ClosedAfter(ctx, nil, scope.ID{}, limit)
+}
+
+// ClosedAfter implements store.Store.
+func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
+	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.pool, sqlread.ScanRecord))
 }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -136,4 +137,159 @@ func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	var id string
 	err := s.pool.QueryRow(ctx, `SELECT id FROM authority`).Scan(&id)
 	return id, translateError(err)
+}
+
+// refreshCredentials reads the files that the URL names again, before a new connection: the password file,
+// the service file and the certificates. So they can rotate while the replica runs.
+func (s *Store) refreshCredentials(c *pgx.ConnConfig) {
+	current, err := pgxpool.ParseConfig(s.cfg.URL)
+	if err != nil {
+		return // a file is being replaced, or is gone; those from the start may still work
+	}
+	fresh := current.ConnConfig
+	c.User, c.Password = fresh.User, fresh.Password
+	if c.Host == fresh.Host && c.Port == fresh.Port { // a TLS configuration is for one host
+		c.TLSConfig, c.Fallbacks = fresh.TLSConfig, fresh.Fallbacks
+	}
+}
+
+// connectOutsidePool opens a connection like those of the pool.
+func (s *Store) connectOutsidePool(ctx context.Context) (*pgx.Conn, error) {
+	config := s.pool.Config().ConnConfig
+	s.refreshCredentials(config)
+	return pgx.ConnectConfig(ctx, config)
+}
+
+// hostTimeout is for one of several hosts. Without a limit, a host that is switched
+// off keeps the next one waiting for minutes.
+const hostTimeout = 3 * time.Second
+
+// preferPrimary sets defaults for a URL with several hosts. The authority works only on the
+// primary, but libpq's default takes the first host that responds, even a standby.
+func preferPrimary(c *pgconn.Config) {
+	several := false
+	for _, other := range c.Fallbacks { // the same host again, for a connection without TLS
+		several = several || other.Host != c.Host || other.Port != c.Port
+	}
+	if !several {
+		return
+	}
+	if c.ValidateConnect == nil {
+		c.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsReadWrite
+	}
+	if c.ConnectTimeout == 0 {
+		c.ConnectTimeout = hostTimeout
+	}
+}
+
+// resetOnReadOnlyError closes a connection whose server rejects a write as read-only, and calls
+// reset. Otherwise the pool would keep using a former primary that came back as a standby.
+func resetOnReadOnlyError(c *pgconn.Config, reset func()) {
+	before := c.OnPgError
+	c.OnPgError = func(conn *pgconn.PgConn, err *pgconn.PgError) bool {
+		if err.Code == readOnly {
+			reset()
+			return false
+		}
+		return before(conn, err)
+	}
+}
+
+// minServerVersion is the oldest supported server, as server_version_num has it.
+const minServerVersion = 130000
+
+// Check asks a server whether the authority can work with it, and changes nothing. It returns
+// store.ErrUnavailable when there is no response or the server is a standby, and any other error
+// when the server lacks something.
+func Check(ctx context.Context, url string) error {
+	pc, err := newPoolConfig(Config{URL: url})
+	if err != nil {
+		return err
+	}
+	conn, err := pgx.ConnectConfig(ctx, pc.ConnConfig)
+	if err != nil {
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+	defer conn.Close(ctx)
+	var version int
+	var standby bool
+	err = conn.QueryRow(ctx, `SELECT current_setting('server_version_num')::int, pg_is_in_recovery()`).Scan(&version, &standby)
+	switch {
+	case err != nil:
+		return wrapCheckError("version", err)
+	case standby:
+		return fmt.Errorf("%w: the server is a standby", store.ErrUnavailable)
+	case version < minServerVersion:
+		return fmt.Errorf("the server has version %d: must be Postgres %d or later", version/10000, minServerVersion/10000)
+	}
+	var id store.Identity
+	if err := conn.QueryRow(ctx, `SELECT `+identityColumns).Scan(&id.System, &id.Timeline); err != nil {
+		return wrapCheckError("system identifier and timeline, by which the authority notices a restore", err)
+	}
+	return nil
+}
+
+// wrapCheckError returns the error of Check for a query that has failed: ErrUnavailable if the
+// connection broke, and a permanent error if the server rejected the query.
+func wrapCheckError(what string, err error) error {
+	var refused *pgconn.PgError
+	if !errors.As(err, &refused) {
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+	return fmt.Errorf("the server does not report its %s: %w (managed services: see deploy/postgres/README.md)", what, err)
+}
+
+// The SQLSTATEs that mean something to this package.
+const (
+	serializationFailure = "40001"
+	deadlockDetected     = "40P01"
+	lockNotAvailable     = "55P03"
+	uniqueViolation      = "23505"
+	undefinedTable       = "42P01"
+	diskFull             = "53100"
+	readOnly             = "25006"
+
+	connectionExceptionClass = "08"
+)
+
+// sqlState returns the SQLSTATE of a server's error, or "".
+func sqlState(err error) string {
+	var pg *pgconn.PgError
+	if errors.As(err, &pg) {
+		return pg.Code
+	}
+	return ""
+}
+
+// translateError wraps an error of the driver in one of package store. Call it once per error.
+func translateError(err error) error {
+	if err == nil {
+		return nil
+	}
+	switch sqlState(err) {
+	case serializationFailure, deadlockDetected, lockNotAvailable, uniqueViolation:
+		return fmt.Errorf("%w: %w", store.ErrConflict, err)
+	case diskFull:
+		return fmt.Errorf("%w: %w: %w", store.ErrUnavailable, store.ErrFull, err)
+	default:
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+}
+
+// translateCommitError translates an error of the pipeline that ends in COMMIT. If the server
+// rejected a statement, nothing was committed. If the connection failed, the outcome is unknown.
+func translateCommitError(err error) error {
+	var pg *pgconn.PgError
+	var unsent *pgconn.ConnectError
+	if errors.As(err, &unsent) || errors.As(err, &pg) && !isConnectionFailure(pg) {
+		return translateError(err)
+	}
+	return fmt.Errorf("%w: %w", store.ErrOutcomeUnknown, err)
+}
+
+// isConnectionFailure reports whether an error may follow a commit. A pooler sends class 08 when it
+// loses the server, and a server sends FATAL whenever it ends a session.
+func isConnectionFailure(err *pgconn.PgError) bool {
+	severity := cmp.Or(err.SeverityUnlocalized, err.Severity) // PgBouncer sends only the latter
+	return strings.HasPrefix(err.Code, connectionExceptionClass) || severity == "FATAL" || severity == "PANIC"
 }

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -8,10 +9,15 @@ import (
 	"os"
 	"path/filepath"
 	"sync"
+	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/filelock"
 )
 
@@ -121,4 +127,132 @@ func (o *replicaState) saveMarker() error {
 		return fmt.Errorf("write restore marker file: %w", err)
 	}
 	return nil
+}
+
+// maxGenerationLead is how far quick restarts may put the generation ahead of the clock. A replica that
+// crashes every second must not use the generations up.
+const maxGenerationLead = 4 * time.Hour
+
+// restoreMarker is the content of the restore marker file.
+type restoreMarker struct {
+	enlist.Record
+	// Lock names the lock that the replica holds for as long as it lives; empty: it holds none. The name
+	// is of one boot and one inode, so a copy of the folder proves nothing.
+	Lock string `json:"lock,omitempty"`
+}
+
+// tryLockMarker takes the lock beside the restore marker, if it can. Without the lock, a start
+// judges its predecessor only by the age of its row. Call it before loadLastMarker, so that the
+// predecessor has written its last record.
+func (o *replicaState) tryLockMarker() {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	boot, err := clock.BootID()
+	if err != nil || o.path == "" || o.lock != nil || os.MkdirAll(filepath.Dir(o.path), 0o700) != nil {
+		return
+	}
+	if o.lock, err = filelock.Acquire(o.path + ".lock"); err != nil {
+		return
+	}
+	if device, inode, err := o.lock.Identity(); err == nil {
+		o.lockName = fmt.Sprintf("%s/%d/%d", boot, device, inode)
+	}
+}
+
+func (o *replicaState) unlockMarker() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	lock := o.lock
+	if o.lock, o.lockName = nil, ""; lock == nil {
+		return nil
+	}
+	return lock.Close()
+}
+
+// isSuccessorOf reports whether this process holds the lock that the writer of k held.
+func (o *replicaState) isSuccessorOf(k restoreMarker) bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return k.Lock != "" && k.Lock == o.lockName
+}
+
+// findEndedPredecessor returns the replica that the restore marker names, or "" if that may still run.
+func (o *replicaState) findEndedPredecessor() string {
+	o.tryLockMarker()
+	last, _, _ := o.loadLastMarker() // Enlist reports a problem
+	if !o.isSuccessorOf(last) {
+		return ""
+	}
+	return last.Replica
+}
+
+// canRaiseOnRestart reports whether a quick restart may raise the generation.
+func canRaiseOnRestart(f enlist.Found) bool {
+	limit, err := epoch.Raise(0, 0, f.Now.Add(maxGenerationLead))
+	return err == nil && f.Generation < limit
+}
+
+const authorityQuery = `SELECT id, generation FROM authority`
+
+// CheckAuthority fails with *enlist.ForeignStoreError if the restore marker is of another authority.
+func (s *Store) CheckAuthority(ctx context.Context) error {
+	last, _, _ := s.self.loadLastMarker() // Enlist reports a problem
+	return s.compareAuthority(last.Authority, s.pool.QueryRow(ctx, authorityQuery))
+}
+
+// compareAuthority checks the result of authorityQuery.
+func (s *Store) compareAuthority(expected string, row pgx.Row) error {
+	var found string
+	var generation epoch.Generation
+	if err := row.Scan(&found, &generation); err != nil {
+		return translateError(err)
+	}
+	return s.nameMarker(enlist.CheckAuthority(expected, found, generation))
+}
+
+// nameMarker adds the path of the restore marker to a refusal of the store.
+func (s *Store) nameMarker(err error) error {
+	if err == nil || s.cfg.MemoryPath == "" {
+		return err
+	}
+	return fmt.Errorf("restore marker file %s: %w", s.cfg.MemoryPath, err)
+}
+
+// prepareConnection rejects a connection of a registered replica to another authority's database. Most
+// statements do not check whose database it is. So a replica treats a swapped database as an outage: it
+// neither reads nor writes there, and goes on when its own is back.
+func (s *Store) prepareConnection(ctx context.Context, conn *pgx.Conn) error {
+	if err := detectPooler(ctx, conn); err != nil {
+		return err
+	}
+	expected := s.self.registeredAuthority()
+	if expected == "" {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	return s.compareAuthority(expected, queryRowReadCommitted(ctx, conn, authorityQuery))
+}
+
+// disconnectIfForeign closes all connections if err is a refusal of the store, and returns err. Behind a
+// pooler, or when the schema is replaced, connections outlive their database.
+func (s *Store) disconnectIfForeign(err error) error {
+	if _, isForeign := errors.AsType[*enlist.ForeignStoreError](err); !isForeign {
+		return err
+	}
+	s.pool.Reset()
+	return s.nameMarker(err)
+}
+
+// registeredAuthority returns "" before Enlist.
+func (o *replicaState) registeredAuthority() string {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.record.Authority
+}
+
+// IsUnused reports whether no replica has ever registered with the store.
+func (s *Store) IsUnused(ctx context.Context) (unused bool, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT generation = 0 FROM authority`).Scan(&unused)
+	return unused, translateError(err)
 }

@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -312,4 +314,91 @@ func groupByScope[T any](rows []T, of func(T) scope.Scope) map[scope.ID][]T {
 		out[id] = append(out[id], v)
 	}
 	return out
+}
+
+// queueCommandInserts inserts the ids first, so a concurrent duplicate waits here (FC-95). The next
+// statement reads the result of the other transaction, because its snapshot sees that commit.
+func queueCommandInserts(p *pgx.Batch, cmds []store.Command) {
+	if len(cmds) == 0 {
+		return
+	}
+	sorted := slices.SortedFunc(slices.Values(cmds), compareCommands)
+	principals := columnArray(sorted, func(c store.Command) string { return c.Principal })
+	ids := columnArray(sorted, func(c store.Command) string { return c.ID })
+	digests := columnArray(sorted, func(c store.Command) []byte { return slices.Clone(c.Digest[:]) })
+	p.Queue(`INSERT INTO command (principal, id, digest, at)
+		SELECT principal, id, digest, clock_timestamp() FROM unnest($1::text[], $2::text[], $3::bytea[]) AS t(principal, id, digest)
+		ON CONFLICT DO NOTHING`, principals, ids, digests)
+	p.Queue(`SELECT c.principal, c.id, c.digest, c.result FROM command c JOIN unnest($1::text[], $2::text[]) AS t(principal, id)
+		ON c.principal = t.principal AND c.id = t.id WHERE c.result IS NOT NULL`, principals, ids)
+}
+
+func readStoredResults(r pgx.BatchResults, cmds []store.Command) (map[int]store.Stored, error) {
+	replayed := map[int]store.Stored{}
+	if len(cmds) == 0 {
+		return replayed, nil
+	}
+	if _, err := r.Exec(); err != nil {
+		return nil, translateError(err)
+	}
+	at := make(map[[2]string]int, len(cmds))
+	for i, c := range cmds {
+		at[[2]string{c.Principal, c.ID}] = i
+	}
+	rows, err := r.Query()
+	if err != nil {
+		return nil, translateError(err)
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var key [2]string
+		var digest []byte
+		var stored store.Stored
+		if err := rows.Scan(&key[0], &key[1], &digest, &stored.Result); err != nil {
+			return nil, translateError(err)
+		}
+		copy(stored.Digest[:], digest)
+		replayed[at[key]] = stored
+	}
+	return replayed, translateError(rows.Err())
+}
+
+// queueScopeTableLock adds the lock that keeps every granting transaction out. Postgres cancels
+// autovacuum only for a process that has waited for deadlock_timeout, so this lock waits a second
+// longer than that, and at most 15 s.
+func queueScopeTableLock(p *pgx.Batch) {
+	p.Queue(`SELECT set_config('lock_timeout', least(extract(epoch FROM current_setting('deadlock_timeout')::interval) * 1000 + 1000, 15000)::integer::text, true)`)
+	p.Queue(`LOCK TABLE scope IN EXCLUSIVE MODE`)
+	p.Queue(`SELECT set_config('lock_timeout', '1s', true)`)
+}
+
+// scopeLockHolders describes the processes that hold a lock which conflicts with that one. A role
+// sees the statements only of its own sessions, unless it has pg_read_all_stats.
+const scopeLockHolders = `SELECT DISTINCT format('%s (%s)', coalesce('process ' || l.pid, 'a prepared transaction'), concat_ws(', ', l.mode,
+		'user ' || a.usename, nullif(a.application_name, ''), nullif(left(a.query, 80), '<insufficient privilege>')))
+	FROM pg_locks l LEFT JOIN pg_stat_activity a USING (pid)
+	WHERE l.locktype = 'relation' AND l.granted AND l.mode <> 'AccessShareLock' AND l.relation = 'scope'::regclass
+	  AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database()) ORDER BY 1 LIMIT 5`
+
+// tableLockPause lets the grants of other replicas pass, which queue behind a waiting table lock.
+const tableLockPause = `SELECT pg_sleep(0.5)`
+
+// retryTableLock runs a transaction that calls queueScopeTableLock, again after a lock timeout.
+// The last timeout is a store.ErrConflict that names the holders of the lock.
+func (s *Store) retryTableLock(ctx context.Context, transact func() error) error {
+	err := transact()
+	for attempt := 1; attempt < maxAttempts && sqlState(err) == lockNotAvailable; attempt++ {
+		if _, err := s.pool.Exec(ctx, tableLockPause); err != nil {
+			return translateError(err)
+		}
+		err = transact()
+	}
+	if sqlState(err) != lockNotAvailable {
+		return err
+	}
+	holders, _ := queryRows(ctx, s.pool, sqlread.ScanValue[string], scopeLockHolders) // they only add to the message
+	if len(holders) == 0 {
+		return err
+	}
+	return fmt.Errorf("%w: the table scope is locked by %s; wait for that, or end it with pg_terminate_backend", err, strings.Join(holders, " and "))
 }

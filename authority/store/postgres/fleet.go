@@ -135,3 +135,94 @@ func (s *Store) Record(ctx context.Context, a lease.Audit) error {
 		VALUES (clock_timestamp(), $1, $2, $3, $4, $5, $6, $7)`, a.Actor, a.Action, a.Scope, a.Lease, a.Node, int64(a.Epoch), a.Reason)
 	return translateError(err)
 }
+
+const (
+	auditNodeDecision = ` INSERT INTO audit (at, actor, action, scope, lease, node, epoch, reason)
+		SELECT clock_timestamp(), $9::text, $10::text, '', '', $1::text, 0, $11::text FROM changed`
+	updateNodeDecision = `WITH changed AS (UPDATE node SET state = $4, reason = $5, changed_by = $6, changed_at = $7, admit_from = $8
+		WHERE name IN ($1::text, $2::text) AND tenants @> $3::text[] AND tenants <@ $3::text[] AND state = $12 AND changed_at IS NOT DISTINCT FROM $13::timestamptz
+		RETURNING name)` + auditNodeDecision
+	insertNodeDecision = `WITH changed AS (INSERT INTO node (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer)
+		SELECT CASE WHEN EXISTS (SELECT 1 FROM node WHERE name = $1::text) THEN $2::text ELSE $1::text END,
+		$3::text[], $4::text, $5::text, $6::text, $7::timestamptz, $8::timestamptz, ''
+		WHERE NOT EXISTS (SELECT 1 FROM node WHERE name = $1::text AND (tenants @> $3::text[] AND tenants <@ $3::text[] OR $3::text[] = '{}'))
+		ON CONFLICT (name) DO NOTHING RETURNING name)` + auditNodeDecision
+)
+
+// PutNodeDecision writes a decision again that a data loss has lost, with its original times and an audit line.
+// It fails with store.ErrConflict unless the row has the decision of before, or is still missing if before has no name.
+func (s *Store) PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error {
+	query, args := insertNodeDecision, []any{
+		after.Name, store.NodeKey(after.Name, after.Tenants), store.Ordered(after.Tenants), string(after.State), after.Reason, after.ChangedBy,
+		timeOrNull(after.ChangedAt), timeOrNull(after.AdmitFrom), line.Actor, line.Action, line.Reason,
+	}
+	if before.Name != "" {
+		query, args = updateNodeDecision, append(args, string(before.State), timeOrNull(before.ChangedAt))
+	}
+	done, err := s.pool.Exec(ctx, query, args...)
+	if err != nil {
+		return translateError(err)
+	}
+	if done.RowsAffected() == 0 {
+		return fmt.Errorf("%w: node %s has changed", store.ErrConflict, after.Name)
+	}
+	return nil
+}
+
+// healthRow is the health of the node under a key.
+type healthRow struct {
+	key     string
+	tenants []string
+	health  string
+}
+
+// putHealth fails when a row is locked. If it waited, it could deadlock with the handling of a data loss,
+// which updates every node.
+const putHealth = `WITH locked AS (
+		SELECT t.* FROM unnest($1::text[], $2::text[]) AS t(name, health) JOIN node n USING (name) FOR NO KEY UPDATE OF n NOWAIT)
+	UPDATE node n SET health = locked.health FROM locked WHERE n.name = locked.name`
+
+// ReportHealth implements store.Fleet. It holds no lock between its read and its write, so that a
+// registration never waits for it. A node reports to one replica at a time.
+func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) error {
+	var keys []string
+	of := make(map[string]store.HealthReport, len(reports))
+	for _, r := range reports {
+		key := store.NodeKey(r.Node, r.Tenants)
+		keys, of[key] = append(keys, r.Node, key), r
+	}
+	rows, err := s.pool.Query(ctx, `SELECT name, tenants, health FROM node WHERE name = ANY($1::text[])`, keys)
+	found, err := collectRows(rows, err, func(r sqlread.Row) (h healthRow, err error) {
+		err = r.Decode(&h.key, &h.tenants, &h.health)
+		return h, err
+	})
+	if err != nil {
+		return err
+	}
+	var names, texts []string
+	for _, row := range found {
+		if r, ok := of[store.NodeKey(store.NodeNamed(row.key), row.tenants)]; ok {
+			names, texts = append(names, row.key), append(texts, store.EncodeHealth(store.DecodeHealth(row.health).Merge(r.Report, r.At)))
+		}
+	}
+	_, err = s.pool.Exec(ctx, putHealth, names, texts)
+	return translateError(err)
+}
+
+var _ store.ResetHooks = (*Store)(nil)
+
+const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM node n WHERE n.reset_hooks <> '' AND n.state <> 'removed'
+	AND (NOT n.one_job OR EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = ''
+	AND s.tenants @> n.tenants AND s.tenants <@ n.tenants))`
+
+// SaveResetHooks implements store.ResetHooks.
+func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error {
+	_, err := s.pool.Exec(ctx, `UPDATE node SET reset_hooks = $4 WHERE name IN ($1, $2) AND tenants @> $3 AND tenants <@ $3`,
+		d.Node, store.NodeKey(d.Node, d.Tenants), emptyIfNil(d.Tenants), sqlread.EncodeResetHooks(d.Hooks))
+	return translateError(err)
+}
+
+// ListResetHooks implements store.ResetHooks.
+func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, error) {
+	return queryRows(ctx, s.pool, sqlread.ScanDeclaredHooks, declaredHooksQuery)
+}
