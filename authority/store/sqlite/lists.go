@@ -3,6 +3,7 @@ package sqlite
 import (
 	"context"
 	"database/sql"
+	"encoding/hex"
 	"strings"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
@@ -109,4 +111,123 @@ func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[stri
 // Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
 	return sqlread.IndexCounts(newQueryRunner(ctx, s.read, sqlread.ScanPosition)(listDialect().Positions(requests)))
+}
+
+// lastLeases takes the ids of the scopes as a JSON list of hexadecimal texts. A query for each scope would
+// cost far more than its few rows. CROSS JOIN fixes the order of the two loops.
+const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM (SELECT DISTINCT unhex(value) AS id FROM json_each(?1)) wanted
+	CROSS JOIN lease l ON l.id IN (SELECT id FROM lease WHERE scope_id = wanted.id ORDER BY epoch DESC LIMIT ?2)
+	ORDER BY l.epoch DESC`
+
+// LastLeases implements store.Store.
+func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
+	ids := make([]string, len(scopes))
+	for i, sc := range scopes {
+		id := sc.ID()
+		ids[i] = hex.EncodeToString(id[:])
+	}
+	found, err := queryRows(ctx, s.read, sqlread.NewLeaseScanner(), lastLeases, toJSON(ids), n)
+	out := make(map[scope.Scope][]lease.Lease, len(scopes))
+	for _, l := range found {
+		out[l.Scope] = append(out[l.Scope], l)
+	}
+	return out, err
+}
+
+// OpenEffects implements store.Store.
+func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
+	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
+		AND e.lease IN (SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended') ORDER BY +e.id`)
+}
+
+// FindScopes implements store.Store.
+func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
+	rows, all := listDialect().Scopes(sqlread.RecordColumns, of, text, limit)
+	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
+	if err != nil || len(found) < limit {
+		return found, len(found), err
+	}
+	total, err := s.queryCount(ctx, all)
+	return found, total, err
+}
+
+// Ordinals implements store.Store.
+func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
+	return readList(ctx, s, listDialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
+}
+
+// EffectsUnder implements store.Store.
+func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
+	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = ? ORDER BY e.certainty >= 2, e.id DESC LIMIT ?`, l.ID, limit)
+}
+
+var (
+	_ store.Lookups      = (*Store)(nil)
+	_ store.RecordLookup = (*Store)(nil)
+)
+
+const recordsOfScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
+
+const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
+		WHERE r.scope_id IN (SELECT unhex(value) FROM json_each(?)) AND r.state IN ('pending', 'active')
+	UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
+		WHERE r.kind = 'freeze' AND r.tenant IN (SELECT value FROM json_each(?)) AND r.state IN ('pending', 'active')`
+
+// SessionsByID implements store.Lookups.
+func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error) {
+	return queryRows(ctx, s.read, sqlread.ScanSession, namedSessions, toJSON(ids))
+}
+
+// RecordsOf implements store.RecordLookup.
+func (s *Store) RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error) {
+	return queryRows(ctx, s.read, sqlread.ScanRecord, recordsOfScopes, toJSON(formatScopeIDs(scopes)))
+}
+
+// ReservationsOn implements store.Lookups.
+func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
+	return queryRows(ctx, s.read, sqlread.ScanReservation, reservationsOnScopes, toJSON(formatScopeIDs(scopes)), toJSON(store.TenantsOf(scopes)))
+}
+
+// formatScopeIDs returns the ids in hex, because a JSON list cannot hold blobs.
+func formatScopeIDs(scopes []scope.Scope) []string {
+	ids := make([]string, len(scopes))
+	for i, sc := range scopes {
+		ids[i] = sc.ID().String()
+	}
+	return ids
+}
+
+var _ store.ScopePages = (*Store)(nil)
+
+// ScopesAfter implements store.ScopePages.
+func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {
+	rows, all := listDialect().ScopesAfter(sqlread.RecordColumns, of, after, limit)
+	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
+	if err != nil {
+		return nil, 0, err
+	}
+	total, err := s.queryCount(ctx, all)
+	return found, total, err
+}
+
+// usageQuery names its indexes, so that it never reads the ended leases and requests.
+const usageQuery = `SELECT id, 0, session, substr(scope, 1, instr(scope, '/') - 1)
+	FROM lease INDEXED BY lease_of_session WHERE state <> 'ended' AND session <> ''
+	UNION ALL
+	SELECT p.waiter, 1, p.session, (SELECT substr(name, 1, instr(name, '/') - 1) FROM scope WHERE id = p.scope_id)
+	FROM place p INDEXED BY place_of_session WHERE p.standing <> 'past'`
+
+// Usage implements store.Usages.
+func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
+	return queryRows(ctx, s.read, sqlread.ScanUse, usageQuery)
+}
+
+// Closed implements store.Store.
+func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
+	return s.ClosedAfter(ctx, nil, scope.ID{}, limit)
+}
+
+// ClosedAfter implements store.Store.
+func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
+	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.read, sqlread.ScanRecord))
 }

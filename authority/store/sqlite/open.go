@@ -11,11 +11,14 @@ import (
 	"os"
 	"path/filepath"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 	"github.com/pressly/goose/v3"
+	"modernc.org/sqlite"
 	_ "modernc.org/sqlite" // the driver named "sqlite"
+	lib "modernc.org/sqlite/lib"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -198,3 +201,95 @@ func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 
 // now is the store's clock at the resolution of its columns.
 func (s *Store) now() time.Time { return s.cfg.Clock.Now().UTC().Truncate(time.Microsecond) }
+
+// lockBeside locks the file path.lock. It fails with filelock.ErrHeld.
+func lockBeside(path string) (*filelock.Lock, error) {
+	if err := createPrivateFile(path + ".lock"); err != nil {
+		return nil, err
+	}
+	return filelock.Acquire(path + ".lock")
+}
+
+// makeFolders makes the folders of a first start. Where the database exists, a
+// missing folder of the restore marker is more likely a disk that is not mounted, and
+// is left to fail.
+func (c Config) makeFolders() error {
+	if _, err := os.Stat(c.Path); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return errors.Join(makeFolder(filepath.Dir(c.Path)), makeFolder(filepath.Dir(c.MemoryPath)))
+}
+
+// makeFolder makes a private folder and its parents, each for the owner of the folder
+// that it lies in.
+func makeFolder(dir string) error {
+	if _, err := os.Stat(dir); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if err := makeFolder(filepath.Dir(dir)); err != nil {
+		return err
+	}
+	if err := os.Mkdir(dir, 0o700); err != nil && !errors.Is(err, fs.ErrExist) {
+		return fmt.Errorf("make folder: %w", err)
+	}
+	return chownToDirOwner(filepath.Dir(dir), func(uid, gid int) error { return os.Lchown(dir, uid, gid) })
+}
+
+// createPrivateFile makes an empty private file where there is none. SQLite gives its -wal and
+// -shm files the mode and owner of the database file, so that file must have them
+// before SQLite opens it.
+func createPrivateFile(path string) error {
+	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
+	if errors.Is(err, fs.ErrExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return errors.Join(chownToDirOwner(filepath.Dir(path), f.Chown), f.Close())
+}
+
+// chownToDirOwner passes the owner of dir to chown when root works for another user:
+// after `migrate` or `recover` as root the service must still read its files.
+func chownToDirOwner(dir string, chown func(uid, gid int) error) error {
+	if os.Geteuid() != 0 {
+		return nil
+	}
+	info, err := os.Stat(dir)
+	if err != nil {
+		return err
+	}
+	owner, ok := info.Sys().(*syscall.Stat_t)
+	if !ok || owner.Uid == 0 {
+		return nil
+	}
+	return chown(int(owner.Uid), int(owner.Gid))
+}
+
+// translateError wraps an error of the driver in one of package store. Call it once per error.
+func translateError(err error) error {
+	var coded *sqlite.Error
+	switch {
+	case err == nil:
+		return nil
+	case errors.Is(err, sql.ErrConnDone):
+		return fmt.Errorf("%w: closed", store.ErrUnavailable)
+	case !errors.As(err, &coded):
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, err)
+	}
+	switch coded.Code() & 0xff { // the primary code of an extended one
+	case lib.SQLITE_BUSY, lib.SQLITE_LOCKED, lib.SQLITE_CONSTRAINT:
+		return fmt.Errorf("%w: %w", store.ErrConflict, err)
+	default:
+		return fmt.Errorf("%w: %w", store.ErrUnavailable, wrapIfDiskFull(err))
+	}
+}
+
+// wrapIfDiskFull adds store.ErrFull to an error of the driver or of a file that says so.
+func wrapIfDiskFull(err error) error {
+	var coded *sqlite.Error
+	if errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || (errors.As(err, &coded) && coded.Code()&0xff == lib.SQLITE_FULL) {
+		return fmt.Errorf("%w: %w", store.ErrFull, err)
+	}
+	return err
+}

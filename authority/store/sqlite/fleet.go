@@ -161,3 +161,71 @@ func (s *Store) recordAuditLine(ctx context.Context, tx writeTx, a lease.Audit) 
 	a.At = s.now()
 	return putAudit(ctx, tx, []lease.Audit{a})
 }
+
+const (
+	updateNodeDecision = `UPDATE node SET state = :state, reason = :reason, changed_by = :by, changed_at = :at, admit_from = :admit
+		WHERE name IN (:name, :key) AND tenants = :tenants AND state = :was AND changed_at = :was_at`
+	insertNodeDecision = `INSERT INTO node (name, tenants, state, reason, changed_by, changed_at, admit_from, issuer, issued_at, expires_at, seen_at)
+		SELECT CASE WHEN EXISTS (SELECT 1 FROM node WHERE name = :name) THEN :key ELSE :name END, :tenants, :state, :reason, :by, :at, :admit, '', 0, 0, 0
+		WHERE NOT EXISTS (SELECT 1 FROM node WHERE name = :name AND (tenants = :tenants OR :tenants = '[]')) ON CONFLICT (name) DO NOTHING`
+)
+
+// PutNodeDecision writes a decision again that a data loss has lost, with its original times and an audit line.
+// It fails with store.ErrConflict unless the row has the decision of before, or is still missing if before has no name.
+func (s *Store) PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error {
+	query, args := insertNodeDecision, append(nodeKeyArgs(after.Name, after.Tenants), sql.Named("state", string(after.State)), sql.Named("reason", after.Reason),
+		sql.Named("by", after.ChangedBy), sql.Named("at", toMicros(after.ChangedAt)), sql.Named("admit", toMicros(after.AdmitFrom)))
+	if before.Name != "" {
+		query, args = updateNodeDecision, append(args, sql.Named("was", string(before.State)), sql.Named("was_at", toMicros(before.ChangedAt)))
+	}
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		done, err := tx.ExecContext(ctx, query, args...)
+		if err != nil {
+			return translateError(err)
+		}
+		if n, err := done.RowsAffected(); err != nil || n == 0 {
+			return fmt.Errorf("%w: node %s has changed", store.ErrConflict, after.Name)
+		}
+		return s.recordAuditLine(ctx, tx, line)
+	})
+}
+
+// ReportHealth implements store.Fleet.
+func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		for _, r := range reports {
+			var key, text string
+			err := tx.QueryRowContext(ctx, `SELECT name, health FROM node WHERE name IN (:name, :key) AND tenants = :tenants`,
+				nodeKeyArgs(r.Node, r.Tenants)...).Scan(&key, &text)
+			if err == nil {
+				_, err = tx.ExecContext(ctx, `UPDATE node SET health = ? WHERE name = ?`, store.EncodeHealth(store.DecodeHealth(text).Merge(r.Report, r.At)), key)
+			}
+			if err != nil && !errors.Is(err, sql.ErrNoRows) {
+				return translateError(err)
+			}
+		}
+		return nil
+	})
+}
+
+var _ store.ResetHooks = (*Store)(nil)
+
+// declaredHooksQuery sorts the tenants of a session, because only those of a node are stored in order.
+const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM node n INDEXED BY node_with_hooks
+	WHERE n.reset_hooks <> '' AND n.state <> 'removed' AND (NOT n.one_job OR EXISTS
+	(SELECT 1 FROM session s WHERE s.node = substr(n.name, 1, instr(n.name || '@', '@') - 1) AND s.ended = ''
+	AND n.tenants = (SELECT json_group_array(DISTINCT value ORDER BY value) FROM json_each(s.tenants))))`
+
+// SaveResetHooks implements store.ResetHooks.
+func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error {
+	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
+		_, err := tx.ExecContext(ctx, `UPDATE node SET reset_hooks = :hooks WHERE name IN (:name, :key) AND tenants = :tenants`,
+			append(nodeKeyArgs(d.Node, d.Tenants), sql.Named("hooks", sqlread.EncodeResetHooks(d.Hooks)))...)
+		return translateError(err)
+	})
+}
+
+// ListResetHooks implements store.ResetHooks.
+func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, error) {
+	return queryRows(ctx, s.read, sqlread.ScanDeclaredHooks, declaredHooksQuery)
+}
