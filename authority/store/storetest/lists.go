@@ -3,12 +3,15 @@ package storetest
 import (
 	"context"
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/store/listsql"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -195,4 +198,262 @@ func testQueuePositions(t *testing.T, b *Bench) {
 	require.Equal(t, map[store.InQueue]int{
 		{Request: parked.ID, Scope: one.ID()}: 2, {Request: both.ID, Scope: one.ID()}: 3, {Request: both.ID, Scope: two.ID()}: 1,
 	}, got)
+}
+
+// changingList is a list whose rows are added and end while it is read.
+type changingList[T any] struct {
+	add    func() T
+	end    func(row T, at time.Time)
+	id     func(T) string
+	cursor func(T) store.Cursor
+	read   func(after *store.Cursor, limit int) ([]T, error)
+}
+
+// requireEachRowPagedOnce reads a list of seven open and three ended rows in pages of two. After
+// each page a row is added. After the first one two rows end: one that was read, and one that was
+// not. Each of the ten must be read once, in the order of the start. A list without ended rows
+// loses those that end before they are read.
+func (c changingList[T]) requireEachRowPagedOnce(t *testing.T, asOf time.Time, withEnded bool) {
+	t.Helper()
+	for i := range 10 {
+		if row := c.add(); i%3 == 1 {
+			c.end(row, asOf)
+		}
+	}
+	start, err := c.read(nil, 0)
+	require.NoError(t, err)
+	var want, got []string
+	for i, row := range start {
+		if withEnded || i != 3 {
+			want = append(want, c.id(row))
+		}
+	}
+	require.GreaterOrEqual(t, len(want), 6)
+	for after := (*store.Cursor)(nil); ; c.add() {
+		rows, err := c.read(after, 2)
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(rows), 2)
+		if len(rows) == 0 {
+			break
+		}
+		require.Less(t, len(got), 50, "the list does not end")
+		for _, row := range rows {
+			got = append(got, c.id(row))
+		}
+		if after == nil {
+			c.end(start[0], asOf.Add(time.Microsecond))
+			c.end(start[3], asOf.Add(time.Microsecond))
+		}
+		after = new(c.cursor(rows[len(rows)-1]))
+	}
+	require.Equal(t, want, slices.DeleteFunc(got, func(id string) bool { return !slices.Contains(want, id) }))
+}
+
+func testLeasePaging(t *testing.T, b *Bench) {
+	for _, f := range []store.LeaseFilter{{Node: "n1"}, {Node: "n2", Ended: true}, {Node: "n3", Ended: true, Scope: scopeNamed(t, "history")}} {
+		s := b.openSession(t, f.Node, MaxTTL)
+		changingList[lease.Lease]{
+			add: func() lease.Lease {
+				if f.Scope.IsZero() {
+					return b.acquireAndClaim(t, scopeNamed(t, b.nextID("s")), s)
+				}
+				return b.setLeaseState(t, b.acquireAndClaim(t, f.Scope, s), lease.Ended)
+			},
+			end: func(l lease.Lease, _ time.Time) { b.setLeaseState(t, l, lease.Ended) },
+			id:  func(l lease.Lease) string { return l.ID }, cursor: f.Cursor,
+			read: func(after *store.Cursor, limit int) ([]lease.Lease, error) {
+				f.After, f.Limit = after, limit
+				return b.Store.Leases(t.Context(), f)
+			},
+		}.requireEachRowPagedOnce(t, b.Start.Now, f.Ended)
+	}
+}
+
+func testWaiterPaging(t *testing.T, b *Bench) {
+	asOf, sc := b.Start.Now.Truncate(time.Microsecond), scopeNamed(t, "queue")
+	for _, f := range []store.WaiterFilter{{}, {Ended: true}, {Scope: sc}, {Scope: sc, Ended: true}} {
+		f.AsOf, f.Node = asOf, b.nextID("n")
+		s := b.openSession(t, f.Node, MaxTTL)
+		changingList[waitqueue.Waiter]{
+			add: func() waitqueue.Waiter {
+				w := b.newWaiter(s, 0, sc)
+				w.OrderAt = asOf.Add(time.Duration(b.seq.Load()%3) * time.Second) // several share a time
+				b.writeWaiters(t, w)
+				return w
+			},
+			end: func(w waitqueue.Waiter, at time.Time) { b.writeWaiters(t, w.Serve(at)) },
+			id:  func(w waitqueue.Waiter) string { return w.ID }, cursor: f.Cursor,
+			read: func(after *store.Cursor, limit int) ([]waitqueue.Waiter, error) {
+				f.After, f.Limit = after, limit
+				return b.Store.Waiters(t.Context(), f)
+			},
+		}.requireEachRowPagedOnce(t, asOf, f.Ended)
+	}
+}
+
+func testReservationPaging(t *testing.T, b *Bench) {
+	asOf := b.Start.Now.Truncate(time.Microsecond)
+	for _, ended := range []bool{false, true} {
+		sc := scopeNamed(t, b.nextID("s"))
+		f := store.PromiseFilter{On: sc.String(), Ended: ended, AsOf: asOf}
+		put := func(sc scope.Scope, r reservation.Reservation) reservation.Reservation {
+			require.NoError(t, b.Store.Transact(t.Context(), batchOn(sc), writeReservationsDecision(r)))
+			return r
+		}
+		changingList[reservation.Reservation]{
+			add: func() reservation.Reservation { return put(sc, b.newReservation(sc.String(), reservation.Units)) },
+			end: func(r reservation.Reservation, at time.Time) {
+				r.State, r.EndedAt = reservation.Released, at
+				put(sc, r)
+			},
+			id: func(r reservation.Reservation) string { return r.ID }, cursor: f.Cursor,
+			read: func(after *store.Cursor, limit int) ([]reservation.Reservation, error) {
+				f.After, f.Limit = after, limit
+				return b.Store.Promises(t.Context(), f)
+			},
+		}.requireEachRowPagedOnce(t, asOf, ended)
+	}
+}
+
+func testKeyPaging(t *testing.T, b *Bench) {
+	f := store.KeyFilter{Tenants: []string{"acme", "beta"}, AsOf: b.Start.Now.Truncate(time.Microsecond)}
+	put := func(r idempotency.Record) idempotency.Record {
+		require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Keys: []idempotency.Name{r.Name}}, func(store.Loaded) (store.Changes, error) {
+			return store.Changes{Keys: []idempotency.Record{r}}, nil
+		}))
+		return r
+	}
+	changingList[idempotency.Record]{
+		add: func() idempotency.Record { // several share a time
+			return put(idempotency.Record{Name: keyNamed(b.nextID("k")), State: idempotency.InProgress, BegunAt: f.AsOf.Add(time.Duration(b.seq.Load()/4-99) * time.Second)})
+		},
+		end: func(r idempotency.Record, at time.Time) {
+			r.State, r.EndedAt = idempotency.Succeeded, at
+			put(r)
+		},
+		id: func(r idempotency.Record) string { return r.Name.Key }, cursor: f.Cursor,
+		read: func(after *store.Cursor, limit int) ([]idempotency.Record, error) {
+			f.After, f.Limit = after, limit
+			return b.Store.Keys(t.Context(), f)
+		},
+	}.requireEachRowPagedOnce(t, f.AsOf, true)
+	done, err := b.Store.CountKeys(t.Context(), store.KeyFilter{States: []idempotency.State{idempotency.Succeeded}, Limit: 1})
+	require.NoError(t, err)
+	require.Equal(t, 5, done)
+	want := newListChecker(t, b.Store.Keys, b.Store.CountKeys)
+	want(store.KeyFilter{Tenants: []string{}})
+	want(store.KeyFilter{Tenants: []string{"beta"}})
+}
+
+func readCases() []Case {
+	return []Case{
+		{"read/leases by tenant, scope, node, newest first", testLeasesByTenantScopeAndNode},
+		{"read/audit lines of a scope, newest first", testAuditOfScopeNewestFirst},
+		{"read/a scope with its holder and session", testScopeViewHasHolder},
+	}
+}
+
+func testLeasesByTenantScopeAndNode(t *testing.T, b *Bench) {
+	one, two := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	foreign, err := scope.New("acme-2", scope.Device, "d_1")
+	require.NoError(t, err)
+	first, second, third := b.acquireAndClaim(t, scopeNamed(t, "a"), one), b.acquireAndClaim(t, scopeNamed(t, "b"), two), b.acquireAndClaim(t, foreign, two)
+	for name, tc := range map[string]struct {
+		filter store.LeaseFilter
+		want   []lease.Lease
+	}{
+		"all":      {store.LeaseFilter{}, []lease.Lease{third, second, first}},
+		"tenant":   {store.LeaseFilter{Tenant: "acme"}, []lease.Lease{second, first}},
+		"no other": {store.LeaseFilter{Tenant: "acm"}, nil},
+		"scope":    {store.LeaseFilter{Scope: foreign}, []lease.Lease{third}},
+		"node":     {store.LeaseFilter{Node: "n2"}, []lease.Lease{third, second}},
+		"limit":    {store.LeaseFilter{Limit: 1}, []lease.Lease{third}},
+	} {
+		got, err := b.Store.Leases(t.Context(), tc.filter)
+		require.NoError(t, err, name)
+		require.Len(t, got, len(tc.want), name)
+		for i := range got {
+			require.Equal(t, tc.want[i], got[i], name)
+		}
+	}
+}
+
+func testAuditOfScopeNewestFirst(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "audited")
+	at := b.Start.Now.Truncate(time.Microsecond)
+	lines := []lease.Audit{
+		{At: at, Actor: "ann", Action: "force-release", Scope: sc.String(), Lease: "L1", Node: "n1", Epoch: 7, Reason: "stuck"},
+		{At: at.Add(time.Second), Actor: "authority", Action: "lease-expired", Scope: sc.String(), Lease: "L2", Node: "n2", Epoch: 8},
+	}
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(store.Loaded) (store.Changes, error) {
+		return store.Changes{Audit: append(lines, lease.Audit{At: at, Scope: "acme/environment:other"})}, nil
+	}))
+	got, err := b.Store.Audit(t.Context(), sc.String(), 10)
+	require.NoError(t, err)
+	require.Equal(t, []lease.Audit{lines[1], lines[0]}, got)
+	got, err = b.Store.Audit(t.Context(), sc.String(), 1)
+	require.NoError(t, err)
+	require.Equal(t, lines[1:], got)
+}
+
+func testScopeViewHasHolder(t *testing.T, b *Bench) {
+	sc := scopeNamed(t, "seen")
+	s := b.openSession(t, "n1", MaxTTL)
+	l := b.acquireAndClaim(t, sc, s)
+	v, err := b.Store.Scope(t.Context(), sc)
+	require.NoError(t, err)
+	require.Equal(t, []lease.Lease{l}, v.Leases)
+	require.Equal(t, l.Epoch, v.Record.Epoch)
+	require.Equal(t, "n1", v.Sessions[s.ID].Node)
+}
+
+func usageCases() []Case {
+	return []Case{{"usage/what is held or waited for, and nothing that has ended", testUsageListsHeldAndWaiting}}
+}
+
+func testUsageListsHeldAndWaiting(t *testing.T, b *Bench) {
+	holder, waiter := b.openSession(t, "n1", MaxTTL), b.openSession(t, "n2", MaxTTL)
+	foreign, err := scope.Parse("umbrella/merge-target:repo/main")
+	require.NoError(t, err)
+	own := scopeNamed(t, "held")
+	held := b.acquireAndClaim(t, foreign, holder)
+	b.endLease(t, b.acquireAndClaim(t, scopeNamed(t, "ended"), holder), holder, true)
+	both, gone := b.newWaiter(waiter, 0, own, foreign), b.newWaiter(waiter, 0, own)
+	b.writeWaiters(t, both, gone)
+	b.writeWaiters(t, gone.Leave(b.Start.Now, lease.Cancelled, ""))
+
+	usages, ok := b.Store.(store.Usages)
+	require.True(t, ok, "quotas need store.Usages")
+	uses, err := usages.Usage(t.Context())
+	require.NoError(t, err)
+	require.ElementsMatch(t, []store.Use{
+		{ID: held.ID, Session: holder.ID, Tenant: "umbrella"},
+		{ID: both.ID, Waits: true, Session: waiter.ID, Tenant: own.Tenant()},
+		{ID: both.ID, Waits: true, Session: waiter.ID, Tenant: "umbrella"},
+	}, uses)
+}
+
+// QueriesOfWhatIsAlive returns the queries of lists and counts that must not read what has ended.
+// An SQL store checks their plans.
+func QueriesOfWhatIsAlive(d listsql.Dialect) []listsql.Query {
+	sc, _ := scope.Parse("acme/environment:prod")
+	of, at := store.Selection{{"acme/*", "beta/device:*"}}, time.Unix(1, 0)
+	after, holder := &store.Cursor{At: at, ID: "ZZ"}, lease.Holder{Kind: lease.HolderRun, ID: "web"}
+	out := []listsql.Query{d.HeldBySession(nil), d.HeldBySession(of), d.CountClosed(of), d.Positions([]string{"W1"})}
+	out = append(out, d.ClosedAfter(`c.name`, of, sc.ID(), 0).Parts()...)
+	for _, f := range []store.LeaseFilter{{}, {Scopes: of, After: after}, {Scope: sc}, {Node: "n", Search: "x"}, {State: lease.Draining}, {Holder: holder}} {
+		out = append(append(out, d.CountLeases(f)), d.Leases(`l.id, l.node`, f).Parts()...)
+	}
+	for _, f := range []store.WaiterFilter{{}, {Scopes: of, After: after, AsOf: at}, {Scope: sc, After: after}, {Parked: true, Search: "x"}, {Holder: holder}} {
+		out = append(append(out, d.CountWaiters(f)), d.Waiters(f).Parts()...)
+	}
+	for _, f := range []store.PromiseFilter{{}, {Scopes: of, After: after, AsOf: at}} {
+		reservations, _ := d.Promises(f, func(q listsql.Query) ([]string, error) {
+			out = append(out, q)
+			return nil, nil
+		})
+		out = append(append(out, reservations.Count()), reservations.List(`r.id, r.why`).Parts()...)
+	}
+	open := store.KeyFilter{States: []idempotency.State{idempotency.Unknown}}
+	return append(append(out, d.CountKeys(open)), d.Keys(`i.body`, open).Parts()...)
 }

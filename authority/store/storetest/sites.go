@@ -2,14 +2,18 @@ package storetest
 
 import (
 	"context"
+	"fmt"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -109,4 +113,161 @@ func testHeardFromStoresLatestTime(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.Len(t, read.Heard, 2)
 	require.WithinRange(t, read.Heard["west"], read.Heard["north"], read.Now)
+}
+
+func replicationCases() []Case {
+	return []Case{
+		{"replication/only what has changed is listed, once and in pages", testOnlyChangesAreListed},
+		{"replication/a lowered ordinal says when that was", testLoweredOrdinalIsMarked},
+		{"replication/keys are listed from their outcome until they are pruned", testKeyOutcomesAreListed},
+		{"replication/a reader beside writers misses no change", testReaderMissesNoChange},
+		{"replication/copies are saved only over the version that was read", testCopiesAreSavedByVersion},
+	}
+}
+
+// replicationOf skips the case for a store without the optional interface.
+func replicationOf(t *testing.T, s store.Store) store.Replication {
+	r, ok := s.(store.Replication)
+	if !ok {
+		t.Skip("the store does not implement store.Replication")
+	}
+	return r
+}
+
+// changeReader follows the changes of a store.
+type changeReader struct {
+	from  store.Replication
+	limit int
+	page  store.ChangePage // the last one
+}
+
+func (r *changeReader) readToEnd(t *testing.T) (all []store.ChangedRecord) {
+	t.Helper()
+	for {
+		page, err := r.from.ChangesAfter(t.Context(), r.page.Next, r.limit)
+		require.NoError(t, err)
+		require.LessOrEqual(t, len(page.Changes), r.limit)
+		require.Greater(t, page.Head, r.page.Head)
+		if all, r.page = append(all, page.Changes...), page; !page.More {
+			return all
+		}
+	}
+}
+
+func ordinalsOf(changes []store.ChangedRecord) map[string]uint64 {
+	out := map[string]uint64{}
+	for _, c := range changes {
+		out[c.Scope.Name()] = c.Ordinal
+	}
+	return out
+}
+
+func writeOrdinal(t *testing.T, s store.Store, sc scope.Scope, ordinal uint64) error {
+	return s.Transact(t.Context(), batchOn(sc), func(l store.Loaded) (store.Changes, error) {
+		rec := l.Scopes[sc.ID()]
+		rec.Ordinal, rec.Epoch = ordinal, rec.Epoch+1
+		return store.Changes{Scopes: []lease.Record{rec}}, nil
+	})
+}
+
+func testOnlyChangesAreListed(t *testing.T, b *Bench) {
+	r := changeReader{from: replicationOf(t, b.Store), limit: 2}
+	want := map[string]uint64{"a": 1, "b": 1<<63 + 9, "c": 3, "d": 4, "e": 5}
+	for name, ordinal := range want {
+		require.NoError(t, writeOrdinal(t, b.Store, scopeNamed(t, name), ordinal))
+	}
+	require.NoError(t, writeOrdinal(t, b.Store, scopeNamed(t, "none"), 0))
+	first := r.readToEnd(t)
+	require.Len(t, first, len(want))
+	require.Equal(t, want, ordinalsOf(first))
+	require.Empty(t, r.readToEnd(t))
+
+	require.NoError(t, writeOrdinal(t, b.Store, scopeNamed(t, "a"), 1))
+	require.NoError(t, writeOrdinal(t, b.Store, scopeNamed(t, "c"), 8))
+	require.Equal(t, map[string]uint64{"c": 8}, ordinalsOf(r.readToEnd(t)))
+
+	second := changeReader{from: replicationOf(t, b.DB.Open(t)), limit: 2}
+	require.Len(t, second.readToEnd(t), len(want))
+}
+
+func testLoweredOrdinalIsMarked(t *testing.T, b *Bench) {
+	r, sc := changeReader{from: replicationOf(t, b.Store), limit: 10}, scopeNamed(t, "prod")
+	var loweredAt int64
+	for _, step := range []struct {
+		ordinal uint64
+		lowers  bool
+	}{{7, false}, {1<<63 + 1, false}, {9, true}, {10, false}, {0, true}} {
+		if step.lowers {
+			loweredAt = r.page.Head
+		}
+		require.NoError(t, writeOrdinal(t, b.Store, sc, step.ordinal))
+		got := r.readToEnd(t)
+		require.Len(t, got, 1)
+		got[0].OrdinalState = lease.OrdinalState{} // optional
+		require.Equal(t, store.ChangedRecord{Position: got[0].Position, Scope: sc, Ordinal: step.ordinal, LoweredAt: loweredAt}, got[0])
+	}
+}
+
+func testKeyOutcomesAreListed(t *testing.T, b *Bench) {
+	r := changeReader{from: replicationOf(t, b.Store), limit: 10}
+	write := func(rec idempotency.Record) {
+		require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Keys: []idempotency.Name{rec.Name}}, func(store.Loaded) (store.Changes, error) {
+			return store.Changes{Keys: []idempotency.Record{rec}}, nil
+		}))
+	}
+	begun := time.Date(2020, 1, 1, 0, 0, 0, 0, time.UTC)
+	rec := idempotency.Record{Name: keyNamed("v1"), Digest: idempotency.Digest{1}, State: idempotency.InProgress, Attempt: "A1", BegunAt: begun}
+	write(rec)
+	require.Empty(t, r.readToEnd(t))
+	for _, state := range []idempotency.State{idempotency.FailedTerminal, idempotency.Succeeded} {
+		rec.State, rec.EndedAt, rec.KeepUntil = state, begun, begun.Add(time.Hour)
+		write(rec)
+		got := r.readToEnd(t)
+		require.Len(t, got, 1)
+		require.Equal(t, rec, got[0].Key)
+	}
+	require.NoError(t, b.Store.Prune(t.Context(), store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour}, 10))
+	r.page.Next = 0
+	require.Empty(t, r.readToEnd(t))
+}
+
+func testReaderMissesNoChange(t *testing.T, b *Bench) {
+	const writers, last = 4, 15
+	r, other := changeReader{from: replicationOf(t, b.Store), limit: 3}, b.DB.Open(t)
+	want, done := map[string]uint64{}, make(chan struct{})
+	var all sync.WaitGroup
+	for i := range writers {
+		sc := scopeNamed(t, fmt.Sprint("busy-", i))
+		want[sc.Name()] = last
+		all.Go(func() {
+			for ordinal := range uint64(last) {
+				assert.NoError(t, writeOrdinal(t, other, sc, ordinal+1))
+			}
+		})
+	}
+	go func() {
+		all.Wait()
+		close(done)
+	}()
+	var got []store.ChangedRecord
+	for ended := false; !ended; got = append(got, r.readToEnd(t)...) {
+		select {
+		case <-done:
+			ended = true
+		default:
+		}
+	}
+	require.Equal(t, want, ordinalsOf(got))
+}
+
+func testCopiesAreSavedByVersion(t *testing.T, b *Bench) {
+	r := replicationOf(t, b.Store)
+	version, text, err := r.ReadCopies(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, version+text)
+	require.NoError(t, r.SaveCopies(t.Context(), "", "V1", "first"))
+	require.ErrorIs(t, r.SaveCopies(t.Context(), "", "V2", "late"), store.ErrConflict)
+	version, text, err = replicationOf(t, b.DB.Open(t)).ReadCopies(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, []string{"V1", "first"}, []string{version, text})
 }

@@ -1,6 +1,7 @@
 package storetest
 
 import (
+	"context"
 	"crypto/sha256"
 	"fmt"
 	"sync"
@@ -11,6 +12,8 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/nodehealth"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 func nodeCases() []Case {
@@ -277,4 +280,182 @@ func testRecordWritesAuditLine(t *testing.T, b *Bench) {
 	require.False(t, lines[0].At.Before(b.Start.Now))
 	lines[0].At = time.Time{}
 	require.Equal(t, lease.Audit{Actor: "token:abc", Action: "node-enrolled", Node: "n1", Reason: "acme"}, lines[0])
+}
+
+// nodeDecisionStore is optional. Without it, a decision that a data loss has lost comes back with a new time.
+type nodeDecisionStore interface {
+	PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error
+}
+
+func testLostNodeDecisionKeepsItsTimes(t *testing.T, b *Bench) {
+	db, ok := b.Store.(nodeDecisionStore)
+	if !ok {
+		t.Skip("the store has no PutNodeDecision")
+	}
+	ctx, at := t.Context(), time.Date(2026, 1, 2, 3, 4, 5, 6000, time.UTC)
+	line := lease.Audit{Actor: lease.Authority, Action: "restriction-restored", Node: "a", Reason: "lost"}
+	seen, err := b.Store.SeeNode(ctx, store.Visit{Node: "a", Tenants: []string{"acme"}})
+	require.NoError(t, err)
+	revoked := store.Node{Name: "a", Tenants: []string{"acme"}, State: store.NodeRevoked, Reason: "sold", ChangedBy: "op", ChangedAt: at, AdmitFrom: at.Add(-time.Hour)}
+	namesake, anyNode := revoked, revoked
+	namesake.Tenants, anyNode.Tenants = []string{"other"}, nil
+
+	require.ErrorIs(t, db.PutNodeDecision(ctx, store.Node{}, revoked, line), store.ErrConflict, "it has a row")
+	require.ErrorIs(t, db.PutNodeDecision(ctx, store.Node{}, anyNode, line), store.ErrConflict, "its name has a row")
+	require.NoError(t, db.PutNodeDecision(ctx, seen, revoked, line))
+	require.ErrorIs(t, db.PutNodeDecision(ctx, seen, revoked, line), store.ErrConflict, "it has changed")
+	require.NoError(t, db.PutNodeDecision(ctx, store.Node{}, namesake, line))
+	anyNode.Name = "b"
+	require.NoError(t, db.PutNodeDecision(ctx, store.Node{}, anyNode, line))
+
+	refused, err := b.Store.Refused(ctx)
+	require.NoError(t, err)
+	require.Len(t, refused, 3)
+	for _, n := range refused {
+		require.Equal(t, []any{"sold", "op", true, true}, []any{n.Reason, n.ChangedBy, n.ChangedAt.Equal(at), n.AdmitFrom.Equal(revoked.AdmitFrom)})
+	}
+	lines, err := b.Store.FindAudit(ctx, store.AuditFilter{Actions: []string{line.Action}}, nil, 10)
+	require.NoError(t, err)
+	require.Len(t, lines, 3)
+}
+
+// The recovery from a failover orders the decisions about a node by their times.
+func testNodeDecisionTimesRise(t *testing.T, b *Bench) {
+	db, ok := b.Store.(nodeDecisionStore)
+	if !ok {
+		t.Skip("the store has no PutNodeDecision")
+	}
+	beforeClockStep := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+	admitted := store.Node{Name: "a", State: store.NodeAdmitted, ChangedBy: "op", ChangedAt: beforeClockStep}
+	line := lease.Audit{Actor: lease.Authority, Action: "restriction-lifted", Node: "a"}
+	require.NoError(t, db.PutNodeDecision(t.Context(), store.Node{}, admitted, line))
+
+	revoke := store.NodeChange{Name: "a", From: store.NodeAdmitted, To: store.NodeRevoked, By: "op"}
+	require.NoError(t, b.Store.ChangeNode(t.Context(), revoke))
+
+	require.True(t, b.loadOnlyNode(t, "a").ChangedAt.After(beforeClockStep))
+}
+
+func testNodeHealthIsMerged(t *testing.T, b *Bench) {
+	visit := func(tenant string) store.Node {
+		n, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "n1", Tenants: []string{tenant}, Certificate: b.newCertificate("ca", 0)})
+		require.NoError(t, err)
+		return n
+	}
+	require.Zero(t, visit("acme").Health)
+	visit("beta")
+	visit("gamma")
+	at := b.Start.Now.UTC().Round(0)
+	first := nodehealth.Report{
+		Place: "eu-west-2c", Observed: time.Hour, Renewal: nodehealth.Renewal{Usual: time.Millisecond, Slowest: time.Second}, ClockAhead: new(-time.Minute),
+		Uncertain: []nodehealth.Past{{Ago: time.Minute, Lasted: 7 * time.Second, Cause: nodehealth.SlowDisk, Lost: true}},
+	}
+	restarted := nodehealth.Report{Place: "lab", Observed: time.Second}
+	require.NoError(t, b.Store.ReportHealth(t.Context(), []store.HealthReport{
+		{Node: "n1", Tenants: []string{"acme"}, Report: first, At: at}, {Node: "n1", Tenants: []string{"beta"}, Report: first, At: at},
+		{Node: "n1", Tenants: []string{"delta"}, Report: first, At: at}, {Node: "never-seen", Tenants: []string{"acme"}, Report: first, At: at},
+	}))
+	other := b.DB.Open(t)
+	require.NoError(t, other.ReportHealth(t.Context(), []store.HealthReport{{Node: "n1", Tenants: []string{"beta"}, Report: restarted, At: at.Add(time.Minute)}}))
+	require.NoError(t, other.ReportHealth(t.Context(), nil))
+
+	want := nodehealth.Health{}.Merge(first, at)
+	require.Len(t, want.Uncertain, 1)
+	require.Equal(t, want, visit("acme").Health, "a registration leaves it")
+	all, err := other.Nodes(t.Context())
+	require.NoError(t, err)
+	require.Len(t, all, 3, "a report makes no node")
+	require.Equal(t, want, all[0].Health)
+	require.Equal(t, want.Merge(restarted, at.Add(time.Minute)), all[1].Health)
+	require.Zero(t, all[2].Health, "a namesake of another tenant")
+}
+
+// seeMachine records a visit with a certificate of this life that has expired a minute ago.
+func (b *Bench) seeMachine(t *testing.T, name string, life time.Duration) {
+	t.Helper()
+	end := b.Start.Now.Truncate(time.Second).Add(-time.Minute)
+	_, err := b.Store.SeeNode(t.Context(), store.Visit{
+		Node: name, Tenants: []string{"acme"}, Certificate: store.Certificate{Issuer: "ca", IssuedAt: end.Add(-life), ExpiresAt: end},
+	})
+	require.NoError(t, err)
+}
+
+// pruneMachines keeps ended sessions, and returns the names of the nodes that are left.
+func (b *Bench) pruneMachines(t *testing.T, machines, decided time.Duration) (names []string) {
+	t.Helper()
+	keep := store.Retention{Commands: time.Hour, Ended: time.Hour, Audit: time.Hour, Machines: machines, Decided: decided}
+	require.NoError(t, b.Store.Prune(t.Context(), keep, 100))
+	all, err := b.Store.Nodes(t.Context())
+	require.NoError(t, err)
+	for _, n := range all {
+		names = append(names, n.Name)
+	}
+	return names
+}
+
+func (b *Bench) endSessionOfMachine(t *testing.T, s lease.Session) {
+	t.Helper()
+	s.End, s.EndedAt = lease.SessionClosed, b.Start.Now
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Nodes: []string{s.Node}}, func(store.Loaded) (store.Changes, error) {
+		return store.Changes{Sessions: []lease.Session{s}}, nil
+	}))
+}
+
+// leaveUnsettledLease blocks a scope by a lease of the node.
+func (b *Bench) leaveUnsettledLease(t *testing.T, node string) {
+	t.Helper()
+	sc, err := scope.Parse("acme/environment:left")
+	require.NoError(t, err)
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Scopes: []scope.Scope{sc}}, func(l store.Loaded) (store.Changes, error) {
+		rec := l.Scopes[sc.ID()]
+		rec.State, rec.Forgotten = lease.Blocked, true
+		ch, _ := lease.RestoreLease(leaseFacts(l), reconcilePolicy(), lease.Case{Scope: rec}, lease.LostLease{Node: node, Lease: "L1", Epoch: 1})
+		return store.Changes{Scopes: []lease.Record{*ch.Scope}, Leases: ch.Leases}, nil
+	}))
+}
+
+func testGoneMachinesArePruned(t *testing.T, b *Bench) {
+	requireDataLosses(t, b) // a store that was written for 0.3 may keep all machines
+	acme := []string{"acme"}
+	for _, name := range []string{"blocking", "killed", "reported", "reported-long-ago", "stopped"} {
+		b.seeMachine(t, name, time.Hour)
+	}
+	for name, c := range map[string]store.Certificate{"valid": b.newCertificate("ca", 0), "without-certificate": {}} {
+		_, err := b.Store.SeeNode(t.Context(), store.Visit{Node: name, Tenants: acme, Certificate: c})
+		require.NoError(t, err)
+	}
+	b.leaveUnsettledLease(t, "blocking")
+	b.openSession(t, "killed", MaxTTL)
+	b.endSessionOfMachine(t, b.openSession(t, "reported", MaxTTL))
+	b.endSessionOfMachine(t, b.openSession(t, "stopped", MaxTTL))
+	require.NoError(t, b.Store.NodeReported(t.Context(), "reported", acme, b.Start.Now))
+	require.NoError(t, b.Store.NodeReported(t.Context(), "reported-long-ago", acme, b.Start.Now))
+
+	require.Len(t, b.pruneMachines(t, 0, 0), 7, "0 keeps them all")
+	require.Len(t, b.pruneMachines(t, time.Hour, 0), 7, "their last visit is recent")
+	require.Equal(t, []string{"blocking", "killed", "reported", "valid", "without-certificate"}, b.pruneMachines(t, -time.Hour, 0))
+
+	back, err := b.Store.SeeNode(t.Context(), store.Visit{Node: "stopped", Tenants: acme, Certificate: b.newCertificate("ca", 0), Enrolled: true})
+	require.NoError(t, err)
+	require.Empty(t, back.Refuses(back.Certificate))
+}
+
+func testOldRemovalsArePruned(t *testing.T, b *Bench) {
+	requireDataLosses(t, b)
+
+	const expiredAtOnce = -time.Hour // as a life: nothing that was issued before the decision is valid
+	decide := func(name string, life time.Duration, to store.NodeState) {
+		b.seeMachine(t, name, life)
+		change := store.NodeChange{Name: name, Tenants: []string{"acme"}, From: store.NodeAdmitted, To: to, By: "person:sre", Reason: "gone"}
+		require.NoError(t, b.Store.ChangeNode(t.Context(), change))
+	}
+	decide("long-life", time.Hour, store.NodeRemoved)
+	decide("removed", expiredAtOnce, store.NodeRemoved)
+	decide("revoked", expiredAtOnce, store.NodeRevoked)
+	decide("with-session", expiredAtOnce, store.NodeRemoved)
+	b.endSessionOfMachine(t, b.openSession(t, "with-session", MaxTTL))
+
+	require.Len(t, b.pruneMachines(t, -time.Hour, 0), 4, "0 keeps them all")
+	require.Len(t, b.pruneMachines(t, -time.Hour, time.Hour), 4, "a renewed certificate may be valid")
+	require.Equal(t, []string{"long-life", "revoked", "with-session"}, b.pruneMachines(t, -time.Hour, -time.Hour))
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -182,4 +183,155 @@ func testTransactionLoadsIdentity(t *testing.T, b *Bench) {
 	require.NoError(t, err)
 	require.Equal(t, id, again)
 	require.Len(t, id, 26)
+}
+
+func dataLossCases() []Case {
+	return []Case{
+		{"data loss/the awaited tenants outlive a start, but no further data loss", testAwaitedTenantsAreStored},
+		{"data loss/a further one needs an operator until that has ended", testManualRecoveryOutlivesDataLoss},
+		{"data loss/only the first of two open ones is short", testOnlyFirstDataLossIsShort},
+		{"data loss/a second one keeps waiting for a node that has stopped, without a closed scope", testOpenDataLossKeepsEndedSessions},
+	}
+}
+
+func requireDataLosses(t *testing.T, b *Bench) store.DataLosses {
+	db, ok := b.Store.(store.DataLosses)
+	if !ok {
+		t.Skip("the store does not implement store.DataLosses")
+	}
+	return db
+}
+
+func (b *Bench) declareDataLoss(t *testing.T, storedUntil time.Time) lease.DataLoss {
+	t.Helper()
+	st, err := b.Store.Enlist(t.Context(), store.Incarnation{
+		ID: "I1", Live: time.Minute, Recover: "a test", StoredUntil: storedUntil,
+		Forget: func(ld store.Loaded, why string) (store.Changes, error) {
+			return decide.Forget(leaseFacts(ld), ld, func(scope.Scope) lease.Policy { return reconcilePolicy() }, why)
+		},
+	})
+	require.NoError(t, err)
+	require.True(t, st.DataLoss.AllTenants)
+	return *st.DataLoss
+}
+
+func testAwaitedTenantsAreStored(t *testing.T, b *Bench) {
+	db := requireDataLosses(t, b)
+	require.Nil(t, b.Start.DataLoss)
+	first := b.declareDataLoss(t, time.Time{})
+	first.AllTenants, first.Tenants = false, []string{"acme"}
+	require.NoError(t, db.UpdateDataLoss(t.Context(), first))
+	st, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
+	require.NoError(t, err)
+	require.Equal(t, &first, st.DataLoss)
+
+	second := b.declareDataLoss(t, time.Time{})
+	require.NoError(t, db.UpdateDataLoss(t.Context(), lease.DataLoss{At: second.At.Add(-time.Second)}))
+	stored, err := db.ReadDataLoss(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, &second, stored)
+}
+
+func testOnlyFirstDataLossIsShort(t *testing.T, b *Bench) {
+	db, until := requireDataLosses(t, b), time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
+	b.declareDataLoss(t, until)
+	stored, err := db.ReadDataLoss(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, until, stored.StoredUntil)
+	require.Zero(t, b.declareDataLoss(t, until).StoredUntil)
+}
+
+func testOpenDataLossKeepsEndedSessions(t *testing.T, b *Bench) {
+	requireDataLosses(t, b)
+	s := b.openSession(t, "n1", MaxTTL)
+	s.End, s.EndedAt = lease.SessionClosed, b.declareDataLoss(t, time.Time{}).At
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Nodes: []string{s.Node}}, func(store.Loaded) (store.Changes, error) {
+		return store.Changes{Sessions: []lease.Session{s}}, nil
+	}))
+	listed, err := b.Store.SessionsSince(t.Context(), b.declareDataLoss(t, time.Time{}).At)
+	require.NoError(t, err)
+	require.Len(t, listed, 1)
+}
+
+func testManualRecoveryOutlivesDataLoss(t *testing.T, b *Bench) {
+	db := requireDataLosses(t, b)
+	_, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test", NeedsOperator: true})
+	require.NoError(t, err)
+	second := b.declareDataLoss(t, time.Time{})
+	require.True(t, second.NeedsOperator)
+
+	second.NeedsOperator = false
+	require.NoError(t, db.UpdateDataLoss(t.Context(), second))
+	require.False(t, b.declareDataLoss(t, time.Time{}).NeedsOperator)
+}
+
+func clockStepCases() []Case {
+	return []Case{
+		{"clock steps/a transaction reads the count", testClockStepsAreCounted},
+		{"clock steps/no session is renewed by a clock that was set back", testHeartbeatNotBefore},
+	}
+}
+
+func requireClockSteps(t *testing.T, b *Bench) store.ClockSteps {
+	db, ok := b.Store.(store.ClockSteps)
+	if !ok {
+		t.Skip("the store does not implement store.ClockSteps")
+	}
+	return db
+}
+
+func testClockStepsAreCounted(t *testing.T, b *Bench) {
+	count, err := requireClockSteps(t, b).CountClockStep(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, b.Start.ClockSteps+1, count)
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(l store.Loaded) (store.Changes, error) {
+		require.Equal(t, count, l.ClockSteps)
+		return store.Changes{}, nil
+	}))
+}
+
+func testHeartbeatNotBefore(t *testing.T, b *Bench) {
+	requireClockSteps(t, b)
+	early, due := b.openSession(t, "early", MaxTTL), b.openSession(t, "due", MaxTTL)
+	got, err := b.Store.Heartbeat(t.Context(), []lease.Beat{
+		{Session: early.ID, Nonce: early.Nonce, NotBefore: b.Start.Now.Add(time.Hour)},
+		{Session: due.ID, Nonce: due.Nonce, NotBefore: b.Start.Now},
+	}, false)
+	require.NoError(t, err)
+	require.True(t, got.Pulses[0].Skipped)
+	require.Equal(t, lease.Renewed, got.Pulses[1].Answer.Code)
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Sessions: []string{early.ID}}, func(l store.Loaded) (store.Changes, error) {
+		require.True(t, early.ExpiresAt.Equal(l.Sessions[early.ID].ExpiresAt))
+		return store.Changes{}, nil
+	}))
+}
+
+func servedTimeCases() []Case {
+	return []Case{{"served time/the text is kept, and expired sessions are listed, holders first", testServedTime}}
+}
+
+func testServedTime(t *testing.T, b *Bench) {
+	db, ok := b.Store.(store.ServedTime)
+	if !ok {
+		t.Skip("the store does not implement store.ServedTime")
+	}
+	b.openSession(t, "live", MaxTTL)
+	holder, idle, ended := b.openSession(t, "holder", MaxTTL), b.openSession(t, "idle", MaxTTL), b.openSession(t, "ended", MaxTTL)
+	b.acquireAndClaim(t, scopeNamed(t, "prod"), holder)
+	past := b.Start.Now.Add(-time.Hour).Truncate(time.Microsecond).UTC()
+	holder.ExpiresAt, idle.ExpiresAt, ended.ExpiresAt = past, past.Add(time.Second), past
+	holder.End, holder.EndedAt, ended.End, ended.EndedAt = lease.SessionReplaced, past, lease.SessionReplaced, past
+	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Sessions: []string{holder.ID, idle.ID, ended.ID}}, func(store.Loaded) (store.Changes, error) {
+		return store.Changes{Sessions: []lease.Session{holder, idle, ended}}, nil
+	}))
+
+	first, err := db.ReadServedTime(t.Context(), 10)
+	require.NoError(t, err)
+	require.Empty(t, first.Text)
+	require.Equal(t, map[string]time.Time{holder.ID: holder.ExpiresAt, idle.ID: idle.ExpiresAt}, first.Expired)
+
+	require.NoError(t, db.SaveServedTime(t.Context(), "text"))
+	second, err := db.ReadServedTime(t.Context(), 1)
+	require.NoError(t, err)
+	require.Equal(t, store.ServedTimeRecords{Text: "text", Timeline: first.Timeline, Expired: map[string]time.Time{holder.ID: holder.ExpiresAt}}, second)
 }
