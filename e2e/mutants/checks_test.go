@@ -4,7 +4,7 @@ import "testing"
 
 // checkGuards decide when the check of a job runs, and what it records (DESIGN 5.9).
 func checkGuards() []mutant {
-	const rule, observation = "authority/internal/engine/decide/check.go", "shared/lease/observation.go"
+	const rule, observation = "authority/internal/engine/decide/check.go", "shared/lease/evidence.go"
 	return []mutant{
 		{"a check runs only if its job could", rule, "if ok || (isOnlyHeld && getsItLater) {", "if true || ok || (isOnlyHeld && getsItLater) {", storyBreaks("check-waits-for-a-freeze", "acknowledged")},
 		{"I6: no check runs while a node is silent", "authority/internal/coordinator/evidence.go", "len(l.Silent) > 0)", "false)", storyBreaks("check-waits-for-a-silent-node", "I6")},

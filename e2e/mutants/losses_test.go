@@ -2,7 +2,7 @@ package mutants_test
 
 // unseenScopeRules keep a scope closed that only the lost part of a history has granted.
 func unseenScopeRules() []mutant {
-	const unseen, sweeper = "shared/lease/unseen.go", "authority/internal/sweeper/"
+	const unseen, sweeper = "shared/lease/dataloss.go", "authority/internal/sweeper/"
 	return []mutant{
 		{"I6: an unseen scope waits for the nodes", "authority/internal/engine/decide/decider.go", "st.closeUnseenScopes(f)", "", storyBreaks("restore-and-unseen-scope", "I6")},
 		{"I6: a tenant is awaited while one of its nodes is", sweeper + "unseen.go", "tenants = append(tenants, w.Tenants...)", "_ = w", storyBreaks("restore-and-unseen-scope", "I6")},
@@ -12,7 +12,7 @@ func unseenScopeRules() []mutant {
 		{"I6: no report opens a scope after the loss of the marker", "shared/lease/dataloss.go", "if f.AwaitsOperator(c.Scope) {", "if false {", rules + " -run=TestAwaitsOperator"},
 		{"I6: no node opens a scope after the loss of the marker", unseen, "r.State != Blocked || !f.AwaitsOperator(r)", "true", rules + " -run=TestAwaitsOperator"},
 		{"I6: a receipt keeps a scope from reopening by earlier reports", "shared/lease/dataloss.go", "c.Scope.Epoch != rec.Epoch", "false", rules + " -run=TestReopenAfterCut"},
-		{"I6: a receipt closes a scope whose domain a restore has lost", "shared/lease/forget.go", " && !f.isAheadOfDomain(rec)", "", storyBreaks("sites-restore-forgets-a-handover", "I6")},
+		{"I6: a receipt closes a scope whose domain a restore has lost", "shared/lease/dataloss.go", " && !f.isAheadOfDomain(rec)", "", storyBreaks("sites-restore-forgets-a-handover", "I6")},
 		{"I6: a restored site opens no scope of a domain that it may own", "shared/lease/domain.go", "f.DataLoss.Awaits(c.Scope.Scope.Tenant()) || ", "", rules + " -run=TestVacate"},
 		{"a scope of another site opens after the reports", sweeper + "reports.go", ", c.vacateScopesOfOtherSites(ctx, closed)", "", storyBreaks("sites-restore-of-a-former-owner", "I9")},
 		{"a short loss outlives its replica", "authority/store/replicas.go", "d.StoredUntil = inc.StoredUntil", "", storyBreaks("reports-after-a-restart-of-every-replica", "expect")},
@@ -25,10 +25,10 @@ func unseenScopeRules() []mutant {
 
 // loweringRules keep a lowered ordinal from coming back.
 func loweringRules() []mutant {
-	const state, recovery = "shared/lease/ordinalstate.go", "authority/internal/engine/recovery/"
+	const state, recovery = "shared/lease/ordinal.go", "authority/internal/engine/recovery/"
 	return []mutant{
-		{"FC-38: a lowered ordinal does not come back", "shared/lease/result.go", " && !rec.Lowering.TakesBack(r.Epoch)", "", storyBreaks("restore-keeps-a-lowered-ordinal", "acknowledged")},
-		{"FC-38: a lowering moves with its domain", "shared/lease/handover.go", "rec := c.Scope.WithOrdinalState(after)", "rec := c.Scope.WithOrdinalState(OrdinalState{Ordinal: after.Ordinal, Lowering: Lowering{Count: 1}})", storyBreaks("sites-lowered-ordinal-returns", "acknowledged")},
+		{"FC-38: a lowered ordinal does not come back", "shared/lease/release.go", " && !rec.Lowering.TakesBack(r.Epoch)", "", storyBreaks("restore-keeps-a-lowered-ordinal", "acknowledged")},
+		{"FC-38: a lowering moves with its domain", "shared/lease/domain.go", "rec := c.Scope.WithOrdinalState(after)", "rec := c.Scope.WithOrdinalState(OrdinalState{Ordinal: after.Ordinal, Lowering: Lowering{Count: 1}})", storyBreaks("sites-lowered-ordinal-returns", "acknowledged")},
 		{"FC-38: a lowered ordinal is no success of a holder", state, "for at > 0 && !lowering.TakesBack(at) {", "for false {", storyBreaks("failover-between-two-lowerings", "acknowledged")},
 		{"FC-38: the success of a holder outlives a lowering", state, "lowering = lowering.withHolder(l)", "_ = l", rules + " -run=TestLowerOrdinal"},
 		{"FC-38: a lowering takes back no later success", state, "lacksLowering && s.Lowering.TakesBack(other.Epoch)", "lacksLowering", rules + " -run=TestOrdinalState"},

@@ -4,7 +4,7 @@ import "testing"
 
 // resetGuards keep a device that has a hook closed until it is reset (FC-82).
 func resetGuards() []mutant {
-	const due, healing, keep = "shared/lease/resetdue.go", "shared/lease/healing.go", "shared/lease/keep.go"
+	const due, healing, keep = "shared/lease/reset.go", "shared/lease/reset.go", "shared/lease/keep.go"
 	const unlisted = "authority/internal/engine/decide/reset.go"
 	return []mutant{
 		{"a use without a hook needs a reset", due, "case p.ResetHook == NoResetHook, !how.clean, how.hookRan:", "case true:", storyBreaks("device-used-on-a-node-without-a-hook", "FC-82")},

@@ -3,6 +3,7 @@ package lease
 import (
 	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -330,4 +331,113 @@ func (f Facts) grantLease(p Policy, c Case, s Session, r AcquireRequest, kept []
 		a.Detail = "the lease ends no later than " + l.MaxUntil.Format(time.RFC3339) + ": " + limitedBy.String()
 	}
 	return ch, a
+}
+
+// A scope with a capacity has that many numbered slots; a lease of k units
+// takes the k lowest that are free (DESIGN 3, Epoch 5). An exclusive one has
+// slot 0. Units in use are always counted from the leases, never stored (FC-14).
+
+// needsWholeScope reports whether the request needs the scope for itself alone.
+func (r AcquireRequest) needsWholeScope(p Policy) bool {
+	return r.Purpose != Work || (p.Requirement == Exclusive && !r.Beside)
+}
+
+// unitsNeeded is what the request takes of the scope; 0: it runs beside others.
+func (r AcquireRequest) unitsNeeded(p Policy) int {
+	if r.Purpose == Work && (r.Beside || p.Slots() == 0) {
+		return 0
+	}
+	return max(r.Units, 1)
+}
+
+// pickFreeSlots returns what the request would take now; ok is false while it has to
+// wait for a lease to end.
+func (c Case) pickFreeSlots(p Policy, r AcquireRequest) (taken []int, ok bool) {
+	units := r.unitsNeeded(p)
+	if units == 0 {
+		return []int{}, true
+	}
+	used := map[int]bool{}
+	for _, l := range c.Leases {
+		if l.Exclusive {
+			return nil, false
+		}
+		for _, slot := range l.Slots {
+			used[slot] = true
+		}
+	}
+	if r.needsWholeScope(p) {
+		return []int{0}, len(used) == 0
+	}
+	for slot := range p.Slots() {
+		if len(taken) < units && !used[slot] {
+			taken = append(taken, slot)
+		}
+	}
+	// After the capacity was lowered, more units may be in use than the scope has (FC-16).
+	fitsCapacity := len(used)+units <= p.Slots()
+	return taken, len(taken) == units && fitsCapacity
+}
+
+// blockingLease is the lease that is named to a request that has to wait: the first that takes
+// units.
+func (c Case) blockingLease() Lease {
+	at := slices.IndexFunc(c.Leases, func(l Lease) bool { return l.Units() > 0 })
+	return c.Leases[max(at, 0)]
+}
+
+func (r AcquireRequest) checkUnits(p Policy) *Answer {
+	if r.Units < 0 {
+		a := newRejection(InvalidRequest, fmt.Sprintf("units %d: must be above 0", r.Units))
+		return &a
+	}
+	units := r.unitsNeeded(p)
+	if r.Purpose == Work && units > p.Slots() {
+		a := newRejection(NeverFits, fmt.Sprintf("units %d: the scope has only %d", units, p.Slots()))
+		return &a
+	}
+	return nil
+}
+
+// markMayCleanUp says that the holder of a superseded lease may start effects until it releases.
+const markMayCleanUp Mark = "may-clean-up"
+
+// MayCleanUp reports whether the holder of a superseded lease may still start effects. That is as safe as
+// before, because nobody is granted until the lease has ended.
+func (l Lease) MayCleanUp() bool { return l.hasMark(markMayCleanUp) }
+
+// Supersede asks the holder of l to stop for a newer request (DESIGN 3, Group
+// modes). Nobody is granted by this: the holder starts no new effect unless the
+// policy lets it clean up. It settles and releases, and its receipt is the confirmation (FC-37).
+// After the policy's supersede timeout the lease is ended early, like any other. A grant that
+// nothing runs under ends at once, and so does a keep. The mark is final.
+func (f Facts) Supersede(p Policy, c Case, l Lease, by string) Change {
+	s := c.Sessions[l.Session]
+	switch {
+	case l.State == Granted, l.IsKeep():
+		return f.endLease(p, c, l, s, Superseded, endDetails{by: Authority, detail: "by " + HolderOf(by).String(), clean: true})
+	case l.State == Ended || l.IsEnding() || l.SupersededBy != "":
+		return Change{}
+	case l.IsDelegation(): // it is recalled instead
+		return Change{}
+	}
+	l.SupersededBy = by
+	l.SupersedeUntil = f.Now.Add(p.SupersedeTimeout)
+	if p.SupersedeCleanup {
+		l.setMark(markMayCleanUp, "")
+	}
+	s.SetVersion++
+	return Change{
+		Leases: []Lease{l}, Sessions: []Session{s},
+		Audit: []Audit{f.newAuditLine(Authority, "lease-superseded", l, "by "+HolderOf(by).String())},
+	}
+}
+
+// hasSupersedeTimedOut reports whether a marked holder has had its time to stop. A clock that was stepped
+// back gives it no more time.
+func (f Facts) hasSupersedeTimedOut(p Policy, l Lease, s Session) bool {
+	if l.SupersededBy == "" {
+		return false
+	}
+	return f.isExpiryPauseOver(s.TTL, 0) && !f.isDeadlinePending(l.SupersedeUntil, p.SupersedeTimeout+f.LockDelay)
 }

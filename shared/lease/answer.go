@@ -1,6 +1,7 @@
 package lease
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -137,4 +138,26 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 		sum.Alive = sum.ExpiresIn > 0
 	}
 	return sum
+}
+
+// Why the authority's configuration refuses a request of a node.
+const (
+	NotAllowed    Reason = "not-allowed"    // no grant of the node covers the scope
+	QuotaExceeded Reason = "quota-exceeded" // with Busy: its tenant or node has too many leases or waiting requests
+	RateLimited   Reason = "rate-limited"   // with Busy: its tenant or node sends too many requests
+)
+
+// Limited reports whether a quota or a rate refused the request. The caller may ask again
+// after RetryAfter.
+func (a Answer) Limited() bool { return a.Reason == QuotaExceeded || a.Reason == RateLimited }
+
+// WrongSite refuses a node whose authority.site is not the site of the authority.
+const WrongSite Reason = "wrong-site"
+
+// WrongSiteDetail names both sites. found is empty for an authority without a name.
+func WrongSiteDetail(wanted, found string) string {
+	if found == "" {
+		return fmt.Sprintf("authority.site is %.63q, and the authority has no site.name", wanted)
+	}
+	return fmt.Sprintf("authority.site is %.63q, and the authority is site %.63q", wanted, found)
 }

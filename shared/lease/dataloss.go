@@ -108,3 +108,220 @@ func (f Facts) ReopensBy(p Policy, r Record) (time.Time, bool) {
 	isClosedByDataLoss := r.State == Blocked && r.Forgotten
 	return by, isClosedByDataLoss && f.isDeadlinePending(by, longest) && !f.mayBeUncheckedSinceTakeover(p, r, Lease{})
 }
+
+// mayBeLost ends the audit line that reopens a scope after a data loss.
+const mayBeLost = "recent freezes may be lost, and so may ordinals that no node reports again"
+
+// mayStillRun follows the cause of a data loss in the reason of a scope.
+const mayStillRun = ", so work that the database has forgotten may still be running"
+
+// Forget applies a data loss of the store to one scope (DESIGN 5.8). Every earlier lease drains, because
+// the lost history may have replaced its holder. Unless the policy is free, the scope closes too, because
+// a holder without a record may have acted. A scope that was never granted is left to CloseUnseen.
+// Facts.Generation must have been raised already.
+func (f Facts) Forget(p Policy, c Case, why string) Change {
+	var ch Change
+	for _, l := range c.Leases {
+		ch = ch.merge(f.forgetLease(p, c.Apply(ch), l, why))
+	}
+	isUnseen := c.Scope.Epoch == 0 && !c.Scope.Forgotten
+	if p.OnUncleanEnd == FreeAfter || isUnseen {
+		return ch
+	}
+	if c.Scope.Forgotten { // a further data loss: nodes that have reported must report again
+		rec := c.Scope
+		rec.ForgottenAt = f.Stamp()
+		return ch.merge(Change{Scope: &rec})
+	}
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "history-cut", why+mayStillRun))
+}
+
+// forgetLease ends a lease early for a data loss. Evidence may be missing now, so a lease that relies on
+// it cannot be reclaimed: one that is to reopen the scope, or one whose effects count as confirmed.
+func (f Facts) forgetLease(p Policy, c Case, l Lease, why string) Change {
+	isReclaimableKind := l.Purpose == Work && !l.Confirm && !l.isSessionless()
+	mayReclaim := f.Failover && isReclaimableKind
+	if mayReclaim && l.State != Ended && !l.IsEnding() {
+		ch := f.startDrain(l, c.Sessions[l.Session], HistoryWasCut, ByFailover, why)
+		ch.Leases[0].setMark(markReclaimable, "")
+		return ch
+	}
+	return f.endOrDrainLease(p, c, l, HistoryWasCut, why)
+}
+
+// endOrDrainLease ends a lease early, in any state. One with a session drains first.
+func (f Facts) endOrDrainLease(p Policy, c Case, l Lease, why EndReason, detail string) Change {
+	switch {
+	case l.IsReclaimable():
+		l.setEnd(why, Authority, detail)
+		return Change{Leases: []Lease{l}}
+	case l.State == Draining, l.State == Ended:
+		return Change{}
+	case l.isSessionless():
+		return f.endLease(p, c, l, Session{}, why, endDetails{by: Authority, detail: detail, clean: true})
+	}
+	return f.startDrain(l, c.Sessions[l.Session], why, Authority, detail)
+}
+
+// closeScopeAsForgotten closes a scope until an operator has reconciled it. A quarantined one
+// stays so.
+func (f Facts) closeScopeAsForgotten(c Case, to ScopeState, action, why string) Change {
+	rec := c.Scope
+	if rec.State != Quarantined {
+		rec.State = to
+	}
+	if rec.ForgottenAt.IsZero() { // a later time would drop the nodes that have stopped since, and not reported
+		rec.ForgottenAt = f.Stamp()
+	}
+	rec.Reason = joinDetail(rec.Reason, why)
+	rec.Forgotten = true
+	line := f.newAuditLine(Authority, action, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, why)
+	return Change{Scope: &rec, Audit: []Audit{line}}
+}
+
+// Witness is a verified receipt that a node presents: the authority
+// itself has granted this epoch to it (DESIGN 5.8; FC-108).
+type Witness struct {
+	Epoch epoch.Epoch
+	Node  string
+}
+
+// Testify compares a witness with what the store knows of the scope. A grant
+// that the store has forgotten closes the scope where the policy wants
+// reconciliation, and its epoch is remembered. An epoch that two nodes were
+// given is a contradiction: the scope goes to quarantine.
+func (f Facts) Testify(p Policy, c Case, w Witness) Change {
+	if why := c.describeWitnessConflict(w); why != "" {
+		return f.Quarantine(p, c, why)
+	}
+	if w.Epoch <= c.Scope.Epoch {
+		return Change{}
+	}
+	rec := c.Scope
+	rec.Epoch = w.Epoch
+	why := fmt.Sprintf("node %s was granted epoch %d, of which the store has no record", w.Node, w.Epoch)
+	line := f.newAuditLine(Authority, "grant-forgotten", Lease{Scope: rec.Scope, Node: w.Node, Epoch: w.Epoch}, why)
+	ch := Change{Scope: &rec, Audit: []Audit{line}}
+	hasMovedOn := f.Elsewhere(rec.Scope) != nil && !f.isAheadOfDomain(rec)
+	if p.OnUncleanEnd == FreeAfter || hasMovedOn {
+		return ch
+	}
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Blocked, "scope-blocked", why+mayStillRun))
+}
+
+// describeWitnessConflict says how a witness contradicts a lease of another node, or returns "".
+func (c Case) describeWitnessConflict(w Witness) string {
+	if c.Scope.State == Quarantined {
+		return ""
+	}
+	for _, l := range c.Leases {
+		if l.Epoch == w.Epoch && l.Node != w.Node {
+			return fmt.Sprintf("epoch %d was granted to two nodes, %s and %s", w.Epoch, l.Node, w.Node)
+		}
+	}
+	return ""
+}
+
+// DataLoss is the last data loss of a store, and who has yet to report on it (DESIGN 5.9). Copies share
+// it, so it is never changed in place. A nil one awaits nobody.
+type DataLoss struct {
+	At time.Time `json:"-"` // when it was declared
+	// StoredUntil is set for a failover that is a data loss only because a replica was missing. The logs of
+	// the others show that the stored history ended no earlier.
+	StoredUntil time.Time `json:"stored_until,omitzero"`
+	// ReportsFrom is a time after the pause. It is set only if the store's clock was set back to before At.
+	ReportsFrom time.Time `json:"reports_from,omitzero"`
+
+	AllTenants bool     `json:"all_tenants,omitempty"` // it is not known yet which tenants have awaited nodes
+	Tenants    []string `json:"tenants,omitempty"`     // those that have
+
+	// NeedsOperator is set while an empty store replaces one whose blocks and quarantines no replica knows.
+	// AllTenants is then set too. Only an operator clears it, and a further data loss keeps it.
+	NeedsOperator bool `json:"needs_operator,omitempty"`
+}
+
+// IsManual reports whether only an operator can open the scopes that the data loss closes.
+func (d *DataLoss) IsManual() bool { return d != nil && d.NeedsOperator }
+
+// AwaitsOperator reports whether no report, reset hook, check or reconciler may open a closed scope.
+func (f Facts) AwaitsOperator(r Record) bool { return r.Forgotten && f.DataLoss.IsManual() }
+
+// IsOpen reports whether the report of a node may be missing.
+func (d *DataLoss) IsOpen() bool { return d != nil && (d.AllTenants || len(d.Tenants) > 0) }
+
+// Awaits reports whether the report of a node of the tenant may be missing.
+func (d *DataLoss) Awaits(tenant string) bool {
+	return d != nil && (d.AllTenants || slices.Contains(d.Tenants, tenant))
+}
+
+// unseenReason is the reason of a scope that CloseUnseen has closed.
+const unseenReason = "the database has lost data, so a node that has not reported yet may have used this scope"
+
+// lostStoreReason replaces unseenReason while the data loss needs an operator.
+const lostStoreReason = "the store and its restore marker were lost, so an operator must check this scope and reopen it"
+
+// CloseUnseen closes a scope that the store has never granted, while a node of its tenant has not reported
+// since a data loss. The lost part of the history may have granted it. So it waits for the same nodes as
+// the scopes that Forget has closed. If it is opened in any other way than by their reports, it gets an
+// epoch, so it is not closed again.
+func (f Facts) CloseUnseen(p Policy, r Record) Change {
+	isUnseen := r.Epoch == 0 && r.State == Open
+	if !isUnseen || p.OnUncleanEnd == FreeAfter {
+		return Change{}
+	}
+	if !f.DataLoss.Awaits(r.Scope.Tenant()) || f.Elsewhere(r.Scope) != nil {
+		return Change{}
+	}
+	r.ForgottenAt = f.DataLoss.At
+	why := unseenReason
+	if f.DataLoss.IsManual() {
+		why = lostStoreReason
+	}
+	return f.closeScopeAsForgotten(Case{Scope: r}, Blocked, "history-cut", why)
+}
+
+// checkNotAwaitingOperator refuses every request of a node, also one to reset or to reconcile the scope.
+func (f Facts) checkNotAwaitingOperator(r Record) *Answer {
+	if r.State != Blocked || !f.AwaitsOperator(r) {
+		return nil
+	}
+	return &Answer{Code: Rejected, Reason: ScopeBlocked, Epoch: r.Epoch, Detail: lostStoreReason}
+}
+
+// Contradiction says how the records of a scope contradict each other, or returns "". Examples are a
+// scope whose epoch is below that of its lease, and two owners of one slot. No rule of this package makes
+// such records, but a store that was put together from two histories can have them.
+func (c Case) Contradiction() string {
+	if c.Scope.State == Quarantined {
+		return "" // it was found before
+	}
+	if err := checkOneOwnerPerSlot(c.Leases); err != nil {
+		return err.Error()
+	}
+	seen := map[epoch.Epoch]string{}
+	for _, l := range c.Leases {
+		if l.Epoch > c.Scope.Epoch {
+			return fmt.Sprintf("lease %s has epoch %d, which is above epoch %d of its scope", l.ID, l.Epoch, c.Scope.Epoch)
+		}
+		if other, twice := seen[l.Epoch]; twice {
+			return fmt.Sprintf("leases %s and %s have the same epoch %d", other, l.ID, l.Epoch)
+		}
+		seen[l.Epoch] = l.ID
+	}
+	return ""
+}
+
+// Quarantine closes a scope whose records contradict each other: its leases
+// end early and only an operator with the right to administer may reconcile it. Its
+// epoch is put above every one that was seen.
+func (f Facts) Quarantine(p Policy, c Case, why string) Change {
+	rec := c.Scope
+	for _, l := range c.Leases {
+		rec.Epoch = max(rec.Epoch, l.Epoch)
+	}
+	ch := Change{Scope: &rec}
+	for _, l := range c.Leases {
+		ch = ch.merge(f.endOrDrainLease(p, c.Apply(ch), l, DoublyOwned, why))
+	}
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, "scope-quarantined", why))
+}

@@ -2,6 +2,7 @@ package lease
 
 import (
 	"math"
+	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -141,4 +142,76 @@ func (f Facts) isSessionSilent(s Session, lockDelay time.Duration) bool {
 		return false
 	}
 	return !f.isDeadlinePending(s.ExpiresAt.Add(lockDelay), f.maxDeadlineAhead(s)+lockDelay)
+}
+
+// MaxGrace is the longest grace of a session.
+const MaxGrace = time.Hour
+
+func (r RegisterRequest) boundedGrace() time.Duration { return min(max(r.Grace, 0), MaxGrace) }
+
+// isWithinGrace reports whether the node of s may still have suspended holds (DESIGN 4.9). An expiry
+// pause does not prolong the grace, and no safety depends on it.
+func (f Facts) isWithinGrace(s Session) bool {
+	if s.Grace <= 0 || s.End != SessionOpen {
+		return false
+	}
+	after := f.sessionLockDelay(s) + s.Grace
+	return f.isDeadlinePending(s.ExpiresAt.Add(after), f.maxDeadlineAhead(s)+after)
+}
+
+// IsInGrace reports whether l, a lease of s, has expired and stays until its scope is granted to
+// another request. Nothing acts under it, and its holder may continue if it stays.
+func (f Facts) IsInGrace(p Policy, l Lease, s Session) bool {
+	isLiveWork := l.State == Live && l.Purpose == Work
+	return isLiveWork && f.isWithinGrace(s) && f.isSessionSilent(s, f.scopeLockDelay(p))
+}
+
+// GraceLeft returns the time until the grace of l, a lease of s, is over. It is zero if l has no grace.
+func (f Facts) GraceLeft(l Lease, s Session) time.Duration {
+	if l.State != Live || l.Purpose != Work || !f.isWithinGrace(s) {
+		return 0
+	}
+	return s.ExpiresAt.Add(f.sessionLockDelay(s) + s.Grace).Sub(f.Now)
+}
+
+// expireLeasesForGrant ends leases in their grace, one by one, until r can be granted. If that is not
+// enough, it ends none. So a lease stays if its end would only close its scope.
+func (f Facts) expireLeasesForGrant(p Policy, c Case, r AcquireRequest) Change {
+	isHealthCheck := r.Purpose == Clean && c.Scope.State == Open
+	if isHealthCheck { // ending a lease would block the scope, and the check would then be granted as a reset
+		return Change{}
+	}
+	inGrace := func(l Lease) bool { return f.IsInGrace(p, l, c.Sessions[l.Session]) }
+	if !slices.ContainsFunc(c.Leases, inGrace) {
+		return Change{}
+	}
+	var ch Change
+	left := filter(c.Leases, inGrace)
+	for {
+		current := c.Apply(ch)
+		if _, ok := f.checkGrantable(p, current, r); ok {
+			return ch
+		}
+		if len(left) == 0 {
+			return Change{}
+		}
+		l := left[0]
+		left = left[1:]
+		ch = ch.merge(f.expireLease(p, current, l, current.Sessions[l.Session]))
+	}
+}
+
+// ServedTime knows for how long replicas have served while a session was not renewed (DESIGN 4.2).
+type ServedTime interface {
+	// SinceRenewal is never more than the time since the last renewal of s.
+	SinceRenewal(s Session) time.Duration
+}
+
+// isSessionPauseOver is isExpiryPauseOver for the expiry of s itself. The time that other replicas
+// and earlier processes have served counts too, but not toward the wait after a data loss.
+func (f Facts) isSessionPauseOver(s Session, lockDelay time.Duration) bool {
+	if f.Pause.Served != nil {
+		f.Pause.Elapsed = max(f.Pause.Elapsed, f.Pause.Served.SinceRenewal(s))
+	}
+	return f.isExpiryPauseOver(s.TTL, lockDelay)
 }

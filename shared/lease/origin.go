@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/url"
 	"strings"
+	"time"
 	"unicode"
 	"unicode/utf8"
 )
@@ -92,4 +93,42 @@ func startedByProblem(by string) string {
 		return "must be one line of visible UTF-8 text"
 	}
 	return ""
+}
+
+// Limits of a request. The command, the sidecar and the authority all check them, so that a request
+// which cannot succeed is refused where it begins. Lengths of texts are in bytes.
+const (
+	MaxScopes = 64
+	MaxName   = 200
+	MaxReason = 500
+)
+
+// Misleading reports whether a name must not have the character, because it ends a line or changes
+// the direction of the text around it.
+func Misleading(r rune) bool { return unicode.In(r, unicode.Zl, unicode.Zp, unicode.Bidi_Control) }
+
+// MaxWait bounds the wait of a request. The policy of a scope may allow less.
+const MaxWait = 7 * 24 * time.Hour
+
+// PartOf reports whether one operation is another one, or a part of it:
+// build-7/test is a part of build-7. A part never waits for the whole, which does
+// not end before it; two parts of one whole wait for each other like unrelated operations.
+func PartOf(lineage, whole string) bool {
+	rest, ok := strings.CutPrefix(lineage, whole)
+	if !ok || whole == "" {
+		return false
+	}
+	return rest == "" || rest[0] == '/'
+}
+
+// Wholes lists an operation and everything that it is a part of: none of them ends
+// before it does.
+func Wholes(lineage string) []string {
+	var out []string
+	for lineage != "" {
+		out = append(out, lineage)
+		lastSlash := strings.LastIndexByte(lineage, '/')
+		lineage = lineage[:max(lastSlash, 0)]
+	}
+	return out
 }

@@ -1,6 +1,10 @@
 package lease
 
-import "time"
+import (
+	"fmt"
+	"slices"
+	"time"
+)
 
 // ByFailover is the EndedBy of a lease that drains because a failover could not be recovered. Its holder
 // may reclaim it.
@@ -56,4 +60,122 @@ func (f Facts) makeLiveAgain(l Lease, s Session) (Change, Answer) {
 	line := f.newAuditLine("node "+l.Node, "lease-reclaimed", l, reason)
 	ch := Change{Leases: []Lease{l}, Sessions: []Session{s}, Audit: []Audit{line}}
 	return ch, Answer{Code: Claimed, Lease: &l, Epoch: l.Epoch}
+}
+
+// ReclaimLostGrant is Reclaim for a lease that the store lacks, because a failover has lost its grant
+// (DESIGN 5.8). held is the lease as its node got it. The caller has verified its receipt, and that the
+// store has no tombstone of it. The case needs the unsettled leases.
+func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reservationID string) (Change, Answer) {
+	ref := Ref{Session: held.Session, Nonce: nonce, Lease: held.ID, Epoch: held.Epoch}
+	ch, a := Reclaim(f, p, c, ref)
+	if a.Code != Lost {
+		return ch, a
+	}
+	c = c.Apply(ch)
+	a.Detail = f.describeReclaimObstacle(p, c, held)
+	if a.Detail != "" {
+		return ch, a
+	}
+	made := f.Testify(p, c, Witness{Epoch: held.Epoch, Node: held.Node})
+	made = made.merge(f.settlePredecessors(p, c.Apply(made), held))
+	used, err := c.consumeReservation(AcquireRequest{LeaseID: held.ID, Reservation: reservationID}, f.Stamp())
+	if err == nil {
+		made.Promises = append(made.Promises, used)
+	}
+	made = made.merge(exemptFromLowering(c.Apply(made).Scope, held))
+	session := c.Apply(made).Sessions[held.Session]
+	live, a := f.makeLiveAgain(f.rebuildLease(p, held), session)
+	return ch.merge(made).merge(live), a
+}
+
+// exemptFromLowering lets the success of held count, although the store lacked that lease when the
+// ordinal was lowered.
+func exemptFromLowering(rec Record, held Lease) Change {
+	lowering := rec.Lowering.withHolder(held)
+	if lowering == rec.Lowering {
+		return Change{}
+	}
+	rec.Lowering = lowering
+	return Change{Scope: &rec}
+}
+
+// settlePredecessors settles the earlier leases of the slots of held, as the lost history had done before
+// its grant.
+func (f Facts) settlePredecessors(p Policy, c Case, held Lease) (ch Change) {
+	detail := fmt.Sprintf("the database has lost its end, which preceded the grant of epoch %d", held.Epoch)
+	for _, l := range filter(c.Leases, held.conflictsWith) {
+		current := c.Apply(ch)
+		how := endDetails{by: Authority, detail: detail, clean: true}
+		ch = ch.merge(f.endLease(p, current, l, current.Sessions[l.Session], l.EndReason, how))
+	}
+	for _, l := range filter(c.Unsettled, held.conflictsWith) {
+		if l.Epoch < held.Epoch {
+			l.Unsettled = false
+			ch = ch.merge(Change{Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(Authority, "lease-settled", l, detail)}})
+		}
+	}
+	for _, l := range ch.Leases {
+		ch.Evidence = append(ch.Evidence, f.closeEvidenceOfLease(c, l, "settled before a later grant")...)
+	}
+	return ch
+}
+
+// describeReclaimObstacle says why a lost grant cannot come back, or returns "".
+func (f Facts) describeReclaimObstacle(p Policy, c Case, held Lease) string {
+	isSame := func(l Lease) bool { return l.ID == held.ID || l.Epoch == held.Epoch }
+	isRival := func(l Lease) bool { return held.conflictsWith(l) && (l.Epoch > held.Epoch || l.State != Draining) }
+	switch {
+	case !f.Failover || f.Domains != nil:
+		return "this kind of data loss ends every lease"
+	case f.Forgotten() == 0 || max(held.Epoch, c.Scope.Epoch).Generation() >= f.Generation:
+		return "grants have resumed since the failover"
+	case c.Scope.State == Quarantined:
+		return "the scope is quarantined"
+	case held.Purpose != Work || held.Confirm || p.ConfirmEach:
+		return "the lease relies on evidence that may be lost"
+	case !held.fitsPolicy(p):
+		return fmt.Sprintf("slots %v do not fit the policy of the scope", held.Slots)
+	case slices.ContainsFunc(c.Leases, isSame) || slices.ContainsFunc(c.Unsettled, isSame):
+		return "the lease has ended"
+	case slices.ContainsFunc(c.Leases, isRival):
+		return "another lease has its slot"
+	}
+	return ""
+}
+
+// conflictsWith reports whether the two leases cannot exist together.
+func (l Lease) conflictsWith(other Lease) bool {
+	sharesSlot := slices.ContainsFunc(l.Slots, func(slot int) bool { return slices.Contains(other.Slots, slot) })
+	excludesOther := l.Exclusive && other.Units() > 0
+	isExcluded := other.Exclusive && l.Units() > 0
+	return sharesSlot || excludesOther || isExcluded
+}
+
+// fitsPolicy reports whether p could have given l its slots. The receipt does not cover them.
+func (l Lease) fitsPolicy(p Policy) bool {
+	isOutside := func(slot int) bool { return slot < 0 || slot >= p.Slots() }
+	if slices.ContainsFunc(l.Slots, isOutside) || checkOneOwnerPerSlot([]Lease{l}) != nil {
+		return false
+	}
+	mustBeExclusive := p.Requirement == Exclusive && l.Units() > 0
+	return l.Exclusive == mustBeExclusive
+}
+
+// rebuildLease takes from a node's copy of a lease only what a grant sets.
+func (f Facts) rebuildLease(p Policy, held Lease) Lease {
+	l := Lease{
+		ID: held.ID, Scope: held.Scope, Slots: append([]int{}, held.Slots...), Exclusive: held.Exclusive,
+		Holder: held.Holder, Origin: held.Origin, Session: held.Session, Node: held.Node, Epoch: held.Epoch,
+		Purpose: Work, AcquiredAt: held.AcquiredAt, ClaimBy: f.Stamp(), MaxUntil: held.MaxUntil,
+		Lineage: held.Lineage, Ordinal: held.Ordinal, Supersedable: held.Supersedable,
+	}
+	if l.AcquiredAt.IsZero() || l.AcquiredAt.After(f.Now) {
+		l.AcquiredAt = f.Stamp()
+	}
+	latest := l.AcquiredAt.Add(p.MaxHold)
+	endsTooLate := l.MaxUntil.IsZero() || l.MaxUntil.After(latest)
+	if p.MaxHold > 0 && endsTooLate {
+		l.MaxUntil = latest
+	}
+	return l
 }

@@ -1,0 +1,348 @@
+package lease
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/reservation"
+)
+
+// needsResetAfter reports whether the reset hook must run after such an end, even if every write got
+// a response. It must if the policy is clean and the holder did not release the scope
+// (DESIGN 3, ScopePolicy 3; FC-82).
+func (p Policy) needsResetAfter(why EndReason) bool {
+	isExempt := why == Released || why == HandedOff || why == ForcedUnreconciled
+	return p.OnUncleanEnd == CleanAfter && !isExempt
+}
+
+// CleanedRequest is a release by a session that has run the reset hook of the
+// scope under its lease, with the gate closed.
+type CleanedRequest struct {
+	ReleaseRequest
+	Failed string // why the hook did not clean; empty: it did
+}
+
+// Cleaned ends the lease that r names when its session reports that the reset hook has run. The reset
+// settles what this session and earlier holders have left. The scope then opens, unless a concurrent
+// holder has left something too.
+//
+// If the hook has failed and is not retried, the scope is quarantined until an operator has resolved it.
+// Like Release, Cleaned answers AlreadyEnded to a retry.
+func Cleaned(f Facts, p Policy, c Case, r CleanedRequest) (Change, Answer) {
+	ch, a := f.releaseLease(p, c, r.ReleaseRequest, true)
+	if a.Code != Done {
+		return ch, a
+	}
+	by := "node " + a.Lease.Node
+	after := c.Apply(ch)
+	switch {
+	case r.Failed != "":
+		ch = ch.merge(f.recordFailedReset(p, after, *a.Lease, r.Failed))
+	case after.Scope.State == Blocked && !mayHaveUnrecordedHolder(after.Scope, *a.Lease):
+		ch = ch.merge(f.settleAfterReset(after, by, *a.Lease))
+		a.Lease.Unsettled = false
+	}
+	return ch, a
+}
+
+// settleAfterReset settles what the hook has undone under l. Nobody has checked what a concurrent lease
+// left, so its leases and effects stay as they are, and the scope stays closed.
+func (f Facts) settleAfterReset(c Case, by string, l Lease) Change {
+	if !slices.ContainsFunc(c.Unsettled, l.overlapsEndOf) {
+		undone := Change{Evidence: f.markEffectsUndone(c.Evidence, by)}
+		return undone.merge(f.openAfterReset(c, by))
+	}
+	own := filter(c.Evidence, func(e Evidence) bool { return e.Effect.Lease == l.ID })
+	l.Unsettled = false
+	return Change{Leases: []Lease{l}, Evidence: f.markEffectsUndone(own, by)}
+}
+
+// openAfterReset opens the scope. Its audit line repeats the reason of the block, unless that only announced the reset.
+func (f Facts) openAfterReset(c Case, by string) Change {
+	why := "the reset hook has run"
+	due := filter(c.Unsettled, Lease.IsResetDue)
+	wasOnlyDue := len(due) > 0 && len(due) == len(c.Unsettled)
+	if wasOnlyDue && !c.Scope.Forgotten {
+		last := slices.MaxFunc(due, func(a, b Lease) int { return a.EndedAt.Compare(b.EndedAt) })
+		c.Scope.Reason = ""
+		if last.Purpose != Clean { // that one only stands in for an unknown use
+			why += " after " + last.Holder.String()
+		}
+	}
+	return f.openScope(c, by, "scope-cleaned", why)
+}
+
+// overlapsEndOf reports whether other, which is unsettled, ended while l was held. No lease to
+// work is granted before every earlier one is settled. A lease to clean is, but only leases
+// without a unit can run beside it. A restored lease has no unit either, and ended long before.
+func (l Lease) overlapsEndOf(other Lease) bool {
+	if other.ID == l.ID {
+		return false
+	}
+	if other.hasSurvivors() { // they may have undone the reset
+		return true
+	}
+	endedBeside := other.Units() == 0 && !other.isRestored() && other.EndedAt.After(l.AcquiredAt)
+	return l.Purpose == Work || endedBeside
+}
+
+// mayHaveUnrecordedHolder reports whether a holder without a record may have acted beside l. Only a lease
+// that was granted to clean, after the data loss, had the scope for itself. One from before
+// has ended early, by the data loss or for an earlier reason.
+func mayHaveUnrecordedHolder(rec Record, l Lease) bool {
+	return rec.Forgotten && (l.Purpose != Clean || l.EndReason != Released)
+}
+
+func (f Facts) quarantineAfterFailedReset(c Case, by, why string) Change {
+	rec := c.Scope
+	rec.State = Quarantined
+	rec.Reason = fmt.Sprintf("the reset hook on %s failed: %s", by, strings.TrimSpace(why))
+	line := f.newAuditLine(by, "scope-quarantined", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)
+	return Change{Scope: &rec, Audit: []Audit{line}}
+}
+
+// markEffectsUndone closes the evidence of effects that a reset took back: they are as if
+// they had failed.
+func (f Facts) markEffectsUndone(evidence []Evidence, by string) []Evidence {
+	var out []Evidence
+	for _, e := range evidence {
+		if !e.Unresolved() {
+			continue
+		}
+		e.Observation = &Observation{Outcome: effect.Failed, Seen: Undone, By: by, At: f.Stamp()}
+		e.Effect.State = effect.Reconciled
+		e.Effect.Reason = string(effect.Failed) + ": " + Undone
+		e.Effect.SettledAt = f.Stamp()
+		out = append(out, e)
+	}
+	return out
+}
+
+// Undone is what is seen of an effect after the scope was reset.
+const Undone = "undone by the reset hook"
+
+// A scope that has a reset hook on some node is granted only after a successful reset (DESIGN 3, ScopePolicy 3).
+// A use that no reset has followed ends as unsettled, like an unclean end. So the scope is blocked, and any node
+// with the hook resets it.
+
+// markResetDue says that no reset has followed the last use of the scope. An ended lease has it if nothing else
+// is unknown about it. A keep has it from the job before, and passes it to the next one.
+const markResetDue Mark = "reset-due"
+
+// ActionResetDue is the audit action of a scope that is closed only until its reset hook has run.
+const ActionResetDue = "reset-due"
+
+// IsResetDue reports whether l has ended cleanly, and keeps its scope closed only until a reset.
+func (l Lease) IsResetDue() bool { return l.Unsettled && l.hasMark(markResetDue) }
+
+// isResetDueAfter reports whether the end of l leaves its scope to the reset hook, although that end is clean.
+func (p Policy) isResetDueAfter(c Case, l Lease, why EndReason, how endDetails) bool {
+	isPassedOn := why == HandedOff || why == Continued || why == Converted
+	switch {
+	case p.ResetHook == NoResetHook, !how.clean, how.hookRan:
+		return false
+	case isPassedOn, why == ForcedUnreconciled:
+		return false
+	case l.Purpose == Reconcile: // it has reopened the scope
+		return c.Scope.State == Open
+	case l.State == Granted, l.IsKeep(): // nothing has run under it
+		return l.hasMark(markResetDue)
+	}
+	return true
+}
+
+// closeUntilReset blocks an open scope after the end of l.
+func (f Facts) closeUntilReset(rec Record, l Lease) Change {
+	return f.blockUntilReset(rec, l, "it waits for its reset after "+l.Holder.String())
+}
+
+func (f Facts) blockUntilReset(rec Record, l Lease, reason string) Change {
+	rec.State, rec.Reason = Blocked, reason
+	return Change{Scope: &rec, Audit: []Audit{f.newAuditLine(Authority, ActionResetDue, l, rec.Reason)}}
+}
+
+// postponeReset takes closeUntilReset out of a release that is to make a keep. A reset would end that keep.
+func postponeReset(release Change, l Lease) Change {
+	l.Unsettled = false
+	l.Marks = l.Marks.without(markResetDue)
+	rec := *release.Scope
+	rec.State, rec.Reason = Open, ""
+	release.Audit = filter(release.Audit, func(line Audit) bool { return line.Action != ActionResetDue })
+	return release.merge(Change{Scope: &rec, Leases: []Lease{l}})
+}
+
+// MayLackResetSinceTakeover reports whether the last use of a scope may have been at the site that this one has
+// replaced. An operator who opens the whole domain does not say that each device was reset.
+func (f Facts) MayLackResetSinceTakeover(r Record) bool {
+	d := f.domainOf(r.Scope)
+	if d == nil || !f.Serves(r.Scope) {
+		return false
+	}
+	isOpenedAfterTakeover := d.Last.Action == domain.TakenOver && d.Unseen == 0
+	return isOpenedAfterTakeover && r.Epoch.Generation() < d.Last.Generation
+}
+
+// LeavesUnitsWithoutReset reports whether l has passed its scope on without a reset, and the next lease has not
+// taken all of its units. next is zero if no lease has followed.
+func (l Lease) LeavesUnitsWithoutReset(next Lease) bool {
+	passesDueResetOn := l.EndReason == Continued && next.hasMark(markResetDue)
+	skipsReset := l.EndReason == HandedOff || passesDueResetOn
+	isLeft := func(slot int) bool { return !slices.Contains(next.Slots, slot) }
+	return skipsReset && slices.ContainsFunc(l.Slots, isLeft)
+}
+
+// CloseForMissedReset blocks an open scope whose last use has left no lease that waits for a reset. An ended
+// lease with the given id stands in for that use, so the scope opens like any other that waits for its reset.
+func (f Facts) CloseForMissedReset(p Policy, rec Record, id, why string) (Change, error) {
+	rec, err := f.withNextEpoch(p, rec)
+	if err != nil {
+		return Change{}, err
+	}
+	l := Lease{
+		ID: id, Scope: rec.Scope, Epoch: rec.Epoch, Purpose: Clean, Holder: Holder{Kind: HolderRun, ID: ActionResetDue},
+		State: Ended, AcquiredAt: f.Stamp(), ClaimBy: f.Stamp(), EndedAt: f.Stamp(), Unsettled: true, Accounted: true,
+	}
+	l.setEnd(Released, Authority, why)
+	l.setMark(markResetDue, "")
+	ch := f.blockUntilReset(rec, l, "it waits for its reset, because "+why)
+	ch.Leases = []Lease{l}
+	return ch, nil
+}
+
+// WaitsOnlyForReset reports whether a reset is all that the unsettled leases of a scope need.
+func WaitsOnlyForReset(unsettled []Lease) bool {
+	isOtherObstacle := func(l Lease) bool { return !l.IsResetDue() && !l.hasOnlyFailedReset() }
+	return len(unsettled) > 0 && !slices.ContainsFunc(unsettled, isOtherObstacle)
+}
+
+// hasOnlyFailedReset reports whether l was released cleanly, except that its reset has failed.
+func (l Lease) hasOnlyFailedReset() bool {
+	isCleanRelease := l.EndReason == Released && l.Accounted && l.Unknown == 0
+	return isCleanRelease && l.ResetFailure() != "" && !l.hasSurvivors()
+}
+
+// OpenWithoutHook opens a scope that only waits for a reset, once no node has a hook for it.
+func OpenWithoutHook(f Facts, p Policy, c Case) (Change, Answer) {
+	if !f.waitsForMissingHook(p, c) {
+		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the scope does not wait for a hook that is gone"}
+	}
+	c.Scope.Reason = "" // the audit line would repeat that it waits
+	ch := f.openScope(c, Authority, "scope-reopened", "no node has a reset hook for it any more")
+	return ch, Answer{Code: Done, Epoch: c.Scope.Epoch}
+}
+
+func (f Facts) waitsForMissingHook(p Policy, c Case) bool {
+	if p.ResetHook != NoResetHook || c.Scope.State != Blocked {
+		return false
+	}
+	isTaken := slices.ContainsFunc(c.Leases, func(l Lease) bool { return l.Purpose != Work })
+	needsCheck := c.Scope.Forgotten || len(c.Evidence) > 0 || f.mayBeUncheckedSinceTakeover(p, c.Scope, Lease{})
+	return WaitsOnlyForReset(c.Unsettled) && !isTaken && !needsCheck
+}
+
+// Under a HealingHook a failed reset is retried, and an idle scope is checked. Each failed attempt stays as an
+// unsettled lease, so the scope's own records say how often it has failed, and when.
+
+// markResetFailed says that the hook has failed under an ended lease, and is retried. The value says why.
+const markResetFailed Mark = "reset-failed"
+
+// ActionResetFailed is the audit action of a failed reset that is retried.
+const ActionResetFailed = "reset-failed"
+
+// The retries of a failed reset take seven minutes, without the time of the hook itself.
+const (
+	maxResetAttempts  = 10
+	firstResetPause   = 10 * time.Second
+	longestResetPause = time.Minute
+)
+
+// ResetFailure says why the reset under l has failed, if it is retried. Otherwise it is empty.
+func (l Lease) ResetFailure() string { return l.CurrentMarks()[markResetFailed] }
+
+func (c Case) listFailedResets() []Lease {
+	return filter(c.Unsettled, func(l Lease) bool { return l.ResetFailure() != "" })
+}
+
+// countAttempts counts the failed resets of all jobs as one attempt. In a pool, many can fail at once.
+func countAttempts(failed []Lease) int {
+	retries := len(filter(failed, func(l Lease) bool { return l.Purpose == Clean }))
+	if retries < len(failed) {
+		return retries + 1
+	}
+	return retries
+}
+
+// recordFailedReset leaves the scope blocked for another attempt, or quarantines it. l has ended in c.
+func (f Facts) recordFailedReset(p Policy, c Case, l Lease, why string) Change {
+	by := "node " + l.Node
+	attempt := countAttempts(append(c.listFailedResets(), l))
+	switch {
+	case p.ResetHook != HealingHook, c.Scope.State == Quarantined:
+		return f.quarantineAfterFailedReset(c, by, why)
+	case attempt >= maxResetAttempts:
+		return f.quarantineAfterFailedReset(c, by, fmt.Sprintf("%s (the last of %d attempts)", why, attempt))
+	}
+	l.Unsettled = true
+	l.setMark(markResetFailed, why)
+	failure := fmt.Sprintf("the reset hook on %s failed, and is retried (attempt %d of %d): %s", by, attempt, maxResetAttempts, why)
+	rec := c.Scope
+	if !rec.Forgotten { // after a data loss, keep the stored reason: it says what an operator has to check
+		rec.State, rec.Reason = Blocked, failure
+	}
+	return Change{Scope: &rec, Leases: []Lease{l}, Audit: []Audit{f.newAuditLine(by, ActionResetFailed, l, failure)}}
+}
+
+// checkMayRetryReset refuses a lease to clean while its scope is drained, and during the pause after a failure.
+func (f Facts) checkMayRetryReset(c Case) *Answer {
+	failed := c.listFailedResets()
+	if len(failed) == 0 {
+		return nil
+	}
+	isDrain := func(r reservation.Reservation) bool { return r.Kind == reservation.Drain && r.IsActiveAt(f.Now) }
+	if slices.ContainsFunc(c.Promises, isDrain) {
+		return &Answer{Code: Rejected, Reason: ScopeDrained, Epoch: c.Scope.Epoch, Detail: "a failed reset is not retried during a drain"}
+	}
+	last := slices.MaxFunc(failed, func(a, b Lease) int { return a.EndedAt.Compare(b.EndedAt) })
+	doublings := min(countAttempts(failed)-1, maxResetAttempts)
+	pause := min(firstResetPause<<doublings, longestResetPause)
+	retryAt := last.EndedAt.Add(pause)
+	if f.isDeadlinePending(retryAt, pause) {
+		return &Answer{Code: Rejected, Reason: ScopeBlocked, Epoch: c.Scope.Epoch, RetryAfter: retryAt.Sub(f.Now), Detail: c.Scope.Reason}
+	}
+	return nil
+}
+
+// mayCheckHealth reports whether the hook may run on an open scope. Nobody else may want it, or have closed it.
+func (f Facts) mayCheckHealth(p Policy, c Case) bool {
+	isIdle := len(c.Leases) == 0 && c.Scope.Queued == 0
+	isActive := func(r reservation.Reservation) bool { return r.IsActiveAt(f.Now) }
+	isClosed := slices.ContainsFunc(c.Promises, isActive) || f.Barred(c.Scope.Scope.String(), false) != nil
+	return p.ResetHook == HealingHook && isIdle && !isClosed
+}
+
+// The marks of a lease on a device name that the inventory of its tenant has never listed.
+const (
+	// markUnlisted: the name may be misspelt. The value is the warning for the user.
+	markUnlisted Mark = "unlisted"
+	// markSkipsReset: the node runs no reset hook at the release.
+	markSkipsReset Mark = "skips-reset"
+)
+
+// MarkUnlisted returns l with a warning about the name of its device.
+func (l Lease) MarkUnlisted(warning string, skipsReset bool) Lease {
+	l.Marks = l.Marks.with(markUnlisted, warning)
+	if skipsReset {
+		l.Marks = l.Marks.with(markSkipsReset, "")
+	}
+	return l
+}
+
+// Warning returns what the holder of l should tell its user, or "".
+func (l Lease) Warning() string { return l.Marks[markUnlisted] }
+
+// SkipsReset reports whether l is released without the reset hook, although one may match its scope.
+func (l Lease) SkipsReset() bool { return l.hasMark(markSkipsReset) }
