@@ -4,7 +4,7 @@ import "testing"
 
 // coverGuards let a node account for a lease that was granted without a claim (DESIGN 3, Session 6).
 func coverGuards() []mutant {
-	const covered = "sidecar/node/covered.go"
+	const covered = "sidecar/node/claims.go"
 	powerCut := storyBreaks("power-cut-before-the-grant-arrives", "account")
 	return []mutant{
 		{"a request has a cover before it is sent", covered, "n.records.addChanges(n.accounts.startCover(h))", "n.records.addChanges(n.session.latestRecord())", powerCut},

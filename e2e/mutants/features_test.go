@@ -11,7 +11,7 @@ func acknowledgedGuards() []mutant {
 		{"FC-38: a rejected release keeps its success", "sidecar/node/releases.go", "n.results.storeSuccess(h)", "", story("rejected-release-and-ordinal")},
 		{"FC-38: the result of a lease goes before its account", "sidecar/node/accounts.go", "if n.results.unrecorded[id] {", "if false {", story("late-release-and-ordinal")},
 		{"FC-38: a result outlives its process", "sidecar/node/restart.go", "n.results.restoreResults(n.stored.Results)", "", story("restore-and-ordinal")},
-		{"FC-38: a result goes before the report after a data loss", "sidecar/node/query.go", " && s.Unrecorded == 0", "", story("restore-and-ordinal")},
+		{"FC-38: a result goes before the report after a data loss", "sidecar/node/node.go", " && s.Unrecorded == 0", "", story("restore-and-ordinal")},
 		{"FC-38: a late result counts where nothing is owed", "shared/lease/release.go", "if r.Ordinal > rec.Ordinal", "if isOpenOrUnsettled && r.Ordinal > rec.Ordinal", story("late-release-of-a-free-scope")},
 		{"FC-38: a node repeats its ordinals after a restore", "sidecar/node/results.go", "if r.RecordedIn != g {", "if r.RecordedIn == 0 {", story("restore-and-ordinal")},
 		{"FC-82: a failed hook counts when it is reported late", "sidecar/node/resethooks.go", "n.results.storeReset(h)", "", story("late-report-of-a-failed-hook")},

@@ -17,7 +17,7 @@ func graceGuards() []mutant {
 		{"a lease in its grace ends for a grant", rule, "if !slices.ContainsFunc(c.Leases, inGrace) {", "if true {", story("grace-successor")},
 		{"an expired session is resumed within its grace", "shared/lease/session.go", "f.isWithinGrace(s) &&", "false &&", story("grace-sidecar-restarts")},
 		{"only a set resumes a suspended hold", "sidecar/node/trust.go", "n.suspension.isActive() && !p.isSet", "false", node + " -run=TestOnlyASetResumes"},
-		{"a lost part ends the paused command around it", "sidecar/node/ties.go", "n.tieToAncestors(r, r.Binding.processChain())", "", node + " -run=TestALostNestedHold"},
+		{"a lost part ends the paused command around it", "sidecar/node/suspension.go", "n.tieToAncestors(r, r.Binding.processChain())", "", node + " -run=TestALostNestedHold"},
 	}
 }
 
@@ -30,7 +30,7 @@ func gatedGuards() []mutant {
 		{"only a caller that asks is suspended", suspension, `return r.Grace && r.Binding.Work == ""`, `return r.Binding.Work == ""`, node + " -run=TestGatedHold_IsSuspendedOnlyIfItHasAsked"},
 		{"named work cancels the grace", suspension, `return r.Grace && r.Binding.Work == ""`, "return r.Grace", node + " -run=TestGatedHold_HasNoGraceWhile"},
 		{"a waiting write needs the same history token", suspension, "n.loseAllHolds(historyGap)", "", storyBreaks("grace-gated-forgotten-successor", "I5")},
-		{"a gated hold is lost by request", "sidecar/node/ties.go", "!first.request.isGated() && ", "", story("grace-gated-is-lost-by-request")},
+		{"a gated hold is lost by request", "sidecar/node/suspension.go", "!first.request.isGated() && ", "", story("grace-gated-is-lost-by-request")},
 		{"a release waits for the verdict", "sidecar/node/callers.go", "named.request.isGated() &&", "false &&", story("grace-gated-release-waits")},
 		{"release judges by its response", wrap + "release/release.go", "case last.GetState() == string(ownership.Lost):", `case last.GetState() == "":`, command + " -run=TestRelease_FailsIfASuccessorHasHadTheScope"},
 		{"an effect pauses with its run", wrap + "effect/effect.go", "hold.ReportPaused = func(int64) {}", "", command + " -run=TestEffect_PausesAndContinuesWithTheRunAroundIt"},

@@ -8,24 +8,24 @@
 // # Where things are
 //
 //	event.go, work.go           what goes in and what comes out
-//	stage.go                    the stages of a hold, in one table
+//	callers.go, messages.go     what the node exchanges with its callers, and with the authority
+//	hold.go, registry.go        one hold with its stages, and the table of all holds
 //	requests.go, queue.go       a request is sent, and waits in the authority's queue
-//	nesting.go, sharing.go      a request is proven to be inside a hold, and shares its lease
-//	sharedoptions.go, turns.go  with the options of that lease, and one at a time
+//	refusals.go                 or is refused
+//	sharing.go, turns.go        a request inside a hold shares its lease, one request at a time
 //	lineage.go                  a request waits for another job of its lineage
-//	covered.go                  a request is stored before it is sent, so that it needs no claim
 //	claims.go                   a grant is stored and claimed, and its gate opens
-//	heartbeat.go, trust.go      the session is renewed, and relied on for a time
-//	sets.go, versions.go        the holds follow the authority's set
+//	session.go, heartbeat.go    the session is registered and renewed
+//	trust.go                    and relied on for a time
+//	leaseset.go                 the holds follow the authority's set
 //	losses.go                   a lease counts as lost
 //	suspension.go               a hold with paused work outlasts its hard deadline
-//	ties.go                     together with the holds inside and around it, or not at all
-//	delegations.go, offers.go   a scope that is used again and again stays on this node
-//	uses.go, usereports.go      the node grants it by itself, and reports that
-//	sites.go                    what callers are told of other sites, and of a site that waits
+//	delegations.go, uses.go     a scope stays on this node, which grants it and reports that
 //	releases.go, quiescence.go  a lease is released when nothing acts under it
-//	processes.go, survivors.go  and when a search has found none of its processes
-//	records.go, restart.go      what is on disk before what is sent, and what the next process makes of it
+//	survivors.go                and when a search has found none of its processes
+//	resethooks.go, results.go   a reset hook runs before the release, and a success is kept until it is recorded
+//	accounts.go                 the node reports the effects of a lease that ended without a release
+//	storage.go, restart.go      what is on disk before what is sent, and what the next process makes of it
 //
 // The requests of a job to providers do not pass through the node. Package sidecar/internal/egress
 // records them in the journal before they are sent.

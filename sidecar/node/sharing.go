@@ -1,6 +1,10 @@
 package node
 
 import (
+	"fmt"
+	"slices"
+	"time"
+
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -165,5 +169,196 @@ func (n *sharing) passOnSuccess(h, remaining *hold) {
 	if (h.ending.Succeeded || h.sharerSucceeded) && !remaining.sharerSucceeded {
 		remaining.sharerSucceeded = true
 		n.records.putHold(remaining)
+	}
+}
+
+// LeaseOptions are the options with which a lease was requested from the authority. A request that
+// shares the lease can repeat them, and cannot change them.
+type LeaseOptions struct {
+	Lineage     string          `json:"lineage,omitempty"`
+	Ordinal     uint64          `json:"ordinal,omitempty"`
+	Operation   lease.Operation `json:"operation,omitempty"`
+	Reservation string          `json:"reservation,omitempty"`
+	KeepFor     time.Duration   `json:"keep_for,omitempty"`
+	IfKept      bool            `json:"if_kept,omitempty"`
+	Confined    bool            `json:"confined,omitempty"`
+	Protected   bool            `json:"protected,omitempty"` // the authority has said that nothing can supersede it
+}
+
+func (h *hold) requestedOptions() LeaseOptions {
+	r := h.request
+	return LeaseOptions{
+		Lineage:     r.Lineage,
+		Ordinal:     r.Ordinal,
+		Operation:   r.Operation,
+		Reservation: h.wanted.Reservation,
+		KeepFor:     r.KeepFor,
+		IfKept:      r.IfKept,
+		Confined:    r.Confined,
+	}
+}
+
+// optionConflict is an option that a shared lease cannot honour.
+type optionConflict struct {
+	reason  ownership.Reason
+	option  string // with its value
+	problem string // of the lease, and the next step
+}
+
+func (c *optionConflict) describe(outer *hold) string {
+	return fmt.Sprintf("%s: this request would share the lease of %s on %s, which %s",
+		c.option, outer.term.Holder, outer.term.Scope, c.problem)
+}
+
+// checkSharedOptions returns the first option of h that the lease of outer does not honour, or nil.
+// Options that only say how to wait are honoured by awaitTurn. Freezes and closed scopes stop no holder,
+// so Override and Patient have their effect.
+func checkSharedOptions(h, outer *hold) *optionConflict {
+	reject := func(option string, value any, problem string) *optionConflict {
+		owner := "the run or request that has acquired it"
+		if outer.request.Binding.Detach > 0 {
+			owner = "`forgeyard acquire`"
+		}
+		return &optionConflict{
+			reason:  ownership.Refused,
+			option:  fmt.Sprint(option, " ", value),
+			problem: problem + "; give the option to " + owner + " instead",
+		}
+	}
+	want := h.requestedOptions()
+	has := outer.options
+	// A nested request may repeat the keep of a detached hold only: a repeated acquire is released with the first.
+	honoursKeep := want.KeepFor == has.KeepFor && outer.request.Binding.Detach != 0
+	switch {
+	case h.wanted.Expected != nil && *h.wanted.Expected != outer.term.Epoch:
+		return &optionConflict{
+			reason:  ownership.Reason(lease.VersionConflict),
+			option:  fmt.Sprint("expected_version ", *h.wanted.Expected),
+			problem: fmt.Sprint("has the epoch ", outer.term.Epoch),
+		}
+	case has.Confined && !want.Confined: // the policy may require it
+		return &optionConflict{ownership.Refused, "confined false", "was granted to a confined job; use `forgeyard run --confine`"}
+	case want.Ordinal != 0 && want.Ordinal != has.Ordinal:
+		return reject("ordinal", want.Ordinal, "was not acquired with this ordinal")
+	case want.Ordinal != 0 && has.Operation.RollsBack() && !want.Operation.RollsBack():
+		return reject("ordinal", want.Ordinal, "is a rollback, so a higher ordinal may have succeeded")
+	case want.Operation.Final() && !has.Operation.Final() && !has.Protected:
+		return reject("operation", want.Operation, "may be superseded")
+	case want.Reservation != "" && want.Reservation != has.Reservation:
+		return reject("reservation", want.Reservation, "was not acquired with this reservation")
+	case want.IfKept && !has.IfKept:
+		return reject("if_kept", true, "was acquired without it")
+	case want.KeepFor > 0 && !honoursKeep:
+		return reject("keep_for", want.KeepFor, "does not end with this request")
+	}
+	return nil
+}
+
+// speaksForLease reports whether the success of h counts as the success of its lease. A nested hold must have asked
+// for what a success records: the job around it may still fail.
+func (h *hold) speaksForLease() bool {
+	return !h.shared || h.request.Ordinal != 0 || h.request.KeepFor > 0
+}
+
+// A request must be proven to be nested in a hold (DESIGN 3, Request 6). An equal lineage
+// does not show that: parallel jobs of a pipeline have one, and so has a retry beside its first attempt.
+
+// isInside reports whether r is proven to be nested in the hold outer. Both have the same user, and
+//
+//   - r has presented the key of outer, or of a hold inside it; or
+//   - r has the lineage of outer or a part of it, and the process of outer has started r's process; or
+//   - r has a part of that lineage, and comes from the same process, or is a step of a detached hold.
+//
+// Only a key nests a request in a hold of another job.
+func (r *request) isInside(outer *hold) bool {
+	o := outer.request
+	switch {
+	case r == o || r.UID != o.UID:
+		return false
+	case slices.Contains(r.enclosing, outer.term.Key):
+		return true
+	case !lease.PartOf(r.Lineage, o.Lineage) || r.isOfAnotherJob(o):
+		return false
+	case r.Lineage == o.Lineage:
+		return r.descendsFrom(o) && r.process() != o.process()
+	default:
+		return r.descendsFrom(o) || r.isStepOf(o)
+	}
+}
+
+// isOfAnotherJob reports whether r and o are known to be of different jobs.
+func (r *request) isOfAnotherJob(o *request) bool {
+	bothKnown := r.Job != "" && o.Job != ""
+	return bothKnown && !r.Job.Includes(o.Job) && !o.Job.Includes(r.Job)
+}
+
+// isStepOf reports whether r is of the job that has left o detached. If o has no job, as after
+// --keep-on-failure, its lineage is all that names it. A request with an identity is judged by that alone.
+func (r *request) isStepOf(o *request) bool {
+	switch {
+	case !o.isDetached():
+		return false
+	case o.Job != "":
+		return r.Job.Includes(o.Job)
+	}
+	return r.Job == "" && r.Parent == ownership.Key{}
+}
+
+// isInsideDeviceHold reports whether r has presented the key of a hold on a device, or of one inside such a hold.
+func (n *sharing) isInsideDeviceHold(r *request) bool {
+	return slices.ContainsFunc(r.enclosing, func(key ownership.Key) bool {
+		outer := n.holds.byKey[key]
+		return outer != nil && outer.term.Scope.Kind() == scope.Device
+	})
+}
+
+// descendsFrom reports whether the caller of r is the process of o, or a descendant of it.
+func (r *request) descendsFrom(o *request) bool {
+	return o.process().PID != 0 && slices.Contains(r.Callers, o.process())
+}
+
+// process returns the process for which a request holds its scopes. It is zero if that is unknown, and
+// for a detached hold.
+func (r *request) process() Binding {
+	switch {
+	case r.Binding.PID != 0:
+		return Binding{PID: r.Binding.PID, StartTime: r.Binding.StartTime}
+	case r.Binding.Detach > 0 || len(r.Callers) == 0:
+		return Binding{}
+	}
+	return r.Callers[0]
+}
+
+// joinParent nests a new request in the hold whose key it presents. A request without a lineage gets the
+// parent's, followed by a slash and the last ten characters of id.
+func (n *sharing) joinParent(r *request, id string) {
+	parent := n.enterParent(r)
+	if parent != nil && r.Lineage == "" && parent.Lineage != "" {
+		r.Lineage = parent.Lineage + "/" + id[len(id)-10:]
+	}
+}
+
+// enterParent nests r in the hold whose key it presents, and in all that enclose that one. It returns the
+// request of that hold, or nil if the user of r has none with that key.
+func (n *sharing) enterParent(r *request) *request {
+	parent := n.holds.byKey[r.Parent]
+	if parent == nil || parent.request.UID != r.UID {
+		return nil
+	}
+	for _, key := range parent.request.enclosing {
+		if n.holds.byKey[key] != nil {
+			r.enclosing = append(r.enclosing, key)
+		}
+	}
+	for _, h := range parent.request.holds {
+		r.enclosing = append(r.enclosing, h.term.Key)
+	}
+	return parent.request
+}
+
+// nestIn records that r is inside outer, for the requests that will present a key of r.
+func (r *request) nestIn(outer *hold) {
+	if !slices.Contains(r.enclosing, outer.term.Key) {
+		r.enclosing = append(r.enclosing, outer.term.Key)
 	}
 }

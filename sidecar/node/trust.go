@@ -2,6 +2,7 @@ package node
 
 import (
 	"cmp"
+	"math"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -164,4 +165,135 @@ func (n *trust) setTrust(next Trust) {
 		e := h.gateEntry()
 		n.holds.reportChange(h, e.Under(&before).State)
 	}
+}
+
+// Trust says how long the session is relied on. It holds for all leases of the session together, so
+// a heartbeat changes this value and no hold.
+type Trust struct {
+	UncertainAt boottime.Instant // no new effect starts from here on
+	Deadline    boottime.Instant // everything is cut
+	KillGrace   time.Duration
+	Doubt       ownership.Reason // why the session is uncertain; empty: it is not
+	Detail      string           // explains Doubt
+
+	Grace time.Duration    // after the deadline, for suspended holds; zero: the authority cannot resume it
+	Since boottime.Instant // when the doubt began; zero: there is none, or no grace is configured
+}
+
+// Entry is a hold as the gate stores it.
+type Entry struct {
+	Term    ownership.Term
+	Renewed bool             // its deadlines come from the Trust, not from Term
+	Limit   boottime.Instant // its latest deadline; zero: none
+
+	Pausable bool // it can be suspended: its caller pauses its work, or has asked for the grace
+	Restored bool // its lease is from the previous process
+}
+
+// Under returns the term of the hold under the trust of its session.
+func (e *Entry) Under(trust *Trust) ownership.Term {
+	t := e.Term
+	if !e.Renewed {
+		return t
+	}
+	t.Deadline = trust.Deadline
+	if e.Limit != 0 {
+		t.Deadline = min(t.Deadline, e.Limit)
+	}
+	t.UncertainAt = min(trust.UncertainAt, t.Deadline)
+	t.KillAt = t.Deadline.Add(-trust.KillGrace)
+	if t.State == ownership.Owned && trust.Doubt != ownership.NoReason {
+		t.State = ownership.Uncertain
+		t.Reason = trust.Doubt
+		t.Detail = trust.Detail
+	}
+	if e.Pausable {
+		t.GraceUntil = e.graceEnd(trust)
+		t.UncertainSince = trust.Since
+	}
+	return t
+}
+
+// graceEnd returns when a suspended hold would be lost, or zero if it is lost at its deadline.
+func (e *Entry) graceEnd(trust *Trust) boottime.Instant {
+	limit := cmp.Or(e.Limit, math.MaxInt64)
+	end := min(trust.Deadline.Add(trust.Grace), limit)
+	if end <= trust.Deadline {
+		return 0
+	}
+	return end
+}
+
+// limits knows when a lease ends although its session is renewed: by a limit of its own, or
+// because a newer request supersedes it.
+type limits struct {
+	*Node
+	pending holdSet // have a limit that no set has named yet. Only a set has it as a duration
+}
+
+// markLimitPending notes that a lease has a limit whose duration is not known yet.
+func (n *limits) markLimitPending(h *hold, l *lease.Lease) {
+	if l != nil && !l.MaxUntil.IsZero() && h.limit == 0 {
+		n.pending[h] = true
+	}
+}
+
+func (n *limits) hasPending() bool { return len(n.pending) > 0 }
+
+// setProvisionalLimit bounds a lease by the response to its claim, until a set names its limit.
+func (n *limits) setProvisionalLimit(h *hold, l *lease.Lease, p confirmation) {
+	n.markLimitPending(h, l)
+	if n.pending[h] {
+		h.limit = n.hardDeadline(p.sentAt.Add(p.remaining))
+		n.sets.requestFetch()
+	}
+}
+
+// updateFromSet applies the limits that a set names. A superseded holder starts nothing any more, unless it
+// may clean up. It settles and releases (FC-37).
+func (n *limits) updateFromSet(h *hold, sentAt boottime.Instant, l *SetLease) {
+	before := h.gateEntry()
+	t := &h.term
+	delete(n.pending, h)
+	h.limit = 0
+	t.EndsAt = 0
+	t.EndsWhy = h.limitedBy
+	if l.OwnRemaining >= 0 {
+		t.EndsAt = sentAt.Add(l.OwnRemaining)
+		h.limit = n.hardDeadline(t.EndsAt)
+	}
+	if l.SupersededBy != "" && !h.stage.isClosed() {
+		t.SupersededBy = l.SupersededBy
+		t.MayCleanUp = l.MayCleanUp()
+		t.Settling = t.Settling || !t.MayCleanUp
+		until := sentAt.Add(l.SupersededFor)
+		if t.EndsAt == 0 || until.Before(t.EndsAt) {
+			t.EndsAt = until
+			t.EndsWhy = "superseded by " + lease.HolderOf(l.SupersededBy).String()
+		}
+	}
+	if h.gateEntry() != before {
+		n.holds.markChanged(h)
+		n.setLimitTimer(h)
+	}
+}
+
+// hardDeadline returns the hard deadline of a lease that ends at an instant.
+func (n *limits) hardDeadline(ends boottime.Instant) boottime.Instant {
+	return max(ends.Add(-n.cfg.Budget.Margin), 1)
+}
+
+func (n *limits) isReached(h *hold) bool { return h.limit != 0 && n.hasPassed(h.limit) }
+
+// setLimitTimer wakes the node at the limit of a lease that is in use.
+func (n *limits) setLimitTimer(h *hold) {
+	n.timers.cancel(h, reachLimit)
+	if h.isRenewed() && h.limit != 0 {
+		n.timers.set(h, reachLimit, h.limit)
+	}
+}
+
+func (n *limits) untrackHold(h *hold) {
+	delete(n.pending, h)
+	n.timers.cancel(h, reachLimit)
 }

@@ -2,12 +2,186 @@ package node
 
 import (
 	"fmt"
+	"maps"
+	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
+
+// lostRetention is how long a lost hold stays known, so that its caller learns why.
+const lostRetention = time.Hour
+
+// holds finds the holds of a node, and publishes their changes.
+type holds struct {
+	*Node
+	lastNumber uint64
+	byKey      map[ownership.Key]*hold
+	byLease    map[string][]*hold // while the authority may count the lease
+	changed    []*hold            // in this step
+}
+
+func (n *holds) addHold(r *request, a Ask, t ownership.Term) *hold {
+	n.lastNumber++
+	h := &hold{number: n.lastNumber, request: r, wanted: a, term: t}
+	r.holds = append(r.holds, h)
+	n.byKey[t.Key] = h
+	n.sharing.indexHold(h)
+	n.markChanged(h)
+	return h
+}
+
+// oldestFirst returns every hold, the oldest first. It is for events that concern all of them.
+func (n *holds) oldestFirst() []*hold { return slices.SortedFunc(maps.Values(n.byKey), compareByAge) }
+
+// findInStage returns a hold of a lease that is in one stage, or nil.
+func (n *holds) findInStage(id string, s stage) *hold {
+	for _, h := range n.byLease[id] {
+		if h.stage == s {
+			return h
+		}
+	}
+	return nil
+}
+
+func (n *holds) assignLease(h *hold, g grant) {
+	h.grant = g
+	n.byLease[g.lease] = append(n.byLease[g.lease], h)
+}
+
+// unassignLease takes the lease from a hold, and its record from the disk.
+func (n *holds) unassignLease(h *hold) {
+	n.records.deleteHold(h)
+	n.claims.stopClaiming(h)
+	n.limits.untrackHold(h)
+	n.byLease[h.lease] = slices.DeleteFunc(n.byLease[h.lease], func(other *hold) bool { return other == h })
+	if len(n.byLease[h.lease]) == 0 {
+		delete(n.byLease, h.lease)
+	}
+	if h.delegation != nil {
+		n.timers.cancel(h, useTimeout)
+		n.delegations.onLeaseUnassigned(h.delegation)
+	}
+	if h.lease != "" && h.reliance == unused {
+		n.accounts.coverUnopened(h.lease)
+	}
+	h.grant = grant{}
+	n.timers.cancel(h, refreshPolicy)
+}
+
+// finishHold ends a hold for which the authority counts nothing any more.
+func (n *holds) finishHold(h *hold) {
+	n.freezeDeadlines(h)
+	n.sharing.unindexHold(h)
+	n.unassignLease(h)
+	n.turns.wakeWaiters(h)
+	n.timers.cancel(h, cutCalls)
+	if h.term.State != ownership.Lost {
+		n.setState(h, ownership.Unowned, h.term.Reason, h.term.Detail)
+	}
+	n.reportEnd(h)
+	if h.term.State == ownership.Lost && !h.callerLeft {
+		h.setStage(remembered)
+		n.timers.set(h, forgetLoss, n.fromNow(lostRetention))
+		return
+	}
+	n.removeHold(h)
+}
+
+// expireLostHold forgets a lost hold, unless its key is needed for the rest of its request.
+func (n *holds) expireLostHold(h *hold) {
+	if !n.buildNotice(h).Final {
+		n.timers.set(h, forgetLoss, n.fromNow(lostRetention))
+		return
+	}
+	n.removeHold(h)
+}
+
+func (n *holds) removeHold(h *hold) {
+	h.setStage(gone)
+	n.timers.cancel(h, forgetLoss)
+	delete(n.byKey, h.term.Key)
+	n.requests.onHoldRemoved(h)
+	n.markChanged(h)
+	n.cutInFlight(h)
+	n.work.Forget = append(n.work.Forget, h.term.Key)
+}
+
+// cutInFlight ends everything that is in flight under a hold.
+func (n *holds) cutInFlight(h *hold) { n.work.Cut = append(n.work.Cut, h.term.Key) }
+
+// freezeDeadlines fixes the deadlines of a hold, so that later renewals do not extend them.
+func (n *holds) freezeDeadlines(h *hold) {
+	if h.isRenewed() {
+		h.term = n.currentTerm(h)
+		h.reliance = lapsed
+		n.markChanged(h)
+	}
+}
+
+// currentTerm returns what the caller and the gate see of a hold.
+func (n *holds) currentTerm(h *hold) ownership.Term {
+	e := h.gateEntry()
+	return e.Under(&n.trust.Trust)
+}
+
+// setState changes the state that the caller and the gate see.
+func (n *holds) setState(h *hold, s ownership.State, why ownership.Reason, detail string) {
+	from := n.currentTerm(h).State
+	h.term.State = s
+	h.term.Reason = why
+	h.term.Detail = detail
+	n.markChanged(h)
+	n.reportChange(h, from)
+}
+
+func (n *holds) reportChange(h *hold, from ownership.State) {
+	if t := n.currentTerm(h); t.State != from {
+		n.addReport(Report{What: HoldChanged, From: from, Term: new(t)})
+	}
+}
+
+// markChanged queues a hold for publishing, together with the first hold of its request.
+func (n *holds) markChanged(h *hold) { n.changed = append(n.changed, h, h.request.holds[0]) }
+
+// publishChanges hands the changes of a step to the gate and to the callers.
+func (n *holds) publishChanges() {
+	slices.SortFunc(n.changed, compareByAge)
+	for _, h := range slices.Compact(n.changed) {
+		if h.stage != gone {
+			n.work.Publish = append(n.work.Publish, h.gateEntry())
+		}
+		n.work.Tell = append(n.work.Tell, n.buildNotice(h))
+	}
+	clear(n.changed)
+	n.changed = n.changed[:0]
+}
+
+func (n *holds) buildNotice(h *hold) Notice {
+	out := Notice{
+		Term:           n.currentTerm(h),
+		Final:          h.isFinal(),
+		Offer:          h.stage == offered,
+		Sent:           h.stage >= returning,
+		Keeps:          h.keeps,
+		Grace:          h.request.Grace,
+		CarriesSuccess: slices.ContainsFunc(h.holdsForKey(), (*hold).carriesSuccess),
+	}
+	if h != h.request.holds[0] {
+		return out
+	}
+	out.More = slices.Grow(out.More, len(h.request.holds)-1)
+	for _, other := range h.request.holds[1:] {
+		out.More = append(out.More, n.currentTerm(other))
+		out.Final = out.Final && other.isFinal()
+		out.Offer = out.Offer || other.stage == offered
+		out.Sent = out.Sent && other.stage >= returning
+	}
+	return out
+}
 
 // EndedHold is the last state of a hold that its caller has owned. The node forgets it. Whoever runs
 // the node keeps it, so that a late retry of the acquire or the release gets its first result.
