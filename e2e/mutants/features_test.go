@@ -26,7 +26,7 @@ func acknowledgedGuards() []mutant {
 		{"FC-38: a success under a shared lease waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "false &&", story("unstored-success-of-a-shared-lease")},
 		{"FC-38: a success before a hook waits for the disk", "sidecar/node/hold.go", "h.request.Ordinal != 0 &&", "h.request.Ordinal != 0 && !h.term.Cleaning &&", story("unstored-success-and-hook")},
 		{"FC-38: a success that is not stored is an error", "sidecar/keeper/release.go", "case n.CarriesSuccess &&", "case false &&", "./sidecar/keeper -run=TestFC38_"},
-		{"FC-38: a retried release stores its success", "sidecar/keeper/ended.go", "Changes: k.ended.listSuccesses(ended), ", "", "./sidecar/keeper -run=TestFC38_"},
+		{"FC-38: a retried release stores its success", "sidecar/keeper/release.go", "Changes: k.ended.listSuccesses(ended), ", "", "./sidecar/keeper -run=TestFC38_"},
 		{"FC-38: a success that the authority has waits for the disk", "sidecar/node/releases.go", "h.recordKeepResult(r)", "h.recordKeepResult(r); h.ending.Succeeded = a.Code != lease.Done", story("unstored-success-and-restore")},
 		{"FC-38: a late release confirms no success", "sidecar/node/releases.go", "h.recordKeepResult(r)", "h.recordKeepResult(r); h.ending.Succeeded = a.Code != lease.AlreadyEnded", "./sidecar/keeper -run=TestFC38_"},
 		{"FC-38: a success survives a power cut", "sidecar/node/callers.go", "\n\tn.work.Write.Sync = true", "\n", story("success-hook-and-power-cut")},

@@ -2,11 +2,14 @@ package keeper
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // maxEventsInARow bounds the queued events that share one wakeup of the disk writer and
@@ -163,4 +166,115 @@ func (k *Keeper) runInBackground(until boottime.Instant, f func(context.Context)
 		defer cancel()
 		k.postEvent(f(ctx))
 	}()
+}
+
+// A process that is preempted between the readings of two clocks sees a jump that did not happen.
+// So the tightest of a few readings is taken.
+const (
+	maxClockBlur     = 2 * time.Millisecond
+	maxClockReadings = 5
+)
+
+func readClocks(c clock.Clock) node.Moment {
+	best := readClocksOnce(c)
+	for n := 1; best.Blur > maxClockBlur && n < maxClockReadings; n++ {
+		if again := readClocksOnce(c); again.Blur < best.Blur {
+			best = again
+		}
+	}
+	return best
+}
+
+func readClocksOnce(c clock.Clock) node.Moment {
+	m := node.Moment{Boot: c.Boot(), Mono: c.Mono(), Wall: c.Now()}
+	m.Blur = c.Boot().Sub(m.Boot)
+	return m
+}
+
+// CompareClocks makes the loop check the clocks now instead of at its next timer, which does not
+// advance while the machine sleeps.
+func (k *Keeper) CompareClocks() { k.postEvent(node.Tick{}) }
+
+// readStepTime reads the clocks for a step. A step that is later than planned shows that the process
+// was paused.
+func (k *Keeper) readStepTime() node.Moment {
+	m := readClocks(k.cfg.Clock)
+	m.Delayed = k.cfg.Health.Woke(k.planned, m.Boot)
+	k.stepped = m.Boot
+	return m
+}
+
+// updateHealth passes a new trust to the monitor, and notes when the next step is due.
+func (k *Keeper) updateHealth(w *node.Work) {
+	if w.Trust != nil {
+		k.cfg.Health.Trusted(*w.Trust, w.SessionEnded, k.stepped)
+	}
+	if k.planned = k.stepped.Add(k.cfg.Budget.Interval); w.Wake != 0 {
+		k.planned = max(min(k.planned, w.Wake), k.stepped)
+	}
+}
+
+// watchers are the channels on which callers follow their holds. A slow one finds only the latest notice.
+type watchers map[ownership.Key][]chan node.Notice
+
+func (ws watchers) add(key ownership.Key) chan node.Notice {
+	ch := make(chan node.Notice, 1)
+	ws[key] = append(ws[key], ch)
+	return ch
+}
+
+// remove closes a channel, unless the final notice has done so.
+func (ws watchers) remove(key ownership.Key, ch chan node.Notice) {
+	at := slices.Index(ws[key], ch)
+	if at < 0 {
+		return
+	}
+	close(ch)
+	if ws[key] = slices.Delete(ws[key], at, at+1); len(ws[key]) == 0 {
+		delete(ws, key)
+	}
+}
+
+// watchHold returns a channel that begins with the present notice of a hold.
+func (ws watchers) watchHold(core *node.Node, key ownership.Key) (chan node.Notice, error) {
+	n, ok := core.Notice(key)
+	if !ok {
+		return nil, node.ErrNoHold
+	}
+	ch := ws.add(key)
+	if ch <- n; n.Final {
+		ws.remove(key, ch)
+	}
+	return ch, nil
+}
+
+// notifyAll sends the notices of a step. Callers keep deadlines by their own clock, so they are
+// notified of each renewal.
+func (ws watchers) notifyAll(core *node.Node, w *node.Work) {
+	for _, n := range w.Tell {
+		ws.notify(n)
+	}
+	if w.Trust == nil {
+		return
+	}
+	for key := range ws {
+		if n, ok := core.Renewal(key); ok {
+			ws.notify(n)
+		}
+	}
+}
+
+func (ws watchers) notify(n node.Notice) {
+	for _, ch := range ws[n.Key] {
+		select {
+		case <-ch:
+		default:
+		}
+		if ch <- n; n.Final {
+			close(ch)
+		}
+	}
+	if n.Final {
+		delete(ws, n.Key)
+	}
 }
