@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -238,4 +240,145 @@ func (h *Hold) sendWork(ctx context.Context, r *pb.WorkRequest) error {
 
 func (h *Hold) wrapWorkError(err error) error {
 	return fmt.Errorf("name the work under %s: %w", h.scope, err)
+}
+
+// Part is one scope of a hold, with its own token and base URLs. Every effect belongs to
+// exactly one part.
+type Part struct {
+	hold  *Hold
+	scope scope.Scope
+}
+
+// Of returns the part for a scope that was acquired with With.
+func (h *Hold) Of(s scope.Scope) (Part, error) {
+	p := Part{hold: h, scope: s}
+	if p.lastEvent() == nil {
+		return p, fmt.Errorf("%s was not asked for with %s", s, h.scope)
+	}
+	return p, nil
+}
+
+// Parts returns the part of each scope, in the order of the request.
+func (h *Hold) Parts() []Part {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	parts := []Part{h.Part}
+	for _, m := range h.last.GetMore() {
+		s, _ := scope.Parse(m.GetScope()) // the sidecar has checked it
+		parts = append(parts, Part{hold: h, scope: s})
+	}
+	return parts
+}
+
+// lastEvent is what the sidecar said last of the scope; nil when it said nothing.
+func (p Part) lastEvent() *pb.HoldEvent {
+	p.hold.mu.Lock()
+	defer p.hold.mu.Unlock()
+	if p.scope == p.hold.scope {
+		return p.hold.last
+	}
+	for _, m := range p.hold.last.GetMore() {
+		if m.GetScope() == p.scope.String() {
+			return m
+		}
+	}
+	return nil
+}
+
+// Scope returns the scope.
+func (p Part) Scope() scope.Scope { return p.scope }
+
+// Token returns the fencing token. Send it with every write that does not go through the
+// proxy. Fence says how the target has to compare it.
+func (p Part) Token() epoch.Epoch { return epoch.Epoch(p.lastEvent().GetEpoch()) }
+
+// Fence returns how the token protects a target: by itself, separately for each of the
+// Slots, or not at all, because others hold the scope too.
+func (p Part) Fence() ownership.Fence { return ownership.Fence(p.lastEvent().GetFence()) }
+
+// Slots returns the numbers of the granted units, for a scope with a capacity.
+func (p Part) Slots() []int {
+	var out []int
+	for _, slot := range p.lastEvent().GetSlots() {
+		out = append(out, int(slot))
+	}
+	return out
+}
+
+// Lease returns the id of the lease.
+func (p Part) Lease() string { return p.lastEvent().GetLease() }
+
+// Key returns the secret that identifies the hold in base URLs. Pass it to Parent to make
+// another request a part of the same operation.
+func (p Part) Key() string { return p.lastEvent().GetHoldKey() }
+
+// BaseURLs returns the fenced URL of each provider.
+func (p Part) BaseURLs() map[string]string { return p.lastEvent().GetBaseUrls() }
+
+// Addresses returns the address of each provider without HTTP: host:port, or the path of a
+// socket.
+func (p Part) Addresses() map[string]string { return p.lastEvent().GetAddresses() }
+
+// Hosts returns the real addresses of the providers, as host:port or *.domain:port, and the address of the
+// sidecar through which a confined job reaches them. A sidecar of an earlier release names none.
+func (p Part) Hosts() (hosts []string, proxy string) {
+	e := p.lastEvent()
+	return e.GetHosts(), e.GetHostsProxy()
+}
+
+// Blocks returns a message for users about each scope that Release has left blocked: the cause, and what
+// to do next. A sidecar of 0.3 reports none.
+func (h *Hold) Blocks() []string {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.Clone(h.blocks)
+}
+
+func (h *Hold) recordBlock(last *pb.HoldEvent) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	notice := last.GetBlockNotice()
+	if notice != "" && !slices.Contains(h.blocks, notice) {
+		h.blocks = append(h.blocks, notice)
+	}
+}
+
+// deadlineGuard ends the hold at its deadline by this process' own clock: the sidecar
+// may be dead, or we may have been stopped. No goroutine waits for that deadline. Only the
+// goroutine that follows the events may call setDeadline and stop.
+type deadlineGuard struct {
+	h         *Hold
+	stopTimer func() // nil: there is no deadline
+}
+
+func newDeadlineGuard(h *Hold) *deadlineGuard { return &deadlineGuard{h: h} }
+
+// setDeadline replaces the deadline, and 0 removes it. It sets the timer again also for the same
+// deadline, because a timer does not count the time for which the machine was suspended.
+func (g *deadlineGuard) setDeadline(at boottime.Instant) {
+	g.stop()
+	if at == 0 {
+		return
+	}
+	c := g.h.c.clock
+	g.stopTimer = clock.Repeat(c, at.Sub(c.Boot()), g.enforceDeadline)
+}
+
+func (g *deadlineGuard) stop() {
+	if g.stopTimer != nil {
+		g.stopTimer()
+		g.stopTimer = nil
+	}
+}
+
+// enforceDeadline ends the hold and returns 0, or returns the time that the hold has left.
+func (g *deadlineGuard) enforceDeadline() time.Duration {
+	now := g.h.c.clock.Boot()
+	latest := g.h.Current()
+	deadline := latest.finalDeadline()
+	if now.Before(deadline) { // a renewal was read just now
+		return deadline.Sub(now)
+	}
+	g.h.endHold(ownership.Expired, latest.describeExpiry(now), nil)
+	return 0
 }

@@ -4,13 +4,17 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/types/known/durationpb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -120,4 +124,154 @@ func (h *Hold) readReleaseResult(m *pb.HoldEvent) (unknown int, err error) {
 		return unknown, &RefusedError{Reason: m.GetReason(), Detail: m.GetDetail()}
 	}
 	return unknown, nil
+}
+
+// Settle stops new effects under the hold, and blocks until the current ones have an
+// outcome. Use it when an operation is cancelled. The scope stays owned and the context
+// continues, so that you can write your last record before you call Release. Settle returns
+// the number of effects with an unknown outcome. With such effects, the policy of the scope
+// may block it until an operator resolves them. Errors: *RefusedError when the scope is no
+// longer owned, ErrUnreachable, ctx's.
+func (h *Hold) Settle(ctx context.Context) (unknown int, err error) {
+	var m *pb.HoldEvent
+	err = h.retryInGrace(ctx, func() (err error) {
+		m, err = h.c.api.Settle(ctx, &pb.LocalSettleRequest{HoldKey: h.Key()})
+		return err
+	})
+	if err != nil {
+		if ctx.Err() != nil {
+			return 0, fmt.Errorf("settle %s: %w", h.scope, ctx.Err())
+		}
+		return 0, fmt.Errorf("settle %s: %w", h.scope, toCallError(ctx, err))
+	}
+	return int(m.GetUnknownEffects()), nil
+}
+
+// KeepFor keeps the scopes for the next request of the Lineage, on any machine, for at most d. It takes
+// effect when the hold is released with Succeeded. If a scope cannot be kept, it is released all the
+// same, and Release returns a *RefusedError with the reason not-kept. With NoWait, Release cannot tell.
+func KeepFor(d time.Duration) Option {
+	return func(o *options) {
+		if d != 0 {
+			o.request.KeepFor = durationpb.New(d)
+		}
+	}
+}
+
+// IfKept makes the authority refuse the request, with the reason not-kept, unless each of its scopes
+// is still kept for the Lineage. Nobody else has then held them since the hold that has kept them.
+func IfKept() Option { return func(o *options) { o.request.IfKept = true } }
+
+// KeptUntil returns when the first keep ends that Release has made. It is zero if there is none.
+func (h *Hold) KeptUntil() time.Time {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return h.kept
+}
+
+// GiveBack ends the keep of a pipeline that will not go on, and those of its parts. It reports
+// whether there was one. A retry does no harm. Errors: *RefusedError, ErrUnreachable, ctx's.
+func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (bool, error) {
+	m, err := c.holds.GiveBack(ctx, &pb.GiveBackRequest{Scope: s.String(), Lineage: lineage})
+	if status.Code(err) == codes.Unimplemented {
+		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to give a scope back (" + string(ability.Keeps) + ")"}
+	}
+	if err != nil {
+		return false, toCallError(ctx, err)
+	}
+	return m.GetGivenBack(), nil
+}
+
+// checkSidecarSupportsKeep refuses a request for a keep that the sidecar would ignore. Other
+// requests cost no call.
+func (c *Client) checkSidecarSupportsKeep(ctx context.Context, r *pb.HoldRequest) error {
+	if r.GetKeepFor() == nil && !r.GetIfKept() {
+		return nil
+	}
+	st, err := c.api.Status(ctx, &pb.StatusRequest{})
+	if err == nil {
+		err = ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), r)
+	}
+	if err != nil {
+		return cmp.Or(ctx.Err(), toClientError(err))
+	}
+	return nil
+}
+
+// recordKeepResult reads from the last event of a release whether each scope is kept.
+func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) error {
+	if h.request.GetKeepFor() == nil || !r.GetSucceeded() || r.GetNoWait() || r.GetHandOnTo() != "" {
+		return nil
+	}
+	var first time.Time
+	for _, m := range append([]*pb.HoldEvent{last}, last.GetMore()...) {
+		if m.GetReason() != string(ownership.Kept) {
+			return &RefusedError{
+				Reason: string(ownership.NotKept), Scope: m.GetScope(),
+				Detail: fmt.Sprintf("%s is not kept: %s", m.GetScope(), cmp.Or(m.GetDetail(), m.GetReason())),
+			}
+		}
+		if until := m.GetHolder().GetUntil().AsTime(); first.IsZero() || until.Before(first) {
+			first = until
+		}
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.kept = first
+	return nil
+}
+
+// Detach lets the hold outlive this process, for d and at most 24 hours. Other processes of the same
+// user share the lease with Parent, or with its Job and a part of its Lineage, and release it by its Key.
+// If nobody does, the hold ends unclean after d. The context of the Hold ends, and the Hold follows no
+// event any more. After an error the hold ends, unless the sidecar had detached it already.
+//
+// If the sidecar does not respond, Detach retries until the hard deadline, or with Grace until the end of
+// the grace. Errors: ErrUnreachable, *RefusedError, ctx's.
+func (h *Hold) Detach(ctx context.Context, d time.Duration) error {
+	return h.DetachToProcess(ctx, d, 0)
+}
+
+// DetachToProcess is Detach, and the hold also ends unclean when the process pid ends. That is one of the
+// same user, or an ancestor of this one. 0 names none.
+func (h *Hold) DetachToProcess(ctx context.Context, d time.Duration, pid int32) error {
+	h.mu.Lock()
+	h.released = true // the stream is not opened again, which would bind the hold to it
+	r, deadline := &pb.DetachRequest{HoldKey: h.last.GetHoldKey(), Detach: durationpb.New(d), Pid: pid}, h.event.Deadline
+	if h.request.GetGrace() {
+		deadline = h.event.finalDeadline()
+	}
+	h.mu.Unlock()
+	h.cancelContext(nil)
+	h.markEnded()
+	defer h.cancel()
+	if err := h.c.detachHold(ctx, r, deadline); err != nil {
+		return fmt.Errorf("detach %s: %w", h.scope, err)
+	}
+	return nil
+}
+
+// Extend lets the detached hold with this key last for d from now on, and at most 24 hours.
+// Errors: ErrUnreachable, *RefusedError, ctx's.
+func (c *Client) Extend(ctx context.Context, key string, d time.Duration) error {
+	return c.detachHold(ctx, &pb.DetachRequest{HoldKey: key, Detach: durationpb.New(d)}, c.clock.Boot().Add(reconnectTimeout))
+}
+
+// detachHold retries until the deadline while the sidecar does not respond.
+func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline boottime.Instant) error {
+	pauses := clock.NewBackoff(firstPause, maxPause, 0)
+	for {
+		_, err := c.holds.Detach(ctx, r)
+		switch code := status.Code(err); {
+		case err == nil:
+			return nil
+		case code == codes.Unimplemented:
+			return &RefusedError{Reason: string(ownership.UpgradeNeeded), Detail: "this sidecar is too old: it cannot detach a hold; upgrade the sidecar"}
+		case code != codes.Unavailable || !c.clock.Boot().Before(deadline):
+			return toCallError(ctx, err)
+		}
+		if clock.Wait(ctx, c.clock, pauses.NextBackOff()) != nil {
+			return ctx.Err()
+		}
+	}
 }
