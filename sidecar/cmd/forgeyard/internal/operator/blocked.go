@@ -12,7 +12,9 @@ import (
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
@@ -142,4 +144,133 @@ func formatWithoutFlag(scopes ...*pb.ClosedState) string {
 	}
 	slices.Sort(silent)
 	return show.Yes(len(silent) > 0, " --without "+strings.Join(slices.Compact(silent), ","), "")
+}
+
+// causeUnknownOutcome is the cause of a closure whose nodes have reported an effect without an outcome.
+const causeUnknownOutcome = "unknown-outcome"
+
+// describeUnknownEffect names an effect without an outcome, and says why it has none.
+func describeUnknownEffect(m *pb.Effect) string {
+	name := fmt.Sprintf("effect %s of %s", m.GetId(), show.When(m.GetStartedAt()))
+	e, err := wire.FromEffect(m)
+	if err != nil {
+		return name + " has an unknown outcome"
+	}
+	return name + ": " + e.DescribeUnknown()
+}
+
+// describeClosure says why s is closed, and names each effect without an outcome. If one effect is the
+// whole cause, one line does both.
+func describeClosure(s *pb.ClosedState) []string {
+	state := s.GetScope() + " is " + strings.TrimSuffix(s.GetState(), "-for-reconciliation")
+	calls := s.GetClosure().GetCalls()
+	effects, err := wire.FromEffects(calls)
+	if err == nil && len(effects) == 1 && s.GetClosure().GetCause() == causeUnknownOutcome {
+		return []string{fmt.Sprintf("%s: %s (effect of %s)", state, effects[0].DescribeUnknown(), show.When(calls[0].GetStartedAt()))}
+	}
+	lines := []string{state + ": " + s.GetReason()}
+	for _, e := range calls {
+		lines = append(lines, describeUnknownEffect(e))
+	}
+	return lines
+}
+
+// adviseReopen returns the next step at a closed scope, and the setting that prevents a repeat. calls are
+// its effects without an outcome. It returns nothing for a response that it cannot read.
+func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []string {
+	record, err := wire.FromClosed(s)
+	if err != nil {
+		return nil
+	}
+	open, err := wire.FromEffects(calls)
+	if err != nil {
+		return nil
+	}
+	step := "check the provider, then: " + lease.ReopenCommand(record, open, silent)
+	if s.GetReopenDenied() {
+		step = lease.AskOperator
+	}
+	prevention := lease.BlockPrevention(open)
+	if prevention == "" {
+		return []string{step}
+	}
+	return []string{step, prevention}
+}
+
+// writeEvidenceNextStep ends the evidence of a blocked scope that nobody holds and no reset hook takes.
+// reportsDue is what is left of the pause after a data loss.
+func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duration) {
+	if e.GetScope().GetState() != string(lease.Blocked) || e.GetHolder() != nil {
+		return
+	}
+	for _, l := range e.GetUnsettled() {
+		if ended, err := wire.FromLease(l); err == nil && ended.IsResetDue() {
+			return
+		}
+	}
+	if reportsDue > 0 {
+		g.Line("\nThe nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", reportsDue)
+		return
+	}
+	var calls []*pb.Effect
+	for _, r := range e.GetEffects() {
+		switch effect.State(r.GetEffect().GetState()) {
+		case effect.Planned, effect.Started, effect.Unknown:
+			calls = append(calls, r.GetEffect())
+		case effect.Succeeded, effect.Failed, effect.Reconciled:
+		}
+	}
+	g.Line("")
+	for _, line := range adviseReopen(e.GetScope(), calls, e.GetSilentNodes()) {
+		g.Line("%s", line)
+	}
+}
+
+// maxNamedNodes is how many nodes a message names.
+const maxNamedNodes = 5
+
+func newEffectsCommand(a *cli.App) *cobra.Command {
+	r := &pb.ListEffectsRequest{}
+	cmd := &cobra.Command{Use: "effects", Short: "List effects: the writes to providers that the sidecars have recorded", Args: cmdline.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				list, err := cli.ReadPages(cmd.Context(), cli.Pages{SizeField: "page_size"}, r, c.ListEffects)
+				if err != nil {
+					return err
+				}
+				if cli.Empty(list) {
+					defer warnOfUnusedScope(a, cmd, c, r.GetScope())
+				}
+				return printEffects(a, list)
+			})
+		}}
+	cmd.Flags().StringVar(&r.Scope, "scope", "", "only this scope")
+	cmd.Flags().StringVar(&r.Node, "node", "", "only this node")
+	cmd.Flags().StringVar(&r.State, "state", "", "only this state: planned, started, succeeded, failed, unknown or reconciled")
+	cmd.Flags().Int32Var(&r.Limit, "limit", 0, "maximum number of effects of each node, at most 1000 (0: 100)")
+	return cmd
+}
+
+func printEffects(a *cli.App, list *pb.ListEffectsResponse) error {
+	for _, nodes := range []*[]string{&list.UnreachableNodes, &list.CutNodes} { // every page names them
+		*nodes = slices.Compact(slices.Sorted(slices.Values(*nodes)))
+	}
+	err := a.Print(list, func(g *show.Grid) {
+		writeEffectRows(g, list.GetEffects())
+		for _, n := range list.GetUnreachableNodes() {
+			g.Line("node %s did not respond; its effects are missing from this list", n)
+		}
+	})
+	if cut := list.GetCutNodes(); len(cut) > 0 {
+		a.Say("older effects are missing from the nodes %s%s; raise --limit, at most to 1000, or use --scope or --state",
+			strings.Join(cut[:min(len(cut), maxNamedNodes)], ", "), show.Yes(len(cut) > maxNamedNodes, " and others", ""))
+	}
+	return err
+}
+
+func writeEffectRows(g *show.Grid, effects []*pb.Effect) {
+	g.Row("EFFECT", "SCOPE", "EPOCH", "NODE", "PROVIDER", "OPERATION", "STATE", "REASON", "STATUS", "STARTED")
+	for _, e := range effects {
+		g.Row(e.GetId(), e.GetScope(), e.GetEpoch(), e.GetNode(), e.GetProvider(), e.GetOperation(), e.GetState(), e.GetReason(), show.Number(e.GetStatus()), show.When(e.GetStartedAt()))
+	}
 }

@@ -185,3 +185,79 @@ func printForceReleaseResult(a *cli.App, r *pb.ForceReleaseResponse) error {
 		}
 	})
 }
+
+func newPreviewCommand(a *cli.App) *cobra.Command {
+	r := &pb.PreviewRequest{}
+	cmd := &cobra.Command{Use: "preview <scope>...", Short: "Show the policy that a request would get, and the rules that set it", Args: cobra.MinimumNArgs(1),
+		Example: "  forgeyard preview acme/environment:prod --operation rollback",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.Scopes = args
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				answer, err := c.Preview(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(answer, func(g *show.Grid) { writePreview(g, answer) })
+			})
+		}}
+	cmd.Flags().StringVar(&r.Operation, "operation", "", "kind of operation, for example rollback")
+	cmd.Flags().StringVar(&r.Mode, "mode", "", lease.ModeNames()+"; empty: the mode of the policy")
+	cmd.Flags().Int32Var(&r.Priority, "priority", 0, "higher priorities are served earlier")
+	return cmd
+}
+
+func writePreview(g *show.Grid, r *pb.PreviewResponse) {
+	unsupersedable := show.Yes(r.GetReplaceable(), "a newer request may replace it while it waits", "never superseded")
+	g.Line("mode %s, waits up to %s, %s (policy version %d)", r.GetMode(), show.Span(r.GetMaxWait()),
+		show.Yes(r.GetSupersedable(), "a newer request may replace it", unsupersedable), r.GetPolicyVersion())
+	for _, d := range r.GetDecisions() {
+		need := d.GetRequirement()
+		if d.GetOf() > 0 {
+			need = fmt.Sprintf("%s, %d of %d", need, d.GetUnits(), d.GetOf())
+		}
+		g.Line("\n%s", d.GetScope())
+		why := d.GetWhy()
+		g.Row("  requirement", need, why["requirement"])
+		g.Row("  mode", d.GetMode(), why["mode"])
+		g.Row("  supersedable", show.Yes(d.GetSupersedable(), "yes", "no"), why["supersedable"])
+		g.Row("  priority", fmt.Sprintf("0 to %d", d.GetMaxPriority()), why["max_priority"])
+		g.Row("  wait", "up to "+show.Span(d.GetMaxWait()), why["wait_timeout"])
+		if from, set := why["confine"]; set {
+			g.Row("  confine", "required", from)
+		}
+		if from, set := why["pass_for"]; set {
+			g.Row("  pass_for", show.Span(d.GetPassFor()), from)
+		}
+	}
+}
+
+func newLowerOrdinalCommand(a *cli.App) *cobra.Command {
+	r := &pb.LowerOrdinalRequest{}
+	cmd := &cobra.Command{
+		Use: "lower-ordinal <scope>", Short: "Correct the highest successful ordinal (build number) of a scope",
+		Long: "After a run with --ordinal has succeeded, runs with a lower ordinal are rejected as\n" +
+			"outdated, except rollbacks. This command lowers that number after a mistyped\n" +
+			"--ordinal, so that runs with smaller ordinals are accepted again. The current\n" +
+			"holder keeps its lease, and its ordinal counts when it succeeds.",
+		Example: "  forgeyard lower-ordinal acme/environment:prod --from 20261217 --to 412 --reason 'the date instead of the build number'",
+		Args:    cobra.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			r.CommandId, r.Scope = ulid.Make().String(), args[0]
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				got, err := c.LowerOrdinal(cmd.Context(), r)
+				if err != nil {
+					return err
+				}
+				return a.Print(got, func(g *show.Grid) { g.Line("%s: %s", r.GetScope(), got.GetAnswer().GetDetail()) })
+			})
+		},
+	}
+	cmd.Flags().Uint64Var(&r.From, "from", 0, "highest successful ordinal, as explain shows it (required)")
+	r.To = new(uint64)
+	cmd.Flags().Uint64Var(r.To, "to", 0, "correct highest ordinal; 0: none has succeeded (required)")
+	cmd.Flags().StringVar(&r.Reason, "reason", "", "reason for the audit log (required)")
+	for _, name := range []string{"from", "to", "reason"} {
+		_ = cmd.MarkFlagRequired(name)
+	}
+	return cmd
+}

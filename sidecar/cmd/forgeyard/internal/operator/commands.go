@@ -1,0 +1,275 @@
+package operator
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"unicode"
+
+	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+	"google.golang.org/protobuf/proto"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
+	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/subject"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
+)
+
+// AddCommands adds the operators' commands to the program, by task. They also stay below
+// `concurrency`, where a usage error keeps its released exit code.
+func AddCommands(a *cli.App, root *cobra.Command) {
+	for _, c := range addTaskGroups(a, root) {
+		cmdline.StrictUsage(c)
+	}
+	prefix := cli.NewParentCommand("concurrency", "Optional prefix of the operator commands, such as leases and explain")
+	addTaskGroups(a, prefix)
+	root.AddCommand(prefix)
+	cmdline.AddCommandGroup(root, inspectGroup, newScopesCommand(a), newDevicesCommand(a))
+	cmdline.AddCommandGroup(root, nodesGroup, newTokenCommand(a))
+}
+
+// Titles in the help that have commands with and without the prefix.
+const (
+	inspectGroup = "Inspect"
+	nodesGroup   = "Manage nodes"
+)
+
+// addTaskGroups adds the commands that have both spellings, and returns them.
+func addTaskGroups(a *cli.App, parent *cobra.Command) (added []*cobra.Command) {
+	add := func(title string, commands ...*cobra.Command) {
+		cmdline.AddCommandGroup(parent, title, commands...)
+		added = append(added, commands...)
+	}
+	add(inspectGroup, newDoctorCommand(a), newStatusCommand(a), newLeasesCommand(a), newWaitersCommand(a), newExplainCommand(a),
+		newEffectsCommand(a), newIdempotencyCommand(a), newAuditCommand(a), newPreviewCommand(a), newGroupCommand(a))
+	add("Unblock a scope or a queue", newForceReleaseCommand(a), newBlockedCommand(a), newReopenCommand(a), newEvidenceCommand(a),
+		newReconcileCommand(a), newResolveCommand(a), newLowerOrdinalCommand(a), newPrioritizeCommand(a))
+	add("Reserve, freeze and drain", newReservationCommands(a)...)
+	add(nodesGroup, newNodesCommand(a))
+	for _, path := range []string{
+		"explain", "preview", "reserve", "freeze", "drain", "unfreeze", "undrain", "reservations renew", "reservations release", "idempotency resolve",
+		"force-release", "reopen", "evidence", "reconcile", "resolve", "lower-ordinal", "prioritize",
+	} {
+		cli.FindsOwner(findSubcommand(parent, path))
+	}
+	for _, path := range []string{"leases", "waiters", "nodes", "effects", "idempotency", "reservations", "blocked"} {
+		cli.ListsAnySite(findSubcommand(parent, path))
+	}
+	return added
+}
+
+// findSubcommand returns the command with these words below parent. It panics if there is none.
+func findSubcommand(parent *cobra.Command, path string) *cobra.Command {
+	for name := range strings.FieldsSeq(path) {
+		all := parent.Commands()
+		parent = all[slices.IndexFunc(all, func(c *cobra.Command) bool { return c.Name() == name })]
+	}
+	return parent
+}
+
+func newStatusCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{Use: "status", Short: "Show the status of the authority", Args: cmdline.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+				r, err := c.GetStatus(cmd.Context(), &pb.GetStatusRequest{})
+				if err != nil {
+					return err
+				}
+				return a.Print(r, func(g *show.Grid) {
+					g.Row("authority", r.GetAuthorityId())
+					g.Row("software", r.GetSoftware())
+					g.Row("store", r.GetStore())
+					g.Row("generation", r.GetGeneration())
+					g.Row("nodes connected", r.GetNodesConnected())
+					g.Row("sessions alive", r.GetSessionsAlive())
+					g.Row("leases live", r.GetLeasesLive())
+					g.Row("leases draining", r.GetLeasesDraining())
+					g.Row("scopes closed", r.GetScopesBlocked())
+					g.Row("expiry pause", show.Yes(r.GetTimePause(), "yes, for "+show.Span(r.GetTimePauseRemaining()), "no"))
+				})
+			})
+		}}
+}
+
+// newGroupCommand makes the scope from its arguments. It needs neither the authority nor
+// the sidecar.
+func newGroupCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: "group <tenant> <type>=<value>...", Short: "Print the scope of a workflow group", Args: cobra.MinimumNArgs(2),
+		Long: "Print the scope of the workflow group for a project, environment, component or\n" +
+			"branch, or for types of your own. The order of the arguments does not matter.",
+		Example: `  forgeyard run --scope "$(forgeyard group acme project=shop branch=$BRANCH)" -- make test`,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var parts []subject.Part
+			for i, text := range args[1:] {
+				typ, value, ok := strings.Cut(text, "=")
+				if !ok { // it may be a secret: say where it is, not what
+					return &cli.ExitError{Code: cli.ExitUsage, Text: fmt.Sprintf("argument %d: must read type=value, for example project=shop", i+2)}
+				}
+				parts = append(parts, subject.Part{Type: subject.Type(typ), Value: value})
+			}
+			s, err := subject.Group(args[0], parts...)
+			if err != nil {
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			}
+			fmt.Fprintln(a.Out, s)
+			return nil
+		},
+	}
+}
+
+// listMethod is a list method of the client's interface.
+type listMethod[Q proto.Message, R cli.Page] func(pb.ConcurrencyServiceClient, context.Context, Q, ...grpc.CallOption) (R, error)
+
+// makeListCommand makes cmd print all pages of a list. rows names its rows in the plural.
+func makeListCommand[Q proto.Message, R cli.Page](a *cli.App, cmd *cobra.Command, rows string, request Q, method listMethod[Q, R], table func(*show.Grid, R)) *cobra.Command {
+	var pages cli.Pages
+	pages.Flags(cmd, rows)
+	cmd.Args = cmdline.NoArgs
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+			list, err := cli.ReadPages(cmd.Context(), pages, request, func(ctx context.Context, r Q, _ ...grpc.CallOption) (R, error) { return method(c, ctx, r) })
+			if err != nil {
+				return toOutdatedFilterError(cmd.Context(), c, scopeFilterOf(request), err)
+			}
+			if err := a.PrintList(pages, list, func(g *show.Grid) { table(g, list) }); err != nil {
+				return err
+			}
+			if cli.Empty(list) {
+				warnOfUnusedScope(a, cmd, c, scopeFilterOf(request))
+			}
+			return nil
+		})
+	}
+	return cmd
+}
+
+// scopeFilterOf returns the filter scope of a request, if it has one.
+func scopeFilterOf(request proto.Message) string {
+	if r, ok := request.(interface{ GetScope() string }); ok {
+		return r.GetScope()
+	}
+	return ""
+}
+
+// toOutdatedFilterError replaces the error with which an authority of the first release refuses a pattern
+// as a malformed scope.
+func toOutdatedFilterError(ctx context.Context, c pb.ConcurrencyServiceClient, filter string, refusal error) error {
+	if status.Code(refusal) != codes.InvalidArgument || !strings.Contains(filter, "*") {
+		return refusal
+	}
+	if st, err := c.GetStatus(ctx, &pb.GetStatusRequest{}); err != nil || slices.Contains(st.GetAbilities(), string(ability.ListFilters)) {
+		return refusal
+	}
+	return &ability.OutdatedError{Side: ability.Authority, Unknown: "patterns in lists"}
+}
+
+// The help of the filters that several lists have.
+const (
+	scopeFilterHelp  = "only this scope, or the scopes that match a pattern such as 'acme/environment:eu-*'"
+	tenantFilterHelp = "only this tenant"
+	holderFilterHelp = "only this holder, such as deployment:web-42, or this kind of holder"
+	searchFilterHelp = "only rows with this text in scope, holder, node or id"
+)
+
+// warnOfUnusedScope says when a list is empty because its scope or pattern is not known. It is only
+// a hint, so it ignores other errors.
+func warnOfUnusedScope(a *cli.App, cmd *cobra.Command, c pb.ConcurrencyServiceClient, filter string) {
+	switch {
+	case filter == "":
+	case strings.Contains(filter, "*"):
+		if list, err := c.ListLeases(cmd.Context(), &pb.ListLeasesRequest{Scope: filter, Ended: true, Limit: 1}); err == nil && cli.Empty(list) {
+			a.Say("pattern %s: no lease is on record for a scope that matches it and that you can see; check the spelling", filter)
+		}
+	default:
+		if _, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: filter}); status.Code(err) == codes.NotFound {
+			a.Say("%s", formatNotFoundWithSuggestions(a, cmd, filter, err))
+		}
+	}
+}
+
+// formatNotFoundWithSuggestions returns the message for a scope that was not found, with known ones
+// that are alike.
+func formatNotFoundWithSuggestions(a *cli.App, cmd *cobra.Command, mistyped string, notFound error) string {
+	text := status.Convert(notFound).Message()
+	kind, _, _ := strings.Cut(mistyped, ":")
+	known, _ := a.CompleteScopes(cmd, nil, kind+":")
+	if close := findSimilarScopes(mistyped, known); len(close) > 0 {
+		text += "; did you mean " + strings.Join(close, " or ") + "?"
+	}
+	return text
+}
+
+// minComparedNameLength is the length of the shortest name that is compared: short names are alike by chance.
+const minComparedNameLength = 4
+
+// findSimilarScopes returns the scopes that differ from a mistyped one by one character of the name, or by two
+// that are swapped.
+func findSimilarScopes(mistyped string, known []string) []string {
+	var out []string
+	own, name, _ := strings.Cut(mistyped, ":")
+	for _, scope := range known {
+		other, text, _ := strings.Cut(scope, ":")
+		if scope != mistyped && own == other && min(len(name), len(text)) >= minComparedNameLength && differByOneTypo(name, text) {
+			out = append(out, scope)
+		}
+	}
+	return out
+}
+
+// differByOneTypo reports whether two names differ by one typing error. Names that differ by a digit are
+// mostly both right, such as those of two previews.
+func differByOneTypo(a, b string) bool {
+	x, y := []rune(a), []rune(b)
+	for len(x) > 0 && len(y) > 0 && x[0] == y[0] {
+		x, y = x[1:], y[1:]
+	}
+	for len(x) > 0 && len(y) > 0 && x[len(x)-1] == y[len(y)-1] {
+		x, y = x[:len(x)-1], y[:len(y)-1]
+	}
+	if strings.ContainsFunc(string(x)+string(y), unicode.IsDigit) {
+		return false
+	}
+	swapped := len(x) == 2 && len(y) == 2 && x[0] == y[1] && x[1] == y[0]
+	return swapped || len(x) <= 1 && len(y) <= 1
+}
+
+// originColumns says whether a table has the columns of an origin. They are optional, because links are
+// long and scripts read the last column.
+type originColumns bool
+
+func (w *originColumns) addFlag(cmd *cobra.Command) {
+	cmd.Flags().BoolVarP((*bool)(w), "wide", "w", false, "add who started each job, and the link to its page")
+}
+
+// writeHeader writes the titles of a table.
+func (w originColumns) writeHeader(g *show.Grid, titles ...any) {
+	if w {
+		titles = append(titles, "BY", "LINK")
+	}
+	g.Row(titles...)
+}
+
+// writeRow writes the cells of a holder with this origin.
+func (w originColumns) writeRow(g *show.Grid, o *pb.Origin, cells ...any) {
+	if w {
+		cells = append(cells, o.GetBy(), o.GetLink())
+	}
+	g.Row(cells...)
+}
+
+// writeOriginLines names the job of each waiter that has an origin.
+func writeOriginLines(g *show.Grid, waiters []*pb.Waiting) {
+	for _, w := range waiters {
+		if origin := wire.FromOrigin(w.GetOrigin()).String(); origin != "" {
+			g.Line("  the job of %s: %s", show.Holder(w.GetHolder()), origin)
+		}
+	}
+}
