@@ -9,8 +9,16 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/spf13/cobra"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/joblog"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
 // Exit codes with a meaning of their own: of timeout(1), and of shells and the
@@ -82,4 +90,35 @@ func (c *CodeRanges) Add(text string) error {
 		*c = append(*c, codeRange{first, last})
 	}
 	return nil
+}
+
+// WithExitReporting makes the end of a command visible to its caller. A failure of its own is marked in the log
+// of a CI job. An interrupt on a terminal ends this process by INT, so that a script or a loop ends
+// too; its shell still reports 130.
+func WithExitReporting(a *cli.App, cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := run(cmd, args)
+		exit, ok := errors.AsType[*cli.ExitError](err)
+		if !ok {
+			return err
+		}
+		if exit.Text != "" {
+			joblog.Of(a.Process).Failure(cmd.CommandPath(), exit.Text)
+		}
+		if exit.Code == cli.ExitInterrupted && slices.ContainsFunc(runsupervisor.StandardFiles(), supervise.InForeground) {
+			exit.Die = supervise.DieOfInterrupt
+		}
+		return err
+	}
+	return cmd
+}
+
+// WithResult reports a result for the history of the scope. Unlike client.Succeeded, it records no ordinal
+// and keeps no scope.
+func WithResult(result lease.JobResult) client.Ending {
+	return func(r *pb.LocalReleaseRequest) {
+		r.Result = string(result.Status)
+		r.ExitCode = int32(result.ExitCode)
+	}
 }

@@ -4,13 +4,19 @@ package wrap
 
 import (
 	"cmp"
+	"context"
 	"crypto/rand"
 	"fmt"
+	"slices"
 	"strings"
+	"time"
 	"unicode/utf8"
 
 	"golang.org/x/sys/unix"
 
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -48,4 +54,117 @@ func IsOfInheritedPipeline(p cli.Process, lineage string) bool {
 	own, _, _ := strings.Cut(lineage, "/")
 	inherited, _, _ := strings.Cut(p.Env(LineageVariable, ""), "/")
 	return own == inherited
+}
+
+// AcquiredVariable tells later steps which leases `forgeyard acquire` has left to them, as words of the
+// form scope=lease. It holds no secret.
+const AcquiredVariable = cli.OwnPrefix + "ACQUIRED"
+
+// EndedMark follows a lease in AcquiredVariable that had ended before the last `forgeyard acquire`. An
+// earlier step may have released it, so `forgeyard release` does not count it as lost.
+const EndedMark = ",ended"
+
+// LineageVariable names the operation that a run belongs to, for the runs inside it.
+const LineageVariable = cli.OwnPrefix + "LINEAGE"
+
+// AcquiredLeases returns the ids of the leases in AcquiredVariable, by scope.
+func AcquiredLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, true) }
+
+// UnendedLeases is Acquired without the leases that have EndedMark.
+func UnendedLeases(p cli.Process) map[string]string { return parseAcquiredLeases(p, false) }
+
+func parseAcquiredLeases(p cli.Process, endedToo bool) map[string]string {
+	leases := map[string]string{}
+	for _, word := range strings.Fields(p.Env(AcquiredVariable, "")) {
+		word, ended := strings.CutSuffix(word, EndedMark)
+		if at := strings.LastIndexByte(word, '='); at > 0 && (endedToo || !ended) {
+			leases[word[:at]] = word[at+1:]
+		}
+	}
+	return leases
+}
+
+// A sidecar that restarts keeps its holds for about restartTimeout.
+const (
+	restartTimeout    = 10 * time.Second
+	restartRetryPause = 100 * time.Millisecond
+)
+
+// RetryDuringRestart retries a call while the sidecar is unavailable, for as long as a restart may take.
+// Errors: client.ErrUnreachable with the gRPC status of the call.
+func RetryDuringRestart(ctx context.Context, call func(context.Context) error) error {
+	c := clock.System()
+	for until := c.Boot().Add(restartTimeout); ; {
+		err := call(ctx)
+		if err == nil {
+			return nil
+		}
+		if !isUnavailable(err) || !c.Boot().Before(until) || clock.Wait(ctx, c, restartRetryPause) != nil {
+			return fmt.Errorf("%w: %w", client.ErrUnreachable, err)
+		}
+	}
+}
+
+// ListHolds returns the holds of this user on this machine. Errors: as for RetryDuringRestart.
+func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+	ctx, giveUp := context.WithTimeout(ctx, OutcomeTimeout)
+	defer giveUp()
+	var r *pb.StatusResponse
+	err := RetryDuringRestart(ctx, func(ctx context.Context) (err error) {
+		r, err = c.API().Status(ctx, &pb.StatusRequest{})
+		return err
+	})
+	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" }), err
+}
+
+// IsHeld reports whether a hold has not ended. A suspended one has not.
+func IsHeld(h *pb.HoldEvent) bool {
+	return h.GetState() == string(ownership.Owned) || h.GetState() == string(ownership.Uncertain)
+}
+
+// AcquiredHolds returns the holds of `forgeyard acquire` for this lease that have not ended, the oldest first.
+func AcquiredHolds(holds []*pb.HoldEvent, lease string) []*pb.HoldEvent {
+	return slices.DeleteFunc(slices.Clone(holds), func(h *pb.HoldEvent) bool { return h.GetLease() != lease || h.GetDetachedFor() == nil || !IsHeld(h) })
+}
+
+// StillAcquired reports whether there is such a hold.
+func StillAcquired(holds []*pb.HoldEvent, lease string) bool {
+	return len(AcquiredHolds(holds, lease)) > 0
+}
+
+// AcquiredKey returns the key of the hold that `forgeyard acquire` has left with this lease. Its error
+// is a *cli.ExitError.
+func AcquiredKey(ctx context.Context, a *cli.App, c *client.Client, scope, lease string) (string, error) {
+	holds, err := ListHolds(ctx, c)
+	if err != nil {
+		return "", HoldsNotListed(a, err)
+	}
+	return FindAcquiredKey(holds, scope, lease)
+}
+
+// HoldsNotListed returns the error of a step for which ListHolds has failed.
+func HoldsNotListed(a *cli.App, err error) *cli.ExitError {
+	return &cli.ExitError{Code: cli.ExitUnreachable, Text: DescribeUnreachable(a.Socket, err) + "; the command was not started"}
+}
+
+// FindAcquiredKey is AcquiredKey for holds that are listed already.
+func FindAcquiredKey(holds []*pb.HoldEvent, scope, lease string) (string, error) {
+	for _, h := range holds {
+		switch {
+		case h.GetLease() != lease || h.GetDetachedFor() == nil:
+		case h.GetSupersededBy() != "":
+			by := wire.FromHolder(h.GetSupersededByHolder())
+			return "", &cli.ExitError{Code: cli.ExitSuperseded, Text: fmt.Sprintf("%s was superseded by %s; the command was not started", scope, by)}
+		case IsHeld(h):
+			return h.GetHoldKey(), nil
+		}
+	}
+	return "", AcquiredEnded(scope, lease)
+}
+
+// AcquiredEnded returns the error of a step that was to work under a lease of `forgeyard acquire`.
+func AcquiredEnded(scope, lease string) *cli.ExitError {
+	return &cli.ExitError{Code: cli.ExitLost, Text: fmt.Sprintf(
+		"%s: lease %s of `forgeyard acquire` has ended, or is not on this machine; the command was not started. "+
+			"See `forgeyard explain %[2]s`. To continue under a new lease, acquire the scope again or unset %s", scope, lease, AcquiredVariable)}
 }

@@ -1,0 +1,169 @@
+//go:build linux
+
+package wrap
+
+import (
+	"context"
+	gobuildinfo "debug/buildinfo"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"syscall"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+)
+
+// selfExe is this program, also when its file was replaced or removed since it was started.
+const selfExe = "/proc/self/exe"
+
+// smallSupervisor starts faster than this program. It is optional.
+const smallSupervisor = "forgeyard-supervisor"
+
+// Supervisor is the path of the program for the other processes of a run.
+type Supervisor string
+
+// FindSupervisor returns smallSupervisor if it lies beside this program, can be trusted and is of the same
+// build, or else this program. Only who can replace this program can replace a trusted file after the check.
+// Call it just before each start: an upgrade may have replaced the file.
+func FindSupervisor() Supervisor {
+	self, err := os.Executable()
+	if err != nil {
+		return selfExe
+	}
+	small := filepath.Join(filepath.Dir(self), smallSupervisor)
+	file, fileErr := os.Lstat(small)
+	own, ownErr := os.Stat(selfExe)
+	if fileErr != nil || ownErr != nil || !isTrusted(file, own) || unix.Access(small, unix.X_OK) != nil {
+		return selfExe
+	}
+	build, err := gobuildinfo.ReadFile(small)
+	ownBuild, hasOwnBuild := debug.ReadBuildInfo()
+	if err != nil || !hasOwnBuild {
+		return selfExe
+	}
+	// Not buildinfo.Read: many different builds have the version that it returns.
+	if !isSameBuild(build, buildinfo.From(ownBuild), file.ModTime().Equal(own.ModTime())) {
+		return selfExe
+	}
+	return Supervisor(small)
+}
+
+// File returns the path for a link that other programs follow.
+func (s Supervisor) File() string {
+	if s != selfExe {
+		return string(s)
+	}
+	self, _ := os.Executable() // an empty target fails the link
+	return self
+}
+
+// isTrusted reports whether file is a plain file that only root and the owner of this program can
+// change, and that runs with the rights of its caller.
+func isTrusted(file, own fs.FileInfo) bool {
+	owner := file.Sys().(*syscall.Stat_t).Uid
+	return file.Mode()&^0o755 == 0 && (owner == 0 || owner == own.Sys().(*syscall.Stat_t).Uid)
+}
+
+// isSameBuild reports whether a program is smallSupervisor, built from the same source as this
+// one. A build without git information, or of a modified checkout, does not name its source.
+// Then both files must also have the same modification time, which `make build` and the packages give them.
+func isSameBuild(small *debug.BuildInfo, own buildinfo.Info, sameTime bool) bool {
+	namesSource := own.Version != buildinfo.Unknown && !own.Modified
+	return path.Base(small.Path) == smallSupervisor && small.GoVersion == runtime.Version() &&
+		slices.Contains(small.Settings, debug.BuildSetting{Key: "GOARCH", Value: runtime.GOARCH}) &&
+		buildinfo.From(small) == own && (namesSource || sameTime)
+}
+
+// StartSupervised starts a command below a second supervisor process, so that after kill -9 of
+// either one, the other ends the command. With a cgroup, a third process does that when both are
+// killed. They hold the descriptor keep open until then, unless it is zero.
+func StartSupervised(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	return FindSupervisor().Start(args, env, keep, options...)
+}
+
+// Start is StartSupervised with this supervisor.
+func (s Supervisor) Start(args, env []string, keep uintptr, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	if _, err := supervise.Find(args[0]); err != nil {
+		return nil, fmt.Errorf("start %s: %w", args[0], err)
+	}
+	spec := supervise.Spec{
+		Path: string(s), Args: runsupervisor.InnerArguments(keep, args), Env: addSidecarToNoProxy(env),
+		Files: runsupervisor.StandardFiles(), Keep: keep, Inner: true, Terminal: true, Watcher: []string{runsupervisor.ProcessName, runsupervisor.WatchCommand},
+	}
+	for _, apply := range options {
+		apply(&spec)
+	}
+	return supervise.Start(spec)
+}
+
+// NewSuperviseCommand is the parent of the command. Only a run starts it, hence it is hidden.
+func NewSuperviseCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: runsupervisor.InnerCommand + " PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		RunE: func(cmd *cobra.Command, args []string) error {
+			if len(args) > 0 && confine.IsArgument(args[0]) {
+				return enterNetwork(cmd.Context(), a, args)
+			}
+			switch code, err := runsupervisor.RunInner(args, a.Environ); {
+			case errors.Is(err, runsupervisor.ErrUsage):
+				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+			case err != nil:
+				return &cli.ExitError{Code: code, Text: err.Error()}
+			case code != 0:
+				return &cli.ExitError{Code: code}
+			}
+			return nil
+		},
+	}
+}
+
+// NewWatchCommand ends what is left in a cgroup after the death of its run.
+func NewWatchCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: runsupervisor.WatchCommand + " DIRECTORY", Hidden: true, Args: cobra.ExactArgs(1),
+		RunE: func(_ *cobra.Command, args []string) error { return runsupervisor.RunWatcher(args[0]) },
+	}
+}
+
+// CheckConfinement says why this machine cannot confine a command.
+func CheckConfinement(env []string) error {
+	return confine.Check(selfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}, env)
+}
+
+// InNetwork makes StartSupervised start the command in the namespace of n.
+func InNetwork(n *confine.Network) func(*supervise.Spec) {
+	return func(s *supervise.Spec) {
+		supervisor := s.Path
+		s.Path = selfExe // the small supervisor cannot set up a namespace
+		s.WatcherPath = supervisor
+		s.Args = slices.Insert(s.Args, 2, n.Argument(), supervisor)
+		s.AddNamespaces = n.AddNamespaces
+	}
+}
+
+// enterNetwork sets up the namespace of the first argument, and becomes the supervisor that the second one
+// names. CheckConfinement passes only the first, and ends this process before that.
+func enterNetwork(ctx context.Context, a *cli.App, args []string) error {
+	supervisor, supervisorArgs := selfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}
+	if len(args) > 1 {
+		supervisor, supervisorArgs = args[1], append(supervisorArgs, args[2:]...)
+	}
+	err := confine.Enter(ctx, args[0], supervisor, supervisorArgs, a.Environ)
+	if errors.Is(err, confine.ErrReported) {
+		return &cli.ExitError{Code: cli.ExitNotStarted}
+	}
+	return &cli.ExitError{Code: cli.ExitNotStarted, Text: err.Error()}
+}
