@@ -10,6 +10,7 @@ import (
 	"os/signal"
 	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -19,6 +20,8 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/moment"
+	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -239,4 +242,100 @@ func acquireFailedError(r *scopeRun, err error) error {
 		return r.finishWithStatus(cli.ExitUnreachable, "unreachable", detail)
 	}
 	return r.finishWithStatus(cli.ExitRefused, string(ownership.Refused), detail)
+}
+
+var errTimeUsedUp = errors.New("--for, counted from --since, has ended during the wait")
+
+func (f *acquireFlags) parseSince(text string) (err error) {
+	f.since, err = moment.Last(text, time.Now())
+	if err != nil {
+		return errors.New(moment.Problem(err))
+	}
+	return nil
+}
+
+// findEndOfLease returns when --for ends if it counts from --since, or else 0. That time often is from the
+// clock of another machine, so one that cannot be right counts as now.
+func (f *acquireFlags) findEndOfLease(r *scopeRun) boottime.Instant {
+	if f.since.IsZero() {
+		return 0
+	}
+	used := max(r.clock.Now().Sub(f.since), 0)
+	if used >= f.limit.Time {
+		r.app.Say("--since %s: --for %s has ended already, so it counts from now. Check the clock of this machine", moment.Format(f.since), show.ShortDuration(f.limit.Time))
+		used = 0
+	}
+	return r.clock.Boot().Add(f.limit.Time - used)
+}
+
+// remainingTime returns how long a lease lasts that is granted now.
+func (f *acquireFlags) remainingTime(r *scopeRun, endsAt boottime.Instant) (time.Duration, error) {
+	if endsAt == 0 {
+		return f.limit.Time, nil
+	}
+	left := endsAt.Sub(r.clock.Boot()).Round(time.Second)
+	if left <= 0 {
+		return 0, errTimeUsedUp
+	}
+	return left, nil
+}
+
+// extension holds what a repeated `forgeyard acquire` extends: the holds of the earlier ones, by lease.
+// Only the variables of an earlier one make a repeat, because unrelated jobs can have one lineage.
+type extension map[string][]*pb.HoldEvent
+
+// planExtension finds the earlier holds on the scopes of the request. If there are any, the request takes
+// the lineage of the job, so that one `forgeyard release` ends all of them.
+func (r *scopeRun) planExtension(holds []*pb.HoldEvent) extension {
+	outer, leases, earlier := r.app.Env(wrap.LineageVariable, ""), r.inheritedLeases(), extension{}
+	if r.flags.lineage != "" && r.flags.lineage != outer {
+		return nil
+	}
+	for _, s := range r.request.scopes {
+		if found := wrap.AcquiredHolds(holds, leases[s.String()]); len(found) > 0 {
+			earlier[leases[s.String()]] = found
+		}
+	}
+	if len(earlier) > 0 {
+		r.request.lineage, r.request.options = outer, append(r.request.options, client.Lineage(outer))
+	}
+	return earlier
+}
+
+// extendHolds lets the earlier holds of these leases last for at least d from now on. It returns how long
+// the shortest of the leases lasts then.
+func (e extension) extendHolds(ctx context.Context, c *client.Client, parts []client.Part, d time.Duration) (time.Duration, error) {
+	var lasts []time.Duration
+	for _, p := range parts {
+		longest := d
+		for _, h := range e[p.Lease()] {
+			left := h.GetDetachedFor().AsDuration()
+			if longest = max(longest, left); left >= d {
+				continue
+			}
+			if err := c.Extend(ctx, h.GetHoldKey(), d); err != nil {
+				return 0, err
+			}
+		}
+		lasts = append(lasts, longest)
+	}
+	return slices.Min(lasts), nil
+}
+
+// coversAll reports whether earlier holds have all of these leases.
+func (e extension) coversAll(parts []client.Part) bool {
+	return !slices.ContainsFunc(parts, func(p client.Part) bool { return len(e[p.Lease()]) == 0 })
+}
+
+// useEarlierAddresses replaces the addresses in variables, which end with the hold of parts.
+func (e extension) useEarlierAddresses(variables map[string]string, parts []client.Part) {
+	for _, p := range parts {
+		for provider, address := range p.Addresses() {
+			for name, value := range variables {
+				if value == address && strings.HasSuffix(name, "ADDR_"+places.Variable(provider)) {
+					variables[name] = e[p.Lease()][0].GetAddresses()[provider]
+				}
+			}
+		}
+	}
 }

@@ -3,17 +3,23 @@
 package run
 
 import (
+	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
@@ -101,4 +107,112 @@ type ignoreWriteErrors struct{ to io.Writer }
 func (w ignoreWriteErrors) Write(p []byte) (int, error) {
 	_, _ = w.to.Write(p)
 	return len(p), nil
+}
+
+// maxCheckOutput is how much of the end of a check's output, and of each line, is kept.
+const maxCheckOutput = 1 << 20
+
+// checkOutput finds the lines "succeeded ID" and "failed ID" in the output of a check, and keeps its end.
+type checkOutput struct {
+	evidence  *pb.Evidence
+	text      []byte
+	line      []byte                   // the last one, until it is complete
+	reports   map[string]*effectReport // by id, for each effect of the evidence
+	ambiguous string                   // the first line that begins with "succeeded" and names no such effect
+}
+
+// effectReport is what a check has printed about one effect.
+type effectReport struct {
+	succeeded bool
+	failed    bool
+	ambiguous string // a line that has other text before "succeeded ID"
+}
+
+func newCheckOutput(evidence *pb.Evidence) *checkOutput {
+	o := &checkOutput{evidence: evidence, reports: map[string]*effectReport{}}
+	for _, reported := range evidence.GetEffects() {
+		o.reports[reported.GetEffect().GetId()] = &effectReport{}
+	}
+	return o
+}
+
+// Write implements io.Writer.
+func (o *checkOutput) Write(p []byte) (int, error) {
+	o.text = appendToTail(o.text, p)
+	for part := range bytes.Lines(p) {
+		if o.line = appendToTail(o.line, part); bytes.HasSuffix(part, []byte("\n")) {
+			o.parseLine()
+		}
+	}
+	return len(p), nil
+}
+
+func appendToTail(tail, p []byte) []byte {
+	if tail = append(tail, p...); len(tail) > 2*maxCheckOutput {
+		return bytes.Clone(tail[len(tail)-maxCheckOutput:])
+	}
+	return tail
+}
+
+func (o *checkOutput) parseLine() {
+	line := strings.TrimSpace(string(o.line))
+	o.line = o.line[:0]
+	if report, at := o.parseKeyword(line, effect.Failed); report != nil && at == 0 {
+		report.failed = true
+	}
+	switch report, at := o.parseKeyword(line, effect.Succeeded); {
+	case report != nil && at == 0:
+		report.succeeded = true
+	case report != nil:
+		report.ambiguous = line
+	case line == string(effect.Succeeded) || strings.HasPrefix(line, string(effect.Succeeded)+" "):
+		o.ambiguous = cmp.Or(o.ambiguous, line)
+	}
+}
+
+// parseKeyword reads a line that ends with "OUTCOME ID". It returns the report of that effect, or nil, and the
+// position of OUTCOME.
+func (o *checkOutput) parseKeyword(line string, outcome effect.State) (report *effectReport, at int) {
+	at = strings.LastIndex(line, string(outcome))
+	if at < 0 {
+		return nil, at
+	}
+	return o.reports[strings.TrimSpace(line[at+len(outcome):])], at
+}
+
+// decideOutcomes returns what the check has printed for each effect without an outcome. One that it has not
+// named stays unknown. It fails if an ambiguous line may have reported a success, whose ordinal would be lost.
+func (o *checkOutput) decideOutcomes() (found []lease.Resolution, err error) {
+	o.parseLine()
+	for _, reported := range o.evidence.GetEffects() {
+		e := reported.GetEffect()
+		report := o.reports[e.GetId()]
+		switch ambiguous := cmp.Or(report.ambiguous, o.ambiguous); {
+		case !(lease.Evidence{Effect: effect.Effect{State: effect.State(e.GetState())}}).Unresolved():
+		case report.succeeded && report.failed:
+			return nil, fmt.Errorf("the check printed both `succeeded %[1]s` and `failed %[1]s`: print only one of them", e.GetId())
+		case report.succeeded:
+			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Succeeded, Seen: "the check of the next job has found it"})
+		case report.failed:
+			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Failed, Seen: "the check of the next job has found that it did not happen"})
+		case ambiguous != "":
+			return nil, fmt.Errorf("the check printed the ambiguous line %.100q: remove it, or print `succeeded %s` on a line of its own if that effect has succeeded", ambiguous, e.GetId())
+		default:
+			found = append(found, lease.Resolution{Effect: e.GetId(), Outcome: effect.Unknown, Seen: "the check of the next job has passed, and has not named it"})
+		}
+	}
+	return found, nil
+}
+
+// formatAuditReason returns the end of the output for the audit log, without the hold key.
+func (o *checkOutput) formatAuditReason(holdKey string) string {
+	const prefix, cut = "the check has passed: ", "..."
+	text := plaintext.Lines(strings.ReplaceAll(strings.TrimSpace(string(o.text)), holdKey, "***"))
+	if text == "" {
+		return prefix + "it printed nothing"
+	}
+	if room := lease.MaxReason - len(prefix); len(text) > room {
+		text = cut + strings.ToValidUTF8(text[len(text)-room+len(cut):], "")
+	}
+	return prefix + text
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/shared/typed"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
 )
@@ -258,4 +259,69 @@ func (f *runFlags) resolveHandOnTarget() (string, error) {
 		return "", fmt.Errorf("--hand-on-to %s: %q: %w", f.handOnTo, id, err)
 	}
 	return id, nil
+}
+
+// maxCommandName leaves room for a process id in a name.
+const maxCommandName = lease.MaxName - 20
+
+// checkTextFlags checks the flags whose text goes to the authority as it is.
+func (f *runFlags) checkTextFlags() error {
+	if len(f.override) > lease.MaxReason {
+		return fmt.Errorf("--override-freeze %.50q...: must have at most %d characters", f.override, lease.MaxReason)
+	}
+	return wrap.CheckName("--operation", f.operation)
+}
+
+// commandName returns the file name of a command as a name that the authority accepts.
+func commandName(path string) string {
+	name := strings.ToValidUTF8(path[strings.LastIndexByte(path, '/')+1:], "?")
+	name = strings.Map(func(r rune) rune {
+		if wrap.IsMisleadingRune(r) {
+			return '?'
+		}
+		return r
+	}, name)
+	return strings.ToValidUTF8(name[:min(len(name), maxCommandName)], "")
+}
+
+// originFlags holds --link and --by. A flag that was not given is nil.
+type originFlags struct{ link, by *string }
+
+// addFlags adds the flags. They are checked later, because an error of the flag parser repeats the
+// value, and a link may contain a password.
+func (f *originFlags) addFlags(set *pflag.FlagSet) {
+	into := func(to **string) func(string) error {
+		return func(text string) error {
+			*to = &text
+			return nil
+		}
+	}
+	const otherwise = ", or that of the job in GitHub Actions, GitLab CI, Azure Pipelines, Jenkins and Buildkite)"
+	set.Func("link", "`URL` of the job's page, shown to others (default: $"+client.LinkVariable+otherwise, into(&f.link))
+	set.Func("by", "`name` of who started the job, shown to others (default: $"+client.ByVariable+otherwise, into(&f.by))
+}
+
+// resolveOrigin returns what the flags say, and for the others what the environment says.
+func (f *originFlags) resolveOrigin(p cli.Process) (lease.Origin, error) {
+	o := client.OriginOfJob(func(name string) string { return p.Env(name, "") })
+	if f.link != nil {
+		o.Link = *f.link
+	}
+	if f.by != nil {
+		o.By = *f.by
+	}
+	if err := o.Validate(); err != nil {
+		return o, fmt.Errorf("--%w", err)
+	}
+	return o, nil
+}
+
+// addToEnv gives the flags to the runs inside the command.
+func (f *originFlags) addToEnv(env map[string]string) {
+	if f.link != nil {
+		env[client.LinkVariable] = *f.link
+	}
+	if f.by != nil {
+		env[client.ByVariable] = *f.by
+	}
 }

@@ -4,13 +4,22 @@ package run
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"os"
+	"syscall"
 	"time"
+
+	"github.com/spf13/pflag"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // releaseOptions returns the options for the release: whether the work has succeeded, and
@@ -110,4 +119,129 @@ func (r *scopeRun) reportUnknownOutcomes(ctx context.Context, h *client.Hold) {
 		return nil
 	})
 	r.app.Say("%s", wrap.DescribeUnknownOutcomes(r.request.String(), r.status.Unknown, left))
+}
+
+// maxKeep bounds the flag. The policy of each scope allows less.
+const maxKeep = 365 * 24 * time.Hour
+
+// keepFlags holds --keep-for and --if-kept.
+type keepFlags struct {
+	period cli.Period
+	ifKept bool
+}
+
+func (f *keepFlags) addFlags(set *pflag.FlagSet) {
+	f.period = cli.Period{Longest: maxKeep}
+	set.Var(&f.period, "keep-for", "after the command has succeeded, keep the scopes this long for the next run of --lineage, on any machine")
+	set.BoolVar(&f.ifKept, "if-kept", false, "refuse the run unless its scopes are still kept for --lineage, so that nobody was in between")
+}
+
+// keepOptions checks the two flags against the others, and returns their options.
+func (f *runFlags) keepOptions() ([]client.Option, error) {
+	const needsName = "%s: needs --lineage with a name that all jobs of the pipeline share, for example --lineage pipeline-77"
+	switch k := f.keep; {
+	case k.period.Given && k.period.Time == 0:
+		return nil, errors.New("--keep-for 0: must be above 0, for example 2h; leave it out to keep nothing")
+	case k.period.Given && f.lineage == "":
+		return nil, fmt.Errorf(needsName, "--keep-for")
+	case k.ifKept && f.lineage == "":
+		return nil, fmt.Errorf(needsName, "--if-kept")
+	case k.period.Given && f.handOnTo != "":
+		return nil, errors.New("--keep-for: cannot be combined with --hand-on-to, which gives the scope away")
+	case k.ifKept:
+		return []client.Option{client.KeepFor(k.period.Time), client.IfKept()}, nil
+	}
+	return []client.Option{client.KeepFor(f.keep.period.Time)}, nil
+}
+
+// finishKept ends a run whose command has succeeded and that was to keep its scopes. Without the keep
+// it fails, so that the pipeline stops before somebody approves a plan that nothing protects.
+func (r *scopeRun) finishKept(h *client.Hold) error {
+	until := h.KeptUntil()
+	if !until.IsZero() {
+		r.status.KeptUntil = until
+		if !r.flags.skip.ifBusy { // cron would mail the line
+			r.app.Say("%s is kept for the next job of %s until %s", r.request, r.request.lineage, moment.Format(until))
+		}
+		return r.finishWithStatus(0, "ended", "")
+	}
+	if refused, ok := errors.AsType[*client.RefusedError](r.unkept); ok {
+		return r.finishWithStatus(cli.ExitRefused, refused.Reason, "the command has succeeded, but "+refused.Detail)
+	}
+	return r.finishWithStatus(cli.ExitRefused, string(ownership.NotKept), fmt.Sprintf("the command has succeeded, but the authority has not confirmed that %s is kept", r.request))
+}
+
+// isNotKeptError reports whether a release has worked and made no keep.
+func isNotKeptError(err error) bool {
+	refused, ok := errors.AsType[*client.RefusedError](err)
+	return ok && refused.Reason == string(ownership.NotKept)
+}
+
+// finishWithOrdinal ends a run with an ordinal whose command has succeeded. It fails unless the sidecar has
+// stored that success, because an older build could otherwise run after it unnoticed (FC-38).
+func (r *scopeRun) finishWithOrdinal(ctx context.Context, h *client.Hold) error {
+	err := r.confirmSuccessStored(ctx, h)
+	if err == nil {
+		return r.finishWithCommandCode(0)
+	}
+	code, reason := cli.ExitUnreachable, "unreachable"
+	if h.LostBeforeRelease() != nil {
+		code, reason = cli.ExitLost, "lost"
+	}
+	return r.finishWithStatus(code, reason, fmt.Sprintf(
+		"the command has succeeded, but ordinal %d may not be recorded, so an older build can still get %s: %v. Run this build again", r.flags.ordinal, r.request, err))
+}
+
+// confirmSuccessStored repeats a release that has failed, without waiting for the authority. The sidecar
+// reports a stored success by itself when the authority is back.
+func (r *scopeRun) confirmSuccessStored(ctx context.Context, h *client.Hold) error {
+	refused, _ := errors.AsType[*client.RefusedError](r.releaseErr)
+	if r.releaseErr == nil || refused != nil && refused.Reason == string(ownership.NoSuccessor) {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.MinOutcomeTimeout)
+	defer cancel()
+	_, err := h.Release(ctx, client.Succeeded(), client.NoWait())
+	return err
+}
+
+// lastSignal is the highest number of a signal on Linux.
+const lastSignal = 64
+
+// isKilledExitCode reports whether an exit code says that a signal ended the command, or a program
+// that it waited for: a shell, docker and kubectl exit with 128+n then. A command that was asked to
+// end could clean up, and counts as ended by itself.
+func isKilledExitCode(code int) bool {
+	n := code - wrap.ExitOfSignal
+	_, asked := wrap.DescribeStopSignal(syscall.Signal(n))
+	return 0 < n && n <= lastSignal && !asked
+}
+
+// recordUnknownOutcome records for each scope that the outcome of a killed command is unknown. If it returns
+// false, the scopes must not be released: then the end of this process says the same.
+func (r *scopeRun) recordUnknownOutcome(ctx context.Context, c *client.Client, parts []client.Part, code int) bool {
+	ctx, cancelWait := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)
+	defer cancelWait()
+	for _, p := range parts {
+		e, err := c.BeginUnder(ctx, p.Key(), client.Undertaking{Provider: effect.CommandProvider, Operation: commandName(r.args[0])})
+		if err == nil {
+			err = e.Finish(ctx, effect.Unknown, wrap.DescribeExitCode(code))
+		}
+		if err != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// judgeCommand returns the result of a command that has exited with code. verdict is that of the watcher.
+// A command that was told to end and exits with 0 may have done only a part of its work.
+func judgeCommand(verdict error, code int, wasCancelled bool) lease.JobResult {
+	switch {
+	case code != 0:
+		return lease.JobResult{Status: lease.JobFailed, ExitCode: code}
+	case verdict != nil || wasCancelled:
+		return lease.JobResult{}
+	}
+	return lease.JobResult{Status: lease.JobSucceeded}
 }

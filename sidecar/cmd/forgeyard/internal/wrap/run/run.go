@@ -7,8 +7,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
+	"slices"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
@@ -16,6 +20,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cijob"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
@@ -222,3 +227,220 @@ func (r *scopeRun) collectGrantedScopes(h *client.Hold) ([]client.Part, error) {
 	}
 	return parts, nil
 }
+
+// errInterrupted says that a signal came while the scope was waited for.
+var errInterrupted = errors.New("interrupted while waiting for the scope; the command was not started")
+
+// interruptReleaseTimeout limits how long an interrupted run tries to release a scope that was granted at
+// the same moment.
+const interruptReleaseTimeout = 500 * time.Millisecond
+
+// acquireOrInterrupt waits for the scope. A signal ends the wait, also one that comes with
+// the grant: nothing is started then.
+func (r *scopeRun) acquireOrInterrupt(ctx context.Context, c *client.Client, signals <-chan os.Signal, events chan client.Event) (_ *client.Hold, err error) {
+	ctx, cancelWait := context.WithCancel(ctx)
+	defer cancelWait()
+	type answer struct {
+		hold *client.Hold
+		err  error
+	}
+	answers := make(chan answer, 1)
+	go func() {
+		h, err := r.acquireInsideParent(ctx, c, client.OnEvent(wrap.KeepLatestEvent(events)))
+		answers <- answer{h, err}
+	}()
+	p := r.newProgress()
+	defer func() { p.finishOutput(err == nil) }()
+	defer r.checker.cancelRequest(ctx)
+	interrupted := false
+	for {
+		select {
+		case <-signals:
+			interrupted = true
+			cancelWait()
+		case e := <-events:
+			if id := e.Place.Request; id != "" && id != r.status.Request {
+				r.status.Request = id
+				r.writeStatusOrWarn()
+			}
+			r.checker.handleJobEvent(ctx, e)
+			p.handleEvent(e)
+		case e := <-r.checker.events:
+			p.clearStatusLines()
+			r.checker.printObstacle(e)
+		case g := <-r.checker.result:
+			p.finishOutput(false)
+			checkErr := r.checker.handleResult(ctx, g, signals)
+			if errors.Is(checkErr, errInterrupted) {
+				interrupted = true
+				cancelWait()
+			}
+			p.resumeOutput()
+		case <-p.timer.C():
+			p.handleTick()
+		case a := <-answers:
+			if !interrupted && !takePendingSignal(signals) {
+				return a.hold, a.err
+			}
+			if a.err == nil {
+				ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), interruptReleaseTimeout)
+				defer cancel()
+				_, _ = a.hold.Release(ctx) // it ends with this process at the latest
+			}
+			return nil, errInterrupted
+		}
+	}
+}
+
+func takePendingSignal(signals <-chan os.Signal) bool {
+	select {
+	case <-signals:
+		return true
+	default:
+		return false
+	}
+}
+
+func (r *scopeRun) startCommand(h *client.Hold, parts []client.Part, at *sidecarConn, signals <-chan os.Signal, options ...func(*supervise.Spec)) (*supervise.Group, error) {
+	if err := r.registerCommand(h, at.events, signals); err != nil {
+		return nil, err
+	}
+	if err := r.awaitConfirmation(h, at.events, signals); err != nil {
+		return nil, err
+	}
+	group, err := r.startSupervised(parts, r.buildCommandEnv(h, parts), at.dialer.sharedFD(), options...)
+	if err != nil {
+		return nil, err
+	}
+	r.reportRunning(group)
+	return group, nil
+}
+
+// registerCommand tells the sidecar that a command works under the hold. If the hold ends from then on and is
+// not released, the outcome is unknown. The command must not start before the sidecar has noted
+// that, which waits for the authority if the hold has a grace. A signal and the end of the hold end this wait.
+func (r *scopeRun) registerCommand(h *client.Hold, events <-chan client.Event, signals <-chan os.Signal) error {
+	ctx, cancelWait := context.WithCancel(h.Context())
+	defer cancelWait()
+	register := h.SupervisePausable
+	if r.flags.noGrace {
+		register = h.Supervise
+	}
+	named := make(chan error, 1)
+	go func() { named <- register(ctx, commandName(r.args[0])) }()
+	for {
+		r.announceIfUnconfirmed(h.Current())
+		select {
+		case <-signals:
+			return errInterrupted
+		case <-events:
+		case err := <-named:
+			return r.checkRegistration(ctx, err)
+		}
+	}
+}
+
+func (r *scopeRun) checkRegistration(ctx context.Context, err error) error {
+	r.awaited = err == nil
+	if old := (*client.RefusedError)(nil); errors.As(err, &old) && old.Reason == string(ownership.UpgradeNeeded) {
+		// Commands run all the same, as with the first release: else an upgrade would stop all of them.
+		r.app.Say("%s: the sidecar is older than this program. If this run is killed, the scope reopens at once, whatever its policy says. Upgrade the sidecar, and restart it", r.request)
+		return nil
+	}
+	if err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// awaitConfirmation delays a registered command if its hold has become uncertain since. A command that has not
+// started is as good as paused.
+func (r *scopeRun) awaitConfirmation(h *client.Hold, events <-chan client.Event, signals <-chan os.Signal) error {
+	for {
+		e := h.Current()
+		if e.State == ownership.Lost {
+			<-h.Context().Done() // it ends just after the event
+			return context.Cause(h.Context())
+		}
+		if !wrap.IsEventUnconfirmed(e, r.clock.Boot()) {
+			return nil
+		}
+		r.announceIfUnconfirmed(e)
+		go func() { _ = h.ReportPaused(h.Context(), e.PauseID()) }() // without the report, the hold is lost at its deadline
+		select {
+		case <-signals:
+			return errInterrupted
+		case <-h.Context().Done():
+			return context.Cause(h.Context())
+		case <-events:
+		}
+	}
+}
+
+func (r *scopeRun) announceIfUnconfirmed(e client.Event) {
+	if now := r.clock.Boot(); wrap.IsEventUnconfirmed(e, now) {
+		r.grace.Announce(r.request.String(), e.GraceUntil.Sub(now))
+	}
+}
+
+// buildCommandEnv is the command's environment. What a run around this one set is
+// replaced: most programs take the first of two.
+func (r *scopeRun) buildCommandEnv(h *client.Hold, parts []client.Part) []string {
+	own := r.holdVariables(parts)
+	own[cli.OwnPrefix+"DEADLINE_IN_MS"] = strconv.FormatInt(h.Current().Deadline.Sub(r.clock.Boot()).Milliseconds(), 10)
+	hasOuterScope := r.app.Env(cli.OwnPrefix+"SCOPE", "") != ""
+	env := slices.DeleteFunc(slices.Clone(r.app.Environ), func(line string) bool {
+		name, _, _ := strings.Cut(line, "=")
+		_, replaced := own[name]
+		return replaced || isExtraScopeVariable(name) || isLabelVariable(name) && hasOuterScope
+	})
+	for name, value := range own {
+		env = append(env, name+"="+value)
+	}
+	return env
+}
+
+// holdVariables describes the operation and its scopes.
+func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
+	own := map[string]string{wrap.LineageVariable: r.request.lineage}
+	own[client.JobVariable] = string(cmp.Or(r.job, wrap.NewJob(r.app.Process)))
+	r.flags.from.addToEnv(own)
+	for i, part := range parts {
+		addScopeVariables(own, variablePrefix(i), part)
+	}
+	return own
+}
+
+// variablePrefix begins the variables of the scope with this index.
+func variablePrefix(i int) string {
+	if i == 0 {
+		return cli.OwnPrefix
+	}
+	return cli.OwnPrefix + strconv.Itoa(i+1) + "_"
+}
+
+func addScopeVariables(own map[string]string, prefix string, p client.Part) {
+	own[prefix+"SCOPE"], own[prefix+"LEASE"], own[prefix+"EPOCH"] = p.Scope().String(), p.Lease(), p.Token().String()
+	own[prefix+"HOLD_KEY"], own[prefix+"FENCE"] = p.Key(), string(p.Fence())
+	var slots []string
+	for _, slot := range p.Slots() {
+		slots = append(slots, strconv.Itoa(slot))
+	}
+	own[prefix+"SLOTS"] = strings.Join(slots, " ")
+	maps.Insert(own, p.Labels().Variables(prefix))
+	for provider, url := range p.BaseURLs() {
+		own[prefix+"URL_"+places.Variable(provider)] = url
+	}
+	for provider, address := range p.Addresses() {
+		own[prefix+"ADDR_"+places.Variable(provider)] = address
+	}
+}
+
+// isExtraScopeVariable reports whether a variable is about another scope than the first
+// of a run.
+func isExtraScopeVariable(name string) bool {
+	rest, ok := strings.CutPrefix(name, cli.OwnPrefix)
+	return ok && rest != "" && rest[0] >= '0' && rest[0] <= '9'
+}
+
+func isLabelVariable(name string) bool { return strings.HasPrefix(trimVariablePrefix(name), "LABEL_") }

@@ -7,10 +7,16 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"strconv"
+	"syscall"
 	"time"
+
+	"github.com/spf13/pflag"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
@@ -171,4 +177,140 @@ func (r *scopeRun) finishLost(err error) error {
 		return r.finishWithStatus(cli.ExitLost, lost.Reason, err.Error())
 	}
 	return r.finishWithStatus(cli.ExitLost, "lost", err.Error())
+}
+
+// finishInvalidArguments ends a run whose arguments are wrong. The status file must not keep the
+// result of an earlier run.
+func finishInvalidArguments(f runFlags, err error) error {
+	r := scopeRun{flags: f, status: Status{ExitCode: new(cli.ExitUsage), Reason: "invalid-argument", Detail: err.Error()}}
+	_ = r.writeStatusFile() // the file itself may be what is wrong
+	return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+}
+
+// finishWithCommandCode names an unexpected signal, because the shell sees only an exit code, and
+// prints neither "Killed" nor "Segmentation fault".
+func (r *scopeRun) finishWithCommandCode(code int) error {
+	_ = r.finishWithStatus(code, "ended", describeSignalExit(code))
+	switch {
+	case code == 0:
+		return nil
+	case isKilledExitCode(code):
+		return &cli.ExitError{Code: code, Text: describeSignalExit(code)}
+	}
+	return &cli.ExitError{Code: code}
+}
+
+// describeSignalExit says which signal an exit code stands for. It is empty for any other code.
+func describeSignalExit(code int) string {
+	name := unix.SignalName(syscall.Signal(code - wrap.ExitOfSignal))
+	if name == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s ended the command, or a program that it waited for (exit code %d)", name, code)
+}
+
+// skipFlags holds --skip-if-busy and --busy-exit-code.
+type skipFlags struct {
+	ifBusy bool
+	code   *int // nil: not given
+}
+
+func (f *skipFlags) addFlags(set *pflag.FlagSet) {
+	set.BoolVar(&f.ifBusy, "skip-if-busy", false, "exit at once and print nothing if the scope is busy; for cron")
+	set.Func("busy-exit-code", "exit `code` of a run that --skip-if-busy skips, 0 to 255 (default 113)", func(text string) error {
+		code, err := strconv.ParseUint(text, 10, 8)
+		if err != nil {
+			return errors.New("must be a whole number from 0 to 255")
+		}
+		f.code = new(int(code))
+		return nil
+	})
+}
+
+// check refuses flags that contradict each other. waits says whether the run has a --wait.
+func (f *skipFlags) check(waits bool) error {
+	switch {
+	case f.ifBusy && waits:
+		return errors.New("--skip-if-busy: cannot be combined with --wait, because it exits at once")
+	case !f.ifBusy && f.code != nil:
+		return errors.New("--busy-exit-code: needs --skip-if-busy")
+	}
+	return nil
+}
+
+// finishSkipped ends a run whose scope is busy. Only the status file says why.
+func (r *scopeRun) finishSkipped(why error) error {
+	code := cli.ExitWaitTimeout
+	if given := r.flags.skip.code; given != nil {
+		code = *given
+	}
+	if busy, ok := errors.AsType[*client.BusyError](why); ok {
+		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
+	}
+	if r.finishWithStatus(code, "skipped", why.Error()) == nil {
+		return nil
+	}
+	return &cli.ExitError{Code: code}
+}
+
+// isPlainBusyError reports whether a request that does not wait was refused only because others use the
+// scope. The type of the error does not tell: any refusal may name a holder, and a site that grants
+// nothing has the same reason as a queue.
+func isPlainBusyError(err error) bool {
+	cause := causeOf(err)
+	return cause == refusal.Busy || cause == lease.GroupBusy || cause == lease.Recalling
+}
+
+// causeOf returns the authority's reason for a request that was not granted, if it gave one.
+func causeOf(err error) lease.Reason {
+	if busy, ok := errors.AsType[*client.BusyError](err); ok {
+		return lease.Reason(busy.Cause)
+	}
+	if refused, ok := errors.AsType[*client.RefusedError](err); ok {
+		return lease.Reason(refused.Cause)
+	}
+	var unserved interface{ Cause() string }
+	if errors.As(err, &unserved) {
+		return lease.Reason(unserved.Cause())
+	}
+	return lease.NoReason
+}
+
+// formatHolderOrigin says where the holder comes from, if that is known.
+func formatHolderOrigin(h *lease.Summary) string {
+	if h == nil || h.Origin == (lease.Origin{}) {
+		return ""
+	}
+	return fmt.Sprintf("; the holder is %s; %s", h.Holder, h.Origin)
+}
+
+// formatRefusal says what was refused, why, and which command helps.
+func formatRefusal(a scopeRequest, err *client.RefusedError) string {
+	switch {
+	case err.Scope == "": // the request itself was malformed
+		return err.Detail
+	case err.Reason == string(ownership.OtherSite):
+		return err.Detail
+	case err.Cause == string(lease.ForeignTenant): // `explain` would not find the scope
+		return fmt.Sprintf("%s was not granted: %s", a, detailAsPhrase(err.Detail))
+	case err.Reason != string(ownership.Blocked):
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, detailAsPhrase(err.Detail)+formatHolderOrigin(err.Holder), cmp.Or(err.Request, err.Scope))
+	case err.Cause == string(lease.ScopeBlocked):
+		return formatBlocked(a, err)
+	case len(a.scopes) != 1: // the response does not say which of them is closed
+		return fmt.Sprintf("%s was not granted: %s. See `forgeyard explain %s`", a, err.Detail, cmp.Or(err.Request, err.Scope))
+	}
+	return fmt.Sprintf("%s is %s. See `forgeyard explain %s`", err.Scope, err.Detail, cmp.Or(err.Request, err.Scope))
+}
+
+// formatBlocked names `explain` only with the id of a request. With a scope it needs an operator's file.
+func formatBlocked(a scopeRequest, err *client.RefusedError) string {
+	text := fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AskOperator)
+	if len(a.scopes) != 1 { // the response does not say which of them is blocked
+		text = fmt.Sprintf("%s was not granted: %s. %s", a, err.Detail, lease.AskOperator)
+	}
+	if err.Request == "" {
+		return text
+	}
+	return text + ". See `forgeyard explain " + err.Request + "`"
 }
