@@ -16,7 +16,7 @@ func survivorGuards() []mutant {
 		{"I5: a restart keeps the processes of a hold", survivors, "stored.BootID == n.cfg.BootID &&", "false &&", storyBreaks("survivor-after-a-release", "I5")},
 		{"I5: the processes of a reset hook are searched for", "sidecar/node/resethooks.go", "n.survivors.trackHook(h)", "", storyBreaks("survivor-of-a-reset-hook", "I5")},
 		{"I5: a process that cannot be read is not gone", "sidecar/internal/process/observe/process.go", "if errors.Is(unix.Kill(pid, 0), unix.ESRCH) {", "if true {", "./sidecar/internal/process/observe -run=Hidden"},
-		{"I5: a call is in flight until its send queue is empty", "sidecar/internal/egress/proxy/sendqueue.go", "if !egress.HasUnackedBytes(s.conn.raw) {", "if true {", egress + "/proxy -run=SendQueue"},
+		{"I5: a call is in flight until its send queue is empty", "sidecar/internal/egress/proxy/send.go", "if !egress.HasUnackedBytes(s.conn.raw) {", "if true {", egress + "/proxy -run=SendQueue"},
 	}
 }
 

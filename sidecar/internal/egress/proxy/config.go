@@ -8,7 +8,9 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"regexp"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -142,4 +144,49 @@ func (c Config) withDefaults() Config {
 		c.Free = freeDiskSpace
 	}
 	return c
+}
+
+// SilenceLimits say when a connection to a Kubernetes API server counts as dead. client-go finds that out with
+// HTTP/2 pings, which end at the sidecar. TCP keepalive does not replace them, because a load balancer answers it.
+// Only tests set the fields.
+type SilenceLimits struct {
+	PingAfter    time.Duration // without a frame from the server
+	PingTimeout  time.Duration
+	WriteTimeout time.Duration // for a controller's write, whose HTTP/1.1 connection has no pings
+}
+
+const (
+	defaultPingAfter   = 30 * time.Second // as in client-go
+	defaultPingTimeout = 15 * time.Second // as in client-go
+	// The API server queues a request for at most 15 s, and ends the write of an object after 34 s.
+	defaultWriteTimeout = 50 * time.Second
+)
+
+// chooseWriteTimeout returns the timeout of a mutation that is no stream. A controller's write on a silent
+// connection would block its worker for all of CallLimit.
+func (p *Proxy) chooseWriteTimeout(c call) time.Duration {
+	if !c.isFromController || c.isProxiedByAPIServer() {
+		return p.cfg.CallLimit
+	}
+	return min(p.cfg.CallLimit, cmp.Or(p.cfg.Silence.WriteTimeout, defaultWriteTimeout))
+}
+
+// isProxiedByAPIServer reports whether the API server passes the call to a pod, service or node, for which it
+// sets no timeout. The check of the safety leaves out most writes of an object that happens to be named "proxy".
+func (c call) isProxiedByAPIServer() bool {
+	return c.op.Safety == effect.ManualOnly && strings.Contains(c.path+"/", "/proxy/")
+}
+
+var (
+	userInURL  = regexp.MustCompile(`^([^/@]*//)?.*@`)
+	queryInURL = regexp.MustCompile(`\?.+`)
+)
+
+// RedactURL hides the user, the password and the query of a provider's address: each can be a token.
+// The text need not be a valid URL. The path of a socket is returned unchanged.
+func RedactURL(text string) string {
+	if strings.HasPrefix(text, "unix:///") {
+		return text
+	}
+	return queryInURL.ReplaceAllString(userInURL.ReplaceAllString(text, "${1}xxxxx@"), "?xxxxx")
 }

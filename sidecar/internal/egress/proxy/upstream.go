@@ -1,16 +1,24 @@
 package proxy
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"net/url"
+	"os"
 	"sync"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
@@ -144,4 +152,140 @@ func (s *transportSet) closeIdle() {
 	for t := range transports {
 		t.CloseIdleConnections()
 	}
+}
+
+// tlsClient makes the TLS connections to one provider, and resumes its last session. Providers on
+// one host share no session, because each trusts its own CAs. crypto/tls never sends early data
+// over TCP, so nobody can replay a request from the handshake.
+type tlsClient struct {
+	host     string
+	roots    *x509.CertPool
+	caFile   *caFile // nil: the roots never change
+	sessions tls.ClientSessionCache
+}
+
+// newTLSClient returns nil for a provider without TLS.
+func newTLSClient(p Provider, log *zap.Logger) *tlsClient {
+	if p.URL.Scheme != "https" {
+		return nil
+	}
+	return &tlsClient{host: p.URL.Hostname(), roots: p.Roots, caFile: newCAFile(p, log), sessions: tls.NewLRUClientSessionCache(1)}
+}
+
+// Protocol names of ALPN.
+const (
+	alpnHTTP1 = "http/1.1"
+	alpnHTTP2 = "h2"
+)
+
+// wrapDial returns a function that connects and completes the handshake. Its connections are
+// *tls.Conn. If a handshake that offered a session fails, it makes a full one on a new connection:
+// the session may have a certificate that is no longer trusted, or the server may fail to resume.
+// No byte of a request has been written by then.
+func (c *tlsClient) wrapDial(connect DialFunc, protocols ...string) DialFunc {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		for resume := true; ; resume = false {
+			raw, err := connect(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			sessions := &handshakeCache{ClientSessionCache: c.sessions, resume: resume}
+			conn := tls.Client(raw, c.newConfig(protocols, sessions))
+			err = conn.HandshakeContext(ctx)
+			if err == nil {
+				return conn, nil
+			}
+			raw.Close()
+			if !sessions.offered || ctx.Err() != nil {
+				return nil, err
+			}
+		}
+	}
+}
+
+func (c *tlsClient) newConfig(protocols []string, sessions tls.ClientSessionCache) *tls.Config {
+	config := &tls.Config{
+		MinVersion:         tls.VersionTLS12,
+		RootCAs:            c.roots,
+		ServerName:         c.host,
+		NextProtos:         protocols,
+		ClientSessionCache: sessions,
+	}
+	if c.caFile != nil { // RootCAs cannot change, so the file takes over the verification, also of resumed sessions
+		config.InsecureSkipVerify = true
+		config.VerifyConnection = c.caFile.verifyConnection
+	}
+	return config
+}
+
+// handshakeCache is the session cache as one handshake sees it.
+type handshakeCache struct {
+	tls.ClientSessionCache
+	resume  bool // the handshake may get a session
+	offered bool // it got one
+}
+
+// Get implements tls.ClientSessionCache.
+func (h *handshakeCache) Get(key string) (session *tls.ClientSessionState, ok bool) {
+	if h.resume {
+		session, h.offered = h.ClientSessionCache.Get(key)
+	}
+	return session, session != nil
+}
+
+// caFile verifies the certificates of a provider against the present content of its ca_file.
+type caFile struct {
+	path, host string
+	log        *zap.Logger
+
+	mu      sync.Mutex
+	content []byte // the text that roots was parsed from; nil while roots is Provider.Roots
+	roots   *x509.CertPool
+	failing bool // the warning is logged
+}
+
+// newCAFile returns nil for a provider without a file.
+func newCAFile(p Provider, log *zap.Logger) *caFile {
+	if p.CAFile == "" {
+		return nil
+	}
+	log = log.With(zap.String("provider", p.Name), zap.String("ca_file", p.CAFile))
+	return &caFile{path: p.CAFile, host: p.URL.Hostname(), roots: p.Roots, log: log}
+}
+
+// verifyConnection makes the checks that crypto/tls makes for a client. It does not use the server name
+// of the state, which is empty for an IP address.
+func (f *caFile) verifyConnection(state tls.ConnectionState) error {
+	chain := state.PeerCertificates // never empty at a client
+	options := x509.VerifyOptions{DNSName: f.host, Roots: f.loadRoots(), Intermediates: x509.NewCertPool()}
+	for _, c := range chain[1:] {
+		options.Intermediates.AddCert(c)
+	}
+	if _, err := chain[0].Verify(options); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
+	return nil
+}
+
+// loadRoots reads the file. It returns the last valid roots while the file is missing or has no
+// certificate, as in the middle of its replacement.
+func (f *caFile) loadRoots() *x509.CertPool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	content, err := os.ReadFile(f.path)
+	hasChanged := f.content == nil || !bytes.Equal(content, f.content)
+	if err == nil && hasChanged {
+		roots := x509.NewCertPool()
+		hasCertificate := roots.AppendCertsFromPEM(textfile.PEM(content))
+		if hasCertificate {
+			f.content, f.roots = content, roots
+		} else {
+			err = errors.New("holds no certificate")
+		}
+	}
+	if err != nil && !f.failing {
+		f.log.Warn("the ca_file of a provider cannot be used, so its previous certificates stay trusted; repair the file", zap.Error(err))
+	}
+	f.failing = err != nil
+	return f.roots
 }

@@ -6,10 +6,12 @@ import (
 	"io"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
 	"go.uber.org/zap"
+	"golang.org/x/text/transform"
 
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
@@ -217,4 +219,148 @@ func canonicalHost(u *url.URL) string {
 		host += ":" + port
 	}
 	return host
+}
+
+// rewriteCookie changes Domain and Path of a Set-Cookie header, so that the client sends the cookie
+// back through the proxy (RFC 6265 sections 5.1.3 and 5.1.4).
+func (c call) rewriteCookie(header string) string {
+	parts := strings.Split(header, ";")
+	attributes := slices.DeleteFunc(parts[1:], func(attribute string) bool {
+		domain, ok := cutCookieAttribute(attribute, "Domain")
+		return ok && c.upstream.provider.isInDomain(domain)
+	})
+	hadDomain := len(attributes) < len(parts)-1
+	for i, attribute := range attributes {
+		path, ok := cutCookieAttribute(attribute, "Path")
+		if !ok || !strings.HasPrefix(path, "/") {
+			continue
+		}
+		// A cookie for the whole host works as it is, and the prefix __Host- allows no other path.
+		isForWholeHost := path == "/" && !hadDomain
+		if !isForWholeHost {
+			attributes[i] = strings.Replace(attribute, path, c.toProxyCookiePath(path), 1)
+		}
+	}
+	return strings.Join(parts[:1+len(attributes)], ";")
+}
+
+// dropProxyCookiePaths removes each $Path with the hold key from a Cookie header. Clients of RFC 2965,
+// such as Java's HttpCookie, send the path of a cookie back.
+func dropProxyCookiePaths(header, secret string) string {
+	kept := slices.DeleteFunc(strings.Split(header, ";"), func(attribute string) bool {
+		path, ok := cutCookieAttribute(attribute, "$Path")
+		return ok && strings.Contains(path, secret)
+	})
+	return strings.Join(kept, ";")
+}
+
+func cutCookieAttribute(attribute, name string) (value string, ok bool) {
+	key, value, _ := strings.Cut(attribute, "=")
+	return strings.TrimSpace(value), strings.EqualFold(strings.TrimSpace(key), name)
+}
+
+func (c call) toProxyCookiePath(path string) string {
+	if _, coversAll := cutPathPrefix(c.upstream.provider.URL.EscapedPath(), path); coversAll {
+		return cmp.Or(c.base, "/")
+	}
+	if rest, ok := c.upstream.provider.trimBasePath("", path); ok {
+		return cmp.Or(c.base+rest, "/")
+	}
+	return path
+}
+
+func (p Provider) isInDomain(domain string) bool {
+	suffix := "." + strings.ToLower(strings.TrimPrefix(domain, "."))
+	return slices.ContainsFunc(p.Names(), func(u *url.URL) bool {
+		return strings.HasSuffix("."+strings.ToLower(u.Hostname()), suffix)
+	})
+}
+
+// rewriteWebDAVHeaders replaces the proxy's address with the provider's in Destination and If (RFC
+// 4918 sections 10.3 and 10.4). Call it before checkNoHoldKey, which rejects a key that is left.
+func (c call) rewriteWebDAVHeaders(r *http.Request) {
+	destinations := r.Header["Destination"]
+	conditions := r.Header["If"]
+	if destinations == nil && conditions == nil {
+		return
+	}
+	if _, intercepted := interceptedConn(r); intercepted || c.upstream.isSignedRequest(r.Header, r.URL.RawQuery) {
+		return // the client has used the provider's address
+	}
+	translate := func(address string) (string, bool) { return c.toProviderURL(r.Host, address) }
+	usesDestination := r.Method == "COPY" || r.Method == "MOVE"
+	for i, address := range destinations {
+		if translated, ok := translate(address); ok && usesDestination {
+			destinations[i] = translated
+		}
+	}
+	for i, condition := range conditions {
+		conditions[i] = rewriteBracketedURLs(condition, translate)
+	}
+}
+
+// toProviderURL is the inverse of toProxyURL, for the provider of the call only.
+func (c call) toProviderURL(proxyHost, address string) (string, bool) {
+	host, path, ok := splitHostAndPath(address)
+	rest, below := cutPathPrefix(path, c.base)
+	if !ok || !below {
+		return "", false
+	}
+	target := c.upstream.provider.URL
+	base := strings.TrimSuffix(target.EscapedPath(), "/")
+	if host != "" {
+		namesProxy := host == canonicalHost(&url.URL{Host: proxyHost})
+		return target.Scheme + "://" + target.Host + base + rest, namesProxy
+	}
+	_, isProviderPath := cutPathPrefix(path, base)
+	return base + rest, base == "" || !isProviderPath
+}
+
+// rewriteRequestBody returns the body of a request as the provider is to receive it. Where the client quotes
+// the base URL in it, the provider's own address takes its place, and so the hold key stays here.
+func (c call) rewriteRequestBody(r *http.Request) io.Reader {
+	if !c.op.QuotesURL || c.interceptedHost != "" {
+		return r.Body
+	}
+	target := c.upstream.provider.URL
+	return transform.NewReader(r.Body, streamReplacer{
+		from: []byte("//" + r.Host + c.base + "/"),
+		to:   []byte("//" + target.Host + strings.TrimSuffix(target.EscapedPath(), "/") + "/"),
+	})
+}
+
+// streamReplacer replaces one text in a stream.
+type streamReplacer struct {
+	transform.NopResetter
+	from, to []byte
+}
+
+// Transform implements transform.Transformer.
+func (p streamReplacer) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
+	for {
+		rest := src[read:]
+		unchanged := bytes.Index(rest, p.from) // how many bytes are copied as they are
+		found := unchanged >= 0
+		switch {
+		case !found && atEOF:
+			unchanged = len(rest)
+		case !found: // the end may be the beginning of an occurrence
+			unchanged = max(len(rest)-len(p.from)+1, 0)
+			err = transform.ErrShortSrc
+		}
+		n := copy(dst[written:], rest[:unchanged])
+		written += n
+		read += n
+		if n < unchanged {
+			return written, read, transform.ErrShortDst
+		}
+		if !found {
+			return written, read, err
+		}
+		if len(dst)-written < len(p.to) {
+			return written, read, transform.ErrShortDst
+		}
+		written += copy(dst[written:], p.to)
+		read += len(p.from)
+	}
 }
