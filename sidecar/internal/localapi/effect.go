@@ -3,9 +3,13 @@ package localapi
 import (
 	"context"
 	"errors"
+	"fmt"
+	"unicode/utf8"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -138,4 +142,122 @@ func refusalToEvent(r *gate.Refusal) *pb.HoldEvent {
 		out.Scope = r.Term.Scope.String()
 	}
 	return out
+}
+
+// endedRejecter is optional for Config.Declared.
+type endedRejecter interface {
+	RejectEnded(a declared.Declaration, mayUse func(uid uint32) bool) *gate.Refusal
+}
+
+var _ endedRejecter = (*declared.Effects)(nil)
+
+// rejectEndedEffect records an effect whose hold has ended, and adds that end to notFound. It returns any
+// other error as it is. The status stays that of an unknown key.
+func (v *service) rejectEndedEffect(ctx context.Context, key ownership.Key, r *pb.BeginEffectRequest, notFound error) error {
+	effects, canReject := v.s.cfg.Declared.(endedRejecter)
+	if !canReject || !errors.Is(notFound, node.ErrNoHold) {
+		return notFound
+	}
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return err
+	}
+	ended := effects.RejectEnded(declared.Declaration{Hold: key, Provider: r.GetProvider(), Operation: r.GetOperation()}, peer.canUseHoldOf)
+	if ended == nil {
+		return notFound
+	}
+	return fmt.Errorf("%w: %s", notFound, ended.Detail)
+}
+
+// Work implements pb.HoldServiceServer. The binding of the hold carries the work, also over a
+// restart of the sidecar.
+func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse, error) {
+	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if period := r.GetPausedFor(); period != 0 {
+		v.s.cfg.Keeper.ReportPaused(key, boottime.Instant(period))
+		return &pb.WorkResponse{}, nil
+	}
+	if held.Binding.Detach > 0 {
+		return nil, toStatus(&inputError{"hold_key", "", "must be of a hold that ends with its caller; this one is bound to a time"})
+	}
+	if text := r.GetWork(); len(text) > lease.MaxName || !utf8.ValidString(text) {
+		return nil, toStatus(&inputError{"work", text, fmt.Sprintf("must be a text of at most %d bytes", lease.MaxName)})
+	}
+	if r.GetWork() != "" {
+		if held, err = v.s.awaitVerdictBeforeWork(ctx, held); err != nil {
+			return nil, toStatus(err)
+		}
+	}
+	b := held.Binding
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if b.Work = r.GetWork(); b.Stream {
+		b = newStreamBinding(peer, b)
+	}
+	switch supervised := r.GetSupervised() && b.Work != ""; {
+	case supervised && b.PID != peer.PID && !b.Stream:
+		return nil, toStatus(&inputError{"supervised", "true", "must come from the process that the hold is bound to"})
+	case !supervised:
+		b.Supervised, b.Spared = false, ""
+	case !b.Supervised: // a late retry must not spare the command
+		b = withSupervision(b)
+	}
+	b.Ancestors = ""
+	if b.Pausable = b.Supervised && r.GetPausable(); b.Pausable {
+		b.Ancestors = formatAncestors(ancestryFromContext(ctx))
+	}
+	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.WorkResponse{}, nil
+}
+
+// newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
+// sidecar restarts.
+func newStreamBinding(peer Peer, before node.Binding) node.Binding {
+	b := node.Binding{Stream: true, Work: before.Work}
+	if b.Work != "" && peer.StartTime != 0 {
+		b.PID, b.StartTime = peer.PID, peer.StartTime
+	}
+	if b.PID == before.PID && b.StartTime == before.StartTime { // another process has other children
+		b.Supervised, b.Spared = before.Supervised, before.Spared
+		b.Pausable, b.Ancestors = before.Pausable, before.Ancestors
+	}
+	return b
+}
+
+// awaitVerdictBeforeWork delays new work while a hold that has asked for the grace is not confirmed. The work
+// would cancel the grace, and the hold would be lost. It returns the hold as it is afterwards.
+func (s *Server) awaitVerdictBeforeWork(ctx context.Context, held node.Held) (node.Held, error) {
+	isWaiting := held.Term.State == ownership.Uncertain && held.Term.GraceUntil != 0
+	if !isWaiting || held.Binding.Work != "" {
+		return held, nil
+	}
+	_ = s.cfg.AwaitVerdict(ctx, held.Term.Key) // the keeper rejects work for a lost hold
+	if err := ctx.Err(); err != nil {
+		return held, err
+	}
+	return s.cfg.Keeper.Held(ctx, held.Term.Key)
+}
+
+// withoutGatedGrace returns the notice for a watcher that has not asked for the grace. Nothing pauses that
+// watcher, so it must stop at the hard deadline.
+func withoutGatedGrace(n node.Notice) node.Notice {
+	strip := func(t ownership.Term) ownership.Term {
+		if t.PausedCommand == "" {
+			t.GraceUntil = 0
+		}
+		return t
+	}
+	more := n.More
+	n.Term, n.More = strip(n.Term), nil
+	for _, t := range more {
+		n.More = append(n.More, strip(t))
+	}
+	return n
 }

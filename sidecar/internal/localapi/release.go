@@ -3,11 +3,18 @@ package localapi
 import (
 	"context"
 	"errors"
+	"fmt"
 	"net"
 	"net/http"
+	"sync"
 	"syscall"
+	"time"
+
+	"google.golang.org/protobuf/types/known/timestamppb"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // withUncancellableRelease lets a release complete although its caller has disconnected. While the
@@ -44,4 +51,89 @@ func (c epipeIgnoringConn) Write(text []byte) (int, error) {
 		return len(text), nil
 	}
 	return n, err
+}
+
+// runningReleases are the holds for which one connection has a call of Release open. The process would
+// not identify the caller: one that forwards the socket is the peer of many.
+type runningReleases struct{ keys sync.Map }
+
+type runningReleasesKey struct{}
+
+// withRunningReleases prepares the context of a new connection.
+func withRunningReleases(ctx context.Context) context.Context {
+	return context.WithValue(ctx, runningReleasesKey{}, &runningReleases{})
+}
+
+// markRelease records that the connection of a call releases a hold, until unmark is called.
+func markRelease(ctx context.Context, key ownership.Key) (unmark func()) {
+	running, ok := ctx.Value(runningReleasesKey{}).(*runningReleases)
+	if !ok {
+		return func() {}
+	}
+	running.keys.Store(key, nil)
+	return func() { running.keys.Delete(key) }
+}
+
+// isEchoOfRelease reports whether n would only tell the connection of a stream that it has called Release.
+// A hold with a grace gets every event, because its client follows it during the release.
+func isEchoOfRelease(ctx context.Context, last, n *node.Notice) bool {
+	if last.State != ownership.Owned || n.State != ownership.Releasing {
+		return false
+	}
+	if n.Grace || n.Cleaning || len(n.More) > 0 {
+		return false
+	}
+	hasSameTimes := n.Deadline == last.Deadline && n.GraceUntil == last.GraceUntil && n.EndsAt == last.EndsAt
+	if !hasSameTimes || n.Reason != ownership.ReleasedByCaller {
+		return false
+	}
+	running, ok := ctx.Value(runningReleasesKey{}).(*runningReleases)
+	if !ok {
+		return false
+	}
+	_, isRunning := running.keys.Load(n.Key)
+	return isRunning
+}
+
+const (
+	// maxCancels bounds the times in one release.
+	maxCancels = 100
+	// cancelLag is how much later than its processes a caller may notice a signal that all of them get.
+	cancelLag = 500 * time.Millisecond
+
+	cancelledReason = "it was open when its job was told to end; the work behind it may go on"
+)
+
+// retractCancelledStreams makes the streams unknown that were open when the work under a hold was told to
+// end. Their clients close them cleanly then, and the work on the other side may go on.
+func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key, times []*timestamppb.Timestamp) error {
+	if len(times) == 0 {
+		return nil
+	}
+	if len(times) > maxCancels {
+		return &inputError{"cancelled_at", fmt.Sprint(len(times)), fmt.Sprintf("must have at most %d times", maxCancels)}
+	}
+	terms, err := v.listTerms(ctx, key)
+	if err != nil {
+		return err
+	}
+	for _, t := range terms {
+		for _, at := range times {
+			v.s.cfg.Effects.RetractStreams(t.Lease, at.AsTime().Add(-cancelLag), at.AsTime(), cancelledReason)
+		}
+	}
+	v.s.cfg.Effects.AppendOutcomes()
+	return nil
+}
+
+// listTerms returns the terms of all holds that the release of a key ends.
+func (v *service) listTerms(ctx context.Context, key ownership.Key) ([]ownership.Term, error) {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	notices, err := v.s.cfg.Keeper.Watch(ctx, key)
+	if err != nil {
+		return nil, err
+	}
+	n := <-notices // the present state comes at once
+	return append([]ownership.Term{n.Term}, n.More...), ctx.Err()
 }

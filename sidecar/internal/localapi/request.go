@@ -6,11 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/oklog/ulid/v2"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -167,4 +170,199 @@ func parseBinding(peer Peer, r *pb.HoldRequest) (node.Binding, error) {
 		return node.Binding{Detach: d.AsDuration()}, nil
 	}
 	return newProcessBinding(peer, int(r.GetPid()))
+}
+
+// parseCheckedJob reads check_for. It returns nil if that is absent.
+func parseCheckedJob(check *pb.HoldRequest) (*node.Request, error) {
+	r := check.GetCheckFor()
+	if r == nil {
+		return nil, nil
+	}
+	if check.GetPurpose() != string(lease.Reconcile) {
+		return nil, &inputError{"purpose", check.GetPurpose(), "must be reconcile, because check_for is given"}
+	}
+	if r.GetCheckFor() != nil || len(r.GetAny()) > 0 {
+		return nil, &inputError{"check_for", "", "must name its scopes, and have no check_for of its own"}
+	}
+	job, err := parseJobRequest(r)
+	if err != nil {
+		return nil, fmt.Errorf("check_for: %w", err)
+	}
+	return job, nil
+}
+
+// parseJobRequest reads the fields by which the authority admits a request, and those that nest it.
+func parseJobRequest(r *pb.HoldRequest) (*node.Request, error) {
+	if err := checkTextLengths(r); err != nil {
+		return nil, err
+	}
+	scopes, err := parseScopes(r)
+	if err != nil {
+		return nil, err
+	}
+	options, err := parseOptions(r)
+	if err != nil {
+		return nil, err
+	}
+	job := &node.Request{Ask: scopes[0], More: scopes[1:], Purpose: lease.Purpose(r.GetPurpose()), Wait: r.GetWait().AsDuration(), Manner: options}
+	job.Job = ownership.Job(r.GetJob())
+	if r.GetParent() == "" {
+		return job, nil
+	}
+	if job.Parent, err = ownership.ParseKey(r.GetParent()); err != nil {
+		return nil, &inputError{"parent", "", "must be the key of a hold"}
+	}
+	return job, nil
+}
+
+// parseDeviceAsks reads a request for any devices. The authority checks its other options.
+func (v *service) parseDeviceAsks(r *pb.HoldRequest) ([]node.Ask, error) {
+	switch {
+	case r.GetScope() != "" || len(r.GetMore()) > 0:
+		return nil, &inputError{"scope", r.GetScope(), "must be absent beside any; nest the two requests instead"}
+	case r.GetUnits() > 1 || r.GetReservation() != "" || r.ExpectedVersion != nil:
+		return nil, &inputError{"any", "", "cannot be combined with units, reservation or expected_version, which are about a named scope"}
+	case len(r.GetAny()) > lease.MaxScopes:
+		return nil, &inputError{"any", fmt.Sprint(len(r.GetAny())), fmt.Sprintf("a request asks for at most %d devices", lease.MaxScopes)}
+	}
+	var out []node.Ask
+	for i, text := range r.GetAny() {
+		a, err := v.parseSelector(text)
+		if err == nil && i > 0 && a.Scope != out[0].Scope {
+			err = fmt.Errorf("must be of the tenant %s, as the first one is", out[0].Scope.Tenant())
+		}
+		if err != nil {
+			return nil, &inputError{"any", text[:min(len(text), lease.MaxName)], err.Error()}
+		}
+		out = append(out, a)
+	}
+	return out, nil
+}
+
+// parseSelector reads labels with an optional tenant before them.
+func (v *service) parseSelector(text string) (a node.Ask, err error) {
+	tenant, labels := device.CutTenant(text)
+	if a.Labels, err = device.ParseLabels(labels); err != nil {
+		return a, err
+	}
+	if tenant == "" {
+		own := v.s.cfg.Tenants()
+		if len(own) != 1 {
+			return a, fmt.Errorf("must begin with the tenant, as in acme/%s, because this node has several: %s", a.Labels, strings.Join(own, ", "))
+		}
+		tenant = own[0]
+	}
+	a.Scope, err = device.Queue(tenant)
+	return a, err
+}
+
+// TakeOffline implements pb.HeldDeviceServiceServer.
+func (v *service) TakeOffline(ctx context.Context, r *pb.TakeOfflineRequest) (*pb.TakeOfflineResponse, error) {
+	reason := strings.TrimSpace(r.GetReason())
+	if reason == "" {
+		return nil, toStatus(&inputError{"reason", "", "must say what is wrong with the device"})
+	}
+	if err := checkLengths(textField{"reason", reason, lease.MaxReason}); err != nil {
+		return nil, toStatus(err)
+	}
+	_, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+	if err == nil && held.Term.Lease == "" {
+		err = node.ErrNoHold
+	}
+	if err == nil {
+		err = v.s.cfg.Keeper.DrainDevice(ctx, node.DrainCommand{LeaseRef: node.RefOf(held.Term), Reason: reason})
+	}
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.TakeOfflineResponse{}, nil
+}
+
+// checkKeep refuses what no authority would keep. The policy of each scope bounds the time.
+func checkKeep(m node.Manner) error {
+	switch {
+	case m.KeepFor < 0:
+		return &inputError{"keep_for", m.KeepFor.String(), "must not be negative"}
+	case (m.KeepFor > 0 || m.IfKept) && m.Lineage == "":
+		return &inputError{"lineage", "", "must name the pipeline, because keep_for or if_kept is given"}
+	}
+	return nil
+}
+
+// GiveBack implements pb.HoldServiceServer.
+func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.GiveBackResponse, error) {
+	s, err := scope.Parse(r.GetScope())
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if r.GetLineage() == "" {
+		return nil, toStatus(&inputError{"lineage", "", "must name the pipeline"})
+	}
+	if err := checkLengths(textField{"lineage", r.GetLineage(), lease.MaxName}); err != nil {
+		return nil, toStatus(err)
+	}
+	if err := checkCommandID(r.GetCommandId()); err != nil {
+		return nil, toStatus(err)
+	}
+	a, err := v.s.cfg.Keeper.GiveBackOnce(ctx, r.GetCommandId(), node.GiveBackCommand{Scope: s, Lineage: r.GetLineage()})
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	if a.Reason == lease.OtherSite {
+		return nil, statusWithEvent(a.Detail, &pb.HoldEvent{Scope: s.String(), Reason: string(a.Reason), Cause: string(a.Reason), Detail: a.Detail, Site: a.Site})
+	}
+	return &pb.GiveBackResponse{GivenBack: a.Code == lease.Done}, nil
+}
+
+// parseJobResult returns the result that a release reports.
+func parseJobResult(r *pb.LocalReleaseRequest) (lease.JobResult, error) {
+	result := lease.JobResult{Status: lease.JobStatus(r.GetResult()), ExitCode: int(r.GetExitCode())}
+	switch {
+	case result.Status != "" && !result.Status.IsKnown():
+		return lease.JobResult{}, &inputError{"result", r.GetResult(), "must be succeeded, failed or empty"}
+	case result.Status == lease.JobFailed && r.GetSucceeded():
+		return lease.JobResult{}, &inputError{"result", r.GetResult(), "must not be given together with succeeded"}
+	case result.Status != lease.JobFailed && result.ExitCode != 0:
+		return lease.JobResult{}, &inputError{"exit_code", strconv.Itoa(result.ExitCode), "needs the result failed"}
+	}
+	wasCancelled := len(r.GetCancelledAt()) > 0 // such a job may have done only a part of its work
+	if r.GetSucceeded() && !wasCancelled {
+		result.Status = lease.JobSucceeded
+	}
+	return result, nil
+}
+
+// textField is a text of a request, with the authority's limit for it. A longer one is rejected
+// here: sending it would only delay the heartbeats of the node.
+type textField struct {
+	field, value string
+	limit        int
+}
+
+func checkTextLengths(r *pb.HoldRequest) error {
+	texts := []textField{
+		{"lineage", r.GetLineage(), lease.MaxName}, {"job", r.GetJob(), lease.MaxName}, {"operation", r.GetOperation(), lease.MaxName},
+		{"override_freeze", r.GetOverrideFreeze(), lease.MaxReason}, {"reservation", r.GetReservation(), 2 * scope.MaxName},
+	}
+	for i, m := range r.GetMore() {
+		texts = append(texts, textField{fmt.Sprintf("more[%d].reservation", i), m.GetReservation(), 2 * scope.MaxName})
+	}
+	return checkLengths(texts...)
+}
+
+func checkFinding(r *pb.LocalResolveRequest) error {
+	texts := []textField{{"seen", r.GetSeen(), lease.MaxReason}}
+	for i, m := range r.GetResolutions() {
+		texts = append(texts, textField{fmt.Sprintf("resolutions[%d].seen", i), m.GetSeen(), lease.MaxReason})
+	}
+	return checkLengths(texts...)
+}
+
+func checkLengths(texts ...textField) error {
+	for _, t := range texts {
+		if len(t.value) > t.limit {
+			return &inputError{t.field, t.value[:lease.MaxName] + "...", fmt.Sprintf("must be at most %d bytes", t.limit)}
+		}
+	}
+	return nil
 }

@@ -8,12 +8,14 @@ import (
 	"net/http"
 	"os"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"go.uber.org/zap"
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/ability"
@@ -22,10 +24,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/door"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/line"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -274,4 +279,110 @@ func (s *Server) onProcessExit(b node.Binding, f func()) {
 			f()
 		}
 	}()
+}
+
+// connections notes which connections of callers are open.
+type connections struct {
+	mu   sync.Mutex
+	open map[net.Conn]chan struct{} // closed with the connection
+}
+
+type endKey struct{}
+
+// newConnContext adds the caller and the end of a fresh connection to its context.
+func (c *connections) newConnContext(ctx context.Context, conn net.Conn) context.Context {
+	end := make(chan struct{})
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.open[conn] = end
+	if _, ok := conn.(*pipe.Conn); ok {
+		ctx = context.WithValue(ctx, peerKey{}, selfPeer())
+	}
+	ctx = withRunningReleases(ctx)
+	return context.WithValue(withAncestry(withPeerCredentials(ctx, conn)), endKey{}, end)
+}
+
+// selfPeer is the caller at the other end of a pipe.
+func selfPeer() Peer {
+	self, _ := observe.Identify(os.Getpid()) // 0 without /proc, as for any caller
+	return Peer{PID: self.PID, UID: uint32(os.Geteuid()), StartTime: self.StartTime, Name: self.Name()}
+}
+
+// onConnState is the server's hook for the state of a connection.
+func (c *connections) onConnState(conn net.Conn, state http.ConnState) {
+	if state != http.StateClosed {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if end := c.open[conn]; end != nil {
+		close(end)
+		delete(c.open, conn)
+	}
+}
+
+// abandonStreamHold ends a hold whose stream has ended. It may be lost already without the caller having read
+// that. For a caller that no search can see, only the end of its connection then ends the wait for its work.
+func (s *Server) abandonStreamHold(ctx context.Context, peer Peer, key ownership.Key) {
+	s.cfg.Keeper.Abandon(key)
+	if peer.StartTime != 0 {
+		return
+	}
+	if held, err := s.cfg.Keeper.Held(s.root, key); err == nil && held.Binding.Pausable {
+		s.reportWorkStoppedOnClose(ctx, key)
+	}
+}
+
+// reportWorkStoppedOnClose tells the keeper that the work under a lost hold has stopped, once the
+// caller's connection closes. `forgeyard run` shares that connection with all processes that end
+// what its command has started.
+func (s *Server) reportWorkStoppedOnClose(ctx context.Context, key ownership.Key) {
+	end, ok := ctx.Value(endKey{}).(chan struct{})
+	if !ok {
+		return
+	}
+	go func() {
+		select {
+		case <-end:
+			s.cfg.Keeper.Silence(key)
+		case <-s.root.Done():
+		}
+	}()
+}
+
+// withLocalRPC serves the Go client, which sends all of its calls over one connection of package
+// line.
+func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Handler) http.Handler {
+	calls := &line.Server{MaxRequest: maxBody, Context: s.callContext, Check: func(m proto.Message) error { return ability.Receive(ability.Sidecar, m) }}
+	pb.RegisterLocalServiceServer(calls, svc)
+	pb.RegisterHoldServiceServer(calls, svc)
+	pb.RegisterHeldDeviceServiceServer(calls, svc)
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
+			svc.handleListen(w, r, callers)
+			return
+		}
+		if r.URL.Path != line.Path {
+			others.ServeHTTP(w, r)
+			return
+		}
+		conn, in, err := line.Upgrade(w, r)
+		if err != nil {
+			return
+		}
+		defer callers.onConnState(conn, http.StateClosed)
+		defer context.AfterFunc(s.root, func() { conn.Close() })()
+		calls.Serve(context.WithoutCancel(r.Context()), conn, in)
+	})
+}
+
+// callContext does for local RPC what withUncancellableRelease and the tracer do for gRPC.
+func (s *Server) callContext(ctx context.Context, method, traceparent string) context.Context {
+	if method == pb.LocalService_Release_FullMethodName {
+		ctx = context.WithoutCancel(ctx)
+	}
+	if s.cfg.Tracer != nil && traceparent != "" {
+		ctx = tracing.Continue(ctx, traceparent)
+	}
+	return ctx
 }

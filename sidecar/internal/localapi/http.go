@@ -1,8 +1,14 @@
 package localapi
 
 import (
+	"context"
+	"encoding/json"
 	"io"
+	"maps"
 	"net/http"
+	"slices"
+	"strings"
+	"sync"
 
 	"github.com/grpc-ecosystem/grpc-gateway/v2/runtime"
 	"google.golang.org/grpc/codes"
@@ -10,6 +16,7 @@ import (
 	"google.golang.org/protobuf/encoding/protojson"
 	"google.golang.org/protobuf/proto"
 
+	apidocs "github.com/forgeyard/concurrency/proto"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/door"
 	"github.com/forgeyard/concurrency/shared/plaintext"
@@ -89,4 +96,29 @@ func writeStatus(w http.ResponseWriter, code int, st *status.Status) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
 	_, _ = w.Write(append(plaintext.JSON(text), '\n')) // a caller that is gone reads nothing
+}
+
+func handleOpenAPI(w http.ResponseWriter, _ *http.Request) {
+	w.Header().Set("Content-Type", "application/json")
+	_, _ = io.WriteString(w, apidocs.LocalOpenAPI) // a caller that is gone reads nothing
+}
+
+// documentedPaths has the operations of each path by their methods, in lower case.
+var documentedPaths = sync.OnceValue(func() map[string]map[string]json.RawMessage {
+	var document struct {
+		Paths map[string]map[string]json.RawMessage
+	}
+	_ = json.Unmarshal([]byte(apidocs.LocalOpenAPI), &document) // it is generated, and tests read it
+	return document.Paths
+})
+
+// handleRoutingError responds with 405 or 404. The gateway would respond to a wrong method with 501.
+func handleRoutingError(_ context.Context, _ *runtime.ServeMux, _ runtime.Marshaler, w http.ResponseWriter, r *http.Request, _ int) {
+	allowed := strings.ToUpper(strings.Join(slices.Sorted(maps.Keys(documentedPaths()[r.URL.Path])), ", "))
+	if allowed == "" {
+		writeStatus(w, http.StatusNotFound, status.New(codes.NotFound, "there is no such path: /openapi.json lists them"))
+		return
+	}
+	w.Header().Set("Allow", allowed)
+	writeStatus(w, http.StatusMethodNotAllowed, status.Newf(codes.Unimplemented, "method %.20q: must be %s for %s", r.Method, allowed, r.URL.Path))
 }
