@@ -1,13 +1,19 @@
 package main
 
 import (
+	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"syscall"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
@@ -193,4 +199,175 @@ func sumPeakMemory(pid, except int) (bytes float64, err error) {
 		bytes += ofChild
 	}
 	return bytes, nil
+}
+
+// sshdConfig admits only the key of this run. Its arguments are a folder and the address to listen on.
+const sshdConfig = `ListenAddress %[2]s
+HostKey %[1]s/host_key
+AuthorizedKeysFile %[1]s/user_key.pub
+AuthenticationMethods publickey
+StrictModes no
+PidFile none
+Subsystem sftp internal-sftp
+`
+
+// sshConfig names that server "target". Its arguments are the folder, the host and the port.
+const sshConfig = `Host target
+HostName %[2]s
+Port %[3]s
+IdentityFile %[1]s/user_key
+IdentitiesOnly yes
+IdentityAgent none
+UserKnownHostsFile %[1]s/known_hosts
+StrictHostKeyChecking accept-new
+BatchMode yes
+`
+
+// sshServer is OpenSSH on the loopback.
+type sshServer struct {
+	*server
+	clientConfig string // file for -F
+}
+
+func startSSHServer(ctx context.Context, l *lab) (*sshServer, error) {
+	address, err := freeAddress()
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range []string{"host_key", "user_key"} {
+		keygen := exec.CommandContext(ctx, "ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", filepath.Join(l.dir, key))
+		if out, err := keygen.CombinedOutput(); err != nil {
+			return nil, fmt.Errorf("%s: %w: %s", keygen, err, out)
+		}
+	}
+	host, port, _ := net.SplitHostPort(address) // a listener has made it
+	serverConfig, clientConfig := filepath.Join(l.dir, "sshd_config"), filepath.Join(l.dir, "ssh_config")
+	err = errors.Join(
+		os.WriteFile(serverConfig, fmt.Appendf(nil, sshdConfig, l.dir, address), 0o600),
+		os.WriteFile(clientConfig, fmt.Appendf(nil, sshConfig, l.dir, host, port), 0o600),
+	)
+	if err != nil {
+		return nil, err
+	}
+	if os.Geteuid() == 0 { // as root, sshd needs this folder, which only its service makes
+		if err := os.MkdirAll("/run/sshd", 0o755); err != nil {
+			return nil, err
+		}
+	}
+	program, err := exec.LookPath("sshd")
+	if err != nil {
+		program = "/usr/sbin/sshd" // Debian has this folder in the PATH of root only
+	}
+	l.noteVersion("OpenSSH", "ssh", "-V")
+	s, err := l.startServer(ctx, address, program, "-D", "-e", "-f", serverConfig)
+	return &sshServer{server: s, clientConfig: clientConfig}, err
+}
+
+// shell is a bash that runs the operations of a turn, so that they do not include the start of a job.
+type shell struct {
+	cmd    *exec.Cmd
+	pid    int // of bash itself, also below a wrapper
+	input  io.WriteCloser
+	output *bufio.Reader
+	log    string // file with its standard error
+}
+
+// startShell starts bash as the last argument of a wrapper, which may be empty. It ends with ctx.
+func startShell(ctx context.Context, dir string, wrapper []string) (*shell, error) {
+	log, err := os.CreateTemp(dir, "shell-*.log")
+	if err != nil {
+		return nil, err
+	}
+	defer log.Close()
+	line := append(wrapper, "bash")
+	s := &shell{cmd: exec.CommandContext(ctx, line[0], line[1:]...), log: log.Name()}
+	s.cmd.Stderr = log
+	s.cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
+	s.cmd.Cancel = func() error { return syscall.Kill(-s.cmd.Process.Pid, syscall.SIGKILL) }
+	s.input, err = s.cmd.StdinPipe()
+	if err != nil {
+		return nil, err
+	}
+	output, err := s.cmd.StdoutPipe()
+	if err != nil {
+		return nil, err
+	}
+	s.output = bufio.NewReader(output)
+	if err := s.cmd.Start(); err != nil {
+		return nil, err
+	}
+	s.pid, err = s.readNumber("echo $$")
+	return s, err
+}
+
+// run returns when a command has ended. It fails unless the exit code is 0.
+func (s *shell) run(command string) error {
+	code, err := s.readNumber("{ " + command + "; } </dev/null >&2; echo $?")
+	if err == nil && code != 0 {
+		return s.withLog(fmt.Errorf("%s: exit code %d", command, code))
+	}
+	return err
+}
+
+// readNumber runs a command that prints one number.
+func (s *shell) readNumber(command string) (int, error) {
+	if _, err := fmt.Fprintln(s.input, command); err != nil {
+		return 0, s.withLog(err)
+	}
+	line, err := s.output.ReadString('\n')
+	if err != nil {
+		return 0, s.withLog(err)
+	}
+	return strconv.Atoi(strings.TrimSpace(line))
+}
+
+func (s *shell) close() error {
+	if err := errors.Join(s.input.Close(), s.cmd.Wait()); err != nil {
+		return s.withLog(err)
+	}
+	return nil
+}
+
+func (s *shell) withLog(err error) error {
+	text, _ := os.ReadFile(s.log) // it only adds to an error
+	return fmt.Errorf("%s: %w\n%s", s.cmd, err, text)
+}
+
+func forgeyardRun(_ context.Context, l *lab, r row) (*work, error) {
+	p, err := l.productFor(r)
+	if err != nil {
+		return nil, err
+	}
+	w := commandWork(p.meters(), filepath.Join(l.bin, "forgeyard"), "run", "--socket", p.sidecars[0].Socket, "--scope", defaultScopes+l.lockName(r, 0), "--")
+	w.finish = func(ctx context.Context, _ int) error { return p.awaitNoHolds(ctx) }
+	return w, nil
+}
+
+func etcdctlLock(_ context.Context, l *lab, r row) (*work, error) {
+	e, err := l.etcdFor(r)
+	if err != nil {
+		return nil, err
+	}
+	return commandWork([]meter{newProcessMeter("etcd", e.PID())}, besideThisProgram("etcdctl"), "--endpoints", e.address, "lock", l.lockName(r, 0)), nil
+}
+
+// commandWork starts a program whose last argument is the command `true`. Its meter includes the
+// processes that the program has waited for. The warm-up checks that the program runs its command.
+func commandWork(meters []meter, program string, args ...string) *work {
+	var used atomic.Int64
+	run := func(ctx context.Context, want string, command ...string) error {
+		cmd := exec.CommandContext(ctx, program, append(args[:len(args):len(args)], command...)...)
+		out, err := cmd.CombinedOutput()
+		if err != nil || string(out) != want {
+			return fmt.Errorf("%s printed %q (error: %v)", cmd, out, err)
+		}
+		used.Add(int64(cmd.ProcessState.UserTime() + cmd.ProcessState.SystemTime()))
+		return nil
+	}
+	own := meter{name: "command", read: func() (time.Duration, error) { return time.Duration(used.Load()), nil }}
+	return &work{
+		meters: append([]meter{own}, meters...),
+		do:     timeOperation(func(ctx context.Context, _ int) error { return run(ctx, "", "true") }),
+		warm:   timeOperation(func(ctx context.Context, _ int) error { return run(ctx, "held\n", "echo", "held") }),
+	}
 }

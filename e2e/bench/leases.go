@@ -3,8 +3,18 @@ package main
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"sync"
+	"time"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/e2e/crowd"
+	"github.com/forgeyard/concurrency/e2e/measure"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 )
@@ -64,4 +74,323 @@ func leaseWorkload(prefix string, release release, more ...func() client.Option)
 		w.finish = func(ctx context.Context, _ int) error { return p.awaitNoHolds(ctx) }
 		return w, nil
 	}
+}
+
+// errTwoHolders is a broken promise. No busy machine excuses it.
+var errTwoHolders = errors.New("the lock does not exclude")
+
+// acquire blocks until the caller holds its lock. The token must grow from holder to holder. It is
+// zero if the system has no tokens.
+type acquire func(ctx context.Context, caller int) (token uint64, release func(context.Context) error, err error)
+
+// lockWork acquires and releases locks, and checks that each has one holder at a time. The delay of
+// pairs is that of acquire and release together. The delay of a queue is that of a hand-on: from the
+// call that releases until the next caller has acquired. The delay of acquires leaves out the release.
+func lockWork(r row, lock acquire, meters ...meter) *work {
+	witnesses := make([]lockObserver, r.callers)
+	pair := func(ctx context.Context, caller int, hold time.Duration) (time.Duration, error) {
+		w, began := &witnesses[caller], time.Now()
+		switch r.kind {
+		case queue:
+			w = &witnesses[0]
+		case cold, acquires: // tokens of different locks have no order
+			w = &lockObserver{}
+		}
+		token, release, err := lock(ctx, caller)
+		if err != nil {
+			return 0, fmt.Errorf("acquire: %w", err)
+		}
+		acquired := time.Since(began)
+		handOn, err := w.recordAcquire(token, began)
+		if err != nil {
+			return 0, err
+		}
+		time.Sleep(hold)
+		w.recordRelease()
+		if err := release(ctx); err != nil {
+			return 0, fmt.Errorf("release: %w", err)
+		}
+		switch r.kind {
+		case queue:
+			return handOn, nil
+		case acquires:
+			return acquired, nil
+		}
+		return time.Since(began), nil
+	}
+	return &work{
+		meters: meters,
+		do:     func(ctx context.Context, caller int) (time.Duration, error) { return pair(ctx, caller, 0) },
+		// A holder that stays for a moment meets the second holder, if there is one.
+		warm: func(ctx context.Context, caller int) (time.Duration, error) {
+			return pair(ctx, caller, time.Millisecond)
+		},
+	}
+}
+
+// lockObserver sees every holder of one lock.
+type lockObserver struct {
+	mu    sync.Mutex
+	held  bool
+	token uint64
+	left  time.Time
+}
+
+// recordAcquire returns how long the caller has waited since the last holder left.
+func (w *lockObserver) recordAcquire(token uint64, asked time.Time) (time.Duration, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	switch {
+	case w.held:
+		return 0, fmt.Errorf("%w: tokens %d and %d hold it at once", errTwoHolders, w.token, token)
+	case token <= w.token && w.token != 0:
+		return 0, fmt.Errorf("%w: token %d follows token %d", errTwoHolders, token, w.token)
+	}
+	w.held, w.token = true, token
+	return min(time.Since(asked), time.Since(w.left)), nil
+}
+
+func (w *lockObserver) recordRelease() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.held, w.left = false, time.Now()
+}
+
+// measureRecalls times the acquire of a scope that another node has just used three times.
+func measureRecalls(prefix string) func(context.Context, *lab, row) (*work, error) {
+	return func(_ context.Context, l *lab, _ row) (*work, error) {
+		p, err := l.product()
+		if err != nil {
+			return nil, err
+		}
+		w := &work{meters: p.meters(), finish: func(ctx context.Context, _ int) error { return p.awaitNoHolds(ctx) }}
+		w.do = func(ctx context.Context, _ int) (time.Duration, error) {
+			s, err := scope.Parse(prefix + l.newLockName())
+			for i := 0; i < 3 && err == nil; i++ {
+				_, err = timeAcquire(ctx, p.clients[0], s, releaseAndWait)
+			}
+			if err != nil {
+				return 0, err
+			}
+			return timeAcquire(ctx, p.clients[1], s, releaseAndWait)
+		}
+		return w, nil
+	}
+}
+
+// timeAcquire acquires and releases s, and returns how long the acquire took.
+func timeAcquire(ctx context.Context, c *client.Client, s scope.Scope, release release) (time.Duration, error) {
+	began := time.Now()
+	h, err := c.Acquire(ctx, s, client.Wait(waitTimeout))
+	if err != nil {
+		return 0, err
+	}
+	took := time.Since(began)
+	return took, release(ctx, h)
+}
+
+// leasesOfNode is how many leases one operation renews.
+const leasesOfNode = 10
+
+// heartbeatWorkload lets nodes of package crowd renew their sessions as fast as they can. A sidecar cannot do
+// that: it waits for its interval.
+func heartbeatWorkload(ctx context.Context, l *lab, r row) (*work, error) {
+	p, err := l.product()
+	if err != nil {
+		return nil, err
+	}
+	c, err := crowd.Gather(ctx, p.authority, crowd.Config{Prefix: fmt.Sprint("turn-", l.turns), Nodes: r.callers, TTL: 15 * time.Second, Interval: 3 * time.Second})
+	if err != nil {
+		return nil, err
+	}
+	held := make([][leasesOfNode]*pb.LeaseRef, r.callers)
+	err = c.Each(func(caller int, n *crowd.Node) (err error) {
+		for i := 0; i < leasesOfNode && err == nil; i++ {
+			held[caller][i], err = n.Hold(fmt.Sprintf("%s%s-%d", freeScopes, l.lockName(r, caller), i), n.Name)
+		}
+		return err
+	})
+	return &work{
+		meters: p.meters(),
+		do:     timeOperation(func(_ context.Context, caller int) error { return c.Nodes[caller].Renew() }),
+		finish: func(context.Context, int) error { // a release fails if its lease was lost
+			return c.Each(func(caller int, n *crowd.Node) (err error) {
+				for _, ref := range held[caller] {
+					err = errors.Join(err, n.Release(ref))
+				}
+				return err
+			})
+		},
+	}, err
+}
+
+// etcdNode has a connection, a stream and leases of its own.
+type etcdNode struct {
+	client *clientv3.Client
+	stream etcdserverpb.Lease_LeaseKeepAliveClient
+	leases []clientv3.LeaseID
+}
+
+// etcdKeepAlives sends the renewals of a node together, and then awaits their answers.
+func etcdKeepAlives(ctx context.Context, l *lab, r row) (*work, error) {
+	e, err := l.etcd()
+	if err != nil {
+		return nil, err
+	}
+	all := make([]etcdNode, r.callers)
+	for i := range all {
+		if err := all[i].grantLeases(ctx, e.address); err != nil {
+			return nil, err
+		}
+	}
+	return &work{
+		meters: []meter{newProcessMeter("etcd", e.PID())},
+		do:     timeOperation(func(_ context.Context, caller int) error { return all[caller].renewLeases() }),
+		finish: func(ctx context.Context, _ int) (err error) {
+			for _, n := range all {
+				err = errors.Join(err, n.revokeLeases(ctx))
+			}
+			return err
+		},
+	}, nil
+}
+
+func (n *etcdNode) grantLeases(ctx context.Context, address string) (err error) {
+	n.client, err = clientv3.New(clientv3.Config{Context: ctx, Endpoints: []string{address}, Logger: zap.NewNop()})
+	if err != nil {
+		return err
+	}
+	for range leasesOfNode {
+		granted, err := n.client.Grant(ctx, int64(waitTimeout.Seconds())) // the first must last until all nodes have joined
+		if err != nil {
+			return err
+		}
+		n.leases = append(n.leases, granted.ID)
+	}
+	n.stream, err = etcdserverpb.NewLeaseClient(n.client.ActiveConnection()).LeaseKeepAlive(ctx)
+	return err
+}
+
+func (n *etcdNode) renewLeases() error {
+	for _, id := range n.leases {
+		if err := n.stream.Send(&etcdserverpb.LeaseKeepAliveRequest{ID: int64(id)}); err != nil {
+			return err
+		}
+	}
+	for range n.leases {
+		if answer, err := n.stream.Recv(); err != nil {
+			return err
+		} else if answer.TTL <= 0 {
+			return fmt.Errorf("lease %x has expired", answer.ID)
+		}
+	}
+	return nil
+}
+
+func (n *etcdNode) revokeLeases(ctx context.Context) error {
+	for _, id := range n.leases {
+		if _, err := n.client.Revoke(ctx, id); err != nil {
+			return err
+		}
+	}
+	return n.client.Close()
+}
+
+const (
+	deviceCount = 2000
+	ruleCount   = 2000
+	// rareDevice selects exactly one device.
+	rareDevice = "model=rare"
+	// deviceTurn includes two rechecks of a waiting request, which are 2 s apart.
+	deviceTurn = 5 * time.Second
+)
+
+// startDeviceProduct starts another authority, so that its configuration slows no other row.
+func startDeviceProduct(ctx context.Context, l *lab) (*product, error) {
+	s := stack{name: "devices", bin: l.bin, store: l.store, sidecars: 2}
+	for i := range ruleCount {
+		pattern := fmt.Sprintf("acme/environment:team%d-*", i)
+		s.rules = append(s.rules, map[string]any{"match": pattern, "why": "benchmark", "queue_limit": 50})
+	}
+	for i := range deviceCount {
+		labels := map[string]string{"model": fmt.Sprint("m", i%10), "serial": fmt.Sprint("s", i)}
+		if i == 0 {
+			labels["model"] = "rare"
+		}
+		s.devices = append(s.devices, map[string]any{"scope": fmt.Sprint("acme/device:d", i), "labels": labels})
+	}
+	return s.startProduct(ctx, l)
+}
+
+// unrelatedAcquires times acquires of new scopes that are not devices. Its releases do not wait,
+// so that a stall of the authority delays an acquire, and is not hidden in a release.
+func unrelatedAcquires(_ context.Context, l *lab, _ row) (*work, error) {
+	p, err := l.devices()
+	if err != nil {
+		return nil, err
+	}
+	acquire := func(ctx context.Context, _ int) (time.Duration, error) {
+		s, err := scope.Parse(defaultScopes + l.newLockName())
+		if err != nil {
+			return 0, err
+		}
+		return timeAcquire(ctx, p.clients[0], s, releaseWithoutWaiting)
+	}
+	finish := func(ctx context.Context, _ int) error { return p.awaitNoHolds(ctx) }
+	return &work{meters: p.meters(), do: acquire, finish: finish, shortest: deviceTurn}, nil
+}
+
+// unrelatedAcquiresWithWaiter is unrelatedAcquires while a job of another node waits for a device.
+func unrelatedAcquiresWithWaiter(ctx context.Context, l *lab, r row) (*work, error) {
+	w, err := unrelatedAcquires(ctx, l, r)
+	if err != nil {
+		return nil, err
+	}
+	p, _ := l.devices() // unrelatedAcquires has started it
+	holder, err := p.clients[1].AcquireAny(ctx, []string{rareDevice}, client.Wait(waitTimeout))
+	if err != nil {
+		return nil, err
+	}
+	waiter, err := startDeviceWaiter(ctx, p)
+	if err != nil {
+		return nil, err
+	}
+	w.finish = func(ctx context.Context, _ int) error {
+		if len(waiter) > 0 {
+			return errors.Join(errors.New("the request for a device ended during the turn"), <-waiter)
+		}
+		err := releaseAndWait(ctx, holder)
+		if err != nil {
+			return err
+		}
+		return errors.Join(<-waiter, p.awaitNoHolds(ctx))
+	}
+	return w, nil
+}
+
+// startDeviceWaiter blocks until a request for the rare device is queued. The channel gets a value
+// when that request has failed, or was granted and released.
+func startDeviceWaiter(ctx context.Context, p *product) (<-chan error, error) {
+	countQueued := func() (float64, error) {
+		return measure.Metric(ctx, p.authority.Ops, "concurrency_lease_acquire_total", `result="queued"`)
+	}
+	before, err := countQueued()
+	if err != nil {
+		return nil, err
+	}
+	ended := make(chan error, 1)
+	go func() {
+		h, err := p.clients[1].AcquireAny(ctx, []string{rareDevice}, client.Wait(time.Hour))
+		if err == nil {
+			err = releaseAndWait(ctx, h)
+		}
+		ended <- err
+	}()
+	return ended, retryUntilSuccess(ctx, func() error {
+		queued, err := countQueued()
+		if err == nil && queued == before {
+			return errors.New("the request for a device is not queued")
+		}
+		return err
+	})
 }
