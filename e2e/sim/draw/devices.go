@@ -1,6 +1,7 @@
 package draw
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -96,4 +97,105 @@ func (a *generator) completeInventory() {
 		s.Model = otherModel
 		a.lines[i].Do = s
 	}
+}
+
+// otherModel is the model of the devices that jobs ask for only by name.
+const otherModel = "other"
+
+func devicesByName() []string { return []string{"device:board", "device:unseen"} }
+
+// varyInventory decides when the inventory lists each device that jobs ask for only by name.
+func (a *generator) varyInventory() {
+	hasInventory := slices.ContainsFunc(a.lines, hasModel)
+	for _, name := range devicesByName() {
+		if i := a.findScopeLine(name); i >= 0 {
+			s := a.drawListings(a.lines[i].Do.(story.Scope), hasInventory)
+			a.lines[i].Do = s
+		}
+	}
+}
+
+// findScopeLine returns the index of the first line that describes a scope, or -1.
+func (a *generator) findScopeLine(name string) int {
+	return slices.IndexFunc(a.lines, func(line story.Line) bool {
+		s, ok := line.Do.(story.Scope)
+		return ok && s.Name == name
+	})
+}
+
+// drawListings returns the device as the story begins, and adds the reloads that list it or remove it.
+func (a *generator) drawListings(s story.Scope, hasInventory bool) story.Scope {
+	isListed := hasInventory && a.OneIn(4)
+	if !isListed {
+		s.Model = ""
+	}
+	if !hasInventory { // the first inventory comes before the first job, or after some
+		at := oneOf(a, 0, 0, a.drawTimeAfter(a.begin))
+		a.addLine(at, story.ListDevice{Name: "device:spare", Model: otherModel})
+	}
+	at := a.begin
+	for range oneOf(a, 0, 1, 1, 1, 2, 3) {
+		at = a.drawTimeAfter(at)
+		if isListed {
+			a.addLine(at, story.UnlistDevice{Name: s.Name})
+		} else {
+			a.addLine(at, story.ListDevice{Name: s.Name, Model: otherModel})
+		}
+		isListed = !isListed
+	}
+	return s
+}
+
+func (a *generator) drawTimeAfter(at time.Duration) time.Duration {
+	return at + a.UpTo(max(a.busy-at, time.Second))
+}
+
+func hasModel(line story.Line) bool {
+	s, ok := line.Do.(story.Scope)
+	return ok && s.Model != ""
+}
+
+const newDevice = "device:new"
+
+// useNewDevice draws jobs on a name outside the inventory, which is listed while they run. They come early,
+// because no name skips its reset after a data loss.
+func (a *generator) useNewDevice() {
+	a.addLine(0, story.Scope{Name: "device:rack", Model: otherModel})
+	a.addLine(0, story.Scope{Name: newDevice})
+	jobs := a.drawJobChain(a.begin + 10*time.Second + a.drawDuration())
+	beside := oneOf(a, jobs[2:]...)
+	listedAt := beside.at - a.UpTo(5*time.Second)
+	a.addLine(listedAt, story.ListDevice{Name: newDevice, Model: otherModel})
+	if a.OneIn(3) {
+		a.addLine(listedAt+a.drawDuration(), story.UnlistDevice{Name: newDevice})
+	}
+	for _, j := range []job{oneOf(a, jobs...), beside} {
+		at := j.at + a.UpTo(oneOf(a, 20*time.Millisecond, j.duration()))
+		a.addLine(at, oneOf[story.Verb](a,
+			story.Partition{Node: j.On, For: a.drawDuration()},
+			story.Crash{Node: j.On, For: a.drawDuration()},
+			story.BreakHook{Node: j.On, For: a.drawDuration()},
+			story.ForceRelease{Scope: newDevice},
+		))
+	}
+}
+
+// drawJobChain adds jobs that use the new device one after another. Some keep it for the next, or hand it on.
+func (a *generator) drawJobChain(at time.Duration) (jobs []job) {
+	var former job
+	for i := range 6 {
+		j := a.extraJob(at, newDevice)
+		j.Pipeline = fmt.Sprint("n", i)
+		switch {
+		case former.KeepFor > 0 && !a.OneIn(4):
+			j.Pipeline = former.Pipeline
+		case i > 0 && a.OneIn(4):
+			j.After, j.at = former.Job, former.at+a.UpTo(former.duration())
+		}
+		j.KeepFor = drawValueOrZero(a, 3, 10*time.Second)
+		former = a.addJob(j)
+		jobs = append(jobs, j)
+		at += j.duration() + a.UpTo(5*time.Second)
+	}
+	return jobs
 }

@@ -128,3 +128,140 @@ func (a *generator) replicaFault(of story.Authority) story.Verb {
 		story.FreezeReplica{Authority: of.Name, Replica: replica, For: a.drawDuration()},
 		story.FailStore{Authority: of.Name, For: a.drawDuration()})
 }
+
+// loseScope draws a scope that is first used after the copy of a restore or a failover. Its node goes down
+// during a call, and a job of another node wants the scope before it is back.
+func (a *generator) loseScope() {
+	t := a.drawTarget()
+	at, name := min(max(t.at, 5*time.Second), a.busy-2*time.Minute), oneOf(a, "environment:unseen", "migration:unseen", "device:unseen")
+	a.addLine(0, story.Scope{Name: name})
+	if a.OneIn(3) {
+		a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })
+		a.addLine(at, story.Failover{Authority: t.authority.Name, Lag: 5 * time.Second, Kills: time.Second + a.drawDuration()})
+	} else {
+		a.addLine(at, story.Dump{Authority: t.authority.Name})
+		a.addLine(at+5*time.Second, story.Restore{Authority: t.authority.Name})
+	}
+	first := a.extraJob(at+time.Second, name)
+	first.On = t.job.On
+	first.Calls = 1
+	first.Each = 30 * time.Second
+	a.addJob(first)
+	a.addLine(at+3*time.Second+a.UpTo(3*time.Second), story.PowerCut{Node: first.On, For: time.Minute + a.drawDuration()})
+
+	isOther := func(n story.Node) bool { return n.Authority == t.authority.Name && n.Name != first.On }
+	next := a.extraJob(at+6*time.Second+a.drawDuration(), name)
+	next.On = a.nodes[slices.IndexFunc(a.nodes, isOther)].Name
+	a.addJob(next)
+}
+
+// drawMistypedOrdinal draws a build with an ordinal that is far too high, its lowering, and a new generation, in
+// which the node repeats that success. With a domain, the lowering is made at the other site.
+func (a *generator) drawMistypedOrdinal(domain string) {
+	const name, mistyped = "environment:builds", 1000
+	t := a.drawTarget()
+	at := min(max(t.at, a.begin+5*time.Second), a.busy-2*time.Minute)
+	a.addLine(0, story.Scope{Name: name})
+	build := func(at time.Duration, ordinal int) job {
+		j := a.extraJob(at, name)
+		j.On = t.job.On
+		j.Calls = 1
+		j.Each = time.Second
+		j.Ordinal = ordinal
+		return j
+	}
+	a.addJob(build(at, mistyped))
+	if domain != "" {
+		a.addLine(at+8*time.Second, story.Handover{Domain: domain})
+		a.addLine(at+35*time.Second, story.Handover{Domain: domain})
+	}
+	for range 1 + drawValueOrZero(a, 3, 1) {
+		a.addLine(at+25*time.Second+a.UpTo(5*time.Second), story.LowerOrdinal{Scope: name})
+	}
+	for _, s := range a.authorities {
+		a.addLine(at+time.Minute, story.Failover{Authority: s.Name, For: a.UpTo(time.Second)})
+	}
+	a.addJob(build(at+70*time.Second+a.drawDuration(), mistyped/2+1))
+}
+
+// cutPowerAtGrant draws a machine that loses power while it acquires a free scope, or just after that. Its node
+// has to account for the lease with what has reached its disk.
+func (a *generator) cutPowerAtGrant() {
+	const name = "environment:dark"
+	t := a.drawTarget()
+	at := min(max(t.at, 5*time.Second), a.busy-2*time.Minute)
+	a.addLine(0, story.Scope{Name: name})
+	first := a.extraJob(at, name)
+	first.On = t.job.On
+	a.addJob(first)
+	if a.OneIn(3) { // the grant is made, and its response is lost
+		a.addLine(at, story.Partition{Node: first.On, For: time.Second, Answers: true})
+	}
+	after := a.UpTo(oneOf(a, 10*time.Millisecond, 100*time.Millisecond, time.Second))
+	a.addLine(at+after, story.PowerCut{Node: first.On, For: a.drawDuration()})
+	a.addJob(a.extraJob(at+time.Minute, name))
+}
+
+// loseRestrictions draws decisions that a restore or a failover loses, and jobs that meet them after the pause.
+// The scope is free, so nothing else keeps them out.
+func (a *generator) loseRestrictions() {
+	const name, lag, lasts = "workflow-group:guarded", 8 * time.Second, 130 * time.Second
+	t := a.drawTarget()
+	at, site := min(max(t.at, a.begin+5*time.Second), a.busy-lasts-lag), t.authority.Name
+	a.addLine(0, story.Scope{Name: name})
+	if a.OneIn(2) {
+		a.changeAuthorities(func(s *story.Authority) { s.Lossless = false })
+		a.addLine(at, story.Failover{Authority: site, Lag: lag, Kills: time.Second + oneOf(a, a.drawDuration(), 90*time.Second)})
+	} else {
+		a.addLine(at, story.Dump{Authority: site})
+		a.addLine(at+lag, story.Restore{Authority: site})
+	}
+	for _, decision := range someOf(a, 1+a.IntN(2), []story.Verb{
+		story.Revoke{Node: t.job.On, For: lasts},
+		story.FreezeScopes{Pattern: "acme/" + name, For: oneOf(a, lasts, lasts, 2*time.Second), At: site},
+		story.Drain{Scope: name, For: oneOf(a, lasts, lasts, 2*time.Second), At: site},
+	}) {
+		a.addLine(at+time.Second+a.UpTo(lag/2), decision)
+	}
+	for range 2 {
+		j := a.extraJob(at+lag+30*time.Second+a.UpTo(time.Minute), name)
+		j.On = t.job.On
+		a.addJob(j)
+	}
+}
+
+// blockBeforeTakeover draws a scope that is blocked by a call without an outcome when its site dies. The
+// standby takes over, and opens the domain. That comes first, before other faults have moved the domain.
+func (a *siteGenerator) blockBeforeTakeover() {
+	const name, pattern = "release-channel:copied", "acme/release-channel:*"
+	a.addLine(0, story.Scope{Name: name})
+	var founder, standby string
+	for _, l := range a.lines {
+		if join, ok := l.Do.(story.Join); ok {
+			founder, standby = join.To, join.Authority
+		}
+	}
+	nodeOf := map[string]string{}
+	for _, n := range a.nodes {
+		nodeOf[n.Authority] = n.Name
+	}
+	a.changeAuthorities(func(s *story.Authority) { s.OnCall = time.Minute }) // a visit would reopen the scope
+	a.addLine(6*time.Second, story.NameStandby{Domain: pattern})
+	at := settled + time.Second + a.UpTo(5*time.Second)
+	first := a.extraJob(at, name)
+	first.On = nodeOf[founder]
+	first.Calls = 1
+	first.Each = 30 * time.Second
+	a.addJob(first)
+	a.addLine(at+2*time.Second, story.Crash{Node: first.On, For: time.Second})
+
+	diesAt := at + 16*time.Second + a.UpTo(5*time.Second)
+	a.addLine(diesAt, story.KillSite{Authority: founder, For: 3 * time.Minute})
+	a.addLine(diesAt+time.Minute, story.TakeOver{Authority: standby, Domain: pattern, For: 30 * time.Second})
+	for opensAt := diesAt + 80*time.Second; opensAt < diesAt+200*time.Second; opensAt += 5 * time.Second {
+		a.addLine(opensAt, story.OpenDomain{Domain: pattern})
+	}
+	next := a.extraJob(diesAt+100*time.Second, name)
+	next.On, next.Patient = nodeOf[standby], true
+	a.addJob(next)
+}
