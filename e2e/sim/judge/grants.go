@@ -2,9 +2,13 @@ package judge
 
 import (
 	"slices"
+	"time"
 
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // checkSlotsFree judges I1: the slots of a grant exist, and nobody holds them.
@@ -87,4 +91,154 @@ func (j *Judge) AllowsCleanup(s scope.Scope) bool { return j.policy(s).Supersede
 // Reconciles reports whether an unclean end blocks s until somebody has checked it.
 func (j *Judge) Reconciles(s scope.Scope) bool {
 	return j.policy(s).OnUncleanEnd == lease.ReconcileAfter
+}
+
+// setLastGrant makes g the last grant of its slots.
+func (of *ledger) setLastGrant(g *Grant) {
+	for _, slot := range g.lease.Slots {
+		if former := of.last[slot]; former != nil && former.successor == nil {
+			former.successor = g
+		}
+		of.last[slot] = g
+	}
+}
+
+// Replaced reports whether a slot of the lease was granted again.
+func (g *Grant) Replaced() bool { return g.findSuccessor() != nil }
+
+// IsInvalid reports whether the lease was replaced, or a recovery has left it out.
+func (g *Grant) IsInvalid() bool { return g.Replaced() || g.isUndone() }
+
+func (g *Grant) isUndone() bool { return g.undone || g.delegation != nil && g.delegation.undone }
+
+// Acts judges I5 and I11: nothing acts under a lease that is invalid.
+func (j *Judge) Acts(g *Grant, who, how string) {
+	g.acted = true
+	if g.isUndone() {
+		j.Break("I11", "%s %s under %s, which a recovery has lost", who, how, g)
+	}
+	if g.Replaced() {
+		j.Break("I5", "%s %s under %s, after the grant of %s", who, how, g, g.findSuccessor())
+	}
+}
+
+// NoteUse judges a lease that a node has granted by itself, when it first shows it: its epoch is one that
+// was delegated to that node and is above those of earlier uses (I2), and no freeze was acknowledged. It
+// succeeds the use before it.
+func (j *Judge) NoteUse(node string, t *ownership.Term) {
+	of := j.ledgerOf(t.Scope)
+	all := slices.Concat(of.all, of.undone)
+	at := slices.IndexFunc(all, func(d *Grant) bool { return d.lease.Node == node && d.lease.Delegates(t.Epoch) })
+	l := lease.Lease{
+		ID:         t.Lease,
+		Scope:      t.Scope,
+		Epoch:      t.Epoch,
+		Holder:     t.Holder,
+		Node:       node,
+		Slots:      []int{0},
+		Purpose:    lease.Work,
+		AcquiredAt: j.Clock(),
+	}
+	g := &Grant{lease: l, ledger: of, judge: j, grantedAt: j.now()}
+	j.uses[grantKey{l.ID, l.Epoch}] = g
+	if at < 0 {
+		j.Break("I2", "%s grants epoch %d of %s, which was not delegated to it", node, l.Epoch, l.Scope.Name())
+		return
+	}
+	d := all[at]
+	g.delegation, d.acted = d, true
+	j.notes.Count(story.DelegationUsed)
+	j.notes.Say("%s is granted to %s", g, l.Holder.ID)
+	if last := d.lastUse; last != nil {
+		last.successor = g
+		if last.lease.Epoch >= l.Epoch {
+			j.Break("I2", "%s follows %s", g, last)
+		}
+	}
+	d.lastUse = g
+	if !d.announced {
+		j.checkNotFrozen(g, j.now())
+	}
+}
+
+// AnnounceDelegations notes that an operator was told that these delegations may still be used.
+func (j *Judge) AnnounceDelegations(isNamed func(lease.Lease) bool) {
+	for _, g := range j.grants {
+		g.announced = g.announced || g.lease.IsDelegation() && isNamed(g.lease)
+	}
+}
+
+// noteConversion judges the lease that the authority has stored for a use. That was judged when it began.
+func (j *Judge) noteConversion(g, use *Grant) {
+	j.notes.Count(story.UseConverted)
+	if use.successor != nil {
+		j.Break("I2", "%s is converted after %s", use, use.successor)
+	}
+	j.grants[grantKey{g.lease.ID, g.lease.Epoch}], g.ledger.all = g, append(g.ledger.all, g)
+	g.ledger.setLastGrant(g)
+	if !g.ended {
+		j.checkSlotsFree(g)
+		g.ledger.held = append(g.ledger.held, g)
+	}
+}
+
+// findSuccessor returns the next grant of a slot of g, or nil. A use goes on in its own conversion.
+func (g *Grant) findSuccessor() *Grant {
+	if g.successor != nil || g.delegation == nil {
+		return g.successor
+	}
+	next := g.delegation.successor
+	for next != nil && next.lease.ID == g.lease.ID {
+		next = next.successor
+	}
+	return next
+}
+
+func (j *Judge) countDelegations(lines []lease.Audit) {
+	for _, line := range lines {
+		switch line.Action {
+		case "scope-delegated":
+			j.notes.Count(story.Delegated)
+		case "delegation-recalled":
+			j.notes.Count(story.DelegationRecalled)
+		case "delegation-used":
+			j.notes.Count(story.UseReported)
+		}
+	}
+}
+
+// allKeys stands for the idempotency keys where losses names a scope.
+const allKeys = "keys"
+
+// execution says that a job was told to execute the request of an idempotency key.
+type execution struct {
+	key, job  string
+	at        time.Duration
+	keptUntil time.Time
+	holds     durability
+}
+
+// CheckExecution judges a job that was told to execute a request: it is the first one. No simulated
+// operator allows a second execution.
+func (j *Judge) CheckExecution(job string, r idempotency.Record, sentAt time.Duration) {
+	j.notes.Count(story.KeyExecuted)
+	j.DropExpired()
+	next := execution{r.Name.Key, job, j.now(), r.BegunAt.Add(idempotency.DefaultRetention), j.durabilityOf(allKeys, sentAt)}
+	for _, origin := range j.listJudges() {
+		for _, e := range origin.executions {
+			if e.key == next.key && j.isBoundBy(origin, e.holds) && origin.isBoundBy(j, next.holds) {
+				j.Break(Acknowledged, "%s executes the key %s%s, which %s has executed%s",
+					job, e.key, j.siteSuffix(), e.job, origin.siteSuffix())
+			}
+		}
+	}
+	j.executions = append(j.executions, next)
+}
+
+func (j *Judge) weakenExecutions(since time.Duration, to durability) {
+	for i := range j.executions {
+		if e := &j.executions[i]; e.at >= since {
+			e.holds = max(e.holds, to)
+		}
+	}
 }

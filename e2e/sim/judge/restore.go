@@ -2,8 +2,10 @@ package judge
 
 import (
 	"slices"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
 // Places are where a lease is recorded. I6 is not promised for one that all of them have lost.
@@ -73,4 +75,99 @@ func (j *Judge) checkReclaim(g *Grant) {
 		j.checkSlotsFree(g)
 		g.ledger.held = append(g.ledger.held, g)
 	}
+}
+
+// Recovered notes that a recovery has left these leases and reservations, and has declared no data loss.
+// It excuses nothing. A commit that is missing counts as never made, so nobody may have acted on it.
+func (j *Judge) Recovered(copiedAt time.Duration, leases []lease.Lease, reservations []reservation.Reservation) {
+	j.reservations = slices.DeleteFunc(reservations, func(r reservation.Reservation) bool { return r.Kind != reservation.Units })
+	stored := make(map[grantKey]lease.Lease, len(leases))
+	for _, l := range leases {
+		stored[grantKey{l.ID, l.Epoch}] = l
+	}
+	for _, of := range j.scopes {
+		of.held = nil
+		for _, g := range slices.Backward(slices.Clone(of.all)) {
+			if l, ok := stored[grantKey{g.lease.ID, g.lease.Epoch}]; ok {
+				g.lease, g.ended = l, l.State == lease.Ended
+				if !g.ended {
+					of.held = append(of.held, g)
+				}
+			} else if g.grantedAt >= copiedAt {
+				j.undoGrant(g)
+			}
+		}
+	}
+}
+
+// undoGrant takes back a grant that is the last of its slots.
+func (j *Judge) undoGrant(g *Grant) {
+	of := g.ledger
+	g.undone = true
+	if g.acted {
+		j.Break("I11", "a recovery has lost %s, under which something has acted", g)
+	}
+	of.all = slices.DeleteFunc(of.all, func(other *Grant) bool { return other == g })
+	of.undone = append(of.undone, g)
+	for i, t := range of.traces {
+		if t.under == g && g.handedOnBy != nil {
+			of.traces[i].under = g.handedOnBy
+		}
+	}
+	for _, slot := range g.lease.Slots {
+		delete(of.last, slot)
+	}
+	for _, earlier := range of.all {
+		if earlier.successor == g {
+			earlier.successor = nil
+		}
+		for _, slot := range earlier.lease.Slots {
+			if slices.Contains(g.lease.Slots, slot) {
+				of.last[slot] = earlier
+			}
+		}
+	}
+}
+
+// CheckCovers judges what a sidecar finds on its disk when it starts. A lease without a cover needs an operator
+// once it has expired. A crash or a power cut must not cause that.
+func (j *Judge) CheckCovers(node string, hasCover func(lease string) bool) {
+	if j.clonedNodes[node] {
+		return
+	}
+	for _, g := range j.grants {
+		if g.lease.Node != node || j.lostCovers[g.lease.ID] {
+			continue
+		}
+		if g.needsCover() && !hasCover(g.lease.ID) {
+			j.Break("account", "%s cannot account for a lease that is live or has expired, although it has lost no file", node)
+		}
+	}
+}
+
+// needsCover reports whether only an account of its node can settle g without an operator.
+func (g *Grant) needsCover() bool {
+	l := g.lease
+	isInDoubt := g.lost != 0 || g.undone || g.grantedAt <= g.judge.restoredAt
+	if g.ledger.policy.OnUncleanEnd != lease.ReconcileAfter || isInDoubt {
+		return false
+	}
+	awaitsAccount := l.EndReason == lease.Expired && l.Unsettled && !l.Accounted
+	return l.State == lease.Live || awaitsAccount
+}
+
+// NoteClone notes that a node has a twin. Neither knows the leases of the other.
+func (j *Judge) NoteClone(node string) {
+	if j.clonedNodes == nil {
+		j.clonedNodes = map[string]bool{}
+	}
+	j.clonedNodes[node] = true
+}
+
+// NoteLostCover notes that a cover was in a file that its node has lost. Its request may still be on its way.
+func (j *Judge) NoteLostCover(lease string) {
+	if j.lostCovers == nil {
+		j.lostCovers = map[string]bool{}
+	}
+	j.lostCovers[lease] = true
 }

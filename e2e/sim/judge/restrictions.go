@@ -16,7 +16,7 @@ type restrictions struct {
 	revocations map[string]*custody // by node
 	closings    []closing
 	ordinals    []keptOrdinal
-	lowered     []scope.Scope // ever; lowerings.go judges their ordinals
+	lowered     []scope.Scope // ever; ordinals.go judges their ordinals
 
 	grantBegan map[grantKey]time.Duration // the transaction of each delegation
 	copied     map[*Grant]bool            // of the other site: a takeover has copied its block
