@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 var errFull = errors.New("no space left on device")
@@ -57,4 +59,217 @@ func (w *writer) completeWrite() {
 	if w.survivesWrite() {
 		first.done(nil)
 	}
+}
+
+// Cache is the file that the core writes.
+type Cache struct {
+	node.Stored
+	Receipts []node.Receipt
+}
+
+// Clone returns a copy that later changes do not reach.
+func (c Cache) Clone() Cache {
+	c.Holds = slices.Clone(c.Holds)
+	c.Waiting = slices.Clone(c.Waiting)
+	c.Covers = slices.Clone(c.Covers)
+	c.Receipts = slices.Clone(c.Receipts)
+	c.Results, c.Uses = slices.Clone(c.Results), slices.Clone(c.Uses)
+	return c
+}
+
+// Apply stores one change.
+func (c *Cache) Apply(change node.Change) {
+	request := func(w node.WaitingRecord) string { return w.Request }
+	covered := func(c node.Cover) string { return c.Lease }
+	ended := func(r node.LeaseResult) string { return r.Lease }
+	used := func(u node.UseRecord) string { return u.Lease }
+	switch v := change.(type) {
+	case node.Nonce:
+		c.Nonce = string(v)
+	case node.SessionRecord:
+		c.Session = v
+	case node.DeleteSession:
+		c.Stored = node.Stored{Covers: c.Covers, Results: c.Results, Uses: c.Uses}
+	case node.HoldRecord:
+		c.Holds = upsertRow(c.Holds, v, node.HoldRecord.ID)
+	case node.DeleteHold:
+		c.Holds = removeRow(c.Holds, string(v), node.HoldRecord.ID)
+	case node.WaitingRecord:
+		c.Waiting = upsertRow(c.Waiting, v, request)
+	case node.DeleteWaiting:
+		c.Waiting = removeRow(c.Waiting, string(v), request)
+	case node.Cover:
+		c.Covers = upsertRow(c.Covers, v, covered)
+	case node.DeleteCover:
+		c.Covers = removeRow(c.Covers, string(v), covered)
+	case node.LeaseResult:
+		c.Results = upsertRow(c.Results, v, ended)
+	case node.DeleteResult:
+		c.Results = removeRow(c.Results, string(v), ended)
+	case node.UseRecord:
+		c.Uses = upsertRow(c.Uses, v, used)
+	case node.DeleteUse:
+		c.Uses = removeRow(c.Uses, string(v), used)
+	case node.Receipt:
+		c.keepHighest(v)
+	}
+}
+
+func (c *Cache) keepHighest(r node.Receipt) {
+	if !slices.ContainsFunc(c.Receipts, func(have node.Receipt) bool { return have.Scope == r.Scope && have.Epoch >= r.Epoch }) {
+		c.Receipts = upsertRow(c.Receipts, r, func(r node.Receipt) string { return r.Scope })
+	}
+}
+
+func upsertRow[T any](rows []T, row T, key func(T) string) []T {
+	return append(removeRow(rows, key(row), key), row)
+}
+
+func removeRow[T any](rows []T, name string, key func(T) string) []T {
+	return slices.DeleteFunc(rows, func(row T) bool { return key(row) == name })
+}
+
+func without[T comparable](list []T, one T) []T {
+	return slices.DeleteFunc(list, func(have T) bool { return have == one })
+}
+
+// flushAfter is how long an outcome may wait for a write.
+const flushAfter = 200 * time.Millisecond
+
+// journalFile is what the disk has of a journal.
+type journalFile struct {
+	id      string
+	entries []entry
+}
+
+// entry is an effect that is not settled, or whose outcome the authority still lacks.
+type entry struct {
+	effect.Effect
+	wasReported bool // the authority has heard of it
+	needsReport bool // and not of its present state
+}
+
+func (e *entry) isSettled() bool { return !e.Open() && e.State != effect.Unknown }
+
+// journal records the effects of a process.
+type journal struct {
+	file                 writer
+	entries              []entry
+	flushing             bool
+	hasUnsavedKilledWork bool // killed work is not on the disk yet
+}
+
+// open takes the file over. What was started has an unknown outcome.
+func (j *journal) open(p *process, retell []string) {
+	j.file.process = p
+	for _, e := range p.disk.journal.entries {
+		e.needsReport = true
+		if e.Open() {
+			e.State = effect.Unknown
+		}
+		if !e.isSettled() || slices.Contains(retell, e.Lease) {
+			j.entries = append(j.entries, e)
+		}
+	}
+}
+
+func (j *journal) flush(done func(error)) { j.file.write(j.store, done) }
+
+func (j *journal) store() {
+	file := &j.file.disk.journal
+	file.entries, j.hasUnsavedKilledWork = append(file.entries[:0], j.entries...), false
+}
+
+func (j *journal) flushSoon() {
+	if j.flushing {
+		return
+	}
+	j.flushing = true
+	j.file.After(flushAfter-j.file.agenda.Now()%flushAfter, func() {
+		j.flush(func(err error) {
+			j.flushing = false
+			if err != nil {
+				j.flushSoon()
+			}
+		})
+	})
+}
+
+// recordIntent records an intent.
+func (j *journal) recordIntent(e effect.Effect, durable func(error)) {
+	j.entries = append(j.entries, entry{Effect: e, needsReport: true})
+	j.flush(durable)
+}
+
+// recordKilledWork records work that was killed.
+func (j *journal) recordKilledWork(e effect.Effect) {
+	if j.findEntry(e.ID) == nil {
+		e.State, j.hasUnsavedKilledWork = effect.Unknown, true
+		j.entries = append(j.entries, entry{Effect: e, needsReport: true})
+		j.flushSoon()
+	}
+}
+
+func (j *journal) findEntry(id string) *entry {
+	for i := range j.entries {
+		if j.entries[i].ID == id {
+			return &j.entries[i]
+		}
+	}
+	return nil
+}
+
+// changeState changes the state of an effect that is in the state from.
+func (j *journal) changeState(id string, from, to effect.State) {
+	if e := j.findEntry(id); e != nil && e.State == from {
+		e.State = to
+		e.needsReport = e.wasReported || !e.isSettled()
+		j.dropSettled()
+		j.flushSoon()
+	}
+}
+
+func (j *journal) dropSettled() {
+	j.entries = slices.DeleteFunc(j.entries, func(e entry) bool { return e.isSettled() && !e.needsReport })
+}
+
+func (j *journal) listEffects(wanted func(*entry) bool) (out []effect.Effect) {
+	for i := range j.entries {
+		if e := &j.entries[i]; wanted(e) {
+			out = append(out, e.Effect)
+		}
+	}
+	return out
+}
+
+// collectUnreported returns what the next heartbeat tells.
+func (j *journal) collectUnreported() []effect.Effect {
+	return j.listEffects(func(e *entry) bool {
+		e.wasReported = e.wasReported || e.needsReport
+		return e.needsReport
+	})
+}
+
+func (j *journal) acknowledge(sent []effect.Effect) {
+	for i := range sent {
+		if e := j.findEntry(sent[i].ID); e != nil && e.State == sent[i].State {
+			e.needsReport = false
+		}
+	}
+	j.dropSettled()
+}
+
+// countEffects answers the core, and reports whether an effect of the lease is still open.
+func (j *journal) countEffects(c node.Count) (answer node.Counted, open bool) {
+	answer.Of = c
+	for i := range j.entries {
+		if e := &j.entries[i]; e.Lease == c.Lease {
+			answer.Left = append(answer.Left, e.Effect)
+			open = open || e.Open()
+			if !e.isSettled() {
+				answer.Unknown++
+			}
+		}
+	}
+	return answer, open
 }

@@ -2,14 +2,18 @@ package machine
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // State is how a job stands.
@@ -241,4 +245,219 @@ func (p *process) abandonAll(b node.Binding) {
 			p.handleEvent(node.Abandon{Hold: key})
 		}
 	}
+}
+
+// buildRequest returns what a job asks for.
+func (j *Job) buildRequest() node.Start {
+	plan := &j.plan
+	scopeRequests := j.listAsks()
+	keys := make([]ownership.Key, len(scopeRequests))
+	for i := range keys {
+		copy(keys[i][:], j.host.newName())
+	}
+	scopeRequests[0].Units, scopeRequests[0].Reservation = plan.Units, j.host.Site.Person.Reservation(plan.Reservation)
+	r := node.Request{
+		Ask: scopeRequests[0], More: scopeRequests[1:], Holder: lease.Holder{Kind: lease.HolderRun, ID: plan.Job}, Purpose: j.purpose,
+		Wait: plan.Wait, Binding: j.binding(""), Claims: !plan.Bound, Job: j.id, Callers: j.listCallers(),
+		Manner: node.Manner{Patient: plan.Patient, Priority: plan.Priority, Lineage: j.lineage, Heir: plan.After != ""},
+	}
+	switch {
+	case plan.Supersede:
+		r.Mode = lease.ModeCancelPrevious
+	case plan.Latest:
+		r.Mode = lease.ModeLatest
+	}
+	r.KeepFor = plan.KeepFor
+	r.IfKept = plan.IfKept
+	r.Ordinal = uint64(plan.Ordinal)
+	r.CheckFor = j.checkedRequest()
+	r.Grace = j.isGated() || plan.Command && !plan.Bound
+	if plan.Rollback {
+		r.Operation = lease.OpRollback
+	}
+	if plan.Override {
+		r.Override = "hotfix"
+	}
+	if j.parent != nil && len(j.parent.keys) > 0 {
+		r.Parent = j.parent.keys[0]
+	}
+	if _, known := j.host.process.node.Held(r.Parent); j.parent != nil && !known {
+		r.Lineage = plan.Job // a request without a lineage is in no search for deadlocks
+	}
+	if whole := j.parent.lineageAtNode(); plan.Keyless && whole != "" {
+		r.Parent, r.Lineage = ownership.Key{}, whole+"/"+plan.Job
+	}
+	return node.Start{Request: r, Keys: keys}
+}
+
+func (j *Job) listAsks() (all []node.Ask) {
+	queue, _ := device.Queue(site.Tenant)
+	for _, model := range j.plan.Any {
+		all = append(all, node.Ask{Scope: queue, Labels: device.Labels("model=" + model)})
+	}
+	for _, name := range j.plan.Scopes {
+		all = append(all, node.Ask{Scope: site.Scope(name)})
+	}
+	return all
+}
+
+// checkDevices judges that a job has the devices that it has asked for. Its plan names them from now on.
+func (j *Job) checkDevices() {
+	for i, model := range j.plan.Any {
+		name := site.NameOf(j.grants[i].Scope())
+		if !slices.Contains(j.host.Site.Devices(model), name) || slices.Contains(j.plan.Scopes, name) {
+			j.host.judge.Break("I8", "%s has asked for another device of the model %s, and has got %s", j, model, j.grants[i])
+		}
+		j.host.notes.Count(story.DeviceChosen)
+		j.plan.Scopes = append(j.plan.Scopes, name)
+	}
+}
+
+func (j *Job) binding(work string) node.Binding {
+	if j.isAcquire() {
+		return node.Binding{Detach: j.plan.Acquire}
+	}
+	b := node.Binding{Stream: !j.plan.Bound, Work: work, Supervised: work != "" && !j.plan.Unkillable}
+	b.Pausable = work != "" && j.host.settings.Grace > 0
+	if j.plan.Bound || work != "" {
+		b.PID = j.pid
+	}
+	return b
+}
+
+// retryAfter is the pause of a job after a call that the gate has refused.
+const retryAfter = 700 * time.Millisecond
+
+func (j *Job) beginWork() {
+	j.State = Working
+	for _, l := range j.leases {
+		g := j.host.judge.Grant(l.id, l.epoch)
+		g.CheckOrdinal(j.plan, j.startedAt)
+		j.grants = append(j.grants, g)
+	}
+	j.checkDevices()
+	j.checkSoleUser()
+	j.doNextStep()
+}
+
+// doNextStep does the next thing under the holds: it starts the command, makes a call, or releases.
+func (j *Job) doNextStep() {
+	switch {
+	case j.State != Working || j.calling || j.pause.active:
+	case j.hasCheckStep():
+		j.takeCheckStep()
+	case j.plan.Command && !j.plan.Bound && j.command.stream == nil:
+		j.announceCommand()
+	case j.superseded && !j.plan.Stubborn, j.callsLeft <= 0 && len(j.Awaited()) == 0:
+		j.finishWork()
+	case j.callsLeft <= 0:
+		j.actor.After(awaitPoll, j.doNextStep)
+	default:
+		j.callSidecar(j.startCall)
+	}
+}
+
+func (j *Job) startCall(s *stream) {
+	if j.calling {
+		return
+	}
+	j.calling = true
+	s.forwardCall(j, j.keys[j.callsLeft%len(j.keys)])
+}
+
+// onCallSent counts a call whose first byte has left.
+func (j *Job) onCallSent() {
+	j.callsLeft--
+	endsEarly := j.callsLeft == 0 && j.plan.Early
+	if endsEarly && j.State == Working && !j.pause.active {
+		j.finishWork()
+	}
+}
+
+// pauseAfterCall follows the end of a call.
+func (j *Job) pauseAfterCall() {
+	j.actor.After(j.plan.Rest+50*time.Millisecond, func() {
+		j.calling = false
+		j.doNextStep()
+	})
+}
+
+// Term asks the job to end in order.
+func (j *Job) Term() {
+	j.actor.After(0, func() {
+		if j.pause.active {
+			j.pause.termPending = true
+		} else if !j.Ended() && len(j.keys) > 0 {
+			j.finishWork()
+		}
+	})
+}
+
+// finishWork ends the work in order.
+func (j *Job) finishWork() {
+	if j.State == Working && j.command.stream != nil && j.command.under == nil { // the sidecar has killed the command
+		j.giveUp()
+		return
+	}
+	j.setFinalState(Done)
+	j.endCommand()
+	if !j.plan.Settles {
+		j.release()
+		return
+	}
+	j.endHolds(node.Settle{Hold: j.keys[0]}, "settled")
+	j.isSettling = true
+	j.actor.After(j.plan.Each, j.release)
+}
+
+func (j *Job) release() {
+	j.isSettling = false
+	if j.isAcquire() {
+		j.callSidecar(j.releaseOtherHolds)
+	}
+	ending := node.Ending{Succeeded: !j.plan.Fails}
+	if j.heir != nil {
+		ending.HandOnTo = j.heir.holdStatus.request
+	}
+	ending.NoWait = ending.HandOnTo == "" && j.plan.Calls%2 == 1
+	j.endHolds(node.Release{Hold: j.keys[0], Ending: ending}, "released")
+}
+
+func (j *Job) endHolds(e node.Event, how string) {
+	j.callSidecar(func(s *stream) {
+		release, isRelease := e.(node.Release)
+		reportsOrdinal := isRelease && release.Ending.Succeeded && j.plan.Ordinal > 0
+		if reportsOrdinal && s.isHeld(release.Hold) {
+			j.succeeded = true
+		}
+		stored := func(err error) {
+			if err == nil {
+				j.acknowledgeSuccess()
+			}
+		}
+		err := s.handleEventThen(e, stored).Err
+		switch {
+		case err == nil:
+			s.watch.markHoldsEnded(j.keys, how)
+		case errors.Is(err, node.ErrSuspended):
+			j.deferRelease()
+		}
+	})
+}
+
+// isHeld reports whether no hold of a request has ended or is being released.
+func (p *process) isHeld(key ownership.Key) bool {
+	n, known := p.node.Notice(key)
+	return known && !slices.ContainsFunc(listTerms(&n), func(t ownership.Term) bool { return !isHeldState(t.State) })
+}
+
+// acknowledgeSuccess follows the write of the release, or its response.
+func (j *Job) acknowledgeSuccess() {
+	if j.succeeded {
+		for _, g := range j.grants {
+			g.AcknowledgeSuccess(j.plan.Ordinal)
+		}
+		j.host.succeeded = append(j.host.succeeded, j.grants...)
+	}
+	j.succeeded = false
 }

@@ -2,7 +2,9 @@ package machine
 
 import (
 	"cmp"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
@@ -10,7 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -111,4 +115,282 @@ func (m *Machine) Unfinished() string {
 		}
 	}
 	return ""
+}
+
+// clocks are those of a machine. The gate reads only Boot.
+type clocks struct {
+	clock.Clock
+	agenda  *agenda.Agenda
+	percent time.Duration // that they run fast
+	since   time.Duration // true time at which they had counted base
+	base    time.Duration
+	booted  time.Duration // count at the last boot
+	slept   time.Duration
+	stepped time.Duration
+}
+
+// elapsed is the time that the machine has counted since the history began.
+func (c *clocks) elapsed() time.Duration {
+	return c.base + (c.agenda.Now()-c.since)*(100+c.percent)/100
+}
+
+func (c *clocks) Boot() boottime.Instant {
+	return boottime.Instant(time.Minute + c.elapsed() - c.booted)
+}
+func (c *clocks) Now() time.Time { return agenda.Date(c.elapsed() + c.stepped) }
+
+func (c *clocks) readTime() node.Moment {
+	return node.Moment{Boot: c.Boot(), Mono: c.elapsed() - c.slept, Wall: c.Now()}
+}
+
+// until returns the true time until an instant, rounded up.
+func (c *clocks) until(at boottime.Instant) time.Duration {
+	return at.Sub(c.Boot())*100/(100+c.percent) + time.Microsecond
+}
+
+func (c *clocks) hasPassed(at boottime.Instant) bool { return !c.Boot().Before(at) }
+
+func (c *clocks) setDrift(percent int) {
+	c.base = c.elapsed()
+	c.since = c.agenda.Now()
+	c.percent = time.Duration(percent)
+}
+
+func (c *clocks) reboot() { c.booted = c.elapsed() }
+
+// alarm calls onDue at an instant of the machine's boottime.
+type alarm struct {
+	clocks  *clocks
+	actor   *agenda.Actor
+	onDue   func()
+	at      boottime.Instant // zero: never
+	planned time.Duration    // true time of the next check; zero: none
+}
+
+// set replaces the instant.
+func (a *alarm) set(at boottime.Instant) {
+	a.at = at
+	if at == 0 {
+		return
+	}
+	wait := max(a.clocks.until(at), 1)
+	due := a.clocks.agenda.Now() + wait
+	if a.planned != 0 && a.planned <= due+time.Microsecond {
+		return
+	}
+	a.planned = due
+	a.actor.After(wait, func() {
+		if a.planned == due {
+			a.fireIfDue()
+		}
+	})
+}
+
+func (a *alarm) fireIfDue() {
+	a.planned = 0
+	if a.at != 0 && a.clocks.hasPassed(a.at) {
+		a.onDue()
+		return
+	}
+	a.set(a.at)
+}
+
+// network lies between a machine and its authority.
+type network struct {
+	*Machine
+	cutUntil                           [2]time.Duration // by direction
+	loseUntil, delayUntil, repeatUntil time.Duration
+	delayBy, repeatAfter               time.Duration
+	delayOnly                          []string
+}
+
+type direction int
+
+const (
+	up direction = iota
+	down
+)
+
+func (n *network) partition(v story.Partition) {
+	n.cutUntil[down] = n.agenda.Now() + v.For
+	if !v.Answers {
+		n.cutUntil[up] = n.cutUntil[down]
+	}
+}
+
+// drawDelivery returns how long a message takes, or false if it is lost.
+func (n *network) drawDelivery(d direction) (time.Duration, bool) {
+	now := n.agenda.Now()
+	switch {
+	case now < n.cutUntil[d]:
+		n.notes.Struck(story.Partition{})
+		return 0, false
+	case now < n.loseUntil && n.dice.OneIn(3):
+		n.notes.Struck(story.Lose{})
+		return 0, false
+	case now < n.delayUntil && n.delayOnly == nil && n.dice.OneIn(2):
+		n.notes.Struck(story.Delay{})
+		return n.drawLatency() + n.delayBy, true
+	}
+	return n.drawLatency(), true
+}
+
+// shouldDelayResponse reports whether the response to a request is one of those that a story delays.
+func (n *network) shouldDelayResponse(m node.Message) bool {
+	isOfKind := func(kind string) bool { return strings.HasPrefix(describeMessage(m), kind) }
+	return n.agenda.Now() < n.delayUntil && slices.ContainsFunc(n.delayOnly, isOfKind)
+}
+
+// shouldRepeat reports whether a request arrives once more.
+func (n *network) shouldRepeat() bool {
+	if n.agenda.Now() >= n.repeatUntil {
+		return false
+	}
+	n.notes.Struck(story.Repeat{})
+	return true
+}
+
+// Do applies a fault whose subject is the machine.
+func (m *Machine) Do(verb story.Verb) {
+	now := m.agenda.Now()
+	n := &m.network
+	switch v := verb.(type) {
+	case story.Lose:
+		n.loseUntil = now + v.For
+	case story.Delay:
+		n.delayUntil = now + v.For
+		n.delayBy = v.By
+		n.delayOnly = v.Only
+	case story.Repeat:
+		n.repeatUntil, n.repeatAfter = now+v.For, v.After
+	case story.Partition:
+		n.partition(v)
+	case story.SlowDisk:
+		m.disk.slowUntil = now + v.For
+	case story.FullDisk:
+		m.disk.fullUntil = now + v.For
+	case story.BreakHook:
+		m.hooks = hookFault{until: now + v.For, slow: v.Slow, outlives: v.Outlives}
+	case story.Revoke:
+		m.Site.Person.Revoke(v)
+	default:
+		m.injectHostFault(verb)
+	}
+}
+
+// injectHostFault spares a machine that is off or asleep.
+func (m *Machine) injectHostFault(verb story.Verb) {
+	if m.kernel.Dead() || m.kernel.Still() > 0 {
+		return
+	}
+	switch v := verb.(type) {
+	case story.PowerCut:
+		m.powerOff()
+		m.disk.cache = m.disk.synced.Clone()
+		m.agenda.After(v.For, m.boot)
+	case story.Sleep:
+		m.sleep(v.For)
+	case story.Drift:
+		m.clocks.setDrift(v.Percent)
+		m.process.After(0, m.process.compareClocks)
+	case story.StepClock:
+		m.stepClock(v.By)
+		m.agenda.After(v.For, func() { m.stepClock(-v.By) })
+	default:
+		m.injectProcessFault(verb)
+		return
+	}
+	m.notes.Struck(verb)
+}
+
+func (m *Machine) injectProcessFault(verb story.Verb) {
+	p := m.process
+	if p.Dead() {
+		return
+	}
+	m.notes.Struck(verb)
+	switch v := verb.(type) {
+	case story.Crash:
+		p.plannedCrash = v
+		if v.Writes == 0 {
+			p.exit(v.For)
+		}
+	case story.Restart:
+		m.settings.TTL = cmp.Or(v.TTL, m.settings.TTL)
+		p.After(0, func() { p.stop(v.For) })
+	case story.Freeze:
+		p.freeze(v.For)
+	case story.Wipe:
+		p.exit(time.Second)
+		m.wipeFile(v.Cache)
+	}
+}
+
+func (m *Machine) stepClock(by time.Duration) {
+	m.clocks.stepped += by
+	m.process.After(0, m.process.compareClocks)
+}
+
+// wipeFile sets a damaged file aside. Receipts survive in a file of their own.
+func (m *Machine) wipeFile(cacheFile bool) {
+	if cacheFile {
+		for _, cover := range m.disk.cache.Covers {
+			m.judge.NoteLostCover(cover.Lease)
+		}
+		m.disk.cache = Cache{Receipts: m.disk.synced.Receipts}
+		m.disk.synced, m.disk.cacheLostAt = m.disk.cache.Clone(), m.clocks.Now()
+		m.judge.Wiped(m.settings.Name, judge.Cache)
+		m.forgetSurvivors()
+		return
+	}
+	m.judge.Wiped(m.settings.Name, judge.Journal)
+	m.disk.journal = journalFile{id: m.newName()}
+}
+
+func (m *Machine) powerOff() {
+	m.process.exit(0)
+	m.kernel.Die()
+	for _, j := range m.jobs {
+		j.setFinalState(Killed)
+	}
+	m.forgetSurvivors()
+	m.jobs, m.survivors = nil, nil
+}
+
+func (m *Machine) sleep(d time.Duration) {
+	m.kernel.StandStill(d)
+	m.clocks.slept += d
+	m.process.pausedUntil = max(m.process.pausedUntil, m.agenda.Now()+d)
+	for _, r := range m.process.resets {
+		r.excusedUntil = m.agenda.Now() + d + 2*hookDies
+	}
+	for _, c := range m.process.calls {
+		c.slept = true
+	}
+	m.agenda.After(d, m.Watch) // the proxy may run before the core does
+	m.process.After(d, m.process.compareClocks)
+}
+
+// Clone starts a sidecar on a copy of the data directory. A copied journal has another identity.
+func (m *Machine) Clone(v story.Clone) *Machine {
+	m.notes.Struck(v)
+	m.judge.NoteClone(m.settings.Name)
+	twin := newMachine(m.name+"'", m.settings, m.Site, m.notes)
+	twin.disk.synced = m.disk.cache.Clone()
+	twin.disk.cache, twin.disk.journal.entries = m.disk.cache.Clone(), slices.Clone(m.disk.journal.entries)
+	if v.Beside {
+		twin.kernel = m.agenda.NewActor()
+		twin.bootID = m.bootID
+		twin.clocks = m.clocks
+		twin.allowedUntil = m.allowedUntil
+		twin.lockFile.Inode = m.dice.Uint64()
+		twin.startProcess()
+	} else {
+		twin.boot()
+	}
+	m.agenda.After(v.For, func() {
+		twin.retired = true
+		twin.powerOff()
+	})
+	return twin
 }

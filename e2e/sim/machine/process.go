@@ -1,12 +1,16 @@
 package machine
 
 import (
+	"errors"
+	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -199,3 +203,219 @@ func (p *process) compareClocks() {
 	}
 	p.handleEvent(node.Tick{})
 }
+
+// handleEvent hands an event to the core, and does its work.
+func (p *process) handleEvent(e node.Event) node.Answer { return p.handleEventThen(e, nil) }
+
+// handleEventThen does the same, and calls written when the Write of the step is done.
+func (p *process) handleEventThen(e node.Event, written func(error)) node.Answer {
+	if p.Dead() {
+		return node.Answer{Err: errGone}
+	}
+	p.last = p.clocks.readTime()
+	work := p.node.Step(p.last, e)
+	p.applyWork(&work, written)
+	return work.Answer
+}
+
+var errGone = errors.New("the sidecar has ended")
+
+// postEvent hands an event over after what is due already.
+func (p *process) postEvent(e node.Event) { p.After(0, func() { p.handleEvent(e) }) }
+
+func (p *process) applyWork(w *node.Work, written func(error)) {
+	p.logReports(w.Reports)
+	p.applyGateWork(w)
+	p.applyJournalWork(w)
+	p.applyProcessWork(w)
+	if len(w.Write.Changes) > 0 {
+		p.writeCache(w.Write, written)
+	}
+	p.uplink.applyWork(w)
+	if p.Dead() {
+		return
+	}
+	if w.Closed != nil {
+		p.After(0, p.stopped)
+	}
+	p.notifyCallers(w)
+	p.wake.set(w.Wake)
+}
+
+func (p *process) applyGateWork(w *node.Work) {
+	p.followSuspensions(w)
+	if len(w.Publish) > 0 {
+		p.gate.Publish(w.Publish...)
+	}
+	if w.Trust != nil {
+		p.gate.Trust(*w.Trust)
+	}
+	for _, key := range w.Cut {
+		p.gate.Cut(key)
+	}
+	for _, key := range w.Suspend {
+		p.notes.Count(story.HoldSuspended)
+		p.gate.Suspend(key)
+	}
+	p.draining = append(p.draining, w.Drain...)
+	p.reportDrained()
+	for _, key := range w.Forget {
+		p.gate.Forget(key)
+	}
+	p.watch.onPublished(w)
+	if len(w.Publish) > 0 || len(w.Forget) > 0 || w.Trust != nil {
+		p.wakeWaitingCalls()
+	}
+}
+
+func (p *process) reportDrained() {
+	p.draining = slices.DeleteFunc(p.draining, func(key ownership.Key) bool {
+		idle := p.gate.InFlight(key) == 0
+		if idle {
+			p.postEvent(node.Drained{Hold: key})
+		}
+		return idle
+	})
+}
+
+func (p *process) applyJournalWork(w *node.Work) {
+	for _, e := range w.Leave {
+		p.journal.recordKilledWork(e)
+	}
+	for _, id := range w.Undo {
+		for _, e := range p.journal.listEffects(func(e *entry) bool { return e.Lease == id }) {
+			p.journal.changeState(e.ID, effect.Unknown, effect.Reconciled)
+		}
+	}
+	for _, r := range w.Resolve {
+		p.checkLearned(r)
+		p.journal.changeState(r.Effect, effect.Unknown, effect.Reconciled)
+	}
+	for _, c := range w.Count {
+		p.countEffects(c)
+	}
+}
+
+func (p *process) countEffects(c node.Count) {
+	answer, open := p.journal.countEffects(c)
+	if open && !p.clocks.hasPassed(c.Until) {
+		p.After(100*time.Millisecond, func() { p.countEffects(c) })
+		return
+	}
+	p.postEvent(answer)
+}
+
+func (p *process) applyProcessWork(w *node.Work) {
+	for _, t := range w.Reset {
+		p.startReset(t)
+	}
+	for _, key := range w.Interrupt {
+		p.interruptReset(key)
+	}
+	for _, h := range w.Kill {
+		if j := p.findJob(h.Binding.PID); j != nil {
+			j.killCommand(func() {})
+		}
+	}
+	for _, s := range w.Search {
+		p.searchProcesses(s)
+	}
+	for _, probe := range w.Probe {
+		if !slices.ContainsFunc(probe.Processes, p.commandRuns) {
+			p.postEvent(node.Exited{Hold: probe.Hold})
+		}
+	}
+}
+
+func (p *process) writeCache(w node.Write, written func(error)) {
+	p.cache.write(func() {
+		if p.journal.hasUnsavedKilledWork {
+			p.journal.store()
+		}
+		for _, c := range w.Changes {
+			p.disk.cache.Apply(c)
+		}
+		if w.Sync {
+			p.disk.synced = p.disk.cache.Clone()
+		}
+	}, func(err error) {
+		p.handleEvent(node.Written{Number: w.Number, Err: err})
+		if written != nil && !p.Dead() {
+			written(err)
+		}
+	})
+}
+
+// logReports notes what the core reports of its holds.
+func (p *process) logReports(reports []node.Report) {
+	if p.notes.Detail == agenda.Nothing {
+		return
+	}
+	for _, r := range reports {
+		t := r.Term
+		if t == nil {
+			isRoutine := r.What == node.HeartbeatRenewed || r.What == node.HeartbeatFailed || r.What == node.FetchFailed
+			if !isRoutine {
+				p.notes.Say("%s: %s", p.name, joinNonEmpty(string(r.What), r.Detail))
+			}
+			continue
+		}
+		joinsQueue := r.From == ownership.Acquiring && t.State == ownership.Waiting && t.Detail == ""
+		isShown := t.State != ownership.Acquiring || p.notes.Detail == agenda.Messages
+		if isShown && !joinsQueue {
+			p.notes.Say("%s: the hold of %s on %s is %s",
+				p.name, t.Holder.ID, t.Scope.Name(), joinNonEmpty(string(t.State), string(t.Reason), t.Detail))
+		}
+	}
+}
+
+// logReply notes a request with its response.
+func (p *process) logReply(how string, r *node.Reply) {
+	if p.notes.Detail < agenda.Messages {
+		return
+	}
+	a := r.Answer
+	answer := fmt.Sprint(joinNonEmpty(string(a.Code), string(a.Reason)), " ", a.Version, " ", a.Remaining)
+	switch {
+	case r.Err != nil:
+		answer = r.Err.Error()
+	case r.To.Fetch != nil:
+		answer = fmt.Sprint(len(r.Set.Leases), " leases ", r.Set.Version, " ", r.Set.Remaining, " ", r.Set.Refused)
+	}
+	p.notes.Say("  %s %s #%d %s: %s", p.name, how, r.To.Number, describeMessage(r.To), answer)
+}
+
+func describeMessage(m node.Message) string {
+	c := m.Command
+	switch {
+	case m.Beat != nil:
+		return fmt.Sprint("heartbeat ", m.Beat.Applied)
+	case m.Fetch != nil:
+		return "fetch"
+	case c == nil:
+		return "look"
+	case c.Acquire != nil:
+		return "acquire for " + c.Acquire.Holder.ID
+	case c.Claim != nil:
+		return "claim " + c.Claim.Scope.Name()
+	case c.Reclaim != nil:
+		return "reclaim " + c.Reclaim.Scope.Name()
+	case c.Release != nil:
+		return fmt.Sprintf("release %s, %d unknown", c.Release.Scope.Name(), c.Release.Unknown)
+	case c.Cleaned != nil:
+		return "cleaned " + c.Cleaned.Scope.Name()
+	case c.Account != nil:
+		return fmt.Sprintf("account %s, %d unknown", c.Account.Scope.Name(), c.Account.Unknown)
+	case c.Result != nil:
+		return "result of " + c.Result.Scope.Name()
+	case c.Convert != nil:
+		return "convert " + c.Convert.Scope.Name()
+	case c.Report != nil:
+		return "report uses"
+	case c.Cancel != nil:
+		return "cancel"
+	}
+	return "close"
+}
+
+func joinNonEmpty(parts ...string) string { return strings.Join(without(parts, ""), ": ") }

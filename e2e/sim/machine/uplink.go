@@ -6,6 +6,11 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/inmemory"
+	"github.com/forgeyard/concurrency/e2e/sim/judge"
+	"github.com/forgeyard/concurrency/e2e/sim/site"
+	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/node/nodetest"
@@ -135,5 +140,246 @@ func (u *uplink) applyWork(w *node.Work) {
 			c.Acquire.Live = false
 		}
 		u.sendMessage(m)
+	}
+}
+
+var errUnreachable = errors.New("the authority is unreachable")
+
+// connection carries messages between a process and a replica. What is on its way to the replica still
+// arrives after the process has given the connection up.
+type connection struct {
+	*uplink
+	replica     *site.Replica
+	conn        *nodetest.Conn // the end at the replica, once it has accepted the registration
+	phase       phase
+	lastArrival time.Duration
+}
+
+type phase int
+
+const (
+	registering phase = iota
+	joining           // the session is being stored
+	joined
+	ended
+)
+
+// toReplica sends a request. serve runs at the replica, and returns what the process does with the response.
+func (c *connection) toReplica(serve func(context.Context) func()) {
+	takes, ok := c.network.drawDelivery(up)
+	if !ok {
+		c.scheduleDisconnect()
+		return
+	}
+	c.deliverToReplica(takes, serve)
+	if c.phase == joined && c.network.shouldRepeat() {
+		c.deliverToReplica(takes+c.network.repeatAfter, serve)
+	}
+	c.survivesWrite()
+}
+
+func (c *connection) deliverToReplica(after time.Duration, serve func(context.Context) func()) {
+	c.lastArrival = max(c.lastArrival, c.agenda.Now()+after)
+	c.agenda.After(after, func() {
+		if !c.replica.Up() {
+			c.toProcess(c.end)
+			return
+		}
+		c.replica.Serve(func(ctx context.Context) {
+			answered := serve(ctx)
+			if c.replica.Up() {
+				c.toProcess(answered)
+			} else {
+				c.toProcess(c.end)
+			}
+		})
+	})
+}
+
+func (c *connection) toProcess(deliver func()) {
+	takes, ok := c.network.drawDelivery(down)
+	if !ok {
+		c.scheduleDisconnect()
+		return
+	}
+	c.After(takes, func() {
+		if c.phase != ended {
+			deliver()
+		}
+	})
+}
+
+// scheduleDisconnect ends a connection that has lost a message.
+func (c *connection) scheduleDisconnect() { c.After(c.dice.UpTo(c.responseTimeout()), c.end) }
+
+func (c *connection) end() {
+	if was := c.phase; was != ended {
+		c.close()
+		c.onDisconnected(was)
+	}
+}
+
+func (c *connection) close() {
+	c.phase = ended
+	c.agenda.After(c.lastArrival-c.agenda.Now()+time.Second, func() {
+		if c.conn != nil {
+			c.conn.Close()
+		}
+	})
+}
+
+// peer is the process as the replica sees it.
+func (c *connection) peer() nodetest.Peer {
+	peer := nodetest.Peer{
+		Node: c.settings.Name, Tenants: []string{site.Tenant}, Inspect: c.inspect, ResetHooks: c.listDeclaredHooks(),
+		Nudged:  func(v lease.SetVersion) { c.toProcess(func() { c.handleEvent(node.Nudged{Version: v}) }) },
+		Dropped: func() { c.toProcess(c.end) },
+	}
+	if !c.settings.Claims {
+		peer.News = func(news node.News) { c.toProcess(func() { c.handleEvent(news) }) }
+	}
+	return peer
+}
+
+// inspect tells the authority, after a restore, which effects have no outcome.
+func (c *connection) inspect(inmemory.Question) (inmemory.Report, error) {
+	if _, ok := c.network.drawDelivery(down); !ok || c.phase == ended || c.Still() > 0 {
+		return inmemory.Report{}, errUnreachable
+	}
+	if c.name != c.settings.Name { // a clone speaks for the node, without the files of the original
+		c.judge.Wiped(c.settings.Name, judge.Cache|judge.Journal)
+	}
+	uncovered := func(cover node.Cover) bool { return cover.Journal != c.disk.journal.id }
+	return inmemory.Report{
+		Node: c.settings.Name, Effects: c.journal.listEffects(func(e *entry) bool { return !e.isSettled() }),
+		Complete: c.node.Status().KnowsWhatIsLeft(c.clocks.Boot(), c.process.budget) && !slices.ContainsFunc(c.disk.cache.Covers, uncovered),
+	}, nil
+}
+
+// pendingMessage is a message of the core that has no answer yet. A command is sent again until it has one.
+type pendingMessage struct {
+	node.Message
+	firstSentAt time.Duration
+	effects     []effect.Effect // of a heartbeat
+	on          *connection     // that carries the present attempt
+}
+
+func (u *uplink) sendMessage(m node.Message) {
+	q := &pendingMessage{Message: m, firstSentAt: u.agenda.Now()}
+	u.pending = append(u.pending, q)
+	u.watch.onMessage(m)
+	if m.Command == nil && !u.isUsable() && !u.isInPhase(joining) {
+		u.After(0, func() { u.failMessage(q) })
+		return
+	}
+	if m.Look != "" || m.Learn != nil { // the core gives the others up by itself
+		u.After(u.clocks.until(m.Until), func() { u.failMessage(q) })
+	}
+	u.send(q)
+}
+
+func (u *uplink) isAwaiting(q *pendingMessage) bool { return slices.Contains(u.pending, q) }
+
+func (u *uplink) send(q *pendingMessage) {
+	c := u.current
+	if !u.isUsable() || q.on == c || !u.isAwaiting(q) {
+		return
+	}
+	q.on = c
+	if q.Beat != nil {
+		q.effects = u.journal.collectUnreported()
+		u.disconnectUnless(c, func() bool { return !u.isAwaiting(q) })
+	}
+	c.toReplica(func(ctx context.Context) func() {
+		if q.Command != nil && q.Command.Result != nil {
+			return u.serveResult(ctx, q, c.conn)
+		}
+		reply, taken := q.callReplica(ctx, c.conn)
+		u.logReply("is served", reply)
+		if u.network.shouldDelayResponse(q.Message) {
+			u.agenda.Sleep(u.network.delayBy)
+		}
+		return func() { u.onResponse(q, reply, taken) }
+	})
+}
+
+// serveResult puts the result of a lease to the replica, late if the network holds it back.
+func (u *uplink) serveResult(ctx context.Context, q *pendingMessage, conn *nodetest.Conn) func() {
+	if u.network.shouldDelayResponse(q.Message) {
+		u.agenda.Sleep(u.network.delayBy)
+	}
+	reply := &node.Reply{To: q.Message, Err: &node.MalformedError{Detail: "this authority is too old"}}
+	if !u.settings.NoResults {
+		reply, _ = q.callReplica(ctx, conn)
+	}
+	u.logReply("is served", reply)
+	return func() { u.onResponse(q, reply, false) }
+}
+
+// callReplica asks the replica. taken says that it has stored the effects.
+func (q *pendingMessage) callReplica(ctx context.Context, conn *nodetest.Conn) (r *node.Reply, taken bool) {
+	r = &node.Reply{To: q.Message}
+	switch {
+	case q.Beat != nil:
+		a, err := conn.Heartbeat(ctx, node.Beat{Beat: *q.Beat, Effects: q.effects})
+		r.Answer = a.Answer
+		taken = a.Taken
+		r.Err = err
+	case q.Fetch != nil:
+		r.Set, r.Err = conn.FetchSet(ctx, q.Session, q.Nonce, q.Fetch.Leases, q.Fetch.Requests)
+	case q.Command != nil:
+		r.Answer, r.Err = conn.Do(ctx, *q.Command)
+	case q.Learn != nil:
+		found, err := conn.Evidence(ctx, q.Learn.Scope.String())
+		r.Evidence, r.Err = found.Effects, err
+	default:
+		r.Standing, r.Err = conn.Waiting(ctx, q.Look)
+	}
+	return r, taken
+}
+
+func (u *uplink) onResponse(q *pendingMessage, r *node.Reply, taken bool) {
+	if !u.isAwaiting(q) {
+		return
+	}
+	if _, final := errors.AsType[*node.MalformedError](r.Err); r.Err != nil && q.Command != nil && !final {
+		q.on = nil
+		u.After(firstPause+u.dice.UpTo(time.Second), func() { u.send(q) })
+		return
+	}
+	if taken {
+		u.journal.acknowledge(q.effects)
+	}
+	if r.Answer.Code == lease.Renewed && u.clocks.Boot().Sub(q.SentAt) < u.responseTimeout() {
+		u.timeoutFactor = 1
+	}
+	u.pending = without(u.pending, q)
+	u.logReply("hears", r)
+	u.watch.onResponse(r)
+	u.watch.trackContact(q, r)
+	if q.Command != nil && q.Command.Reclaim != nil && r.Answer.Code == lease.Claimed {
+		u.notes.Count(story.LeaseReclaimed)
+		if q.Command.Reclaim.Lost != nil {
+			u.notes.Count(story.LostGrantReclaimed)
+		}
+	}
+	if q.Command != nil && q.Command.Acquire != nil {
+		u.watch.noteRefusal(q.Command.Acquire, &r.Answer, q.firstSentAt)
+	}
+	u.handleEvent(r)
+}
+
+func (u *uplink) failMessage(q *pendingMessage) {
+	if u.isAwaiting(q) {
+		u.onResponse(q, &node.Reply{To: q.Message, Err: errUnreachable}, false)
+	}
+}
+
+// failPendingMessages fails what is not sent again on the next connection.
+func (u *uplink) failPendingMessages() {
+	for _, q := range u.pending {
+		if q.Command == nil {
+			u.After(0, func() { u.failMessage(q) })
+		}
 	}
 }
