@@ -2,10 +2,13 @@ package authority
 
 import (
 	"context"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"net"
 	"os"
+	"strings"
+	"sync"
 	"time"
 
 	"github.com/oklog/ulid/v2"
@@ -14,8 +17,10 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
@@ -23,8 +28,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/buildinfo"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/telemetry"
+	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
+	"github.com/forgeyard/concurrency/shared/typed"
 )
 
 // Software is the name of this program. Users and peers see it with the build:
@@ -154,7 +162,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 	if err != nil {
 		return components{}, err
 	}
-	issuer, err := newIssuer(a.cfg.TLS)
+	issuer, err := certs.NewIssuer(certs.Config(a.cfg.TLS))
 	if err != nil {
 		return components{}, err
 	}
@@ -264,4 +272,79 @@ func wrapError(what string, err error) error {
 		return nil
 	}
 	return fmt.Errorf("%s: %w", what, err)
+}
+
+// startEngine registers the replica, and retries while somebody holds a lock that it needs: a
+// manual VACUUM, or one against wraparound, yields to nobody. The store waits in each attempt.
+func startEngine(ctx context.Context, start func(context.Context) error, log *zap.Logger) error {
+	for {
+		err := start(ctx)
+		if !errors.Is(err, store.ErrConflict) || ctx.Err() != nil {
+			return err
+		}
+		log.Warn("the start waits for a lock in the database", zap.Error(err))
+	}
+}
+
+// SkipStopDelay makes a stop of Run wait for no database. A failover in progress can then count as a data
+// loss. It does not begin the stop, and is safe to call at any time.
+func (a *Authority) SkipStopDelay() { a.skipStopDelay() }
+
+// delayStop returns the context in which the replica serves. That ends after ctx, as soon as no recovery
+// needs the replica. stopEngine completes the queued commands, and retires the replica.
+func (a *Authority) delayStop(ctx context.Context, e *engine.Engine) (serving context.Context, stopEngine func()) {
+	serving, stopServing := context.WithCancel(context.WithoutCancel(ctx))
+	waiting, stopWaiting := context.WithCancel(a.stopDelay)
+	awaitRecovery := sync.OnceValue(func() *engine.Stop {
+		defer stopServing()
+		stop := e.BeginStop()
+		stop.AwaitRecovery(waiting)
+		return stop
+	})
+	stopWatching := context.AfterFunc(ctx, func() { awaitRecovery() })
+	return serving, func() {
+		stopWatching()
+		stopWaiting() // a replica that has failed no longer sweeps
+		stop := awaitRecovery()
+		e.Close()
+		if err := stop.Retire(a.stopDelay); err != nil {
+			a.log.Warn("a failover counts as a data loss until another replica has retired this one", zap.Error(err))
+		}
+	}
+}
+
+func (a *Authority) loadSealer(ctx context.Context, s store.Store) (decide.Sealer, error) {
+	keys, err := readReceiptKeys(a.cfg.ReceiptKeyFile)
+	if err != nil {
+		return decide.Sealer{}, err
+	}
+	id, err := s.AuthorityID(ctx)
+	if err != nil {
+		return decide.Sealer{}, fmt.Errorf("read authority id: %w", err)
+	}
+	return decide.Sealer{Authority: id, Key: keys[0], OtherKeys: keys[1:]}, nil
+}
+
+// readReceiptKeys reads one key from each line that is not blank. It returns at least one.
+func readReceiptKeys(path string) ([]epoch.ReceiptKey, error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return nil, fmt.Errorf("read receipt key: %w", err)
+	}
+	var keys []epoch.ReceiptKey
+	for i, line := range strings.Split(string(text), "\n") {
+		line = strings.TrimFunc(line, typed.IsBlank)
+		if line == "" {
+			continue
+		}
+		raw, err := hex.DecodeString(line)
+		if err != nil || len(raw) != len(epoch.ReceiptKey{}) {
+			return nil, fmt.Errorf("read receipt key %s: line %d must be 64 hexadecimal digits", path, i+1)
+		}
+		keys = append(keys, epoch.ReceiptKey(raw))
+	}
+	if len(keys) == 0 {
+		return nil, fmt.Errorf("read receipt key %s: is empty, and must be 64 hexadecimal digits", path)
+	}
+	return keys, nil
 }

@@ -1,7 +1,15 @@
 package authority
 
 import (
+	"bytes"
+	"errors"
+	"net/url"
+	"reflect"
+	"regexp"
+	"slices"
 	"time"
+
+	"go.yaml.in/yaml/v3"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
@@ -11,9 +19,11 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/webhook"
+	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/textfile"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 )
 
@@ -130,4 +140,137 @@ func DefaultConfig() Config {
 // uses it, with the origin of each value.
 func (c Config) FindPolicy(s scope.Scope) policy.Found {
 	return replica.NewPolicies(c.Policy, c.Timing).Find(s)
+}
+
+// roles are the rights of users and nodes. The file that roles_file names has this form.
+type roles struct {
+	People access.Directory   `config:"people"`
+	Nodes  []access.NodeGrant `config:"nodes"`
+}
+
+// configuredRoles returns the entries of the configuration itself.
+func (c Config) configuredRoles() roles {
+	return roles{People: access.Directory{Tokens: c.People.Tokens, Users: c.People.Users, Groups: c.People.Groups}, Nodes: c.Nodes}
+}
+
+// readRoles returns the entries of the configuration and those of roles_file. It adds the
+// problems of both to p.
+func (c Config) readRoles(p *conffile.Problems) roles {
+	all := c.configuredRoles()
+	all.validate(p, "")
+	if c.RolesFile == "" {
+		return all
+	}
+	source := "roles_file " + c.RolesFile
+	more, err := readRolesFile(c.RolesFile)
+	p.Add(source, err)
+	more.validate(p, source+": ")
+	all = roles{Nodes: slices.Concat(all.Nodes, more.Nodes), People: access.Directory{
+		Tokens: slices.Concat(all.People.Tokens, more.People.Tokens),
+		Users:  slices.Concat(all.People.Users, more.People.Users),
+		Groups: slices.Concat(all.People.Groups, more.People.Groups),
+	}}
+	if p.Err() == nil {
+		for _, twice := range all.People.Problems() { // each file is valid by itself, so a token is in both
+			p.Add(source, errors.New(twice.Text))
+		}
+	}
+	return all
+}
+
+// readRolesFile refuses an empty file. It is more likely half written than meant, and it would lift
+// the limits of every node.
+func readRolesFile(path string) (r roles, err error) {
+	text, err := textfile.Read(path)
+	if err != nil {
+		return r, err
+	}
+	if len(bytes.TrimSpace(text)) == 0 {
+		return r, errors.New("is empty: for a file without entries write {}")
+	}
+	err = conffile.Parse(&r, text)
+	return r, err
+}
+
+func (r roles) validate(p *conffile.Problems, prefix string) {
+	addProblems(p, prefix+"people.", r.People.Problems())
+	addProblems(p, prefix, access.NodeProblems(r.Nodes))
+}
+
+func addProblems(p *conffile.Problems, prefix string, found []access.Problem) {
+	for _, problem := range found {
+		p.Add(prefix+problem.Path, errors.New(problem.Text))
+	}
+}
+
+// passwordInQuery matches the parameters password and sslpassword of a Postgres URL.
+var passwordInQuery = regexp.MustCompile(`(password=)[^&]*`)
+
+// Render is the configuration in force as YAML, without secrets.
+func (c Config) Render() ([]byte, error) {
+	if u, err := url.Parse(c.Store.URL); err == nil && u.Scheme != "" {
+		u.RawQuery = passwordInQuery.ReplaceAllString(u.RawQuery, "${1}xxxxx")
+		c.Store.URL = u.Redacted()
+	} else if c.Store.URL != "" {
+		c.Store.URL = "redacted"
+	}
+	return yaml.Marshal(toYAMLValue(reflect.ValueOf(c)))
+}
+
+// toYAMLValue turns a configuration struct into ordered YAML by its `config` tags;
+// durations read as they are written.
+func toYAMLValue(v reflect.Value) any {
+	if d, ok := v.Interface().(time.Duration); ok {
+		return d.String()
+	}
+	switch v.Kind() {
+	case reflect.Struct:
+		return structToYAMLNode(v, false)
+	case reflect.Slice:
+		out := make([]any, 0, v.Len())
+		for i := range v.Len() {
+			out = append(out, entryToYAMLValue(v.Index(i)))
+		}
+		return out
+	case reflect.Map:
+		out := map[string]any{}
+		for _, k := range v.MapKeys() {
+			out[k.String()] = toYAMLValue(v.MapIndex(k))
+		}
+		return out
+	case reflect.Pointer:
+		if v.IsNil() {
+			return nil
+		}
+		return toYAMLValue(v.Elem())
+	default:
+		return v.Interface()
+	}
+}
+
+// entryToYAMLValue leaves out the keys that an entry of a list does not set. Read again, their zeros
+// would be reported as having no effect.
+func entryToYAMLValue(v reflect.Value) any {
+	if v.Kind() == reflect.Struct {
+		return structToYAMLNode(v, true)
+	}
+	return toYAMLValue(v)
+}
+
+func structToYAMLNode(v reflect.Value, omitUnset bool) *yaml.Node {
+	out := &yaml.Node{Kind: yaml.MappingNode}
+	for i := range v.NumField() {
+		name := v.Type().Field(i).Tag.Get("config")
+		value := toYAMLValue(v.Field(i))
+		if name == "" || value == nil || omitUnset && v.Field(i).IsZero() {
+			continue
+		}
+		var key, node yaml.Node
+		key.SetString(name)
+		if err := node.Encode(value); err != nil {
+			node.SetString(err.Error())
+		}
+		out.Content = append(out.Content, &key, &node)
+	}
+	return out
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/atomicfile"
@@ -189,7 +190,7 @@ func (d *Dev) shouldKeepServerCert(cfg *Config, ca *identity.CA) bool {
 		return false
 	}
 	server, err := identity.LoadPair(cfg.TLS.Certificate, cfg.TLS.Key)
-	return err == nil && isServerTrustedBy(server, ca.Pool())
+	return err == nil && certs.IsServerTrustedBy(server, ca.Pool())
 }
 
 // readOrCreateSecret returns what the file holds, after writing fresh there when it is
@@ -266,4 +267,84 @@ func writePrivateFile(path string, text []byte) error {
 		return fmt.Errorf("write %s: %w", filepath.Base(path), err)
 	}
 	return nil
+}
+
+// devAddresses are what the AddressesFile holds, which outlasts a stop.
+type devAddresses struct {
+	Addresses           // that every start prefers
+	Instead   Addresses `json:"instead,omitzero"` // of the last start, where another process had a preferred one
+}
+
+// fieldPointers returns the addresses for sidecars, operators and metrics, to be changed.
+func (a *Addresses) fieldPointers() []*string { return []*string{&a.Nodes, &a.People, &a.Ops} }
+
+// Former returns the addresses of earlier starts for Prefer, so that sidecars and operators
+// find the authority after a restart. Call it before Announce. An address that a flag
+// names, such as listen-nodes, has no former one.
+func (d *Dev) Former(flagged func(name string) bool) ([]Addresses, error) {
+	text, err := os.ReadFile(d.pathInDir(places.AddressesFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	var kept devAddresses
+	if err == nil {
+		err = json.Unmarshal(text, &kept)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read %s, the addresses of the last start: %w", d.pathInDir(places.AddressesFile), err)
+	}
+	for i, flag := range []string{"listen-nodes", "listen-people", "listen-ops"} {
+		if flagged(flag) {
+			*kept.fieldPointers()[i], *kept.Instead.fieldPointers()[i] = "", ""
+		}
+	}
+	d.former = kept.Addresses
+	return []Addresses{kept.Addresses, kept.Instead}, nil
+}
+
+// saveAddresses writes the addresses for the next start. A preferred address that another
+// process has now stays preferred, because sidecars still try it.
+func (d *Dev) saveAddresses(at Addresses) error {
+	next := devAddresses{Addresses: at}
+	for i, former := range d.former.fieldPointers() {
+		now := *at.fieldPointers()[i]
+		host, _, err := net.SplitHostPort(now)
+		if err == nil && now != *former && reusableAddress(net.JoinHostPort(host, "0"), *former) != "" {
+			*next.fieldPointers()[i], *next.Instead.fieldPointers()[i] = *former, now
+		}
+	}
+	return writeJSON(d.pathInDir(places.AddressesFile), next)
+}
+
+// devSiteFile has the name of the site that served last.
+const devSiteFile = "site.name"
+
+// configureSite makes the key of a site. Without a name in cfg, the authority is the site that it was before.
+func (d *Dev) configureSite(cfg *SiteConfig) error {
+	if cfg.Name == "" {
+		former, err := textfile.Read(d.pathInDir(devSiteFile))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		cfg.Name = strings.TrimSpace(string(former))
+	}
+	if d.siteName = cfg.Name; cfg.Name == "" || cfg.KeyFile != "" {
+		return nil
+	}
+	key, err := signed.NewKeyFile()
+	if err != nil {
+		return err
+	}
+	cfg.KeyFile = d.pathInDir("pki", setup.SiteKeyFile)
+	_, err = d.readOrCreateSecret(cfg.KeyFile, string(key))
+	return err
+}
+
+// saveSiteName is called only after a successful start, so that a name which the store rejects is
+// not kept.
+func (d *Dev) saveSiteName() error {
+	if d.siteName == "" {
+		return nil
+	}
+	return writePrivateFile(d.pathInDir(devSiteFile), []byte(d.siteName+"\n"))
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest/observer"
 
+	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -55,7 +56,7 @@ func TestTheStartWarnsOfExpiredCertificates(t *testing.T) {
 	for made, warnings := range map[time.Time]int{time.Now(): 0, time.Now().Add(-48 * time.Hour): 1, time.Now().AddDate(-50, 0, 0): 2} {
 		c, _ := certified(t, made)
 		core, logs := observer.New(zap.WarnLevel)
-		require.NoError(t, monitorCertExpiry(c, clock.System(), prometheus.NewRegistry(), zap.New(core)))
+		require.NoError(t, certs.MonitorExpiry(certs.Config(c), clock.System(), prometheus.NewRegistry(), zap.New(core)))
 		require.Equal(t, warnings, logs.FilterMessage("a certificate has expired").Len())
 	}
 }

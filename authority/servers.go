@@ -5,9 +5,14 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"strings"
 	"sync/atomic"
 	"time"
 
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
@@ -18,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/rpc/nodeapi"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 )
@@ -39,7 +45,7 @@ func (a *Authority) newServers(core *coordinator.Core, site site, checks *doctor
 	if err != nil {
 		return servers{}, err
 	}
-	if err := monitorCertExpiry(a.cfg.TLS, a.clock, a.registry, a.log); err != nil {
+	if err := certs.MonitorExpiry(certs.Config(a.cfg.TLS), a.clock, a.registry, a.log); err != nil {
 		return servers{}, err
 	}
 	health := healthwriter.New(core.Config().Store, a.clock, a.log.Named("node-health"), a.registry)
@@ -95,4 +101,104 @@ func (a *Authority) checkReady() error {
 		return fmt.Errorf("the store has not responded for %s", h.Silent.Round(time.Millisecond))
 	}
 	return nil
+}
+
+// listeners are open sockets; nothing is accepted yet.
+type listeners struct {
+	nodes, operators, ops net.Listener
+}
+
+// openListeners opens the sockets of cfg. Where cfg leaves the port open, it tries those of
+// former first.
+func openListeners(cfg ListenConfig, former []Addresses, log *zap.Logger) (l listeners, err error) {
+	for _, each := range []struct {
+		path, addr string
+		former     func(Addresses) string
+		to         *net.Listener
+	}{
+		{"listen.ops", cfg.Ops, func(a Addresses) string { return a.Ops }, &l.ops},
+		{"listen.nodes", cfg.Nodes, func(a Addresses) string { return a.Nodes }, &l.nodes},
+		{"listen.people", cfg.People, func(a Addresses) string { return a.People }, &l.operators},
+	} {
+		var ports []string
+		for _, f := range former {
+			if again := reusableAddress(each.addr, each.former(f)); again != "" {
+				ports = append(ports, again)
+			}
+		}
+		if *each.to = listenOnFormerPort(each.path, ports, log); *each.to != nil {
+			continue
+		}
+		if *each.to, err = net.Listen("tcp", each.addr); err != nil {
+			l.close()
+			return listeners{}, fmt.Errorf("%s: %w", each.path, err)
+		}
+	}
+	return l, nil
+}
+
+// listenOnFormerPort returns a listener on the first free one of the ports, or nil. It logs
+// what that means for sidecars, which keep the port that they were started with.
+func listenOnFormerPort(path string, ports []string, log *zap.Logger) net.Listener {
+	for i, port := range ports {
+		l, err := net.Listen("tcp", port)
+		if err == nil {
+			if i == 0 && len(ports) > 1 && path != "listen.ops" {
+				log.Warn("the authority has its former port again. Restart the sidecars that were started while it had another one",
+					zap.String("address", port), zap.String("other", ports[1]))
+			}
+			return l
+		}
+		if i > 0 {
+			break
+		}
+		text := "the former port is in use, so the authority takes another one."
+		if path != "listen.ops" {
+			text += " Running sidecars still try the former port: restart them, or stop the process that uses it and restart the authority."
+		}
+		log.Warn(text+" To choose a port, use --"+strings.ReplaceAll(path, ".", "-"), zap.String("former", port), zap.Error(err))
+	}
+	return nil
+}
+
+// reusableAddress is the address of a former start, if addr leaves the port open on that
+// host, and else empty.
+func reusableAddress(addr, former string) string {
+	host, port, err := net.SplitHostPort(addr)
+	formerHost, _, formerErr := net.SplitHostPort(former)
+	if err != nil || formerErr != nil || port != "0" || host != formerHost {
+		return ""
+	}
+	return former
+}
+
+func (l listeners) close() {
+	for _, each := range []net.Listener{l.nodes, l.operators, l.ops} {
+		if each != nil {
+			each.Close()
+		}
+	}
+}
+
+// loadSigner returns nil when no key is configured.
+func (s SigningConfig) loadSigner() (*signed.Signer, error) {
+	if s.KeyFile == "" {
+		return nil, nil
+	}
+	text, err := os.ReadFile(s.KeyFile)
+	if err != nil {
+		return nil, err
+	}
+	signer, err := signed.ParseSigner(text)
+	return &signer, err
+}
+
+// enableTokenSigning lets sidecars request signed tokens, and publishes the keys that verify them.
+func (a *Authority) enableTokenSigning(sessions *nodeapi.Sessions, users *operatorapi.Server) error {
+	signer, err := a.cfg.Signing.loadSigner()
+	if err != nil || signer == nil {
+		return err
+	}
+	sessions.TokenSigner = &nodeapi.TokenSigner{Signer: *signer, Life: a.cfg.Signing.Life, Clock: a.clock}
+	return users.PublishKeys(signer.Public())
 }

@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/authority/internal/admin/savedmarker"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
@@ -120,7 +121,7 @@ func (s StoreConfig) restrictionMarker(authorityID string) engine.RestrictionMar
 	if path == "" {
 		return nil
 	}
-	return &engine.RestrictionFile{Path: path + restrictionsSuffix, Authority: authorityID}
+	return &engine.RestrictionFile{Path: path + savedmarker.RestrictionsSuffix, Authority: authorityID}
 }
 
 // startSite refuses the database of another site. It attends once, so that the only replica is in

@@ -1,4 +1,4 @@
-package authority
+package savedmarker
 
 import (
 	"fmt"

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
@@ -34,12 +35,11 @@ func validateDoctor(c DoctorConfig, p *conffile.Problems) {
 func (a *Authority) newDoctor(core *coordinator.Core, f *notify.Notifier, webhooks *webhook.Sender) (*doctor.Doctor, error) {
 	cfg := doctor.Config{Core: core, Timing: a.cfg.Timing, Limits: a.cfg.Doctor, Echo: f.Echo, Webhooks: webhooks.ReadHealth, Log: a.log.Named("doctor")}
 	cfg.Failover = doctor.FailoverSettings{Lossless: a.cfg.Store.Failover == losslessFailover, RestoreMarker: a.cfg.Store.MemoryPath != ""}
-	for _, load := range []func() (staticCert, error){a.cfg.TLS.loadServerCert, a.cfg.TLS.loadLongestValidCA} {
-		l, err := load()
-		if err != nil {
-			return nil, err
+	for _, cert := range certs.LoadStatic(certs.Config(a.cfg.TLS)) {
+		if cert.Err != nil {
+			return nil, cert.Err
 		}
-		cfg.Certificates = append(cfg.Certificates, doctor.Certificate{Field: l.field, ExpiresAt: l.cert.NotAfter, Command: l.command})
+		cfg.Certificates = append(cfg.Certificates, doctor.Certificate{Field: cert.Field, ExpiresAt: cert.ExpiresAt, Command: cert.Command})
 	}
 	d := doctor.New(cfg)
 	a.state.doctor.Store(d)

@@ -1,4 +1,4 @@
-package authority
+package certs
 
 import (
 	"cmp"
@@ -10,6 +10,16 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
+// Config has the keys below `tls` in the authority's configuration.
+type Config struct {
+	Certificate string
+	Key         string
+	CA          string
+	NodeCAKey   string
+	TrustDomain string
+	NodeLife    time.Duration
+}
+
 // issuer makes node certificates with the node CA's key.
 type issuer struct {
 	ca    *identity.CA
@@ -19,8 +29,8 @@ type issuer struct {
 
 var _ coordinator.Issuer = (*issuer)(nil)
 
-// newIssuer returns nil when no key is configured: nodes cannot enrol here.
-func newIssuer(t TLSConfig) (coordinator.Issuer, error) {
+// NewIssuer returns nil when no key is configured: nodes cannot enrol here.
+func NewIssuer(t Config) (coordinator.Issuer, error) {
 	if t.NodeCAKey == "" {
 		return nil, nil
 	}
@@ -33,16 +43,16 @@ func newIssuer(t TLSConfig) (coordinator.Issuer, error) {
 		return nil, err
 	}
 	i := &issuer{ca: ca, life: t.NodeLife}
-	if isServerTrustedBy(server, ca.Pool()) {
+	if IsServerTrustedBy(server, ca.Pool()) {
 		i.roots = ca.Roots()
 	}
 	return i, nil
 }
 
-// isServerTrustedBy reports whether a server with this certificate is trusted by nodes
+// IsServerTrustedBy reports whether a server with this certificate is trusted by nodes
 // that trust the pool. One of another PKI is not: its nodes go by their own
 // ca_file, and must not be told otherwise.
-func isServerTrustedBy(server tls.Certificate, pool *x509.CertPool) bool {
+func IsServerTrustedBy(server tls.Certificate, pool *x509.CertPool) bool {
 	between := x509.NewCertPool()
 	for _, der := range server.Certificate[1:] {
 		if c, err := x509.ParseCertificate(der); err == nil {
@@ -59,16 +69,12 @@ func (i *issuer) Check(csrDER []byte, node string) error {
 	return err
 }
 
-// Issue implements coordinator.Issuer.
 func (i *issuer) Issue(csrDER []byte, node identity.Node, now time.Time, life time.Duration) ([][]byte, error) {
 	return i.ca.IssueNode(csrDER, node, now, min(cmp.Or(life, i.life), i.life))
 }
 
-// Roots implements coordinator.Issuer.
 func (i *issuer) Roots() [][]byte { return i.roots }
 
-// KeyID implements coordinator.Issuer.
 func (i *issuer) KeyID() string { return i.ca.KeyID() }
 
-// Life implements coordinator.Issuer.
 func (i *issuer) Life() time.Duration { return i.life }

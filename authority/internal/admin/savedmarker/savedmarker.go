@@ -1,4 +1,4 @@
-package authority
+package savedmarker
 
 import (
 	"cmp"
@@ -13,12 +13,11 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// ErrDecisionsLost says that Recover has refused a store, because no restore marker is known to have
-// the last decisions of the lost one. Use RecoverWithRevocations.
+// ErrDecisionsLost says that no restore marker is known to have the last decisions of a lost store.
 var ErrDecisionsLost = errors.New("the store was replaced, and its revocations may be lost")
 
-// restrictionsSuffix makes the name of the file of restrictions from that of the restore marker.
-const restrictionsSuffix = ".restrictions"
+// RestrictionsSuffix makes the name of the file of restrictions from that of the restore marker.
+const RestrictionsSuffix = ".restrictions"
 
 // untrustedSuffix makes the name of the file that says that an operator has reported a loss of the store
 // which the restore marker does not know. The file holds the id of the authority in that marker.
@@ -32,29 +31,30 @@ const (
 	maxWriteTime = 10 * time.Second
 )
 
-// savedMarker is what a recovery reads from the restore marker of either kind of store.
-type savedMarker struct {
+// Marker is what a recovery reads from the restore marker of either kind of store.
+type Marker struct {
 	Authority  string           `json:"authority"`
 	Generation epoch.Generation `json:"generation"`
 	At         time.Time        `json:"at"`         // Postgres
 	WrittenAt  time.Time        `json:"written_at"` // the embedded store
 }
 
-func readSavedMarker(path string) (savedMarker, error) {
+// Read fails if the file is missing or damaged.
+func Read(path string) (Marker, error) {
 	text, err := os.ReadFile(path)
 	if err != nil {
-		return savedMarker{}, err
+		return Marker{}, err
 	}
-	var m savedMarker
+	var m Marker
 	if err := json.Unmarshal(text, &m); err != nil {
-		return savedMarker{}, fmt.Errorf("%s is damaged", path)
+		return Marker{}, fmt.Errorf("%s is damaged", path)
 	}
 	return m, nil
 }
 
-// distrustMarker makes checkMarkerIsTrusted fail for the authority that the marker names now.
-func distrustMarker(path string) error {
-	marker, _ := readSavedMarker(path) // no recovery trusts one that cannot be read
+// Distrust makes CheckTrusted fail for the authority that the marker names now.
+func Distrust(path string) error {
+	marker, _ := Read(path) // no recovery trusts one that cannot be read
 	if marker.Authority == "" {
 		return nil
 	}
@@ -62,8 +62,8 @@ func distrustMarker(path string) error {
 	return atomicfile.Write(path+untrustedSuffix, []byte(marker.Authority), 0o644)
 }
 
-// trustMarker undoes distrustMarker.
-func trustMarker(path string) error {
+// Trust undoes Distrust.
+func Trust(path string) error {
 	if path == "" {
 		return nil
 	}
@@ -74,9 +74,9 @@ func trustMarker(path string) error {
 	return err
 }
 
-// checkMarkerIsTrusted fails with ErrDecisionsLost after distrustMarker.
-func checkMarkerIsTrusted(path string) error {
-	marker, _ := readSavedMarker(path) // checkMarkerIsCurrent reports the error
+// CheckTrusted fails with ErrDecisionsLost after Distrust.
+func CheckTrusted(path string) error {
+	marker, _ := Read(path) // CheckCurrent reports the error
 	if marker.Authority == "" {
 		return nil
 	}
@@ -93,16 +93,16 @@ func checkMarkerIsTrusted(path string) error {
 		"If no store was lost then, delete %s", ErrDecisionsLost, path+untrustedSuffix)
 }
 
-// checkMarkerIsCurrent fails with ErrDecisionsLost unless a replica has written the marker here, and recently.
-func checkMarkerIsCurrent(path string, now time.Time) error {
+// CheckCurrent fails with ErrDecisionsLost unless a replica has written the marker here, and recently.
+func CheckCurrent(path string, now time.Time) error {
 	if path == "" {
 		return fmt.Errorf("%w: store.memory_path is not set", ErrDecisionsLost)
 	}
-	marker, err := readSavedMarker(path)
+	marker, err := Read(path)
 	if err != nil {
 		return fmt.Errorf("%w: read the restore marker file: %w", ErrDecisionsLost, err)
 	}
-	if _, err := os.Stat(path + restrictionsSuffix); err != nil {
+	if _, err := os.Stat(path + RestrictionsSuffix); err != nil {
 		return fmt.Errorf("%w: %w", ErrDecisionsLost, err)
 	}
 	times, err := readFileTimes(path)
