@@ -83,9 +83,15 @@ func New(cfg Config, log *zap.Logger) (*Authority, error) {
 	}
 	stopDelay, skipStopDelay := context.WithCancel(context.Background())
 	return &Authority{
-		stopDelay: stopDelay, skipStopDelay: skipStopDelay,
-		cfg: cfg, log: log, clock: clock.System(), registry: telemetry.NewRegistry(), users: users,
-		serving: make(chan Addresses, 1), reloads: make(chan func() (Config, error), 1),
+		stopDelay:     stopDelay,
+		skipStopDelay: skipStopDelay,
+		cfg:           cfg,
+		log:           log,
+		clock:         clock.System(),
+		registry:      telemetry.NewRegistry(),
+		users:         users,
+		serving:       make(chan Addresses, 1),
+		reloads:       make(chan func() (Config, error), 1),
 	}, nil
 }
 
@@ -174,16 +180,37 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 	policies := replica.NewPolicies(a.cfg.Policy, t)
 	nodes := connections.New(inspectTimeout, a.registry)
 	f := notify.New(notify.Config{
-		Notices: replicaNoticesFor(a.cfg.Store, s), Nudger: nodes, Clock: a.clock, Log: a.log.Named("feed"), Metrics: a.registry,
+		Notices: replicaNoticesFor(a.cfg.Store, s),
+		Nudger:  nodes,
+		Clock:   a.clock,
+		Log:     a.log.Named("feed"),
+		Metrics: a.registry,
 	})
 	core := coordinator.Config{
-		Store: s, Connections: nodes, NotifyMoved: f.Moved, Sealer: sealer, Issuer: issuer, Clock: a.clock, Log: a.log, Metrics: a.registry,
-		Replica: name, Incarnation: ulid.Make().String(), StoreKind: a.cfg.Store.Kind, Software: buildinfo.Software(Software),
-		NodeGrants: rights.nodes, JoinRules: rights.join, Quotas: rights.limiter,
+		Store:       s,
+		Connections: nodes,
+		NotifyMoved: f.Moved,
+		Sealer:      sealer,
+		Issuer:      issuer,
+		Clock:       a.clock,
+		Log:         a.log,
+		Metrics:     a.registry,
+		Replica:     name,
+		Incarnation: ulid.Make().String(),
+		StoreKind:   a.cfg.Store.Kind,
+		Software:    buildinfo.Software(Software),
+		NodeGrants:  rights.nodes,
+		JoinRules:   rights.join,
+		Quotas:      rights.limiter,
 	}
 	e, c := replica.Assemble(replica.Config{
-		Core: core, Policies: policies, Retention: a.cfg.Retention, Recovers: true, Lossless: a.cfg.Store.Failover == losslessFailover,
-		DomainMarker: a.cfg.Store.domainRestoreMarker(sealer.Authority), RestrictionMarker: a.cfg.Store.restrictionMarker(sealer.Authority),
+		Core:              core,
+		Policies:          policies,
+		Retention:         a.cfg.Retention,
+		Recovers:          true,
+		Lossless:          a.cfg.Store.Failover == losslessFailover,
+		DomainMarker:      a.cfg.Store.domainRestoreMarker(sealer.Authority),
+		RestrictionMarker: a.cfg.Store.restrictionMarker(sealer.Authority),
 	})
 	rights.replaceDevices = c.ReplaceDevices
 	rights.webhooks = a.newWebhookSender(c)
@@ -200,14 +227,24 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 		return components{}, err
 	}
 	reloads := &reloader{
-		running: a.cfg, policies: policies, rights: rights, reloaded: c.RecheckQueues, recall: c.RecallAfterReload,
-		log: a.log.Named("policy"), metrics: newReloadMetrics(a.registry),
+		running:  a.cfg,
+		policies: policies,
+		rights:   rights,
+		reloaded: c.RecheckQueues,
+		recall:   c.RecallAfterReload,
+		log:      a.log.Named("policy"),
+		metrics:  newReloadMetrics(a.registry),
 	}
 	maintenance := sweeper.NewMaintenance(c)
 	return components{engine: e, core: c, site: site, servers: apiServers, notifier: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
-		Maintainer: maintenance, SumTrends: maintenance.SumTrends,
-		Clock: a.clock, Every: t.Sweep, PruneEvery: pruneEvery, Timeout: sweepTimeout,
-		Log: a.log.Named("sweeper"), Metrics: a.registry,
+		Maintainer: maintenance,
+		SumTrends:  maintenance.SumTrends,
+		Clock:      a.clock,
+		Every:      t.Sweep,
+		PruneEvery: pruneEvery,
+		Timeout:    sweepTimeout,
+		Log:        a.log.Named("sweeper"),
+		Metrics:    a.registry,
 	})}, nil
 }
 

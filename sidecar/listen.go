@@ -8,6 +8,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -55,7 +56,7 @@ func (s *Sidecar) listenProxy() (net.Listener, error) {
 // listenForJob listens in the network namespace of a job until the gate forgets its hold. So a job whose
 // hold is lost still learns why its requests are refused.
 func (s *Sidecar) listenForJob(key ownership.Key, offer joblisten.Offer) error {
-	withdraw, err := s.sockets.forJobs.Add(offer)
+	withdraw, err := s.jobListeners.Add(offer)
 	if err != nil {
 		return err
 	}
@@ -125,4 +126,59 @@ func (s *Sidecar) writeReadyFile(l listeners, writeFile func(path string, text [
 	}
 	s.serving <- r
 	return writeLater, nil
+}
+
+// KeepSockets makes calls wait while the next sidecar replaces this one. Without it they are
+// refused. The environment says what systemd has passed to this process. The program must call
+// hotrestart.RunHolder when its first argument is hotrestart.HolderArgument.
+func (s *Sidecar) KeepSockets(environ []string) { s.sockets.Enable(environ) }
+
+func (s *Sidecar) hotRestartSocketPath() string { return filepath.Join(s.cfg.DataDir, "next.sock") }
+
+// passSocketsToNextProcess passes the sockets on if there are holds, which the next process resumes. No process
+// follows the sidecar of one job.
+func (s *Sidecar) passSocketsToNextProcess() {
+	limit := s.cfg.Session.UncertainAfter
+	if len(s.gate.View().Holds) == 0 || s.cfg.Job.Enabled {
+		limit = 0
+	}
+	s.sockets.PassToNextProcess(s.hotRestartSocketPath(), limit)
+}
+
+// reopenHoldListeners listens for the holds of the previous process, and closes its other sockets.
+func (s *Sidecar) reopenHoldListeners() {
+	for key := range s.gate.View().Holds {
+		s.forward.Addresses(key)
+	}
+	s.sockets.CloseUnusedInherited()
+}
+
+// confirmationPause is how often the holds are checked.
+const confirmationPause = 10 * time.Millisecond
+
+// awaitHoldsConfirmed blocks until the authority has confirmed the holds of the previous process, at
+// most for uncertain_after. Calls under them would be refused before.
+func (s *Sidecar) awaitHoldsConfirmed(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, s.cfg.Session.UncertainAfter)
+	defer cancel()
+	timer := s.clock.NewTimer(confirmationPause)
+	defer timer.Stop()
+	for s.hasUncertainHold() {
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+			timer.Reset(confirmationPause)
+		}
+	}
+}
+
+// hasUncertainHold reports whether a hold waits for the authority to confirm it.
+func (s *Sidecar) hasUncertainHold() bool {
+	for _, h := range s.gate.View().Holds {
+		if h.Term.State == ownership.Uncertain {
+			return true
+		}
+	}
+	return false
 }

@@ -7,9 +7,19 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"os"
+	"strings"
+	"sync/atomic"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/telemetry"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 )
 
 func (s *Sidecar) serveOps(ctx context.Context, l net.Listener) error {
@@ -35,4 +45,79 @@ func (s *Sidecar) checkReady() error {
 		return fmt.Errorf("the session with the authority is %s", st.State)
 	}
 	return nil
+}
+
+// formatWarnings returns what operators must know about this sidecar, or an empty string.
+func (s *Sidecar) formatWarnings() string {
+	var all []string
+	switch err := s.journal.Err(); {
+	case errors.Is(err, journal.ErrFull):
+		all = append(all, fmt.Sprintf("the disk of %s is full: every change is refused until there is space", s.cfg.DataDir))
+	case err != nil:
+		all = append(all, fmt.Sprintf("every change is refused until the sidecar is restarted: %v", err))
+	default:
+		if err := s.checkDiskSpace(); err != nil {
+			all = append(all, err.Error())
+		}
+	}
+	if text := s.watchdogCheck.warningText(); text != "" {
+		all = append(all, text)
+	}
+	return strings.Join(all, "; ")
+}
+
+// watchdogCheckTimeout is how long a busy machine may take to kill the test process.
+const watchdogCheckTimeout = 30 * time.Second
+
+// watchdogCheck is the result of TrySwitch.
+type watchdogCheck struct{ warning atomic.Value }
+
+// TrySwitch tests the watchdog: the kernel timer that ends a frozen sidecar. If it does not work, the
+// log, the status and a metric say so. TrySwitch blocks until the result is known. The program
+// must call watchdog.RunSelfTestChild when its argument is watchdog.SelfTestArgument.
+func (s *Sidecar) TrySwitch(ctx context.Context) {
+	err := watchdog.SelfTest(ctx, watchdogCheckTimeout)
+	if ctx.Err() != nil {
+		return
+	}
+	works := prometheus.NewGauge(prometheus.GaugeOpts{
+		Name: "forgeyard_sidecar_kill_timer_works", Help: "1 if the kernel ends this sidecar when it is frozen, 0 if requests can then outlive their lease.",
+	})
+	s.reg.MustRegister(works)
+	if err == nil {
+		works.Set(1)
+		return
+	}
+	s.watchdogCheck.warning.Store("if this sidecar is frozen, its requests can outlive their lease: " + err.Error())
+	s.log.Error("the kernel does not end this sidecar when it is frozen, and its requests can then outlive their lease", zap.String("node", s.cfg.Node), zap.Error(err))
+}
+
+// warningText is empty if the watchdog works.
+func (t *watchdogCheck) warningText() string {
+	text, _ := t.warning.Load().(string)
+	return text
+}
+
+func (s *Sidecar) newRenewalMonitor() *renewals.Monitor {
+	host, _ := os.Hostname() // for users only, so it may be missing
+	return renewals.New(renewals.Config{
+		Place: s.cfg.Place, Host: host, Budget: s.cfg.sessionBudget(), Log: s.log.With(zap.String("node", s.cfg.Node)), Metrics: s.reg,
+	}, s.clock.Boot())
+}
+
+// newWrongSiteCounter returns the function that counts a connection to another site than authority.site.
+func (s *Sidecar) newWrongSiteCounter() func(found string) {
+	own := s.cfg.Authority.Site
+	refused := prometheus.NewCounterVec(prometheus.CounterOpts{
+		Name: "forgeyard_sidecar_wrong_site_total",
+		Help: "Connections that were given up because the authority is not of authority.site. found is its site, or empty if it names none.",
+	}, []string{"site", "found"})
+	s.reg.MustRegister(refused)
+	refused.WithLabelValues(own, "")
+	return func(found string) {
+		if domain.CheckName(found) != nil {
+			found = ""
+		}
+		refused.WithLabelValues(own, found).Inc()
+	}
 }

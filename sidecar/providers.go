@@ -2,6 +2,7 @@ package sidecar
 
 import (
 	"fmt"
+	"net"
 	"net/netip"
 	"net/url"
 	"path/filepath"
@@ -12,11 +13,13 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/explain"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/profile"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
+	"github.com/forgeyard/concurrency/sidecar/internal/leader"
 )
 
 // upstreams are the configured providers, by how they are reached.
@@ -243,4 +246,145 @@ func parseScopePatterns(texts []string) (scope.Patterns, error) {
 		out = append(out, p)
 	}
 	return out, nil
+}
+
+// buildNamedProviders returns how a confined job reaches each name of the HTTP providers. intercepted are
+// the names whose TLS the sidecar terminates.
+func (s *Sidecar) buildNamedProviders(providers []proxy.Provider, intercepted []forward.Provider) []forward.Provider {
+	out := intercepted[:len(intercepted):len(intercepted)]
+	for _, p := range providers {
+		for _, own := range p.Names() {
+			to := forward.Provider{Name: p.Name, Scopes: p.Scopes, URL: forward.ConnectURL(proxy.HostAndPort(own)), HTTPProxy: p.HTTPProxy}
+			if own.Scheme == "http" {
+				to.Take = s.proxy.PlainHostHandler(p.Name)
+			} else {
+				to.SkippedCheck = s.cfg.findCheckThatNeedsRequests(p, own)
+			}
+			out = append(out, to)
+		}
+	}
+	return out
+}
+
+// findCheckThatNeedsRequests names a check of a provider that a raw connection to one of its names would
+// skip. It returns "" if there is none.
+func (c Config) findCheckThatNeedsRequests(p proxy.Provider, own *url.URL) string {
+	if operation := p.Routes.FindRequiredPrecondition(); operation != "" {
+		return fmt.Sprintf("the precondition of %q", operation)
+	}
+	if p.FencingSignature {
+		return "its signed fencing token"
+	}
+	if strings.Trim(own.Path, "/") != "" {
+		return fmt.Sprintf("the limit to the path %q", own.Path)
+	}
+	for _, conf := range c.Providers {
+		if conf.Name == p.Name && conf.Leader != nil {
+			return "the checks of its leader"
+		}
+	}
+	return ""
+}
+
+// validateLeaders checks the key leader of each provider.
+func (c Config) validateLeaders(p *conffile.Problems) {
+	var earlier []leader.Settings
+	for i, conf := range c.Providers {
+		if conf.Leader == nil {
+			continue
+		}
+		at := fmt.Sprintf("providers[%d].leader", i)
+		if conf.Profile != "kubernetes" {
+			p.Addf(at, "needs profile: kubernetes, and the provider has %q", conf.Profile)
+		}
+		conf.Leader.Validate(p, at, earlier)
+		earlier = append(earlier, *conf.Leader)
+		allowed, patternErr := parseScopePatterns(conf.Scopes)
+		if s, err := scope.Parse(conf.Leader.Scope); err == nil && patternErr == nil && !allowed.Admit(s) {
+			p.Addf(at+".scope", "%q: must match the scopes of the provider, %q", conf.Leader.Scope, conf.Scopes)
+		}
+		if conf.CAFile != "" && filepath.Dir(conf.CAFile) == filepath.Clean(conf.Leader.Dir) {
+			p.Addf(at+".dir", "%q: has ca_file, and the sidecar writes into it; name a directory of its own", conf.Leader.Dir)
+		}
+	}
+}
+
+// openLeaderServers listens for the controllers, and writes their files.
+func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
+	var servers []*leader.Server
+	for _, conf := range s.cfg.Providers {
+		if conf.Leader == nil {
+			continue
+		}
+		server, err := leader.Open(leader.Config{
+			Settings: *conf.Leader, Provider: conf.Name, CAFile: filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
+			ClusterCAFile: conf.CAFile, Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.interception,
+			Listen: s.listenForLeader, Clock: s.clock, Log: s.log,
+		})
+		if err != nil {
+			return nil, fmt.Errorf("provider %q: %w", conf.Name, err)
+		}
+		servers = append(servers, server)
+	}
+	return servers, nil
+}
+
+// listenForLeader accepts at once if holds have a grace. A leader must renew soon after a restart, also while
+// the authority is away, and its other writes wait in the proxy.
+func (s *Sidecar) listenForLeader(network, address string) (net.Listener, error) {
+	if s.cfg.Session.Grace == 0 {
+		return s.sockets.Listen(network, address)
+	}
+	return s.sockets.ListenAtOnce(network, address)
+}
+
+// Explain describes how the proxy treats a request, written "METHOD provider /path?query", and
+// where each fact comes from. It reads only that provider: it needs neither keys nor an authority.
+func (c Config) Explain(request string) (string, error) {
+	words := strings.Fields(request)
+	if len(words) != 3 {
+		return "", fmt.Errorf("explain %q: must read \"METHOD provider /path\", such as \"PUT kubernetes /api/v1/namespaces/x/configmaps/y\"", request)
+	}
+	method, name, target := strings.ToUpper(words[0]), words[1], words[2]
+	i := slices.IndexFunc(c.Providers, func(p ProviderConfig) bool { return p.Name == name })
+	if i < 0 {
+		return "", fmt.Errorf("explain %q: provider %q: must be one of %s", request, name, strings.Join(c.providerNames(), ", "))
+	}
+	conf := c.Providers[i]
+	if conf.isRaw() {
+		return "", fmt.Errorf("explain %q: provider %q: speaks no HTTP; each connection to it is one manual-only effect", request, name)
+	}
+	var provider proxy.Provider
+	var p conffile.Problems
+	if p.Add(fmt.Sprintf("providers[%d]", i), conf.applyRoutesAndProfile(&provider)); p.Err() != nil {
+		return "", p.Err()
+	}
+	path, query, _ := strings.Cut(target, "?")
+	op, err := provider.Routes.Match(method, path, query)
+	if err != nil {
+		return "", fmt.Errorf("explain %q: the proxy refuses it: %w", request, err)
+	}
+	return explain.Operation(op, conf.describeRouteOrigin(op, method, path, query), provider), nil
+}
+
+func (c Config) providerNames() []string {
+	out := []string{}
+	for _, p := range c.Providers {
+		out = append(out, p.Name)
+	}
+	return out
+}
+
+// describeRouteOrigin says whether the route is from the configuration or from the profile.
+func (c ProviderConfig) describeRouteOrigin(op route.Operation, method, path, query string) string {
+	if op.Unrecognised {
+		return "no route names it"
+	}
+	own, err := route.Compile(c.Routes)
+	if err == nil {
+		if op, err := own.Match(method, path, query); err == nil && !op.Unrecognised {
+			return "a route of this configuration"
+		}
+	}
+	return "profile " + c.Profile
 }

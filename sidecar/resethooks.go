@@ -5,11 +5,14 @@ import (
 	"os"
 	"time"
 
+	"go.uber.org/zap"
+
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/targets"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -65,4 +68,37 @@ func (s *Sidecar) declareResetHooks() []uplink.ResetHook {
 
 func (s *Sidecar) watchHoldDeadline(key ownership.Key) (stop func()) {
 	return s.watchdog.Watch(key, func() boottime.Instant { return s.gate.Term(key).Deadline })
+}
+
+// findFormerHook returns the hook of a scope that is still held under a lease of a former configuration.
+func (s *Sidecar) findFormerHook(of scope.Scope) (resethook.Hook, bool) {
+	return s.former.FindHook(of, s.isLeaseHeld)
+}
+
+func (s *Sidecar) isLeaseHeld(id string) bool {
+	if s.keeper == nil { // the holds are being restored, and the gate has none yet
+		return true
+	}
+	for _, e := range s.gate.View().Holds {
+		if e.Term.Lease == id {
+			return true
+		}
+	}
+	return false
+}
+
+// loadFormerTargets returns where the stored leases differ from the configuration.
+func (s *Sidecar) loadFormerTargets() (targets.Former, error) {
+	left, err := s.cache.Load()
+	if err != nil {
+		return targets.Former{}, fmt.Errorf("restore holds: %w", err)
+	}
+	var config targets.Config
+	for _, p := range s.cfg.Providers {
+		config.AddProvider(p.Name, p.URL, p.Scopes)
+	}
+	for _, hook := range s.cfg.Cleaning {
+		config.Hooks = append(config.Hooks, targets.Hook(hook))
+	}
+	return targets.Load(s.cfg.DataDir, config, left.Holds, s.log.With(zap.String("node", s.cfg.Node))), nil
 }

@@ -1,4 +1,4 @@
-package sidecar
+package explain
 
 import (
 	"cmp"
@@ -7,41 +7,16 @@ import (
 	"strings"
 	"time"
 
-	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
-// Explain describes how the proxy treats a request, written "METHOD provider /path?query", and
-// where each fact comes from. It reads only that provider: it needs neither keys nor an authority.
-func (c Config) Explain(request string) (string, error) {
-	words := strings.Fields(request)
-	if len(words) != 3 {
-		return "", fmt.Errorf("explain %q: must read \"METHOD provider /path\", such as \"PUT kubernetes /api/v1/namespaces/x/configmaps/y\"", request)
-	}
-	method, name, target := strings.ToUpper(words[0]), words[1], words[2]
-	i := slices.IndexFunc(c.Providers, func(p ProviderConfig) bool { return p.Name == name })
-	if i < 0 {
-		return "", fmt.Errorf("explain %q: provider %q: must be one of %s", request, name, strings.Join(c.providerNames(), ", "))
-	}
-	conf := c.Providers[i]
-	if conf.isRaw() {
-		return "", fmt.Errorf("explain %q: provider %q: speaks no HTTP; each connection to it is one manual-only effect", request, name)
-	}
-	var provider proxy.Provider
-	var p conffile.Problems
-	if p.Add(fmt.Sprintf("providers[%d]", i), conf.applyRoutesAndProfile(&provider)); p.Err() != nil {
-		return "", p.Err()
-	}
-	path, query, _ := strings.Cut(target, "?")
-	op, err := provider.Routes.Match(method, path, query)
-	if err != nil {
-		return "", fmt.Errorf("explain %q: the proxy refuses it: %w", request, err)
-	}
+// Operation describes an operation of the provider, one fact on a line. origin says where its route comes from.
+func Operation(op route.Operation, origin string, provider proxy.Provider) string {
 	e := explanation{op: op}
-	e.writeLine("operation", "%s (%s)", op.Name, conf.describeRouteOrigin(op, method, path, query))
+	e.writeLine("operation", "%s (%s)", op.Name, origin)
 	for _, condition := range op.When {
 		e.writeLine("when", "%s", condition)
 	}
@@ -67,29 +42,7 @@ func (c Config) Explain(request string) (string, error) {
 	if op.Note != "" {
 		e.writeLine("note", "%s", op.Note)
 	}
-	return e.text.String(), nil
-}
-
-func (c Config) providerNames() []string {
-	out := []string{}
-	for _, p := range c.Providers {
-		out = append(out, p.Name)
-	}
-	return out
-}
-
-// describeRouteOrigin says whether the route is from the configuration or from the profile.
-func (c ProviderConfig) describeRouteOrigin(op route.Operation, method, path, query string) string {
-	if op.Unrecognised {
-		return "no route names it"
-	}
-	own, err := route.Compile(c.Routes)
-	if err == nil {
-		if op, err := own.Match(method, path, query); err == nil && !op.Unrecognised {
-			return "a route of this configuration"
-		}
-	}
-	return "profile " + c.Profile
+	return e.text.String()
 }
 
 // explanation is a text with names on its left.

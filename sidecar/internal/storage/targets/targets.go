@@ -1,4 +1,4 @@
-package sidecar
+package targets
 
 import (
 	"bytes"
@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"go.uber.org/zap"
 
@@ -22,22 +23,27 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// This file keeps a restart with another configuration from changing what a live lease stands for. The
-// lease keeps its reset hook, and cannot use a provider whose URL has changed.
-
-// targetsFile is in the data directory. Only a start writes it, so a grant costs nothing more.
+// targetsFile is in the data directory.
 const targetsFile = "targets.json"
 
 // storedTargets is the content of targetsFile.
 type storedTargets struct {
-	Last   targetConfig            `json:"last"`             // of the last start
+	Last   Config                  `json:"last"`             // of the last start
 	Leases map[string]leaseTargets `json:"leases,omitempty"` // those for which Last is not true, by id
 }
 
-// targetConfig is the part of a configuration that says what a scope leads to.
-type targetConfig struct {
+// Config is the part of a configuration that says what a scope leads to.
+type Config struct {
 	Providers []providerTarget `json:"providers,omitempty"`
-	Hooks     []CleaningConfig `json:"hooks,omitempty"`
+	Hooks     []Hook           `json:"hooks,omitempty"`
+}
+
+// Hook is a reset hook as it is configured. The names of its fields are stored.
+type Hook struct {
+	Match   string
+	Command []string
+	Timeout time.Duration
+	Every   time.Duration
 }
 
 type providerTarget struct {
@@ -46,33 +52,40 @@ type providerTarget struct {
 	Digest string   `json:"digest"` // of the URL, which may contain a secret
 }
 
+// isOpenTo reports whether a lease on s may use the provider. Without patterns, every lease may.
+func (p providerTarget) isOpenTo(s scope.Scope) bool {
+	return len(p.Scopes) == 0 || slices.ContainsFunc(p.Scopes, func(text string) bool { return matches(text, s) })
+}
+
+func matches(text string, s scope.Scope) bool {
+	pattern, err := scope.ParsePattern(text)
+	return err == nil && pattern.Matches(s)
+}
+
 // leaseTargets is what the scope of one lease leads to.
 type leaseTargets struct {
 	Digests map[string]string `json:"digests,omitempty"` // by provider
-	Hook    *CleaningConfig   `json:"hook,omitempty"`
+	Hook    *Hook             `json:"hook,omitempty"`
 }
 
-func (c Config) targetConfig() targetConfig {
-	out := targetConfig{Hooks: c.Cleaning}
-	for _, p := range c.Providers {
-		if strings.HasPrefix(p.URL, "connect://") { // the caller names the host
-			continue
-		}
-		digest := sha256.Sum256([]byte(strings.TrimSuffix(p.URL, "/")))
-		out.Providers = append(out.Providers, providerTarget{Name: p.Name, Scopes: p.Scopes, Digest: fmt.Sprintf("%x", digest[:16])})
+// AddProvider adds a provider with its patterns of scopes, unless its callers name the host.
+func (c *Config) AddProvider(name, url string, scopes []string) {
+	if strings.HasPrefix(url, "connect://") {
+		return
 	}
-	return out
+	digest := sha256.Sum256([]byte(strings.TrimSuffix(url, "/")))
+	c.Providers = append(c.Providers, providerTarget{Name: name, Scopes: scopes, Digest: fmt.Sprintf("%x", digest[:16])})
 }
 
-func (c targetConfig) targetsOf(s scope.Scope) leaseTargets {
+func (c Config) targetsOf(s scope.Scope) leaseTargets {
 	out := leaseTargets{Digests: map[string]string{}}
 	for _, p := range c.Providers {
-		if patterns, err := parseScopePatterns(p.Scopes); err == nil && patterns.Admit(s) {
+		if p.isOpenTo(s) {
 			out.Digests[p.Name] = p.Digest
 		}
 	}
 	for _, hook := range c.Hooks {
-		if pattern, err := scope.ParsePattern(hook.Match); err == nil && pattern.Matches(s) {
+		if matches(hook.Match, s) {
 			out.Hook = &hook
 			break
 		}
@@ -101,8 +114,8 @@ func (t leaseTargets) listChangedProviders(present leaseTargets) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return t.Digests[name] == present.Digests[name] })
 }
 
-// formerTargets is where the leases of former processes differ from the configuration. It never changes.
-type formerTargets struct {
+// Former is where the leases of former processes differ from the configuration. It never changes.
+type Former struct {
 	changedProviders map[string][]string // by lease
 	hooks            map[scope.Scope][]formerHook
 }
@@ -113,8 +126,8 @@ type formerHook struct {
 }
 
 // compareTargets returns the differences for the stored holds, and what the next start must read.
-func compareTargets(stored storedTargets, config targetConfig, holds []node.HoldRecord) (formerTargets, storedTargets) {
-	former := formerTargets{changedProviders: map[string][]string{}, hooks: map[scope.Scope][]formerHook{}}
+func compareTargets(stored storedTargets, config Config, holds []node.HoldRecord) (Former, storedTargets) {
+	former := Former{changedProviders: map[string][]string{}, hooks: map[scope.Scope][]formerHook{}}
 	next := storedTargets{Last: config, Leases: map[string]leaseTargets{}}
 	for _, h := range holds {
 		granted := stored.Last.targetsOf(h.Scope).overriddenBy(stored.Leases[h.Lease])
@@ -132,68 +145,54 @@ func compareTargets(stored storedTargets, config targetConfig, holds []node.Hold
 	return former, next
 }
 
-// checkProvider rejects a provider whose URL has changed since the grant of a lease.
-func (f formerTargets) checkProvider(t ownership.Term, provider string) error {
+// CheckProvider rejects a provider whose URL has changed since the grant of a lease.
+func (f Former) CheckProvider(t ownership.Term, provider string) error {
 	if !slices.Contains(f.changedProviders[t.Lease], provider) {
 		return nil
 	}
 	return fmt.Errorf("provider %q: its url has changed since %s was granted, so this lease cannot use it; acquire the scope again, or restart the sidecar with the former url", provider, t.Scope)
 }
 
-// findFormerHook returns the hook of a scope that is still held under a lease of a former configuration.
-func (s *Sidecar) findFormerHook(of scope.Scope) (resethook.Hook, bool) {
-	for _, former := range s.former.hooks[of] {
-		isRestoring := s.keeper == nil // the gate has no holds yet
-		if isRestoring || s.isLeaseHeld(former.lease) {
+// FindHook returns the former hook of a scope, if isHeld reports true for the lease that has it.
+func (f Former) FindHook(of scope.Scope, isHeld func(lease string) bool) (resethook.Hook, bool) {
+	for _, former := range f.hooks[of] {
+		if isHeld(former.lease) {
 			return former.hook, true
 		}
 	}
 	return resethook.Hook{}, false
 }
 
-func (s *Sidecar) isLeaseHeld(id string) bool {
-	for _, e := range s.gate.View().Holds {
-		if e.Term.Lease == id {
-			return true
-		}
-	}
-	return false
-}
-
-// loadFormerTargets compares the configuration with that of the stored leases, and stores it for the next start.
-func (s *Sidecar) loadFormerTargets() (formerTargets, error) {
-	left, err := s.cache.Load()
-	if err != nil {
-		return formerTargets{}, fmt.Errorf("restore holds: %w", err)
-	}
-	path := filepath.Join(s.cfg.DataDir, targetsFile)
+// Load compares the configuration with that of the stored holds, and stores it in dir for the next start.
+func Load(dir string, config Config, holds []node.HoldRecord, log *zap.Logger) Former {
+	path := filepath.Join(dir, targetsFile)
 	var stored storedTargets
 	before, err := os.ReadFile(path)
 	if err == nil {
 		err = json.Unmarshal(before, &stored)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		s.log.Error("the former providers and reset hooks are unknown, so live leases get the present ones", zap.String("file", path), zap.Error(err))
+		log.Error("the former providers and reset hooks are unknown, so live leases get the present ones", zap.String("file", path), zap.Error(err))
 		stored = storedTargets{}
 	}
-	former, next := compareTargets(stored, s.cfg.targetConfig(), left.Holds)
-	for _, h := range left.Holds {
+	former, next := compareTargets(stored, config, holds)
+	for _, h := range holds {
 		if _, differs := next.Leases[h.Lease]; differs && !h.Shares {
-			s.log.Warn("the configuration has changed under a live lease: it keeps its reset hook, and cannot use the changed providers",
-				zap.Stringer("scope", h.Scope), zap.String("node", s.cfg.Node), zap.Strings("providers", former.changedProviders[h.Lease]))
+			log.Warn("the configuration has changed under a live lease: it keeps its reset hook, and cannot use the changed providers",
+				zap.Stringer("scope", h.Scope), zap.Strings("providers", former.changedProviders[h.Lease]))
 		}
 	}
 	if after, _ := json.Marshal(next); !bytes.Equal(before, after) { // texts and numbers always encode
-		s.storeTargets(path, after)
+		storeTargets(path, after, log)
 	}
-	return former, nil
+	return former
 }
 
 // storeTargets does not fail, because a sidecar serves also with a full disk. It then removes the outdated
 // file, which would give the leases of this process the hooks of a former one.
-func (s *Sidecar) storeTargets(path string, text []byte) {
+func storeTargets(path string, text []byte, log *zap.Logger) {
 	if err := atomicfile.Write(path, text, 0o600); err != nil {
-		s.log.Error("the providers and reset hooks are not stored, so the next start cannot notice a change of them",
+		log.Error("the providers and reset hooks are not stored, so the next start cannot notice a change of them",
 			zap.String("file", path), zap.Error(errors.Join(err, os.RemoveAll(path))))
 	}
 }

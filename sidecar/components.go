@@ -1,0 +1,419 @@
+package sidecar
+
+import (
+	"context"
+	"crypto/rand"
+	"fmt"
+	mathrand "math/rand/v2"
+	"net"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"go.uber.org/zap"
+	"golang.org/x/net/http/httpproxy"
+
+	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/telemetry"
+	"github.com/forgeyard/concurrency/shared/tunnel"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
+	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/credential"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/keeper"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+func (s *Sidecar) buildComponents() error {
+	if err := os.MkdirAll(s.cfg.DataDir, 0o700); err != nil {
+		return fmt.Errorf("make data directory: %w", err)
+	}
+	var err error
+	if s.traces, err = telemetry.StartTraces(s.cfg.Tracing, Software, s.cfg.Node, s.log, s.reg); err != nil {
+		return err
+	}
+	if s.lock, err = cache.Acquire(filepath.Join(s.cfg.DataDir, "lock")); err != nil {
+		return err
+	}
+	if err := s.openCacheAndJournal(); err != nil {
+		return err
+	}
+	s.gate = gate.New(s.clock)
+	s.staleWrites = stale.NewCounter()
+	if s.former, err = s.loadFormerTargets(); err != nil {
+		return err
+	}
+	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
+		return err
+	}
+	if s.keeper, err = s.newKeeper(); err != nil {
+		return err
+	}
+	budget := s.cfg.sessionBudget()
+	if s.watchdog, err = watchdog.New(watchdog.Config{
+		Clock: s.clock, Log: s.log, Grace: (budget.Margin + budget.LockDelay) / 2, // the other half is for clock drift
+	}); err != nil {
+		return err
+	}
+	to, err := s.cfg.buildProviders()
+	if err != nil {
+		return err
+	}
+	if s.proxy, err = s.newProxy(to.http); err != nil {
+		return err
+	}
+	read, err := s.setUpInterception(to.intercepted)
+	if err != nil {
+		return err
+	}
+	s.forward, err = forward.New(forward.Config{
+		Node:        s.cfg.Node,
+		Providers:   slices.Concat(to.raw, s.buildPerHoldProviders(to.perHold), read),
+		Gate:        s.gate,
+		Journal:     s.journal,
+		Confirmer:   s.keeper,
+		Clock:       s.clock,
+		Log:         s.log,
+		Registerer:  s.reg,
+		Watchdog:    s.watchdog,
+		TTL:         s.cfg.Session.TTL,
+		Dir:         s.cfg.socketDir(),
+		Listen:      s.sockets.Listen,
+		Tracer:      s.traces.Tracer(),
+		MaxPause:    s.cfg.maxPause(),
+		CheckTarget: s.former.CheckProvider,
+		Named:       s.buildNamedProviders(to.http, read),
+		Stale:       s.staleWrites,
+	})
+	return err
+}
+
+// buildPerHoldProviders are the HTTP providers for which each hold has a listener.
+func (s *Sidecar) buildPerHoldProviders(providers []perHoldProvider) []forward.Provider {
+	var out []forward.Provider
+	for _, p := range providers {
+		out = append(out, forward.Provider{Name: p.Name, Scopes: p.Scopes, Take: s.proxy.ConnHandler(p.Name), Socket: p.socket})
+	}
+	return out
+}
+
+// setUpInterception publishes the interception CA, and returns a provider for each name of the
+// intercepted HTTP providers. They serve clients that have no base URL.
+func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provider, error) {
+	if len(providers) == 0 {
+		return nil, nil
+	}
+	var hosts []string
+	for _, p := range providers {
+		for _, own := range p.Names() {
+			hosts = append(hosts, own.Hostname())
+		}
+	}
+	ca, err := intercept.Open(filepath.Join(s.cfg.DataDir, "interception-ca.pem"), hosts, s.clock)
+	if err != nil {
+		return nil, err
+	}
+	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil {
+		return nil, err
+	}
+	s.interception = ca
+	var out []forward.Provider
+	for _, p := range providers {
+		for _, own := range p.Names() {
+			to := newConnectProvider(p, own)
+			to.Take = s.proxy.InterceptHandler(p.Name, ca.TLS(own.Hostname()))
+			out = append(out, to)
+		}
+	}
+	return out, nil
+}
+
+// fetchPause is about the time in which the responses of one transaction are read.
+const fetchPause = 3 * time.Millisecond
+
+func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
+	boot, err := clock.BootID()
+	if err != nil {
+		return nil, err
+	}
+	cacheLostAt, err := s.cache.LastDamage()
+	if err != nil {
+		return nil, err
+	}
+	return keeper.New(keeper.Config{
+		Node:          s.cfg.Node,
+		BootID:        boot,
+		Budget:        s.cfg.sessionBudget(),
+		Grace:         s.cfg.Session.Grace,
+		CacheLostAt:   cacheLostAt,
+		SettleTimeout: s.cfg.SettleTimeout,
+		FetchPause:    fetchPause,
+		Cache:         s.cache,
+		LockFile:      s.lock.ID(),
+		Gate:          s.gate,
+		Effects:       s.journal,
+		Clock:         s.clock,
+		Log:           s.log,
+		Registerer:    s.reg,
+		Alive:         observe.MayRun,
+		Children:      localapi.Children,
+		Kill:          localapi.KillCommand,
+		Search:        localapi.SearchProcesses,
+		Cleaner:       s.resetHooks,
+		Health:        s.newRenewalMonitor(),
+		Tracer:        s.traces.Tracer(),
+	}, rand.Text())
+}
+
+func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
+	return proxy.New(proxy.Config{
+		Node:        s.cfg.Node,
+		Providers:   providers,
+		Gate:        s.gate,
+		Journal:     s.journal,
+		Confirmer:   s.keeper,
+		Signer:      &s.signer,
+		Clock:       s.clock,
+		Log:         s.log,
+		Registerer:  s.reg,
+		Watchdog:    s.watchdog,
+		TTL:         s.cfg.Session.TTL,
+		CallLimit:   s.cfg.Proxy.CallLimit,
+		BodyLimit:   s.cfg.Proxy.BodyLimit,
+		SpoolDir:    s.cfg.DataDir,
+		Tracer:      s.traces.Tracer(),
+		MaxPause:    s.cfg.maxPause(),
+		CheckTarget: s.former.CheckProvider,
+		Stale:       s.staleWrites,
+		ServeNamed:  func(w http.ResponseWriter, r *http.Request) { s.forward.ServeNamed(w, r) }, // that is made later
+	})
+}
+
+func (s *Sidecar) newEnrolment() uplink.Enrolment {
+	a := s.cfg.Authority
+	e := uplink.Enrolment{
+		Node:              s.cfg.Node,
+		CAFile:            a.CAFile,
+		RootsFile:         credential.RootsPath(s.cfg.DataDir),
+		OperatorAddresses: uplink.ListOperatorAddresses(a.PeopleAddress, a.Addresses),
+		TokenFile:         a.JoinTokenFile,
+		OneJob:            s.cfg.Job.Enabled,
+		Site:              a.Site,
+		Clock:             s.clock,
+		Log:               s.log,
+	}
+	if s.cfg.Job.Enabled { // nobody starts it again
+		e.Patience = s.cfg.Job.StartTimeout
+	}
+	return e
+}
+
+func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Credential, error) {
+	a := s.cfg.Authority
+	cred, err := credential.Open(ctx, credential.Config{
+		Node:            s.cfg.Node,
+		Dir:             s.cfg.DataDir,
+		CAFile:          a.CAFile,
+		CertificateFile: a.CertificateFile,
+		KeyFile:         a.KeyFile,
+		Clock:           s.clock,
+		Log:             s.log,
+		Metrics:         s.reg,
+	}, s.newEnrolment())
+	if err != nil {
+		return nil, nil, err
+	}
+	options := tunnelOptions(s.cfg.Session, s.log)
+	options.Dialer = &httptunnel.Fallback{Environment: httpproxy.FromEnvironment(), Dial: new(net.Dialer).DialContext, Clock: s.clock}
+	return uplink.New(uplink.Config{
+		Addresses:        shuffledCopy(a.Addresses),
+		Credential:       cred,
+		Node:             s.cfg.Node,
+		Software:         buildinfo.Software(Software),
+		OneJob:           s.cfg.Job.Enabled,
+		Registrar:        s.keeper,
+		Inspector:        inspector{s},
+		Woken:            s.woken.runCallback,
+		Clock:            s.clock,
+		Log:              s.log,
+		Tunnel:           options,
+		MaxPause:         min(s.cfg.Session.Interval, 3*time.Second),
+		HeartbeatTimeout: replicaTimeout(s.cfg.Session),
+		Site:             a.Site,
+		WrongSite:        s.newWrongSiteCounter(),
+		ResetHooks:       s.declareResetHooks(),
+	}), cred, nil
+}
+
+func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *localapi.Server {
+	var providers []string
+	for _, p := range s.cfg.Providers {
+		providers = append(providers, p.Name)
+	}
+	server := localapi.New(localapi.Config{
+		Node:          s.cfg.Node,
+		Software:      buildinfo.Software(Software),
+		Keeper:        s.keeper,
+		Effects:       journalAdapter{s.journal},
+		Declared:      s.newDeclaredEffects(),
+		Keys:          s.once,
+		BaseURLs:      s.proxy.BaseURLs,
+		Addresses:     s.forward.Addresses,
+		Hosts:         s.forward.Hosts,
+		CheckOwner:    up.CheckOwner,
+		Tenants:       cred.Tenants,
+		Proxy:         s.proxy.Address,
+		Uplink:        up.Address,
+		Site:          up.Site,
+		Warning:       s.formatWarnings,
+		Authority:     up,
+		Clock:         s.clock,
+		Log:           s.log,
+		Tracer:        s.traces.Tracer(),
+		Explain:       up.Explain,
+		ListenForJob:  s.listenForJob,
+		CountAdmitted: s.gate.CountAdmitted,
+		Term:          s.gate.Term,
+		AwaitVerdict:  s.gate.AwaitVerdict,
+		Providers:     providers,
+		MaxPause:      s.cfg.maxPause(),
+	})
+	s.woken.setCallback(func() {
+		server.Wake()
+		s.resetHooks.Wake()
+	})
+	return server
+}
+
+func (s *Sidecar) newAttemptTracker(up *uplink.Uplink) (*once.Attempts, error) {
+	boot, err := clock.BootID()
+	if err != nil {
+		return nil, err
+	}
+	return once.New(once.Config{Node: s.cfg.Node, BootID: boot, Lock: s.lock.ID(), Authority: up, Cache: s.cache, Clock: s.clock, Log: s.log})
+}
+
+func (s *Sidecar) newDeclaredEffects() *declared.Effects {
+	return declared.New(declared.Config{
+		Gate:       s.gate,
+		Stale:      s.staleWrites,
+		Journal:    s.journal,
+		Clock:      s.clock,
+		Log:        s.log,
+		Registerer: s.reg,
+		Intents:    egress.Intents{Node: s.cfg.Node, Journal: s.journal, Confirmer: s.keeper, Log: s.log, Tracer: s.traces.Tracer(), TTL: s.cfg.Session.TTL},
+	})
+}
+
+// inspector answers the authority's questions from the published View.
+type inspector struct{ s *Sidecar }
+
+var _ uplink.Inspector = inspector{}
+
+// Inspect implements uplink.Inspector.
+func (i inspector) Inspect(q uplink.Question) uplink.Report {
+	r := uplink.Report{State: i.s.keeper.Status().State}
+	for _, e := range i.s.gate.View().Holds {
+		_, unknown := i.s.journal.Counts(e.Term.Lease)
+		r.Holds = append(r.Holds, uplink.HoldReport{Term: e.Term, InFlight: e.InFlight.Load(), Unknown: unknown})
+	}
+	if q.Effects {
+		final := !q.Left || i.s.keeper.KnowsWhatIsLeft()
+		r.Effects, r.Complete = listRequestedEffects(i.s.journal, i.s.cache, q)
+		r.Complete = r.Complete && final
+	}
+	return r
+}
+
+// listRequestedEffects lists the effects that the authority asks for. The list is complete if it was not cut
+// off, and this journal knows the effects of every lease for which this node has not accounted.
+func listRequestedEffects(j *journal.Journal, c *cache.Cache, q uplink.Question) (found []effect.Effect, complete bool) {
+	covers, err := c.Covers()
+	found = j.List(journal.Filter{Scope: q.Scope, State: q.State, Left: q.Left, Limit: q.Limit + 1})
+	complete = err == nil && j.Err() == nil && len(found) <= q.Limit &&
+		!slices.ContainsFunc(covers, func(c node.Cover) bool { return c.Journal != j.ID() })
+	return found[:min(len(found), q.Limit)], complete
+}
+
+// journalAdapter implements localapi.Effects with the journal.
+type journalAdapter struct{ *journal.Journal }
+
+// Effects lists by scope and state, newest first.
+func (e journalAdapter) Effects(scope, state string, limit int) []effect.Effect {
+	return e.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
+}
+
+// Reconcile implements localapi.Effects.
+func (e journalAdapter) Reconcile(r lease.Resolution) {
+	e.Journal.Reconcile(r.Effect, r.Outcome, r.Seen)
+}
+
+// uplinkSigner requests signed tokens over the uplink, which is created after the proxy.
+type uplinkSigner struct{ up atomic.Pointer[uplink.Uplink] }
+
+var _ proxy.TokenSigner = (*uplinkSigner)(nil)
+
+var errStarting = fmt.Errorf("%w: the sidecar is starting", keeper.ErrUnreachable)
+
+// Vouch implements proxy.TokenSigner.
+func (n *uplinkSigner) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
+	if up := n.up.Load(); up != nil {
+		return up.Vouch(ctx, t)
+	}
+	return "", 0, errStarting
+}
+
+// wakeRelay passes the authority's hint to the local API, which is created after the uplink that
+// receives it.
+type wakeRelay struct{ to atomic.Pointer[func()] }
+
+func (r *wakeRelay) setCallback(f func()) { r.to.Store(&f) }
+
+func (r *wakeRelay) runCallback() {
+	if f := r.to.Load(); f != nil {
+		(*f)()
+	}
+}
+
+// replicaTimeout is how long a replica may be unresponsive: two failovers fit into uncertain_after.
+func replicaTimeout(s SessionConfig) time.Duration {
+	return max(s.UncertainAfter/3, 200*time.Millisecond)
+}
+
+// tunnelOptions notice a dead peer early enough to try another replica while
+// the session can still be saved. A ping is due just after the response to a heartbeat, which spares it.
+func tunnelOptions(s SessionConfig, log *zap.Logger) tunnel.Options {
+	return tunnel.Options{
+		KeepAlive:        max(s.Interval*11/10, 200*time.Millisecond),
+		WriteTimeout:     replicaTimeout(s),
+		HandshakeTimeout: replicaTimeout(s),
+		Logger:           log,
+	}
+}
+
+// shuffledCopy gives each process its own order of replicas. That balances the nodes, and those of
+// a stopped replica spread over all others.
+func shuffledCopy(addresses []string) []string {
+	out := slices.Clone(addresses)
+	mathrand.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
+	return out
+}

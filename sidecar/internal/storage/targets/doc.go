@@ -1,0 +1,8 @@
+// Package targets keeps a restart with another configuration from changing what a live lease stands for. The
+// lease keeps its reset hook, and cannot use a provider whose URL has changed.
+//
+// Only a start writes the file, so a grant costs nothing more. The tests "TestRestart_*" of package sidecar
+// show the guarantee.
+//
+// Not guaranteed: that a change is noticed after a start that could not write the file.
+package targets
