@@ -8,9 +8,9 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/internal/doctor"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
-	"github.com/forgeyard/concurrency/authority/internal/webhook"
+	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
 

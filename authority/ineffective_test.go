@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 )
 
 func TestCheckIneffective_ReportsOneSerialUnderTwoNames(t *testing.T) {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/authority/internal/join"
+	"github.com/forgeyard/concurrency/authority/internal/auth/join"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )
 

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/setup"
+	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"

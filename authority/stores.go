@@ -12,9 +12,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/admin/move"
+	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
-	"github.com/forgeyard/concurrency/authority/internal/move"
-	"github.com/forgeyard/concurrency/authority/internal/setup"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/postgres"

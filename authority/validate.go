@@ -11,13 +11,13 @@ import (
 
 	"go.uber.org/zap"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/admin/rulecheck"
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/auth/certs"
-	"github.com/forgeyard/concurrency/authority/internal/inventory"
-	"github.com/forgeyard/concurrency/authority/internal/join"
+	"github.com/forgeyard/concurrency/authority/internal/auth/join"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/internal/rulecheck"
-	"github.com/forgeyard/concurrency/authority/internal/webhook"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"

@@ -2,7 +2,7 @@ package mutants_test
 
 // unseenScopeRules keep a scope closed that only the lost part of a history has granted.
 func unseenScopeRules() []mutant {
-	const unseen, sweeper = "shared/lease/dataloss.go", "authority/internal/sweeper/"
+	const unseen, sweeper = "shared/lease/dataloss.go", "authority/internal/replica/sweeper/"
 	return []mutant{
 		{"I6: an unseen scope waits for the nodes", "authority/internal/engine/decide/decider.go", "st.closeUnseenScopes(f)", "", storyBreaks("restore-and-unseen-scope", "I6")},
 		{"I6: a tenant is awaited while one of its nodes is", sweeper + "unseen.go", "tenants = append(tenants, w.Tenants...)", "_ = w", storyBreaks("restore-and-unseen-scope", "I6")},

@@ -19,7 +19,7 @@ func reclaimRules() []mutant {
 		{"a node accounts for the grant of a dead job", "sidecar/node/releases.go", "n.accounts.coverUnopened(h.lease)", "", story("data-loss-ends-the-grant-of-a-dead-job")},
 		{"a retry after a data loss cancels no newer job", "authority/internal/engine/decide/group.go", "w.IsOlderThan(other)", "false", story("data-loss-and-cancel-previous")},
 		{"a job waits for its own former grant", "authority/internal/engine/decide/group.go", "l.EndReason == lease.HistoryWasCut &&", "false &&", story("data-loss-brings-back-an-unused-grant")},
-		{"a call in flight ends no lost grant", "authority/internal/sweeper/reports.go", "if mayReclaim && ", "if false && ", story("reclaim-after-a-report")},
+		{"a call in flight ends no lost grant", "authority/internal/replica/sweeper/reports.go", "if mayReclaim && ", "if false && ", story("reclaim-after-a-report")},
 		{"a lost grant replaces no later lease", lostGrant, "l.Epoch > held.Epoch || ", "", rules + " -run=TestALostGrantThatMustEnd"},
 		{"a late retry does not reclaim a lease that has ended", "authority/internal/coordinator/nodes/lease.go", "if len(known) > 0 {", "if len(known) < 0 {", inMemory + " -run=TestALostGrantIsReclaimed"},
 		{"only a recovery renews provisionally", "authority/internal/engine/heartbeat.go", "|| !errors.Is(err, ErrRecovering) {", "|| errors.Is(err, ErrClosed) {", storyBreaks("reclaim-not-from-a-cut-off-replica", "I5")},

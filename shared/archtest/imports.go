@@ -119,9 +119,9 @@ func purePackages() []string {
 		"shared/scope", "shared/epoch", "shared/domain", "shared/lease", "shared/effect", "shared/boottime", "shared/policy", "shared/reservation",
 		"shared/waitqueue", "sidecar/ownership", "sidecar/node", "sidecar/internal/egress/route", "authority/internal/engine/decide", "authority/internal/engine/storeclock",
 		"shared/nodehealth", "shared/subject", "shared/idempotency", "shared/plaintext", "authority/store/enlist",
-		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/audit/chain", "sidecar/internal/commandid",
-		"authority/internal/engine/recovery", "authority/internal/engine/restriction", "shared/device", "authority/internal/inventory",
-		"authority/internal/patternindex",
+		"shared/moment", "shared/typed", "shared/refusal", "authority/internal/monitor/audit/chain", "sidecar/internal/commandid",
+		"authority/internal/engine/recovery", "authority/internal/engine/restriction", "shared/device", "authority/internal/fleet/inventory",
+		"authority/internal/generic/patternindex",
 	}
 }
 

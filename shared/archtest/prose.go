@@ -26,7 +26,7 @@ func allowedProseReaders() map[string]string {
 		"sidecar/internal/egress/proxy/protocol/graphqlresponse.go matchesAny":         "some GraphQL servers name the kind of an error only in its message",
 		"sidecar/cmd/forgeyard/internal/show/escape.go FormatError":                    "it finds the joined errors in their wrapper's text, to escape each; it knows no wording",
 		"shared/effect/describe.go isUnanswered":                                       "a reported effect has no field for a lost response; it only chooses words for users",
-		"sidecar/internal/egress/proxy/grpc.go replayGRPCOutcome":                       "a stored effect has no field for a gRPC status; the outcome itself is typed",
+		"sidecar/internal/egress/proxy/grpc.go replayGRPCOutcome":                      "a stored effect has no field for a gRPC status; the outcome itself is typed",
 		"authority/internal/coordinator/operator/jointoken.go checkTokenRevokedBefore": "an audit line has no field for a token; the whole text is compared",
 	}
 }

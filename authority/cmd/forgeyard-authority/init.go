@@ -16,7 +16,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/forgeyard/concurrency/authority"
-	"github.com/forgeyard/concurrency/authority/internal/setup"
+	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/conffile"
 )

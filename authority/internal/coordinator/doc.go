@@ -7,7 +7,7 @@
 //	page         the pages of lists
 //	quota        the limits of tenants and nodes
 //	refusals     the records of refused requests
-//	../sweeper   background work
+//	../replica/sweeper  background work
 //
 // # Guarantees
 //

@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/overview"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/picture"
-	"github.com/forgeyard/concurrency/authority/internal/doctor"
+	"github.com/forgeyard/concurrency/authority/internal/monitor/doctor"
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 

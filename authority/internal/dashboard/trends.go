@@ -8,7 +8,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/dashboard/words"
-	"github.com/forgeyard/concurrency/authority/internal/trends"
+	"github.com/forgeyard/concurrency/authority/internal/monitor/trends"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 

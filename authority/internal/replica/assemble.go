@@ -5,8 +5,8 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/authority/internal/inventory"
-	"github.com/forgeyard/concurrency/authority/internal/resethooks"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 

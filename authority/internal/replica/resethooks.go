@@ -1,7 +1,7 @@
 package replica
 
 import (
-	"github.com/forgeyard/concurrency/authority/internal/resethooks"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
 	"github.com/forgeyard/concurrency/shared/scope"

@@ -10,8 +10,8 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/authority/internal/join"
-	"github.com/forgeyard/concurrency/authority/internal/join/jointest"
+	"github.com/forgeyard/concurrency/authority/internal/auth/join"
+	"github.com/forgeyard/concurrency/authority/internal/auth/join/jointest"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/identity"
 )

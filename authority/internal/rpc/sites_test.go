@@ -8,7 +8,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/rpc/operatorapi"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/forgeyard/concurrency/authority/internal/move"
+	"github.com/forgeyard/concurrency/authority/internal/admin/move"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/shared/epoch"

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/patternindex"
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/generic/patternindex"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 

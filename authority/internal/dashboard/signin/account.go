@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/authority/internal/claims"
-	"github.com/forgeyard/concurrency/authority/internal/textlist"
+	"github.com/forgeyard/concurrency/authority/internal/auth/jwtclaims"
+	"github.com/forgeyard/concurrency/authority/internal/generic/textlist"
 )
 
 const (
@@ -23,8 +23,8 @@ const (
 type account struct {
 	cfg         OIDCConfig
 	subject     string
-	idToken     claims.Set
-	userInfo    claims.Set // nil if it was not read
+	idToken     jwtclaims.Set
+	userInfo    jwtclaims.Set // nil if it was not read
 	userInfoErr error
 }
 
@@ -40,18 +40,18 @@ func (a account) claimedName() string {
 	return name
 }
 
-func (a account) claimedGroups() []string { return claims.Strings(a.findClaim(a.cfg.GroupsClaim)) }
+func (a account) claimedGroups() []string { return jwtclaims.Strings(a.findClaim(a.cfg.GroupsClaim)) }
 
 func (a account) needsUserInfo() bool {
 	verified, _ := a.emailStatus()
-	return a.claimedName() == "" || a.findClaim(a.cfg.GroupsClaim) == nil || (a.cfg.NameClaim == claims.Email && !verified)
+	return a.claimedName() == "" || a.findClaim(a.cfg.GroupsClaim) == nil || (a.cfg.NameClaim == jwtclaims.Email && !verified)
 }
 
 // emailStatus counts a verification only if it came together with this address. A denial counts
 // unless it is about another address. It ignores case, as people.users does.
 func (a account) emailStatus() (verified bool, deniedBy string) {
-	for _, source := range []claims.Set{a.idToken, a.userInfo} {
-		address, _ := source[claims.Email].(string)
+	for _, source := range []jwtclaims.Set{a.idToken, a.userInfo} {
+		address, _ := source[jwtclaims.Email].(string)
 		if address != "" && !strings.EqualFold(address, a.claimedName()) {
 			continue
 		}
@@ -69,7 +69,7 @@ func (a account) chooseName() (string, error) {
 	switch {
 	case name == "":
 		return "", fmt.Errorf("the user has no name: %s", a.describeMissingClaim(a.cfg.NameClaim, "name_claim"))
-	case a.cfg.NameClaim != claims.Email:
+	case a.cfg.NameClaim != jwtclaims.Email:
 		return name, nil
 	case deniedBy != "":
 		return "", fmt.Errorf("the identity provider has not verified the address %.254q (claim %s); verify it there, or change dashboard.oidc.name_claim", name, deniedBy)

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 )
 
 // maxCookieSize is what every browser stores (RFC 6265, 6.1). It may drop a larger cookie silently.

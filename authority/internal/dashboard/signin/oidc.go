@@ -17,8 +17,8 @@ import (
 	"go.uber.org/zap"
 	"golang.org/x/oauth2"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
-	"github.com/forgeyard/concurrency/authority/internal/claims"
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/jwtclaims"
 )
 
 const (
@@ -169,7 +169,7 @@ func (o *OIDC) verifyIDToken(ctx context.Context, p *oidc.Provider, raw, nonce s
 }
 
 // fetchUserInfo returns claims only if they are about the subject of the ID token (Core 5.3.2).
-func fetchUserInfo(ctx context.Context, p *oidc.Provider, granted *oauth2.Token, subject string) (claims.Set, error) {
+func fetchUserInfo(ctx context.Context, p *oidc.Provider, granted *oauth2.Token, subject string) (jwtclaims.Set, error) {
 	if !strings.HasPrefix(p.UserInfoEndpoint(), "https://") {
 		return nil, fmt.Errorf("the UserInfo endpoint %.200q is not https", p.UserInfoEndpoint())
 	}
@@ -180,7 +180,7 @@ func fetchUserInfo(ctx context.Context, p *oidc.Provider, granted *oauth2.Token,
 	if info.Subject != subject {
 		return nil, errors.New("the UserInfo response is about another user (claim sub)")
 	}
-	var set claims.Set
+	var set jwtclaims.Set
 	if err := info.Claims(&set); err != nil {
 		return nil, fmt.Errorf("the UserInfo response is invalid: %w", err)
 	}

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/forgeyard/concurrency/authority/internal/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 

@@ -3,7 +3,7 @@ package operatorapi
 import (
 	"context"
 
-	"github.com/forgeyard/concurrency/authority/internal/access"
+	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
 	"github.com/forgeyard/concurrency/authority/internal/rpc"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"

@@ -1,0 +1,197 @@
+package doctor
+
+import (
+	"time"
+
+	"github.com/forgeyard/concurrency/authority/internal/coordinator"
+	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/idempotency"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// errNoStore is the reason of everything that was not read because the first read had failed.
+const errNoStore = plainError("the store does not respond")
+
+// plainError is an error that every reader may see. Others can name a record, or the host and the
+// user of the database.
+type plainError string
+
+// Error implements error.
+func (e plainError) Error() string { return string(e) }
+
+// facts are all that the checks know. Each error belongs to the fields above it.
+type facts struct {
+	limits        Limits
+	failover      FailoverSettings
+	policy        func(scope.Scope) lease.Policy
+	policyInForce func(lease.Record) lease.Policy // says whether a reset follows an unclean end
+	hasResetHook  func(scope.Scope) bool
+	rules         lease.Facts   // at the time of the survey, without an expiry pause
+	grace         time.Duration // after which the sweeper ends a lease that nobody waits for
+	slack         time.Duration // after which the sweeper has certainly done what is due
+
+	history      engine.History
+	restrictions engine.RestrictionStatus
+	silent       bool // this replica has committed nothing for longer than its interval
+	pause        span // the last expiry pause, by the store's clock
+
+	peers        []peer // this replica first
+	schema       int64
+	storeLatency time.Duration
+	storeErr     error
+
+	records
+	recordsErr error
+	surveyed   int // leases, waiters and sessions that were read
+
+	quarantinedBy map[scope.Scope]string // the actor in the audit log, where it was found
+
+	awaited    []coordinator.Reporter // whose reports are overdue after a data loss
+	awaitedErr error
+
+	silentNodes map[tenantDataLoss][]string // whose reports the closed scopes wait for, as far as they were read
+
+	regressedEpochs []store.Epochs // of all pages so far
+	epochsRead      int            // in this run
+	epochsErr       error
+
+	queuesBefore, queuesHalfway map[scope.Scope]int // one and half a window ago; nil: not watched for so long
+
+	database    store.Database
+	databaseErr error
+
+	keyStoreLatency time.Duration
+	probeErr        error
+
+	keys    []idempotency.Record // without an outcome, read after the survey
+	keysErr error
+
+	audit    audit.State
+	auditErr error
+
+	sites siteFacts
+
+	webhooks webhookFacts
+
+	echoErr error // the test of the notifications could not be sent
+}
+
+type span struct{ from, to time.Time }
+
+// isSweepOverdue reports whether the sweeper must have acted on something that was due at the given time.
+func (f *facts) isSweepOverdue(at time.Time) bool {
+	return f.Now.Sub(at) > f.slack && f.Now.Sub(f.pause.to) > f.slack
+}
+
+// isLeftToHook reports whether a closed scope needs no operator, because its reset hook takes it.
+func (f *facts) isLeftToHook(r lease.Record) bool {
+	if len(f.unsettled[r.Scope]) == 0 {
+		return false
+	}
+	reset := operator.ResetFacts{
+		Now: f.Now, Record: r, OnUncleanEnd: f.policyInForce(r).OnUncleanEnd, HasHook: f.hasResetHook(r.Scope),
+		Held: f.held[r.Scope], Unsettled: f.unsettled[r.Scope], Reservations: f.Promises,
+	}.DeriveReset()
+	return reset != nil && reset.IsAutomatic
+}
+
+// peer is a live replica, with what it has said about itself.
+type peer struct {
+	id              string
+	started, seenAt time.Time
+	replicaNote
+}
+
+// replicaNote is what only a replica itself knows. Replicas of other versions read it: only add fields.
+type replicaNote struct {
+	Name         string        `json:"name"` // empty: the replica has stored no note
+	Software     string        `json:"software"`
+	Schema       int64         `json:"schema"` // the newest that it knows
+	Policy       uint64        `json:"policy"`
+	ClockAhead   time.Duration `json:"clock_ahead"` // of the store's clock, at least; negative: behind
+	Deaf         bool          `json:"deaf"`        // it receives no notifications
+	Certificates []Certificate `json:"certificates"`
+
+	Connected int    `json:"connected"` // nodes
+	Answered  int    `json:"answered"`  // nodes that listed their holds in the last run
+	Disputed  []hold `json:"disputed"`  // holds that the store has given to another
+	Doubtful  []hold `json:"doubtful"`  // holds with calls whose outcome is unknown
+}
+
+// Certificate is one that the replica has loaded, and that only an operator renews.
+type Certificate struct {
+	Field     string    `json:"field"` // of the configuration
+	ExpiresAt time.Time `json:"expires_at"`
+	Command   string    `json:"command"` // that replaces it
+}
+
+// hold is what a node says that it owns.
+type hold struct {
+	Node    string      `json:"node"`
+	Scope   scope.Scope `json:"scope"`
+	Epoch   epoch.Epoch `json:"epoch"`
+	Unknown int         `json:"unknown"` // calls
+}
+
+// records are a survey with its indexes.
+type records struct {
+	store.Survey
+	scopes    map[scope.Scope]*lease.Record
+	sessions  map[string]lease.Session
+	nodes     map[string]store.Node // by store.NodeKey
+	held      map[scope.Scope][]lease.Lease
+	unsettled map[scope.Scope][]lease.Lease
+	queues    map[scope.Scope][]*waitqueue.Waiter // in the order in which they are served
+}
+
+func indexSurvey(s store.Survey) records {
+	r := records{
+		Survey: s, scopes: make(map[scope.Scope]*lease.Record, len(s.Scopes)), sessions: make(map[string]lease.Session, len(s.Sessions)),
+		nodes: make(map[string]store.Node, len(s.Nodes)), held: make(map[scope.Scope][]lease.Lease, len(s.Leases)), queues: map[scope.Scope][]*waitqueue.Waiter{},
+	}
+	for i := range s.Scopes {
+		r.scopes[s.Scopes[i].Scope] = &s.Scopes[i]
+	}
+	for _, v := range s.Sessions {
+		r.sessions[v.ID] = v
+	}
+	for _, n := range s.Nodes {
+		r.nodes[store.NodeKey(n.Name, n.Tenants)] = n
+	}
+	for i := range s.Leases {
+		if of := s.Leases[i].Scope; r.held[of] == nil {
+			r.held[of] = s.Leases[i : i+1 : i+1] // most scopes have one lease, and need no copy
+		} else {
+			r.held[of] = append(r.held[of], s.Leases[i])
+		}
+	}
+	r.unsettled = map[scope.Scope][]lease.Lease{}
+	for _, l := range s.Unsettled {
+		r.unsettled[l.Scope] = append(r.unsettled[l.Scope], l)
+	}
+	for i, w := range s.Waiters {
+		for _, a := range w.Asks {
+			r.queues[a.Scope] = append(r.queues[a.Scope], &s.Waiters[i])
+		}
+	}
+	return r
+}
+
+// recordOf returns the record of a scope. It is zero if the survey has none.
+func (r *records) recordOf(s scope.Scope) lease.Record {
+	if rec := r.scopes[s]; rec != nil {
+		return *rec
+	}
+	return lease.Record{}
+}
+
+// nodeOf returns what is known of the node of a session. It is zero if nothing is.
+func (r *records) nodeOf(s lease.Session) store.Node {
+	return r.nodes[store.NodeKey(s.Node, s.Tenants)]
+}
