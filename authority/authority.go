@@ -176,8 +176,7 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 	if err != nil {
 		return components{}, err
 	}
-	t := a.cfg.Timing
-	policies := replica.NewPolicies(a.cfg.Policy, t)
+	policies := replica.NewPolicies(a.cfg.Policy, a.cfg.Timing)
 	nodes := connections.New(inspectTimeout, a.registry)
 	f := notify.New(notify.Config{
 		Notices: replicaNoticesFor(a.cfg.Store, s),
@@ -235,17 +234,21 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 		log:      a.log.Named("policy"),
 		metrics:  newReloadMetrics(a.registry),
 	}
-	maintenance := sweeper.NewMaintenance(c)
-	return components{engine: e, core: c, site: site, servers: apiServers, notifier: f, reloader: reloads, sweeper: sweeper.New(sweeper.Config{
+	return components{engine: e, core: c, site: site, servers: apiServers, notifier: f, reloader: reloads, sweeper: a.newSweeper(c)}, nil
+}
+
+func (a *Authority) newSweeper(core *coordinator.Core) *sweeper.Sweeper {
+	maintenance := sweeper.NewMaintenance(core)
+	return sweeper.New(sweeper.Config{
 		Maintainer: maintenance,
 		SumTrends:  maintenance.SumTrends,
 		Clock:      a.clock,
-		Every:      t.Sweep,
+		Every:      a.cfg.Timing.Sweep,
 		PruneEvery: pruneEvery,
 		Timeout:    sweepTimeout,
 		Log:        a.log.Named("sweeper"),
 		Metrics:    a.registry,
-	})}, nil
+	})
 }
 
 // replicaName is where operators reach this replica: the host as it is configured, and

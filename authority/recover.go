@@ -53,11 +53,11 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 	defer s.Close()
 	path := cfg.Store.restoreMarkerPath()
 	if err := savedmarker.CheckTrusted(path); err != nil {
-		return Recovery{}, err
+		return Recovery{}, fmt.Errorf("%w: %w", ErrDecisionsLost, err)
 	}
 	if isEmpty {
 		if err := savedmarker.CheckCurrent(path, clock.System().Now()); err != nil {
-			return Recovery{}, err
+			return Recovery{}, fmt.Errorf("%w: %w", ErrDecisionsLost, err)
 		}
 	}
 	marker, _ := savedmarker.Read(path) // a store that is not empty needs none
@@ -163,7 +163,7 @@ func auditAsHostUser(ctx context.Context, s store.Store, action, reason string) 
 
 // ErrDecisionsLost says that Recover has refused a store, because no restore marker is known to have
 // the last decisions of the lost one. Use RecoverWithRevocations.
-var ErrDecisionsLost = savedmarker.ErrDecisionsLost
+var ErrDecisionsLost = errors.New("the store was replaced, and its revocations may be lost")
 
 // unknownRaises is how far the generation of a lost store can have been ahead of the clock and of an
 // outdated restore marker. Each start of an authority raises it by one.

@@ -13,9 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// ErrDecisionsLost says that no restore marker is known to have the last decisions of a lost store.
-var ErrDecisionsLost = errors.New("the store was replaced, and its revocations may be lost")
-
 // RestrictionsSuffix makes the name of the file of restrictions from that of the restore marker.
 const RestrictionsSuffix = ".restrictions"
 
@@ -74,7 +71,7 @@ func Trust(path string) error {
 	return err
 }
 
-// CheckTrusted fails with ErrDecisionsLost after Distrust.
+// CheckTrusted fails after Distrust.
 func CheckTrusted(path string) error {
 	marker, _ := Read(path) // CheckCurrent reports the error
 	if marker.Authority == "" {
@@ -85,32 +82,32 @@ func CheckTrusted(path string) error {
 	case errors.Is(err, fs.ErrNotExist):
 		return nil
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrDecisionsLost, err)
+		return err
 	case string(distrusted) != marker.Authority:
 		return nil
 	}
-	return fmt.Errorf("%w: `recover --revoked` was refused earlier, so the restore marker may be from a start on an empty store. "+
-		"If no store was lost then, delete %s", ErrDecisionsLost, path+untrustedSuffix)
+	return fmt.Errorf("`recover --revoked` was refused earlier, so the restore marker may be from a start on an empty store. "+
+		"If no store was lost then, delete %s", path+untrustedSuffix)
 }
 
-// CheckCurrent fails with ErrDecisionsLost unless a replica has written the marker here, and recently.
+// CheckCurrent fails unless a replica has written the marker here, and recently.
 func CheckCurrent(path string, now time.Time) error {
 	if path == "" {
-		return fmt.Errorf("%w: store.memory_path is not set", ErrDecisionsLost)
+		return errors.New("store.memory_path is not set")
 	}
 	marker, err := Read(path)
 	if err != nil {
-		return fmt.Errorf("%w: read the restore marker file: %w", ErrDecisionsLost, err)
+		return fmt.Errorf("read the restore marker file: %w", err)
 	}
 	if _, err := os.Stat(path + RestrictionsSuffix); err != nil {
-		return fmt.Errorf("%w: %w", ErrDecisionsLost, err)
+		return err
 	}
 	times, err := readFileTimes(path)
 	if err != nil {
-		return fmt.Errorf("%w: %w", ErrDecisionsLost, err)
+		return err
 	}
 	if doubt := times.describeDoubt(cmp.Or(marker.At, marker.WrittenAt), now); doubt != "" {
-		return fmt.Errorf("%w: the restore marker file %s %s", ErrDecisionsLost, path, doubt)
+		return fmt.Errorf("the restore marker file %s %s", path, doubt)
 	}
 	return nil
 }
