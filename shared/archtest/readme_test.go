@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/archtest"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func documents(t *testing.T) map[string]string {
@@ -80,6 +81,7 @@ func TestTheExamplesCompileOutsideTheCheckout(t *testing.T) {
 // compile checks a program in a module of its own, which requires this one.
 func compile(t *testing.T, page, program string) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	const module = "github.com/forgeyard/concurrency"
 	root, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)

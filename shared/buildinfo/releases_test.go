@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/mod/semver"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 const root = "../.."
@@ -20,6 +22,7 @@ const root = "../.."
 // gitLines returns what a git command prints in this repository. It skips the test in a source archive.
 func gitLines(t *testing.T, args ...string) []string {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
 		t.Skip("needs a git checkout")
 	}

@@ -21,6 +21,7 @@ func HasCgroups(t testing.TB) bool {
 // it fails instead.
 func NeedCgroups(t testing.TB) {
 	t.Helper()
+	SkipIfShort(t)
 	if os.Getuid() == 0 && HasCgroups(t) {
 		return
 	}

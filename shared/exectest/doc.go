@@ -4,5 +4,6 @@
 // child that a parallel test is just starting has a copy of every open descriptor. This
 // package therefore writes a program only while no child is being started.
 //
-// It also says whether a test can make control groups, and hides the CI system that runs the tests.
+// It also marks system tests, says whether a test can make control groups, and hides
+// the CI system that runs the tests.
 package exectest

@@ -30,6 +30,7 @@ func HideCgroups(t testing.TB) []string {
 
 func needCommand(t testing.TB, what string, probe ...string) {
 	t.Helper()
+	SkipIfShort(t)
 	if out, err := exec.Command(probe[0], probe[1:]...).CombinedOutput(); err != nil {
 		require.Empty(t, os.Getenv("CI"), "this test needs %s: %v: %s", what, err, out)
 		t.Skipf("needs %s: %v: %s", what, err, out)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 )
 
@@ -61,6 +62,7 @@ func TestDigestsOfTheVectors(t *testing.T) {
 // this one.
 func TestPythonAgreesOnTheVectors(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	python, err := exec.LookPath("python3")
 	if err != nil {
 		if os.Getenv("CI") == "true" {

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // Bouncer starts a PgBouncer in transaction mode in front of the server on that
@@ -34,6 +36,7 @@ func SessionBouncer(t testing.TB, server uint16) int {
 
 func startPgBouncer(t testing.TB, server uint16, mode string, size int) int {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	bin, err := exec.LookPath("pgbouncer")
 	if err != nil {
 		if os.Getenv("CI") == "true" {

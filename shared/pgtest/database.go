@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // quick is the server of this test process for tests, durable that for benchmarks. Tests
@@ -63,6 +65,7 @@ func Migrated(t testing.TB, migrate func(ctx context.Context, url string) error)
 
 func sharedServer(t testing.TB) *Server {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	start := quick
 	if _, measured := t.(*testing.B); measured {
 		start = durable

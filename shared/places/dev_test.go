@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
@@ -37,6 +38,7 @@ func TestFindDevFindsOneThatServes(t *testing.T) {
 
 func TestAShellReadsACommandLineAsItWas(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	words := []string{"a b", `it's "$HOME"`, "plain=x", "", "*"}
 	out, err := exec.Command("sh", "-c", places.CommandLine(append([]string{"printf", `%s\n`}, words...)...)).Output()
 	require.NoError(t, err)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 const logging = "TELEMETRY_TEST_LOGS"
@@ -37,6 +39,7 @@ func TestMain(m *testing.M) {
 // The log collector is paused: its pipe is full after 64 KiB.
 func TestNobodyWaitsForAStalledLog(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), logging+"=1")
 	in, err := cmd.StdinPipe()

@@ -13,16 +13,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
-// withGrace is a session that outlasts a stalled machine by its grace.
-func withGrace() sidecartest.Options {
-	b := sidecartest.Quick()
-	b.TTL, b.UncertainAfter, b.LockDelay = 9*time.Second, 7*time.Second, 2*time.Second
-	return sidecartest.Options{Budget: b, Grace: time.Hour}
-}
-
 func TestGrace_OutlastsARestartOfTheSidecarInTheOutage(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, withGrace())
+	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.LostAfter(time.Second, 0), Grace: time.Hour})
 	c := dial(t, s)
 	calls := map[string]func(context.Context, *client.Hold) error{
 		"release": func(ctx context.Context, h *client.Hold) error {
@@ -46,7 +39,7 @@ func TestGrace_OutlastsARestartOfTheSidecarInTheOutage(t *testing.T) {
 		require.NoError(t, err)
 		holds[name] = h
 	}
-	s.Authority.SetSilent(true)
+	s.BeginOutage()
 	require.Eventually(t, func() bool { return holds["work"].Current().Deadline.Before(clock.System().Boot()) }, patience, 10*time.Millisecond)
 	s.Stop()
 	results := map[string]chan error{}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -69,10 +70,7 @@ func TestFC12_TheWorkOfADeadCallerHasAnUnknownOutcome(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			budget := sidecartest.Quick()
-			budget.TTL, budget.LockDelay = 10*time.Minute, 3*time.Minute
-			budget.UncertainAfter = 2 * time.Second // so long a restarted sidecar waits for the caller
-			s := sidecartest.Start(t, sidecartest.Options{Budget: budget})
+			s := sidecartest.Start(t, slow())
 			caller, err := client.Dial(s.Socket)
 			require.NoError(t, err)
 			states := make(chan ownership.State, 64)
@@ -95,6 +93,7 @@ func TestFC12_TheWorkOfADeadCallerHasAnUnknownOutcome(t *testing.T) {
 			require.NoError(t, caller.Close())
 			if c.away {
 				s.Run()
+				s.PassTime(slow().Budget.UncertainAfter) // so long a restarted sidecar waits for the caller
 			}
 			r := <-s.Authority.Releases()
 			require.Equal(t, lease.CallerGone, r.Why)
@@ -212,10 +211,10 @@ func TestALossThatWasNotReadYetIsKnownAfterTheRelease(t *testing.T) {
 
 func TestFC27_CauseOfAnOutageIsNotASuccessor(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Quick()})
+	s := sidecartest.Start(t, slow())
 	h, err := dial(t, s).Acquire(within(t), prod(t))
 	require.NoError(t, err)
-	s.Authority.SetSilent(true)
+	s.SkipToDeadline()
 	var lost *client.LostError
 	require.ErrorAs(t, cause(t, h), &lost)
 	require.Equal(t, string(ownership.Expired), lost.Reason)
@@ -224,9 +223,8 @@ func TestFC27_CauseOfAnOutageIsNotASuccessor(t *testing.T) {
 
 func TestFC25_DeadlineHoldsWithoutTheSidecar(t *testing.T) {
 	t.Parallel()
-	b := sidecartest.Quick()
-	b.TTL, b.LockDelay = 4*time.Second, time.Second // seconds between uncertain and lost
-	s := sidecartest.Start(t, sidecartest.Options{Budget: b})
+	exectest.SkipIfShort(t)
+	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(time.Second, 0)})
 	uncertain := make(chan struct{}, 1)
 	h, err := dial(t, s).Acquire(within(t), prod(t), client.OnEvent(func(e client.Event) {
 		if e.State == ownership.Uncertain {

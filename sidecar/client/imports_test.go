@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // Each module here ends up in the go.mod of every program that uses the client.
 func TestTheClientNeedsOnlyTheseModules(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	out, err := exec.Command("go", "list", "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", ".").Output()
 	require.NoError(t, err)
 	require.Subset(t, []string{

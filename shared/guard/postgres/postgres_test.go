@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/guard/guardtest"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
@@ -200,6 +201,7 @@ func TestInstallMayRunAgainAndInManyProcessesAtOnce(t *testing.T) {
 // database made of the same dump has lower tokens: the hint names what admits them.
 func TestARestoredDumpKeepsItsMarksUntilItsOwnerDeletesThem(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	production, err := pgtest.New(t.Context(), pgtest.Options{Settings: map[string]string{"fsync": "off"}})
 	require.NoError(t, err)
 	t.Cleanup(production.Stop)

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/guard/postgres"
 )
 
@@ -15,6 +16,7 @@ import (
 // nothing of tokens, and the one with the older lease can neither write nor delete.
 func TestFC60_FC61_AServiceThatCannotBeChangedIsFencedByItsEnvironment(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	db, url := installed(t)
 	require.NoError(t, run(t, db, `CREATE TABLE plan (text text)`, `SELECT forgeyard.fence_table('plan', '`+orders+`')`))
 	psql := func(shown, statement string) (string, error) {
@@ -50,6 +52,7 @@ func TestFC60_FC61_AServiceThatCannotBeChangedIsFencedByItsEnvironment(t *testin
 // The script is also for users who have psql and no Go.
 func TestTheScriptRunsInPsql(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	_, url := installed(t)
 	file := t.TempDir() + "/install.sql"
 	require.NoError(t, os.WriteFile(file, []byte(postgres.Script()), 0o600))

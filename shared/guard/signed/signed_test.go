@@ -21,6 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/guard/signed"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -248,6 +249,7 @@ func TestKeyFilesSayWhatIsWrong(t *testing.T) {
 
 func TestOpenSSLMakesOurKeyFile(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	file := filepath.Join(t.TempDir(), "key.pem")
 	out, err := exec.Command("openssl", "genpkey", "-algorithm", "ed25519", "-out", file).CombinedOutput()
 	require.NoError(t, err, string(out))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/guard"
 	"github.com/forgeyard/concurrency/shared/guard/guardtest"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -29,6 +30,7 @@ output "by" { value = terraform_data.plan.output }
 // set on the way, as a sidecar does.
 func TestRealTerraform(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	bin := guardtest.Terraform(t)
 	s := serve(t)
 	key, err := scope.Parse(prod)

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // asProgram makes this binary the program itself.
@@ -28,6 +30,7 @@ func TestMain(m *testing.M) {
 // The log collector ends, and the sidecar has something to log.
 func TestASidecarOutlivesItsLog(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	dir := t.TempDir()
 	authority, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

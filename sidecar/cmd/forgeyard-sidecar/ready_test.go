@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/sdnotify"
 )
 
@@ -29,6 +30,7 @@ func reportEnvironmentOfChild() {
 // start of an enrolled sidecar.
 func TestOnlyTheSidecarTellsSystemdThatItIsReady(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	dir := t.TempDir()
 	systemd, err := net.ListenPacket("unixgram", filepath.Join(dir, "n"))
 	require.NoError(t, err)
@@ -54,6 +56,7 @@ func TestOnlyTheSidecarTellsSystemdThatItIsReady(t *testing.T) {
 
 func TestServe_OnlyALastStopAsksSystemdForMoreTime(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	for releaseOnStop, want := range map[string][]string{"true": {"EXTEND_TIMEOUT_USEC=195000000"}, "false": nil} {
 		dir := t.TempDir()
 		notifySocket := "NOTIFY_SOCKET=" + filepath.Join(dir, "n")

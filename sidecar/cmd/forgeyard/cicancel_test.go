@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -111,6 +112,7 @@ func TestAJobWithATerminalGetsPlainLines(t *testing.T) {
 // startRunner starts a process that only waits, and returns its id and a function that kills it.
 func startRunner(t *testing.T) (pid int, kill func()) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	runner := exec.CommandContext(t.Context(), "sleep", "1h")
 	require.NoError(t, runner.Start())
 	kill = func() {

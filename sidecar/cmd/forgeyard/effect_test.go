@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -196,12 +197,12 @@ func TestFC25_ALossEndsTheCommandOfAnEffect(t *testing.T) {
 		"revoked": func(s *sidecartest.Sidecar) {
 			s.Authority.ForceRelease(parse(t, prod), "sre01", "the rack is on fire")
 		},
-		"silent authority": func(s *sidecartest.Sidecar) { s.Authority.SetSilent(true) },
+		"silent authority": func(s *sidecartest.Sidecar) { s.BeginOutage() },
 		"dead sidecar":     func(s *sidecartest.Sidecar) { s.Stop() },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := sidecartest.Start(t, soonLost())
+			s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(moment, 2*time.Second)})
 			h := hold(t, s)
 			p := startEffect(t, s, h, nil, stubborn()...)
 			pids := p.pids()

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/buildinfo"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -22,6 +23,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 // forgeyard runs the program to its end. It finds no dev authority of the user who runs the tests.
 func forgeyard(t *testing.T, args ...string) (code int, out, errOut string) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.Command(self, args...)

@@ -123,12 +123,10 @@ func TestACommandWithoutAGrace_GetsTermInAnOutage(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			o := withGrace(time.Hour)
-			o.Budget.KillGrace = 6 * time.Second
-			s := sidecartest.Start(t, o)
+			s := sidecartest.Start(t, withGraceOrTerm())
 			p := startRun(t, s.Socket, c.flags, slices.Concat(c.before, waiter("trap 'echo stopped; exit 7' TERM"))...)
 			p.hearPID()
-			s.Authority.SetSilent(true)
+			s.BeginOutage()
 			require.Equal(t, "stopped", p.hear(p.lines))
 			s.Authority.SetSilent(false)
 			code, line := p.end()

@@ -124,6 +124,7 @@ func commandsDir(t *testing.T) string {
 }
 
 func (c commandLine) result(t *testing.T, dir string, words []string) string {
+	exectest.SkipIfShort(t)
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "sh", append([]string{"-c", c.line, "sh"}, words...)...)

@@ -176,7 +176,7 @@ func TestOnceInsideARun(t *testing.T) {
 // TestFC25_ALossEndsWhatRunsOnce, and nobody knows what became of it.
 func TestFC25_ALossEndsWhatRunsOnce(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, soonLost())
+	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(moment, 2*time.Second)})
 	self, err := os.Executable()
 	require.NoError(t, err)
 	p := startRun(t, s.Socket, nil, slices.Concat([]string{self, "once", "--socket", s.Socket, "--operation", "acme/release.publish", "--subject", "shop", "--key", "k", "--"}, stubborn())...)

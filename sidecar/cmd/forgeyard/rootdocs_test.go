@@ -13,6 +13,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/archtest"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
@@ -40,6 +41,7 @@ func TestDeploymentCommandsOfTheManualAreComplete(t *testing.T) {
 
 func requireComplete(t *testing.T, line string) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	line, _, _ = strings.Cut(line, " | ")  // the shell must not start the rest of a pipeline
 	line, _, _ = strings.Cut(line, " -- ") // a wrapped command may continue on the next line
 	words, err := exec.Command("sh", "-c", `forgeyard() { printf '%s\n' "$@"; }; `+line).Output()

@@ -22,6 +22,7 @@ import (
 // enterTestMachine moves the test and what it starts to namespaces without a way out. They have these
 // addresses, and the first is their name server.
 func enterTestMachine(t *testing.T, addresses ...string) {
+	exectest.SkipIfShort(t)
 	runtime.LockOSThread() // for good: the thread ends with the test
 	require.NoError(t, unix.Unshare(unix.CLONE_NEWNET|unix.CLONE_NEWNS))
 	require.NoError(t, unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))

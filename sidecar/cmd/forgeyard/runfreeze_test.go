@@ -19,21 +19,12 @@ import (
 
 const frozenLine = "forgeyard: acme/environment:prod cannot be confirmed (not confirmed by the authority in time): the command is paused until it is"
 
-// soonUncertain is a session that is uncertain after less than a second of
-// silence, and lost after longer than patience.
-func soonUncertain() sidecartest.Options {
-	b := sidecartest.Quick()
-	b.TTL, b.LockDelay = 10*time.Minute, 3*time.Minute
-	b.UncertainAfter = 2 * time.Second // a busy machine delays heartbeats: the command must not be frozen again by that
-	return sidecartest.Options{Budget: b}
-}
-
 func TestFC26_FreezeOnUncertainStopsAndContinuesTheCommand(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonUncertain())
+		s := sidecartest.Start(t, slow())
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, "sh", "-c", `echo command $$; while :; do sleep 0.02; done`)
 		pid := p.hearPID()
-		s.Authority.SetSilent(true)
+		s.BeginOutage()
 		require.Equal(t, frozenLine, p.hear(p.errs))
 		w.awaitFrozen(p, pid, true)
 		s.Authority.SetSilent(false)
@@ -47,10 +38,10 @@ func TestFC26_FreezeOnUncertainStopsAndContinuesTheCommand(t *testing.T) {
 
 func TestTermOfARunnerReachesAFrozenCommand(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonUncertain())
+		s := sidecartest.Start(t, slow())
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, waiter("trap 'exit 7' TERM")...)
 		pid := p.hearPID()
-		s.Authority.SetSilent(true)
+		s.BeginOutage()
 		require.Equal(t, frozenLine, p.hear(p.errs))
 		require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
 		awaitGone(t, pid)
@@ -62,10 +53,10 @@ func TestTermOfARunnerReachesAFrozenCommand(t *testing.T) {
 
 func TestFC25_FrozenFamilyHearsTermAndIsKilledByTheDeadline(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonLost())
+		s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.LostAfter(sidecartest.Stall, sidecartest.Stall)})
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, stubborn()...)
 		pids := p.pids()
-		s.Authority.SetSilent(true)
+		s.BeginOutage()
 		require.Equal(t, frozenLine, p.hear(p.errs))
 		require.Equal(t, "heard TERM", p.hear(p.lines))
 		code, line := p.end()
@@ -78,10 +69,10 @@ func TestFC25_FrozenFamilyHearsTermAndIsKilledByTheDeadline(t *testing.T) {
 
 func TestFC104_KilledRunEndsItsFrozenFamilyToo(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonUncertain())
+		s := sidecartest.Start(t, slow())
 		p := w.start(t, s.Socket, []string{"--freeze-on-uncertain"}, stubborn()...)
 		pids := p.pids()
-		s.Authority.SetSilent(true)
+		s.BeginOutage()
 		require.Equal(t, frozenLine, p.hear(p.errs))
 		require.NoError(t, p.cmd.Process.Kill())
 		for _, pid := range pids {
@@ -109,7 +100,7 @@ func (s stillSidecar) Hold(_ *pb.HoldRequest, stream grpc.ServerStreamingServer[
 		return err
 	}
 	<-s.last
-	if err := confirm(100*time.Millisecond, 500*time.Millisecond, 2*time.Second); err != nil {
+	if err := confirm(moment, sidecartest.Stall, 2*sidecartest.Stall); err != nil {
 		return err
 	}
 	<-stream.Context().Done()

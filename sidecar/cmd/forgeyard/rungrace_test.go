@@ -12,17 +12,19 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// withGrace is a session that leaves a stalled machine six seconds to pause its command.
+// withGrace is a session that leaves a stalled machine the time to pause its command in an outage.
 func withGrace(grace time.Duration) sidecartest.Options {
-	o := soonLost()
-	o.Budget.TTL, o.Budget.UncertainAfter, o.Budget.KillGrace, o.Grace = 9*time.Second, 2*time.Second, 100*time.Millisecond, grace
-	return o
+	return sidecartest.Options{Budget: sidecartest.LostAfter(sidecartest.Stall, moment), Grace: grace}
+}
+
+// withGraceOrTerm is a session with a grace. A command that is not paused gets TERM when an outage begins.
+func withGraceOrTerm() sidecartest.Options {
+	return sidecartest.Options{Budget: sidecartest.LostAfter(4*moment, sidecartest.Stall), Grace: time.Hour}
 }
 
 // witness is a command that notes in a file when it handles TERM, and ends with 0 at USR1.
@@ -40,7 +42,7 @@ func (p *program) hearUntil(text string) {
 
 // silenceUntilPaused returns when the run has seen its command paused.
 func silenceUntilPaused(s *sidecartest.Sidecar, p *program) {
-	s.Authority.SetSilent(true)
+	s.BeginOutage()
 	p.hearUntil("the command is killed unless")
 }
 
@@ -54,7 +56,7 @@ func awaitSuspension(t *testing.T, s *sidecartest.Sidecar, holds int) {
 		for _, h := range held {
 			require.Equal(t, ownership.Uncertain, h.Term.State, h.Term.Detail)
 		}
-		return held[0].Term.Deadline.Add(time.Second).Before(clock.System().Boot())
+		return held[0].Term.Deadline.Add(time.Second).Before(s.Clock.Boot())
 	})
 }
 
@@ -166,13 +168,11 @@ func TestASignalDoesNotResumeAPausedCommandAndASecondKillsIt(t *testing.T) {
 func TestACommandThatCannotBePausedGetsNoGrace(t *testing.T) {
 	t.Parallel()
 	w := needCgroup(t)
-	o := withGrace(time.Hour)
-	o.Budget.KillGrace = 6 * time.Second
-	s := sidecartest.Start(t, o)
+	s := sidecartest.Start(t, withGraceOrTerm())
 	p := w.start(t, s.Socket, nil, "sh", "-c", `sleep 1000 & echo child $!; wait`)
 	child := p.hearPID()
 	require.NoError(t, os.WriteFile(filepath.Join(filepath.Dir(p.cgroup), "cgroup.procs"), []byte(strconv.Itoa(child)), 0))
-	s.Authority.SetSilent(true)
+	s.BeginOutage()
 	p.hearUntil("the command cannot be paused")
 	p.hearUntil("TERM to the command")
 	awaitGone(t, child)

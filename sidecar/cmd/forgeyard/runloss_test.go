@@ -97,20 +97,37 @@ func TestFC37_ASupersededCommandEndsInOrder(t *testing.T) {
 	require.Equal(t, "run:8", p.status().Holder)
 }
 
-// soonLost is a session that is lost after seconds of silence. Between TERM and
-// KILL there is time for a busy machine.
-func soonLost() sidecartest.Options {
-	b := sidecartest.Quick()
-	b.TTL, b.UncertainAfter, b.LockDelay, b.KillGrace = 8*time.Second, 5*time.Second, 2*time.Second, 2*time.Second
-	return sidecartest.Options{Budget: b}
+// moment is a time that no test relies on.
+const moment = 100 * time.Millisecond
+
+// termInOutage is a session whose command gets TERM when an outage begins, and KILL a stall later.
+func termInOutage() sidecartest.Options {
+	return sidecartest.Options{Budget: sidecartest.LostAfter(moment, sidecartest.Stall)}
 }
 
+// The run and the sidecar both kill at the hard deadline, and either can be first.
 func TestFC25_SilentAuthorityMeansTermThenKillByTheDeadline(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonLost())
+		s := sidecartest.Start(t, termInOutage())
 		p := w.start(t, s.Socket, nil, stubborn()...)
 		pids := p.pids()
-		s.Authority.SetSilent(true)
+		s.BeginOutage()
+		require.Equal(t, "heard TERM", p.hear(p.lines), "kill_grace before the hard deadline")
+		code, line := p.end()
+		require.Equal(t, cli.ExitLost, code)
+		require.Contains(t, line, "was lost: expired (")
+		for _, pid := range pids {
+			require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
+		}
+	})
+}
+
+func TestFC25_DeadSidecarMeansTermThenKillByOurOwnClock(t *testing.T) {
+	bothWays(t, func(t *testing.T, w way) {
+		s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(moment, sidecartest.Stall)})
+		p := w.start(t, s.Socket, nil, stubborn()...)
+		pids := p.pids()
+		s.Stop()
 		require.Equal(t, "heard TERM", p.hear(p.lines), "kill_grace before the hard deadline")
 		code, line := p.end()
 		require.Equal(t, cli.ExitLost, code)
@@ -122,38 +139,15 @@ func TestFC25_SilentAuthorityMeansTermThenKillByTheDeadline(t *testing.T) {
 	})
 }
 
-func TestFC25_DeadSidecarMeansTermThenKillByOurOwnClock(t *testing.T) {
-	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonLost())
-		p := w.start(t, s.Socket, nil, stubborn()...)
-		pids := p.pids()
-		s.Stop()
-		require.Equal(t, "heard TERM", p.hear(p.lines), "kill_grace before the hard deadline")
-		code, line := p.end()
-		require.Equal(t, cli.ExitLost, code)
-		require.Contains(t, line, "was lost: expired (")
-		for _, pid := range pids {
-			require.ErrorIs(t, unix.Kill(pid, 0), unix.ESRCH, "%d outlived the hold", pid)
-		}
-	})
-}
-
-// longGrace is a session that leaves a command seconds between TERM and KILL.
-func longGrace() sidecartest.Options {
-	b := sidecartest.Quick()
-	b.TTL, b.LockDelay, b.KillGrace = 10*time.Second, 3*time.Second, 8*time.Second
-	return sidecartest.Options{Budget: b}
-}
-
 func TestFC25_CommandThatObeysTermInTimeEndsWithTheCodeOfALossToo(t *testing.T) {
 	t.Parallel()
 	for name, script := range map[string]string{"killed by it": ":", "in order": "trap 'exit 0' TERM"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := sidecartest.Start(t, longGrace())
+			s := sidecartest.Start(t, termInOutage())
 			p := startRun(t, s.Socket, nil, waiter(script)...)
 			p.hearPID()
-			s.Authority.SetSilent(true)
+			s.BeginOutage()
 			code, line := p.end()
 			require.Equal(t, cli.ExitLost, code, "a runner must not take half a job for a whole one")
 			require.Equal(t, "forgeyard: acme/environment:prod with epoch 1099511627777 could not be confirmed (not confirmed by the authority in time): "+
@@ -166,16 +160,16 @@ func TestFC25_CommandThatObeysTermInTimeEndsWithTheCodeOfALossToo(t *testing.T) 
 
 func TestKillGraceMovesTermAwayFromTheDeadline(t *testing.T) {
 	t.Parallel()
-	b := sidecartest.Quick()
+	b := sidecartest.LostAfter(time.Second, sidecartest.Stall)
 	for grace, want := range map[string]time.Duration{
-		"50ms": 50 * time.Millisecond, "1h": b.TTL - b.Margin - b.UncertainAfter, // never before it is uncertain
+		"6s": 6 * time.Second, "1h": b.TTL - b.Margin - b.UncertainAfter, // never before it is uncertain
 	} {
 		t.Run(grace, func(t *testing.T) {
 			t.Parallel()
 			s := sidecartest.Start(t, sidecartest.Options{Budget: b})
 			p := startRun(t, s.Socket, []string{"--kill-grace", grace}, waiter(":")...)
 			p.hearPID()
-			s.Authority.SetSilent(true)
+			s.BeginOutage()
 			said := regexp.MustCompile(`TERM to the command, KILL in (\S+)$`).FindStringSubmatch(p.hear(p.errs))
 			require.NotNil(t, said, p.stderr())
 			left, err := time.ParseDuration(said[1])

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -31,7 +32,7 @@ func requireKilledAndLost(t *testing.T, p *program, pids map[string]int) {
 
 func TestI5_TheSidecarKillsTheCommandOfAPausedRun(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, soonLost())
+		s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(moment, 2*time.Second)})
 		w.by = slices.Concat(w.by, []string{"sh", "-c", `sleep 1000 >/dev/null 2>&1 & echo $!; exec "$0" "$@"`})
 		p := w.start(t, s.Socket, nil, stubborn()...)
 		var earlier int

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -75,6 +76,7 @@ func TestFC25_CommandThatIgnoresTermIsEndedByTheLossOfItsHold(t *testing.T) {
 
 func TestIgnoredHangupStaysIgnored(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	s := sidecartest.Start(t, slow())
 	ignored := func(signals string) string {
 		_, mask, _ := strings.Cut(signals, "SigIgn:")

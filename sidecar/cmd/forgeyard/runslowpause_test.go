@@ -13,16 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
 // withEarlyTerm is a session with TERM one second after the pause begins, and the hard deadline ten seconds later.
 func withEarlyTerm() sidecartest.Options {
-	o := withGrace(time.Hour)
-	o.Budget.TTL, o.Budget.KillGrace, o.Budget.LockDelay = 13*time.Second+o.Budget.Margin, 10*time.Second, 3*time.Second
-	return o
+	return sidecartest.Options{Budget: sidecartest.Brief(time.Second, 10*time.Second), Grace: time.Hour}
 }
 
 // lockFIFO returns a FIFO whose open(2) sleeps uninterruptibly until unlock. splice(2) holds the
@@ -86,7 +83,7 @@ func TestACommandThatLeavesTheKernelAfterTheTimeOfTermKeepsItsGrace(t *testing.T
 	bothWays(t, func(t *testing.T, w way) {
 		s := sidecartest.Start(t, withEarlyTerm())
 		p, pid, wake, requireNoTerm := w.startInUninterruptibleSleep(t, s)
-		s.Authority.SetSilent(true)
+		s.BeginOutage()
 		p.hearUntil("the command is paused until")
 		require.Contains(t, p.hear(p.errs), "the command is not paused yet")
 		wake()
@@ -132,7 +129,7 @@ func TestARunThatWakesAfterTheTimeOfTermStillPausesItsCommand(t *testing.T) {
 		await(t, func() bool {
 			held, err := s.Keeper.Holds(t.Context())
 			require.NoError(t, err)
-			return held[0].Term.KillAt.Before(clock.System().Boot())
+			return held[0].Term.KillAt.Before(s.Clock.Boot())
 		})
 		require.NoError(t, p.cmd.Process.Signal(unix.SIGCONT))
 		p.hearUntil("the command is killed unless")

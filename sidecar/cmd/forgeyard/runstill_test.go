@@ -14,24 +14,22 @@ import (
 )
 
 // restartedBeside restarts a sidecar beside a run that is paused for longer than uncertain_after.
-func restartedBeside(t *testing.T, s *sidecartest.Sidecar, p *program, o sidecartest.Options) {
+func restartedBeside(t *testing.T, s *sidecartest.Sidecar, p *program) {
 	t.Helper()
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGSTOP))
 	s.Stop()
 	s.Run()
-	enough := s.Authority.Heartbeats() + int(2*o.Budget.UncertainAfter/o.Budget.Interval)
-	require.Eventually(t, func() bool { return s.Authority.Heartbeats() > enough }, patience, o.Budget.Interval)
+	s.PassTime(2 * slow().Budget.UncertainAfter)
 	require.Empty(t, s.Authority.Releases(), "released while its command works")
 }
 
 // TestFC104_ARunThatStandsStillOverARestartKeepsItsScope, because its command works on.
 func TestFC104_ARunThatStandsStillOverARestartKeepsItsScope(t *testing.T) {
 	t.Parallel()
-	o := soonUncertain()
-	s := sidecartest.Start(t, o)
+	s := sidecartest.Start(t, slow())
 	p := startRun(t, s.Socket, nil, waiter("trap 'exit 7' TERM")...)
 	p.hearPID()
-	restartedBeside(t, s, p, o)
+	restartedBeside(t, s, p)
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGCONT))
 	require.NoError(t, p.cmd.Process.Signal(unix.SIGTERM))
 	code, line := p.end()
@@ -42,11 +40,10 @@ func TestFC104_ARunThatStandsStillOverARestartKeepsItsScope(t *testing.T) {
 // TestFC104_ARunThatIsKilledAfterARestartGivesNothingAwayBeforeItsCommandIsGone.
 func TestFC104_ARunThatIsKilledAfterARestartGivesNothingAwayBeforeItsCommandIsGone(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		o := soonUncertain()
-		s := sidecartest.Start(t, o)
+		s := sidecartest.Start(t, slow())
 		p := w.start(t, s.Socket, nil, stubborn()...)
 		pids := p.pids()
-		restartedBeside(t, s, p, o)
+		restartedBeside(t, s, p)
 		require.NoError(t, p.cmd.Process.Kill())
 		require.Error(t, p.cmd.Wait())
 		r := released(t, s)

@@ -19,6 +19,7 @@ import (
 // it.
 func TestFC104_ScopeIsKeptWhileAProcessOfAnotherUserGoesOn(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	needRoot(t)
 	s := sidecartest.Start(t, slow())
 	exectest.Open(t, filepath.Dir(s.Socket), 0o755)

@@ -18,6 +18,7 @@ type installation struct{ dir string }
 
 func install(t *testing.T) installation {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	in := installation{}
@@ -31,6 +32,7 @@ func install(t *testing.T) installation {
 
 func (in installation) shell(t *testing.T, script string, args ...string) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	cmd := exec.Command("sh", append([]string{"-ec", script}, args...)...)
 	cmd.Dir = in.dir
 	out, err := cmd.CombinedOutput()

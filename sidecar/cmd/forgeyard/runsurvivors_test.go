@@ -2,6 +2,7 @@ package main
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
@@ -34,7 +35,7 @@ func TestI5_Survivors_OfAKilledRunEndBeforeItsReceipt(t *testing.T) {
 
 func TestI5_Survivors_OfAPausedEffectAreKilledAfterARestart(t *testing.T) {
 	t.Parallel()
-	s := sidecartest.Start(t, soonLost())
+	s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Brief(moment, 2*time.Second)})
 	p := startEffect(t, s, hold(t, s), nil, stubborn()...)
 	pids := p.pids()
 	pauseWithSupervisor(t, p, pids["command"])

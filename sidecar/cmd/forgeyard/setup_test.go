@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap/run"
@@ -80,6 +81,7 @@ const mostLines = 10_000
 
 func startProgram(t *testing.T, args []string) *program {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	p := &program{t: t, cmd: exec.Command(args[0], args[1:]...), lines: make(chan string, mostLines), errs: make(chan string, mostLines)}
 	p.cmd.Env = append(os.Environ(), asProgram+"=1")
 	out, err := p.cmd.StdoutPipe()

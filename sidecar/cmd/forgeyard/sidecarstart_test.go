@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/places"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -79,6 +80,7 @@ func TestTheWaitForASidecarEnds(t *testing.T) {
 
 func TestSidecarStatus_SaysWhatItWaitsForAndEndsWithTheSidecar(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	sidecar := exec.CommandContext(t.Context(), "sleep", "3600")

@@ -118,11 +118,11 @@ func TestAGitLabJobFindsTheOwnerAndSharesItsAcquireThere(t *testing.T) {
 
 func TestAJobThatFindsNoOwnerUsesItsWaitAndNamesAllSites(t *testing.T) {
 	forEachFailure(t, func(t *testing.T, m *twoSites) {
-		began := time.Now()
+		began, elapsed := time.Now(), sidecartest.StartStopwatch(t)
 		code, line := m.start(runProd + " --wait 6s -- true").end()
 		require.Equal(t, cli.ExitUnreachable, code, line)
 		require.Greater(t, time.Since(began), 5*time.Second)
-		require.Less(t, time.Since(began), 18*time.Second, "the connection to a frozen sidecar times out after 20s")
+		require.Less(t, elapsed(), 18*time.Second, "the connection to a frozen sidecar times out after 20s")
 		require.Contains(t, line, "That was site east at "+m.east.Socket+". Also tried: site west at "+m.west.Socket+" (")
 	})
 }

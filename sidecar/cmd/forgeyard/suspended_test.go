@@ -12,7 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -36,17 +35,8 @@ func suspendAcquired(t *testing.T, grace time.Duration, scopes ...string) (*side
 	for _, scope := range scopes {
 		j.acquire("--for 1h --wait 1m --lineage p --ordinal 7 --scope " + scope)
 	}
-	s.Authority.SetSilent(true)
-	awaitHardDeadline(t, s)
+	s.SkipToDeadline()
 	return s, j
-}
-
-func awaitHardDeadline(t *testing.T, s *sidecartest.Sidecar) {
-	t.Helper()
-	require.Eventually(t, func() bool {
-		held, err := s.Keeper.Holds(t.Context())
-		return err == nil && len(held) > 0 && held[0].Term.Deadline.Before(clock.System().Boot())
-	}, patience, 10*time.Millisecond)
 }
 
 // startWaitingStep returns when the step has said that it waits.
@@ -158,14 +148,12 @@ func TestEffect_PausesAndContinuesWithTheRunAroundIt(t *testing.T) {
 
 func TestEffect_WithoutARunAroundItGetsTermInAnOutage(t *testing.T) {
 	t.Parallel()
-	o := withGrace(time.Hour)
-	o.Budget.KillGrace = 6 * time.Second
-	s := sidecartest.Start(t, o)
+	s := sidecartest.Start(t, withGraceOrTerm())
 	j := newSteps(t, s)
 	j.acquire("--scope $S --for 1h --wait 1m")
 	p := j.start(pushEffect + `sh -c 'trap "echo stopped" TERM; echo began; while :; do sleep 0.1; done'`)
 	require.Equal(t, "began", p.hear(p.lines))
-	s.Authority.SetSilent(true)
+	s.BeginOutage()
 	require.Equal(t, "stopped", p.hear(p.lines))
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code, line)
@@ -176,14 +164,12 @@ func TestEffect_WithoutARunAroundItGetsTermInAnOutage(t *testing.T) {
 // As in a container that a daemon starts for the command.
 func TestEffect_BesideTheCommandOfItsRunGetsTermInAnOutage(t *testing.T) {
 	t.Parallel()
-	o := withGrace(time.Hour)
-	o.Budget.KillGrace = 6 * time.Second
-	s := sidecartest.Start(t, o)
+	s := sidecartest.Start(t, withGraceOrTerm())
 	run := startRun(t, s.Socket, nil, "sh", "-c", "echo $FORGEYARD_HOLD_KEY; while :; do sleep 0.1; done")
 	export := "export FORGEYARD_HOLD_KEY=" + run.hear(run.lines) + "; "
 	p := newSteps(t, s).start(export + pushEffect + `sh -c 'trap "echo stopped" TERM; echo began; while :; do sleep 0.1; done'`)
 	require.Equal(t, "began", p.hear(p.lines))
-	s.Authority.SetSilent(true)
+	s.BeginOutage()
 	require.Equal(t, "stopped", p.hear(p.lines))
 	code, line := p.end()
 	require.Equal(t, cli.ExitLost, code, line)
@@ -194,7 +180,7 @@ func TestEffect_BesideTheCommandOfItsRunGetsTermInAnOutage(t *testing.T) {
 func endCommandInOutage(t *testing.T, code string, flags ...string) (*sidecartest.Sidecar, *program) {
 	t.Helper()
 	o := withGrace(time.Hour)
-	o.Budget.UncertainAfter, o.PassFor = 7*time.Second, time.Hour
+	o.Budget, o.PassFor = sidecartest.Brief(2*time.Second, moment), time.Hour
 	s := sidecartest.Start(t, o)
 	p := startRun(t, s.Socket, flags, waiter("trap 'exit "+code+"' USR1")...)
 	pid := p.hearPID()
@@ -226,7 +212,7 @@ func TestRun_KeepsItsScopeAfterAFailureInAnOutage(t *testing.T) {
 	s, p := endCommandInOutage(t, "3", "--lineage", "p", "--keep-on-failure", "10m")
 	code, line := p.end()
 	require.Equal(t, 3, code, line)
-	awaitHardDeadline(t, s)
+	s.SkipToDeadline()
 	s.Authority.SetSilent(false)
 	newSteps(t, s).step(0, `"$FY" release --lineage p`)
 	require.Equal(t, lease.Released, released(t, s).Why)
@@ -256,8 +242,7 @@ func TestRun_StartsItsCommandOnlyOnAConfirmedHold(t *testing.T) {
 		held, err := s.Keeper.Holds(t.Context())
 		return err == nil && len(held) == 1 && held[0].Term.State == ownership.Owned
 	}, patience, 10*time.Millisecond)
-	s.Authority.SetSilent(true)
-	awaitHardDeadline(t, s)
+	s.SkipToDeadline()
 	said := make(chan string, 1)
 	go func() {
 		for lines := bufio.NewScanner(stderr); lines.Scan(); {
@@ -279,8 +264,7 @@ func TestRun_InsideASuspendedHoldOfAProgramWaits(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, withGrace(time.Hour))
 	h := hold(t, s, client.Grace(), client.Lineage("p"))
-	s.Authority.SetSilent(true)
-	awaitHardDeadline(t, s)
+	s.SkipToDeadline()
 	p := newSteps(t, s).start(`FORGEYARD_LINEAGE=p FORGEYARD_HOLD_KEY=` + h.Key() + ` "$FY" run --scope $S -- true`)
 	p.hearUntil("has not confirmed the lease")
 	s.Authority.SetSilent(false)

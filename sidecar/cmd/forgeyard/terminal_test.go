@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -41,6 +42,7 @@ type onTerminal struct {
 
 func startOnTerminal(t *testing.T, path string, args ...string) *onTerminal {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	user, side := terminal(t)
 	o := &onTerminal{t: t, cmd: exec.Command(path, args...), keyboard: user, screen: bufio.NewScanner(user)}
 	o.cmd.Env = append(os.Environ(), asProgram+"=1")

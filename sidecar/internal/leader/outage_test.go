@@ -11,7 +11,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -21,8 +20,8 @@ import (
 const unconfirmed = "cannot be confirmed"
 
 // setupWithGrace has the policy reconcile, under which an unclean end can block the scope.
-func setupWithGrace(t *testing.T, budget lease.Budget) *fixture {
-	return setupWith(t, sidecartest.Options{Budget: budget, Grace: time.Hour, OnUncleanEnd: lease.ReconcileAfter})
+func setupWithGrace(t *testing.T) *fixture {
+	return setupWith(t, sidecartest.Options{Grace: time.Hour, OnUncleanEnd: lease.ReconcileAfter})
 }
 
 // awaitHold returns the key of a hold for which matches is true.
@@ -43,9 +42,9 @@ func (f *fixture) awaitHold(problem string, matches func(ownership.Entry) bool) 
 // suspendHold silences the authority, and returns when the hard deadline of the hold has passed.
 func (f *fixture) suspendHold() ownership.Key {
 	f.t.Helper()
-	f.sidecar.Authority.SetSilent(true)
+	f.sidecar.SkipToDeadline()
 	return f.awaitHold("the hard deadline does not pass", func(h ownership.Entry) bool {
-		return h.Term.State == ownership.Uncertain && !clock.System().Boot().Before(h.Term.Deadline)
+		return h.Term.State == ownership.Uncertain && !f.sidecar.Clock.Boot().Before(h.Term.Deadline)
 	})
 }
 
@@ -113,7 +112,7 @@ func (w waitingWrite) readResponse() response {
 }
 
 func TestElection_LeaderOutlastsAnOutage(t *testing.T) {
-	f := setupWithGrace(t, sidecartest.Quick())
+	f := setupWithGrace(t)
 	f.leadFromTest()
 	token := f.requireToken(f.sendFromTest(request{Method: "POST", URL: pods}))
 	write := f.beginWaitingWrite(f.suspendHold())
@@ -138,7 +137,7 @@ func TestElection_RejectsRenewalsInAnOutageWithoutAGrace(t *testing.T) {
 
 func TestElection_OnlyALeaderRenewsAfterARestartInAnOutage(t *testing.T) {
 	t.Run("leader", func(t *testing.T) {
-		f := setupWithGrace(t, sidecartest.Lasting())
+		f := setupWithGrace(t)
 		leader, other := f.startController("same"), f.startController("same")
 		token := leader.lead()
 		f.sidecar.Authority.SetSilent(true)
@@ -152,7 +151,7 @@ func TestElection_OnlyALeaderRenewsAfterARestartInAnOutage(t *testing.T) {
 		require.Equal(t, token, finish().Body)
 	})
 	t.Run("candidate", func(t *testing.T) {
-		f := setupWithGrace(t, sidecartest.Lasting())
+		f := setupWithGrace(t)
 		c := f.startController("a")
 		finish := c.beginDelayed(leaseRequest("a"))
 		f.sidecar.Authority.SetSilent(true)
@@ -172,7 +171,7 @@ func TestElection_ReleasesCleanlyAfterAnOutage(t *testing.T) {
 		"silence":   func(c *controller) { c.clock.Advance(leaseDuration) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			f := setupWithGrace(t, sidecartest.Quick())
+			f := setupWithGrace(t)
 			c, successor := f.startController("a"), f.startController("b")
 			token := c.lead()
 			f.clock.WaitForTimers(1)
@@ -189,7 +188,7 @@ func TestElection_ReleasesCleanlyAfterAnOutage(t *testing.T) {
 }
 
 func TestElection_WaitingReleaseOutlastsARestart(t *testing.T) {
-	f := setupWithGrace(t, sidecartest.Lasting())
+	f := setupWithGrace(t)
 	c := f.startController("a")
 	token := c.lead()
 	f.sidecar.Authority.SetSilent(true)
@@ -208,7 +207,7 @@ func TestElection_WaitingReleaseOutlastsARestart(t *testing.T) {
 }
 
 func TestElection_StepDownRejectsWaitingWrites(t *testing.T) {
-	f := setupWithGrace(t, sidecartest.Quick())
+	f := setupWithGrace(t)
 	f.leadFromTest()
 	write := f.beginWaitingWrite(f.suspendHold())
 	require.Equal(t, http.StatusOK, f.sendFromTest(leaseRequest("")).Status)
@@ -216,7 +215,7 @@ func TestElection_StepDownRejectsWaitingWrites(t *testing.T) {
 }
 
 func TestElection_ReportsALossAtTheNextRenewal(t *testing.T) {
-	f := setupWithGrace(t, sidecartest.Quick())
+	f := setupWithGrace(t)
 	f.leadFromTest()
 	write := f.beginWaitingWrite(f.suspendHold())
 	f.sidecar.Authority.ForceRelease(f.scope, "alice", "test")
@@ -226,7 +225,7 @@ func TestElection_ReportsALossAtTheNextRenewal(t *testing.T) {
 }
 
 func TestElection_DropsAWaitingWriteWhoseCallerHasLeft(t *testing.T) {
-	f := setupWithGrace(t, sidecartest.Quick())
+	f := setupWithGrace(t)
 	f.leadFromTest()
 	write := f.beginWaitingWrite(f.suspendHold())
 	write.send("GET") // with unread data, net/http does not notice the end of the connection

@@ -29,8 +29,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
@@ -126,6 +126,7 @@ type controller struct {
 }
 
 func (f *fixture) startController(identity string) *controller {
+	exectest.SkipIfShort(f.t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), asController+"=1")
 	in, err := cmd.StdinPipe()
@@ -276,21 +277,21 @@ func (f *fixture) newProviders() []proxy.Provider {
 }
 
 func (f *fixture) serve() {
-	t, s, log, system := f.t, f.sidecar, zaptest.NewLogger(f.t), clock.System()
+	t, s, log := f.t, f.sidecar, zaptest.NewLogger(f.t)
 	ttl := sidecartest.Lasting().TTL
 	p, err := proxy.New(proxy.Config{
-		Providers: f.newProviders(), Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: system, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl,
+		Providers: f.newProviders(), Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: s.Clock, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl,
 		Stale: f.stale,
 	})
 	require.NoError(t, err)
-	ca, err := intercept.Open(filepath.Join(f.private, "interception.pem"), []string{"cloud.test"}, system)
+	ca, err := intercept.Open(filepath.Join(f.private, "interception.pem"), []string{"cloud.test"}, s.Clock)
 	require.NoError(t, err)
 	forwarder, err := forward.New(forward.Config{
 		Providers: []forward.Provider{
 			{Name: "cloud", URL: "connect://cloud.test:443", Take: p.InterceptHandler("cloud", ca.TLS("cloud.test"))},
 			{Name: "raw", URL: "connect://" + f.provider.Listener.Addr().String(), Networks: []netip.Prefix{netip.MustParsePrefix("127.0.0.0/8")}},
 		},
-		Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: system, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl, Dir: t.TempDir(),
+		Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: s.Clock, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl, Dir: t.TempDir(),
 		Stale: f.stale,
 	})
 	require.NoError(t, err)

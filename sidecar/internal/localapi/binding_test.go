@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -162,6 +163,7 @@ func TestDetachedHoldEndsWithItsTime(t *testing.T) {
 // sleeper is a process to bind a hold to.
 func sleeper(t *testing.T) *exec.Cmd {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	cmd := exec.Command("sleep", "1000")
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {

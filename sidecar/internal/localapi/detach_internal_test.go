@@ -8,11 +8,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
 func TestOnlyAnAncestorMayBeWatchedAcrossUsers(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	self, err := observe.Identify(os.Getpid())
 	require.NoError(t, err)
 	ctx := context.WithValue(t.Context(), peerKey{}, Peer{PID: os.Getpid(), StartTime: self.StartTime, UID: uint32(os.Getuid()) + 1})

@@ -42,11 +42,11 @@ func TestCalls_OfASuspendedHoldWaitForTheVerdict(t *testing.T) {
 	} {
 		t.Run(path, func(t *testing.T) {
 			t.Parallel()
-			s := sidecartest.Start(t, sidecartest.Options{Budget: sidecartest.Quick(), Grace: 10 * time.Minute})
+			s := sidecartest.Start(t, sidecartest.Options{Grace: 10 * time.Minute})
 			held := acquire(t, s, `{"scope": "acme/environment:prod", "wait": "60s", "grace": true}`)
 			key, err := ownership.ParseKey(held.HoldKey)
 			require.NoError(t, err)
-			s.Authority.SetSilent(true)
+			s.SkipToDeadline()
 			isSuspended := func() bool {
 				_, status := call(t, s, "/v1/status", "")
 				return s.Gate.Term(key).State == ownership.Uncertain && hasField(status, `"deadline_in":"0s"`)

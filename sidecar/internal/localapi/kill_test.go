@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -17,6 +18,7 @@ import (
 
 func TestFC104_NoChildOfAReusedPidIsKilled(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	shell := exec.Command("sh", "-c", "sleep 1000 & wait")
 	require.NoError(t, shell.Start())
 	caller := node.Binding{PID: shell.Process.Pid}
@@ -40,6 +42,7 @@ func TestTheCommandOfAnInvisibleCallerIsReported(t *testing.T) {
 
 func TestTheCommandOfAnotherUserIsReported(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	if os.Getuid() != 0 {
 		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("needs root to act as another user")

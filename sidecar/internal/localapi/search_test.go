@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -34,6 +35,7 @@ func searchAsNobody(s node.Search) []node.Survivor {
 
 func TestI5_SearchProcesses_FindsWhatCannotBeKilled(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	variable := fmt.Sprint("SEARCH_TEST=", os.Getpid())
 	shell := exec.Command("sh", "-c", `sh -c 'echo $$; read never <&3'; true`)
 	input, keepOpen, err := os.Pipe()
@@ -68,6 +70,7 @@ func TestI5_SearchProcesses_FindsWhatCannotBeKilled(t *testing.T) {
 // The kernel gives the children of a killed process to another parent before that process is gone.
 func TestI5_SearchProcesses_FindsTheOrphansOfAnExitingSupervisor(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	start := func(cmd *exec.Cmd, variable string) observe.Process {
 		cmd.Env = append(os.Environ(), variable)
 		require.NoError(t, cmd.Start())

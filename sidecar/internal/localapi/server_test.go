@@ -196,6 +196,7 @@ func TestFC27_LossTellsByWhomAndWhy(t *testing.T) {
 // the server.
 func TestHoldsOfAnotherUserAreSeenByRootAndUsedByNobodyElse(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	if os.Getuid() != 0 {
 		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("needs root to start a process of another user")

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node"
@@ -94,6 +95,7 @@ type process struct {
 
 func startController(t *testing.T, s *sidecartest.Sidecar, path, body string, change ...func(*exec.Cmd)) *process {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	p := &process{t: t, cmd: exec.Command(self)}

@@ -41,23 +41,26 @@ type Authority struct {
 	dropKeyResponses bool
 }
 
-// replicaClock has the real wall clock, because the replica compares it with the age of command ids.
-type replicaClock struct{ *clocktest.Manual }
+// replicaClock has the wall clock of the node, because the replica compares it with the age of command ids.
+type replicaClock struct {
+	*clocktest.Manual
+	node clock.Clock
+}
 
-func (replicaClock) Now() time.Time { return clock.System().Now() }
+func (c replicaClock) Now() time.Time { return c.node.Now() }
 
 // newAuthority returns an authority whose clock shows now, and whose expiry pause has passed.
-func newAuthority(t T, opts Options, now time.Time) *Authority {
+func newAuthority(t T, opts Options, nodeClock clock.Clock, now time.Time) *Authority {
 	timing := inmemory.DefaultTiming()
 	timing.MaxTTL, timing.LockDelay, timing.SweepGrace = opts.Budget.TTL, opts.Budget.LockDelay, 0
 	timing.Interval = 24 * time.Hour // a step of the clock must not look like a stalled replica
 	startPause := timing.MaxTTL + timing.LockDelay
 	manual := clocktest.New(now.Add(-startPause))
 	a := &Authority{
-		Link: NewLink(&Replica{}, clock.System(), func() {}), t: t, ttl: opts.Budget.TTL, time: manual,
+		Link: NewLink(&Replica{}, nodeClock, func() {}), t: t, ttl: opts.Budget.TTL, time: manual,
 		releases: make(chan node.ReleaseCommand, 64), resets: make(chan node.CleanedCommand, 64), rejections: map[scope.Scope]lease.Answer{},
 		cfg: inmemory.Config{
-			Database: inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}), Clock: replicaClock{manual}, Timing: timing,
+			Database: inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}), Clock: replicaClock{manual, nodeClock}, Timing: timing,
 			Policy: policy.Config{Rules: []policy.Rule{
 				{Match: "*", MaxTTL: timing.MaxTTL, WaitTimeout: 24 * time.Hour, Supersedable: new(true)},
 				{Match: "*", OnUncleanEnd: opts.OnUncleanEnd, PassFor: &opts.PassFor, MaxHold: opts.PassFor, Confine: opts.Confine, SupersedeCleanup: &opts.SupersedeCleanup},
@@ -80,7 +83,7 @@ func (a *Authority) startReplica() {
 // StartAuthority starts an authority for a test without a keeper. The node is registered, and
 // stays so until the test ends.
 func StartAuthority(t T) *Authority {
-	a := newAuthority(t, Options{Budget: lease.DefaultBudget()}, clock.System().Now())
+	a := newAuthority(t, Options{Budget: lease.DefaultBudget()}, clock.System(), clock.System().Now())
 	ctx, cancel := context.WithCancel(context.Background())
 	peer := nodetest.Peer{Node: thisNode, Tenants: tenants, Nudged: func(lease.SetVersion) {}}
 	a.ChangeNonce()
@@ -142,6 +145,7 @@ func (a *Authority) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer
 		response, err := c.Heartbeat(ctx, b)
 		if response.Code == lease.Renewed {
 			a.heartbeats++
+			a.changed.Broadcast()
 		}
 		a.replica.Sweep(ctx)
 		return response, err

@@ -13,7 +13,6 @@ import (
 	"go.uber.org/zap"
 	"go.uber.org/zap/zaptest"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
@@ -43,21 +42,6 @@ type Options struct {
 	OwnsScopes func() bool
 }
 
-// Quick is the shortest budget that the rules allow.
-func Quick() lease.Budget {
-	return lease.Budget{
-		TTL: 2 * time.Second, Interval: 100 * time.Millisecond, UncertainAfter: 600 * time.Millisecond,
-		KillGrace: 400 * time.Millisecond, Margin: 600 * time.Millisecond, LockDelay: 300 * time.Millisecond,
-	}
-}
-
-// Lasting is a budget that outlasts every test, so a lease that ends has not expired.
-func Lasting() lease.Budget {
-	b := lease.DefaultBudget()
-	b.TTL, b.UncertainAfter, b.LockDelay = 10*time.Minute, 5*time.Minute, 3*time.Minute
-	return b
-}
-
 // T is what a Sidecar needs of a test. An example has its own implementation.
 type T interface {
 	zaptest.TestingT
@@ -70,6 +54,7 @@ type Sidecar struct {
 	*Parts
 	Socket    string
 	Authority *Authority
+	Clock     *Clock // of the sidecar. Its callers have that of the machine
 
 	t    T
 	opts Options
@@ -96,7 +81,8 @@ func Start(t T, opts Options) *Sidecar {
 	dir, err := os.MkdirTemp("", "fy-local-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Authority: newAuthority(t, opts, startTime)}
+	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Clock: newClock()}
+	s.Authority = newAuthority(t, opts, s.Clock, startTime)
 	s.Run()
 	t.Cleanup(s.Stop)
 	return s
@@ -110,14 +96,14 @@ func (s *Sidecar) Run() {
 	t := s.t
 	ctx, cancel := context.WithCancel(context.Background())
 	level := zap.NewAtomicLevelAt(zap.DebugLevel)
-	log, system := zaptest.NewLogger(t, zaptest.Level(level)), clock.System()
+	log := zaptest.NewLogger(t, zaptest.Level(level))
 	s.Parts = Open(t, Machine{
-		Node: thisNode, Dir: s.dir, Clock: system, Log: log, Authority: s.Authority,
+		Node: thisNode, Dir: s.dir, Clock: s.Clock, Log: log, Authority: s.Authority,
 		Budget: s.opts.Budget, Grace: s.opts.Grace, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
 	})
 	k := s.Keeper
 	raw, err := forward.New(forward.Config{
-		Node: thisNode, Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: system, Log: log,
+		Node: thisNode, Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: s.Clock, Log: log,
 		Registerer: prometheus.NewRegistry(), TTL: s.opts.Budget.TTL, Dir: filepath.Join(s.dir, "holds"),
 	})
 	require.NoError(t, err)
@@ -155,7 +141,7 @@ func (s *Sidecar) BackdateSession() {
 	session := stored.Session
 	require.NoError(s.t, err)
 	require.NotZero(s.t, session, "nothing was stored of the session")
-	session.ConfirmedAt = clock.System().Boot().Add(-2 * s.opts.Budget.TTL)
+	session.ConfirmedAt = s.Clock.Boot().Add(-2 * s.opts.Budget.TTL)
 	require.NoError(s.t, c.Apply(session))
 	require.NoError(s.t, c.Close())
 }

@@ -8,8 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
@@ -17,10 +15,10 @@ import (
 )
 
 // session is a job that holds a device and has a console open to it.
-func session(t *testing.T, b lease.Budget) (s *sidecartest.Sidecar, hold *client.Hold, job net.Conn, dut *net.TCPConn) {
+func session(t *testing.T) (s *sidecartest.Sidecar, hold *client.Hold, job net.Conn, dut *net.TCPConn) {
 	t.Helper()
 	url, conns := device(t)
-	s = sidecartest.Start(t, sidecartest.Options{Budget: b, Providers: []forward.Provider{{Name: "console", URL: url}}})
+	s = sidecartest.Start(t, sidecartest.Options{Providers: []forward.Provider{{Name: "console", URL: url}}})
 	c, err := client.Dial(s.Socket)
 	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
@@ -38,12 +36,12 @@ func session(t *testing.T, b lease.Budget) (s *sidecartest.Sidecar, hold *client
 // TestFC81_AConsoleEndsWithinASecondOfTheRevoke, idle as it is.
 func TestFC81_AConsoleEndsWithinASecondOfTheRevoke(t *testing.T) {
 	t.Parallel()
-	s, hold, job, device := session(t, sidecartest.Lasting())
-	revoked := clock.System().Boot()
+	s, hold, job, device := session(t)
+	elapsed := sidecartest.StartStopwatch(t)
 	s.Authority.ForceRelease(hold.Scope(), "ann", "the rack is being moved")
 	_, err := device.Read(make([]byte, 1))
 	require.ErrorIs(t, err, syscall.ECONNRESET)
-	require.Less(t, clock.System().Boot().Sub(revoked), time.Second)
+	require.Less(t, elapsed(), time.Second)
 	_, err = job.Read(make([]byte, 1))
 	require.ErrorIs(t, err, syscall.ECONNRESET)
 	again, err := net.Dial("tcp", job.RemoteAddr().String())
@@ -57,11 +55,8 @@ func TestFC81_AConsoleEndsWithinASecondOfTheRevoke(t *testing.T) {
 // job lives, not that somebody types.
 func TestFC83_AnIdleSessionLastsAsLongAsItsHold(t *testing.T) {
 	t.Parallel()
-	budget := sidecartest.Quick()
-	budget.TTL, budget.UncertainAfter, budget.LockDelay = 6*time.Second, 4*time.Second, 2*time.Second
-	s, hold, job, device := session(t, budget)
-	enough := s.Authority.Heartbeats() + int(2*budget.TTL/budget.Interval)
-	require.Eventually(t, func() bool { return s.Authority.Heartbeats() > enough }, patience, budget.Interval)
+	s, hold, job, device := session(t)
+	s.PassTime(2 * sidecartest.Lasting().TTL)
 	require.NoError(t, hold.Context().Err())
 	write(t, job, "ok")
 	require.Equal(t, "ok", read(t, device, 2))

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -28,13 +29,13 @@ func TestFC65_AnIdleConsoleIsCutAtTheLoss(t *testing.T) {
 	d := <-conns
 	write(t, d, "login: ")
 	require.Equal(t, "login: ", read(t, c, 7))
-	lost := clock.System().Boot()
+	elapsed := sidecartest.StartStopwatch(t)
 	b.lose()
 	_, err := c.Read(make([]byte, 1))
 	require.ErrorIs(t, err, syscall.ECONNRESET)
 	_, err = d.Read(make([]byte, 1))
 	require.ErrorIs(t, err, syscall.ECONNRESET)
-	require.Less(t, clock.System().Boot().Sub(lost), quickly)
+	require.Less(t, elapsed(), quickly)
 	e := b.only()
 	require.Equal(t, effect.Failed, e.State, "the holder had sent nothing")
 	require.Equal(t, "not-sent: lost", e.Reason)
@@ -124,10 +125,10 @@ func TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease(t *testing.T) {
 	write(t, c, "top\n")
 	d := <-conns
 	read(t, d, 4)
-	released := clock.System().Boot()
+	elapsed := sidecartest.StartStopwatch(t)
 	b.release()
 	b.idle()
-	require.Less(t, clock.System().Boot().Sub(released), quickly)
+	require.Less(t, elapsed(), quickly)
 	_, err := io.ReadAll(d)
 	require.NoError(t, err, "it had got the end of the caller's half before")
 	_, err = d.Write([]byte("load 0.1\n"))

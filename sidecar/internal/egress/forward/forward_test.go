@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -161,6 +162,7 @@ func TestADeviceThatEndsItsHalfFirstGetsTheRest(t *testing.T) {
 // on it.
 func TestOnlyTheHoldersUserConnects(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	url, conns := device(t)
 	b := setup(t, url, nil)
 	const nobody = 65534

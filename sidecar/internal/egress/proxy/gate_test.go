@@ -21,6 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/journal"
@@ -32,6 +33,7 @@ func filterForAllEffects() journal.Filter { return journal.Filter{} }
 // TestOnlyTheHoldersUserUsesABaseURL: other users can read it among the arguments of curl.
 func TestOnlyTheHoldersUserUsesABaseURL(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	up := startRecorder(t, nil)
 	b := setup(t, up.addr, options{})
 	const nobody = 65534

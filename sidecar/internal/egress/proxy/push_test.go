@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -28,6 +29,7 @@ func (b *bench) extendHold() {
 
 // startGitServer serves the repositories in dir with git's own server.
 func startGitServer(t *testing.T, dir string) string {
+	exectest.SkipIfShort(t)
 	git, err := exec.LookPath("git")
 	require.NoError(t, err)
 	backend := &cgi.Handler{Path: git, Args: []string{"http-backend"}, Stderr: io.Discard, Env: []string{
@@ -44,6 +46,7 @@ func startGitServer(t *testing.T, dir string) string {
 
 func TestAPushThatTheRemoteRejectsIsNoSuccess(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	dir := t.TempDir()
 	b := setup(t, startGitServer(t, dir), optionsFromProfile(t, "git"))
 	b.extendHold()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/journal"
@@ -65,6 +66,7 @@ func TestStaleWrites_AreNamedByTheirRouteAndNotByTheirPath(t *testing.T) {
 
 func TestStaleWrites_TellAnotherUserNothing(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	counter := stale.NewCounter()
 	b := setup(t, "127.0.0.1:1", options{stale: counter})
 	b.publishHold(func(t *ownership.Term) { t.UID++ })

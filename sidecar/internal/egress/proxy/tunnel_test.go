@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -100,14 +101,14 @@ func TestTrap14_ALossCutsATunnel(t *testing.T) {
 	up, gone := startExecProvider(t)
 	b := setup(t, up.addr, optionsWithTunnelRoute())
 	_, in := b.openTunnel()
-	since := time.Now()
+	elapsed := sidecartest.StartStopwatch(t)
 	b.publishHold(func(x *ownership.Term) { x.State, x.Reason = ownership.Lost, ownership.Revoked })
 	b.gate.Cut(b.hold.Term.Key)
 	_, err := in.ReadByte()
 	require.Error(t, err)
 	require.NotErrorIs(t, err, io.EOF, "a cut is no end in order")
 	require.Error(t, <-gone)
-	require.Less(t, time.Since(since), time.Second)
+	require.Less(t, elapsed(), time.Second)
 	<-b.gate.Idle(b.hold.Term.Key)
 	require.Equal(t, effect.Unknown, b.awaitOutcome().State)
 }

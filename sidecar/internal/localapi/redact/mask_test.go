@@ -13,6 +13,8 @@ import (
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 const (
@@ -57,6 +59,7 @@ func socketToSelf(t *testing.T) (io.Writer, func() string) {
 
 // pipeToScript has another program in between.
 func pipeToScript(t *testing.T) (io.Writer, func() string) {
+	exectest.SkipIfShort(t)
 	r, w, err := os.Pipe()
 	require.NoError(t, err)
 	var text strings.Builder

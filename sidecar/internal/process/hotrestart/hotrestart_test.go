@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 )
 
@@ -100,6 +101,7 @@ func TestNobodyComes(t *testing.T) {
 
 func TestSystemdPassesSockets(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	one, first := listen(t)
 	other, second := listen(t)
 	// The shell has the pid that the program gets.

@@ -13,12 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
 // startChild starts a process that lives until the end of the test, and waits until it runs.
 func startChild(t *testing.T, env ...string) (*exec.Cmd, observe.Process) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	cmd := exec.CommandContext(t.Context(), "sh", "-c", "echo; read never")
 	cmd.Env = env
 	_, err := cmd.StdinPipe()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/pid1"
 )
 
@@ -68,6 +69,7 @@ func atoi(text string) int {
 // contained starts this program as process 1 of a PID namespace.
 func contained(t *testing.T, what string) *exec.Cmd {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	if os.Geteuid() != 0 {
 		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
 		t.Skip("PID namespaces need root")

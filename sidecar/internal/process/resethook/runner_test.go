@@ -16,9 +16,11 @@ import (
 	"go.uber.org/zap/zaptest"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -36,6 +38,7 @@ func pixel(t *testing.T) scope.Scope {
 // hooked is a cleaner whose hook for devices is a script.
 func hooked(t *testing.T, timeout time.Duration, script string, args ...string) *resethook.Runner {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	match, err := scope.ParsePattern("acme/device:*")
 	require.NoError(t, err)
 	h := resethook.Hook{Match: match, Command: append([]string{"/bin/bash", "-c", script, "hook"}, args...), Timeout: timeout}
@@ -144,11 +147,11 @@ func TestTheEndOfTheLeaseEndsTheWholeHook(t *testing.T) {
 	r := make(chan node.Reset, 1)
 	go func() { r <- c.Clean(ctx, ownership.Term{Scope: pixel(t)}) }()
 	gone := w.up()
-	lost := clock.System().Boot()
+	elapsed := sidecartest.StartStopwatch(t)
 	lose()
 	require.Equal(t, node.ResetInterrupted, (<-r).Result)
 	b := lease.DefaultBudget()
-	require.Less(t, clock.System().Boot().Sub(lost), b.Margin+b.LockDelay, "somebody else may have the device")
+	require.Less(t, elapsed(), b.Margin+b.LockDelay, "somebody else may have the device")
 	gone()
 }
 
@@ -156,6 +159,7 @@ func TestTheEndOfTheLeaseEndsTheWholeHook(t *testing.T) {
 // device could break it.
 func TestAHookDiesWithTheSidecar(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	w := newWitness(t)
 	self, err := os.Executable()
 	require.NoError(t, err)

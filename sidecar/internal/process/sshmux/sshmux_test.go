@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 const folder = Folder("/tmp/forgeyard-ssh-1")
@@ -22,6 +24,7 @@ func TestMain(m *testing.M) {
 
 // wrapSSH returns the environment of a confined job.
 func wrapSSH(t *testing.T) []string {
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	own := Folder(filepath.Join(t.TempDir(), folderPrefix))
@@ -31,6 +34,7 @@ func wrapSSH(t *testing.T) []string {
 }
 
 func findSSH(t *testing.T) string {
+	exectest.SkipIfShort(t)
 	ssh, err := exec.LookPath("ssh")
 	if err != nil && os.Getenv("CI") == "" {
 		t.Skip("ssh is not installed")
@@ -122,6 +126,7 @@ func TestWrapClients_RemembersOnlyTheProgramThatItHasChecked(t *testing.T) {
 }
 
 func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
+	exectest.SkipIfShort(t)
 	script := exec.Command("/bin/sh", "-c", `env -i "$(command -v ssh)" -V`)
 	script.Env = wrapSSH(t)
 
@@ -132,6 +137,7 @@ func TestExecIfWrapper_FindsTheClientWithoutAPath(t *testing.T) {
 }
 
 func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
+	exectest.SkipIfShort(t)
 	const ssh = `ssh -F none -o 'ProxyCommand=sh -c "kill $PPID"' web1; echo "exit $?"`
 	for trap, want := range map[string]string{`trap "" TERM; `: "exit 255", "": "exit 143"} {
 		script := exec.Command("/bin/sh", "-c", trap+ssh)

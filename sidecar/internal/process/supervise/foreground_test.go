@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
 )
 
@@ -24,6 +25,7 @@ func printForeground() int {
 // The leader of the process group is outside the namespace, as under `unshare --pid --fork`.
 func TestWithoutATerminalAProcessInAPIDNamespaceIsNotInTheForeground(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	if os.Geteuid() != 0 {
 		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
 		t.Skip("PID namespaces need root")

@@ -8,6 +8,8 @@ import (
 	"unsafe"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 const asVforkParent = "FORGEYARD_TEST_VFORK"
@@ -36,6 +38,7 @@ func (s *supervised) awaitFrozen() {
 
 // dash, make and posix_spawn start programs with vfork.
 func TestAParentInVforkIsPausedWithItsChild(t *testing.T) {
+	exectest.SkipIfShort(t)
 	bothWays(t, func(t *testing.T, start func(...string) *supervised) {
 		self, err := os.Executable()
 		require.NoError(t, err)

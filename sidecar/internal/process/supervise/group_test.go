@@ -13,6 +13,7 @@ import (
 // family is a command with a child, a daemon in a session of its own, and an
 // orphan. None of them ends at TERM.
 func family(t *testing.T) []string {
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	script := "trap '' TERM\n" +

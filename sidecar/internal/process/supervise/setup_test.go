@@ -48,6 +48,7 @@ func bothWays(t *testing.T, test func(t *testing.T, start func(args ...string) *
 
 func start(t *testing.T, way string, args ...string) *supervised {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	return startAs(t, exec.Command(self, args...), way)

@@ -8,12 +8,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // TestFC25_ATermBeforeTheStartEndsTheStart: a signal is no state. What comes while the inner
 // supervisor prepares the command must not be forgotten.
 func TestFC25_ATermBeforeTheStartEndsTheStart(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	mark := filepath.Join(t.TempDir(), "started")
@@ -27,6 +30,7 @@ func TestFC25_ATermBeforeTheStartEndsTheStart(t *testing.T) {
 
 // TestFC37_WhatComesAfterTheFirstTermGetsOneToo, and who heard it is not told to hurry.
 func TestFC37_WhatComesAfterTheFirstTermGetsOneToo(t *testing.T) {
+	exectest.SkipIfShort(t)
 	bothWays(t, func(t *testing.T, start func(...string) *supervised) {
 		gate := filepath.Join(t.TempDir(), "gate")
 		require.NoError(t, syscall.Mkfifo(gate, 0o600))

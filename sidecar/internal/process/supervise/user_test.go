@@ -22,6 +22,7 @@ const nobody = 65534
 // delegated one is his, as systemd does it with Delegate=yes.
 func asUser(t *testing.T, delegated bool, args ...string) *exec.Cmd {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	exectest.NeedCgroups(t)
 	own, err := supervise.OwnCgroup()
 	require.NoError(t, err)
@@ -46,6 +47,7 @@ func asUser(t *testing.T, delegated bool, args ...string) *exec.Cmd {
 // program is this one where everybody can run it.
 func program(t *testing.T, mode os.FileMode) string {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	return exectest.CopyForAll(t, self, mode)

@@ -14,6 +14,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
@@ -75,6 +76,7 @@ func child(what string) {
 // watches.
 func start(t *testing.T, what string, stopped bool) error {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := exec.Command(self)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 )
 
@@ -17,6 +18,7 @@ import (
 // it found.
 func tried(t *testing.T, attributes *syscall.SysProcAttr, environ ...string) string {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(append(os.Environ(), job+"=try"), environ...)
 	cmd.SysProcAttr = attributes
