@@ -90,13 +90,22 @@ up: build bin/demo ## Leave a stack of authority and two sidecars running; print
 down: bin/demo ## End the stack of `make up` and remove its files
 	@$(BIN)/demo -dir $(RUN_DIR) down
 
+# `make test` has two tests beyond `go test -short`: the store contract on Postgres, and one fenced deployment.
+CONTRACT   := TestConformance_OnPostgres
+DEPLOYMENT := TestThreeCommands
+IS_WHOLE    = $(filter ./...,$(PKG))
+RUN_TESTS   = CGO_ENABLED=$(if $(RACE),1,0) GO="$(GO)" TEST_FLAGS="$(RACE) -timeout=30m $(1)" .ci/test
+
 .PHONY: test
-test: ## Run the tests of every package, against real Postgres too (RACE=-race, PKG=./shared/..., CI_FRESH=1)
-	@echo "The first run takes over ten minutes on two cores. Later ones skip what has not changed."
+test: $(if $(IS_WHOLE),build) ## The quick tests: all rules, stories, a few seeds, both stores, one deployment (RACE=-race, PKG=./shared/..., CI_FRESH=1)
+	@$(if $(IS_WHOLE),deploy/deps install quick)
+	@$(call RUN_TESTS) --short $(UNIT) $(if $(RACE),,$(SIM))
+	@$(if $(IS_WHOLE),FORGEYARD_BIN=$(BIN) $(call RUN_TESTS,-run=^($(CONTRACT)|$(DEPLOYMENT))$$) ./authority/store/postgres ./e2e/suites/firststeps)
+
+.PHONY: test-system
+test-system: ## The tests that `make test` skips: processes, Postgres, real deadlines, 260 seeds (RACE=-race, PKG=./sidecar/..., CI_FRESH=1)
 	@deploy/deps install test
-	@$(if $(CI_FRESH),$(GO) clean -testcache)
-	@CGO_ENABLED=$(if $(RACE),1,0) TEST_FLAGS="$(RACE) -timeout=30m" GO="$(GO)" .ci/test --cached $(UNIT) $(if $(RACE),,$(SIM))
-	@$(if $(and $(RACE),$(SIM)),GO="$(GO)" .ci/test --cached $(SIM))
+	@EXCEPT=$(if $(IS_WHOLE),$(CONTRACT)) $(call RUN_TESTS) --system $(UNIT) $(if $(RACE),,$(SIM))
 
 ARM := GOOS=linux GOARCH=arm GOARM=6
 .PHONY: test-arm

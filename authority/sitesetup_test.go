@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/conffile"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
@@ -54,6 +55,7 @@ func onBothStores(t *testing.T, test func(t *testing.T, kind string)) {
 
 func newTestSite(t *testing.T, kind, name string) *testSite {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	hosts, err := setup.ParseHosts(nil)
 	require.NoError(t, err)
 	o := setup.Options{Dir: t.TempDir(), DataDir: t.TempDir(), Hosts: hosts, Admin: "admin", Site: name, Now: time.Now()}

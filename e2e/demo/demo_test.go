@@ -29,6 +29,7 @@ func runDemo(t *testing.T, bin string, args ...string) (string, error) {
 // programUnder puts a prefix before the command line.
 func programUnder(t *testing.T, prefix []string, bin string, args ...string) (string, error) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	line := slices.Concat(prefix, []string{filepath.Join(bin, "demo"), "-bin", bin}, args)
 	cmd := exec.CommandContext(t.Context(), line[0], line[1:]...)
 	tmp := shortdir.New(t)
@@ -88,6 +89,7 @@ func TestTheStoryUsesTheBaseURLWithoutUserNamespaces(t *testing.T) {
 
 func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	bin, dir := buildPrograms(t), filepath.Join(shortdir.New(t), "run")
 	out, err := runDemo(t, bin, "-dir", dir, "up")
 	require.NoError(t, err, out)

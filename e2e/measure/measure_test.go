@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/measure"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func TestProcessorTimeIsFinerThanClockTicks(t *testing.T) {
@@ -22,6 +23,7 @@ func TestProcessorTimeIsFinerThanClockTicks(t *testing.T) {
 }
 
 func TestTreeTimeKeepsTheTimeOfAChildThatEnded(t *testing.T) {
+	exectest.SkipIfShort(t)
 	// The child of the shell works until it has used five ticks, and ends after a line of input.
 	const child = `while read -ra f </proc/$BASHPID/stat; ((f[13] + f[14] < 5)); do :; done; echo worked; read -r`
 	shell := exec.CommandContext(t.Context(), "bash", "-c", "("+child+"); echo ended; read -r")

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/mutants"
 )
 
@@ -18,6 +19,7 @@ import (
 var root, programDir string
 
 func TestMain(m *testing.M) {
+	short.ExitIfSet()
 	var err error
 	if root, err = filepath.Abs("../.."); err != nil {
 		log.Fatal(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/draw"
 	"github.com/forgeyard/concurrency/e2e/sim/site"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // So many seeds are enough for every fault and action to occur.
@@ -34,7 +35,15 @@ var (
 	shrink    = flag.Bool("shrink", true, "print the short story of such a seed")
 )
 
+// TestAFewSeeds is the part of TestSeeds and TestSiteSeeds that a short run has the time for.
+func TestAFewSeeds(t *testing.T) {
+	anySize := func(uint64, sim.History) {}
+	judgeSeeds(t, draw.Story, 16, &sim.Tally{}, anySize)
+	judgeSeeds(t, draw.Sites, 4, &sim.Tally{}, anySize)
+}
+
 func TestSeeds(t *testing.T) {
+	exectest.SkipIfShort(t)
 	unlisted := append(story.InventoryChanges(), story.ResetSkipped, story.SkippedResetRan)
 	tally := sim.Tally{Rows: slices.Concat(story.Names(story.Faults()), story.Failovers(), story.Actions(), unlisted)}
 	judgeSeeds(t, draw.Story, *seeds, &tally, func(seed uint64, h sim.History) {
@@ -49,6 +58,7 @@ func TestSeeds(t *testing.T) {
 }
 
 func TestSiteSeeds(t *testing.T) {
+	exectest.SkipIfShort(t)
 	tally := sim.Tally{Rows: siteRows()}
 	judgeSeeds(t, draw.Sites, *siteSeeds, &tally, func(seed uint64, h sim.History) {
 		require.GreaterOrEqual(t, h.Length, draw.SiteLength, "length of seed %d", seed)
@@ -72,11 +82,13 @@ func siteRows() []string {
 
 func TestTheSameSeedGivesTheSameHistory(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	requireSameHistories(t, draw.Story, 1+*seeds/20)
 }
 
 func TestTheSameSeedGivesTheSameHistoryOfSites(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	requireSameHistories(t, draw.Sites, 1+*siteSeeds/30)
 }
 

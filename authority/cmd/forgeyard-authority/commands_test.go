@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/places"
 )
@@ -161,6 +162,7 @@ type readyFile = places.DevAuthority
 // startDev runs dev until the returned stop is called; stop returns its error.
 func startDev(t *testing.T, dir string, args ...string) (readyFile, func() error) {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {

@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func TestServeWithoutAConfigurationSaysHowToGetOne(t *testing.T) {
@@ -36,6 +37,7 @@ func TestAnUnknownCommandGetsAHintAndItsReleasedExitCode(t *testing.T) {
 
 func TestDevLogsNothingOfItsStartOnATerminal(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	screen, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
 	require.NoError(t, err)
 	defer screen.Close()

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func TestCheckConfigFailsForASettingWithoutEffect(t *testing.T) {
@@ -56,6 +58,7 @@ func TestThePrintedConfigurationPassesTheCheck(t *testing.T) {
 
 func TestAnAuthorityStartsWithSuchSettingsAndWarns(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	policy := filepath.Join(t.TempDir(), "policy.yaml")
 	require.NoError(t, os.WriteFile(policy, []byte(`rules: [{match: "Acme/*", capacity: 0}]`), 0o600))
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "dev", "--data-dir", t.TempDir(), "--policy-file", policy)

@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // asProgram makes this binary the program itself.
@@ -25,6 +27,7 @@ func TestMain(m *testing.M) {
 // The log collector ends, and the authority has something to log.
 func TestAnAuthorityOutlivesItsLog(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "dev", "--data-dir", t.TempDir())
 	cmd.Env = append(os.Environ(), asProgram+"=1", "XDG_STATE_HOME="+t.TempDir())
 	log, err := cmd.StderrPipe()

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -78,6 +79,7 @@ func TestServeOnPostgres(t *testing.T) {
 
 func TestCheckConfigAsksTheDatabase(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	path, _ := configured(t)
 	environ := func(url string) []string {
 		return []string{"FORGEYARD_AUTHORITY_STORE_KIND=postgres", "FORGEYARD_AUTHORITY_STORE_PATH=", "FORGEYARD_AUTHORITY_STORE_URL=" + url}
@@ -101,6 +103,7 @@ func TestCheckConfigAsksTheDatabase(t *testing.T) {
 
 func TestNotReadyWhileTheStoreIsGone(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	server, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)

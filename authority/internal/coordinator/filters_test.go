@@ -16,9 +16,9 @@ import (
 func TestFiltersAreTheSameOverEveryStore(t *testing.T) {
 	t.Parallel()
 	p := access.Person{Name: "op2", Roles: access.Roles(), Tenants: []string{access.AllTenants}}
-	for name, open := range stores(t) {
+	for name, open := range stores() {
 		t.Run(name, func(t *testing.T) {
-			s := open()
+			s := open(t)
 			t.Cleanup(func() { s.Close() })
 			c := operator.New(newBench(t, s).core)
 			request := func(node, operation, kind string) []error {

@@ -55,7 +55,7 @@ func newMigratedDatabase(t testing.TB) string {
 	return pgtest.Migrated(t, postgres.Migrate)
 }
 
-func TestConformance(t *testing.T) {
+func TestConformance_OnPostgres(t *testing.T) {
 	t.Parallel()
 	storetest.Run(t, harness)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -20,6 +21,7 @@ import (
 
 func startServer(t *testing.T, opts pgtest.Options) *pgtest.Server {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	s, err := pgtest.New(t.Context(), opts)
 	require.NoError(t, err)
 	t.Cleanup(s.Stop)

@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
@@ -86,6 +87,7 @@ func TestAMigrationRunsAfterItsSequenceWasReset(t *testing.T) {
 
 func TestTheTableLockOutwaitsAutovacuum(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	server, err := pgtest.New(t.Context(), pgtest.Options{Settings: map[string]string{"fsync": "off", "autovacuum_naptime": "1"}})
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
@@ -117,6 +119,7 @@ func TestATableLockThatTimesOutNamesItsHolder(t *testing.T) {
 // The commit is durable on this server when it waits for its standby.
 func TestASessionThatIsEndedInItsCommitHasAnUnknownOutcome(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	server, err := pgtest.New(t.Context(), pgtest.Options{Settings: map[string]string{
 		"fsync": "off", "synchronous_standby_names": "absent", "synchronous_commit": "local",
 	}})

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -108,6 +109,7 @@ func TestI11_NothingAcknowledgedIsLostByKill9(t *testing.T) {
 // returns every acknowledgement that it printed.
 func killAfter(t *testing.T, path, marker string, n int) []epoch.Epoch {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), childPath+"="+path, childMarker+"="+marker)
 	out, err := cmd.StdoutPipe()
@@ -176,6 +178,7 @@ func TestFC99_AFileThatWasPutBackIsNoticed(t *testing.T) {
 
 func TestASecondProcessIsRefusedClearly(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	cfg := config(t)
 	s, err := sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)

@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -29,6 +30,7 @@ func TestMain(m *testing.M) {
 	if url := os.Getenv(asPointerMover); url != "" {
 		os.Exit(movePointer(url, os.Args[1]))
 	}
+	short.ExitIfSet()
 	installed, err := filepath.Abs("../../../bin/clients/bin")
 	if err != nil {
 		panic(err)

@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 )
 
@@ -28,6 +29,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	short.ExitIfSet()
 	var err error
 	scratch, err = os.MkdirTemp("", "forgeyard-devices-")
 	if err != nil {

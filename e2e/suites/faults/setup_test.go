@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -19,6 +20,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err) // it is the testing package's own
 	}
+	short.ExitIfSet()
 	os.Exit(m.Run())
 }
 

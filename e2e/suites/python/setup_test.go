@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
@@ -39,6 +40,7 @@ var (
 )
 
 func TestMain(m *testing.M) {
+	short.ExitIfSet()
 	var err error
 	scratch, err = os.MkdirTemp("", "forgeyard-python-")
 	if err != nil {

@@ -21,6 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
@@ -28,6 +29,7 @@ import (
 var bin string
 
 func TestMain(m *testing.M) {
+	short.ExitIfSet()
 	dir, err := os.MkdirTemp("", "forgeyard-bin-")
 	if err == nil {
 		bin, err = cluster.Programs(dir)

@@ -5,6 +5,7 @@ import (
 	"os"
 	"testing"
 
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
@@ -12,6 +13,7 @@ import (
 var table [][]string
 
 func TestMain(m *testing.M) {
+	short.ExitIfSet()
 	code := m.Run()
 	if len(table) > 0 {
 		fmt.Println()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -48,6 +49,7 @@ func TestMain(m *testing.M) {
 		fmt.Println(serveGuarded(kind, os.Args[1:]))
 		os.Exit(1)
 	}
+	short.ExitIfSet()
 	os.Exit(m.Run())
 }
 

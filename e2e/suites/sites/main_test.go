@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -30,7 +31,7 @@ func TestMain(m *testing.M) {
 		runJobCommand(os.Args[2])
 		return
 	}
-	flag.Parse()
+	short.ExitIfSet()
 	dir, err := os.MkdirTemp("", "forgeyard-sites-")
 	scratch = dir
 	if err == nil {

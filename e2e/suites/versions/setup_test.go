@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/short"
 )
 
 // waitTimeout bounds what must happen soon.
@@ -39,7 +40,7 @@ var (
 const atOnce = "12"
 
 func TestMain(m *testing.M) {
-	flag.Parse()
+	short.ExitIfSet()
 	dir, err := os.MkdirTemp("", "forgeyard-versions-")
 	scratch = dir
 	if err == nil {

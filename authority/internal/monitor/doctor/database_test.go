@@ -15,6 +15,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -40,6 +41,7 @@ func (b *bench) runChecksUntil(id string, want Severity, meanwhile ...func()) {
 // The authority's role has no privileges here, as deploy/postgres/README.md makes it.
 func TestUnsuitableSettingsOfPostgresAreFound(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	server, err := pgtest.New(t.Context(), pgtest.Options{})
 	require.NoError(t, err)
 	t.Cleanup(server.Stop)
