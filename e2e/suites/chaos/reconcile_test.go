@@ -11,6 +11,7 @@ import (
 	mrand "math/rand/v2"
 	"net/http"
 	"os"
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/history"
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 )
 
 // operator is somebody on call who settles blocked scopes over the REST API of
@@ -59,14 +61,32 @@ func (w *world) newOperator() (*operator, error) {
 // reopenBlockedScopes settles what is blocked, again and again, until ctx is done.
 func (p *operator) reopenBlockedScopes(ctx context.Context) {
 	for ctx.Err() == nil {
-		blocked := &pb.ListBlockedResponse{}
-		if p.call(ctx, http.MethodGet, "blocked", nil, blocked) == nil {
-			for _, s := range blocked.GetScopes() {
-				p.settleScope(ctx, s.GetScope())
-			}
+		for _, scope := range p.listScopesToSettle(ctx) {
+			p.settleScope(ctx, scope)
 		}
 		sleep(ctx, 400*time.Millisecond)
 	}
+}
+
+// listScopesToSettle returns the blocked scopes, and those that the operator has still claimed. A claim
+// stays when a node's report opens its scope, because the operator may be at work there.
+func (p *operator) listScopesToSettle(ctx context.Context) (scopes []string) {
+	blocked := &pb.ListBlockedResponse{}
+	if p.call(ctx, http.MethodGet, "blocked", nil, blocked) == nil {
+		for _, s := range blocked.GetScopes() {
+			scopes = append(scopes, s.GetScope())
+		}
+	}
+	held := &pb.ListLeasesResponse{}
+	if p.call(ctx, http.MethodGet, "leases", nil, held) == nil {
+		for _, row := range held.GetLeases() {
+			isClaim := row.GetLease().GetHolder().GetKind() == string(lease.HolderPerson)
+			if scope := row.GetLease().GetScope(); isClaim && !slices.Contains(scopes, scope) {
+				scopes = append(scopes, scope)
+			}
+		}
+	}
+	return scopes
 }
 
 // settleScope claims a scope, says of each effect what the provider knows, and
