@@ -126,54 +126,129 @@ func (v SetVersion) Next(o SetVersion) bool {
 	return v.Generation == o.Generation && v.Version+1 == o.Version
 }
 
-// Lease is one grant of one scope to one session. IDs are ULIDs.
+// Lease is one grant of one scope. It counts against the scope until its State is Ended, and then stays
+// as a tombstone. Only the authority writes it, and all of its times are by the clock of the store.
+//
+// A field that is called fixed is set with the grant. [Validate] rejects any later change of it.
+//
+// Most leases belong to the session of a sidecar. Three kinds have no session:
+//
+//   - A keep holds the scope for a pipeline, between two of its jobs.
+//   - An operator's claim holds a closed scope while the operator reconciles it.
+//   - A stand-in is created as Ended. It keeps the scope closed for a use of which the store has no lease,
+//     such as one that a data loss has erased, or one at another site.
 type Lease struct {
-	ID         string      `json:"id"`
-	Scope      scope.Scope `json:"scope"`
-	Slots      []int       `json:"slots"` // exclusive scopes have slot 0; none: it runs beside others and no token guards it
-	Exclusive  bool        `json:"exclusive"`
-	Holder     Holder      `json:"holder"`
-	Origin     Origin      `json:"origin,omitzero"`
-	Session    string      `json:"session"`
-	Node       string      `json:"node"`
-	Epoch      epoch.Epoch `json:"epoch"`
-	Purpose    Purpose     `json:"purpose"`
-	State      State       `json:"state"`
-	AcquiredAt time.Time   `json:"acquired_at"`
-	ClaimBy    time.Time   `json:"claim_by"`  // meaningful while Granted
-	MaxUntil   time.Time   `json:"max_until"` // zero: no limit of its own
+	// ID is a ULID. A node chooses it before it sends its request. After a restore that request can be
+	// granted again, so only ID and Epoch together name one grant. Fixed.
+	ID string `json:"id"`
+	// Scope is what the lease holds. A request for several scopes gets one lease for each. Fixed.
+	Scope scope.Scope `json:"scope"`
+	// Slots are the numbers of the units that the lease takes. An exclusive lease has slot 0. Leases that
+	// have not ended never share a slot. Without slots the lease runs beside others, and no fencing token
+	// guards it. Fixed.
+	Slots []int `json:"slots"`
+	// Exclusive says that no other lease may take a slot until this one has ended. It is true for the
+	// holder of an exclusive scope, and for every grant to reconcile or to clean. Fixed.
+	Exclusive bool `json:"exclusive"`
+	// Holder is who the lease is for, as its request says. Its Kind also tells a keep, a delegation and an
+	// operator's claim from the lease of a job. It is zero for a stand-in that a node has reported. Fixed.
+	Holder Holder `json:"holder"`
+	// Origin is what the job says about itself. It is only shown to users, and may be zero. Fixed.
+	Origin Origin `json:"origin,omitzero"`
+	// Session is the id of the session whose heartbeats renew the lease. Only that session can claim or
+	// release it. It is empty for a keep, an operator's claim and a stand-in. Fixed.
+	Session string `json:"session"`
+	// Node is the node of Session. Only that node can report what the lease has left, also from a later
+	// session. It is empty without a session, except in a stand-in that a node has reported. Fixed.
+	Node string `json:"node"`
+	// Epoch is the fencing token. It is never above Record.Epoch, and a grant takes one above all earlier
+	// ones. Two kinds of new leases have an older one: the use of a delegation that becomes a lease, and a
+	// lease that returns after a data loss. A delegation has the last epoch of its block. Fixed.
+	Epoch epoch.Epoch `json:"epoch"`
+	// Purpose is Work for a job, which is granted only on an open scope. Reconcile is for whoever checks a
+	// closed scope, and Clean is for a reset hook. Fixed.
+	Purpose Purpose `json:"purpose"`
+	// State begins as Granted, or as Live if the grant needs no claim. It moves only forward, in the order
+	// Granted, Live, Draining, Ended, and may skip a state. The one exception is [Reclaim], which makes a
+	// lease live again that drains because of a failover.
+	State State `json:"state"`
+	// AcquiredAt is the time of the grant. The policy's MaxHold counts from here. Fixed.
+	AcquiredAt time.Time `json:"acquired_at"`
+	// ClaimBy is when a lease that is still Granted ends as Unclaimed. It ends no lease in any other
+	// state. Fixed.
+	ClaimBy time.Time `json:"claim_by"`
+	// MaxUntil is the lease's own limit, which no heartbeat moves. When it has passed, a live lease drains,
+	// and one without a session ends. The grant to a job takes it from the policy's MaxHold, or from a
+	// reservation that follows. [Renew] can move it later, and an operator who claims the scope again sets
+	// it anew. Zero means no limit.
+	MaxUntil time.Time `json:"max_until"`
 
-	// Why and until when it drains; kept when it has ended.
-	DrainUntil   time.Time  `json:"drain_until"`
+	// DrainUntil is the expiry that the session had when the lease began to drain. Later heartbeats do not
+	// move it. One lock delay later the holder no longer trusts the lease, so the lease can end without a
+	// report of its node, unless processes of the holder are known to run on. It is zero if the lease has not
+	// drained. The end keeps it, and Reclaim clears it.
+	DrainUntil time.Time `json:"drain_until"`
+	// DrainVersion is the first set version of the session that shows the drain. A sidecar reports it as
+	// applied only when nothing acts under the lease, so the lease then ends without waiting for
+	// DrainUntil. It is set and cleared together with DrainUntil.
 	DrainVersion SetVersion `json:"drain_version"`
 
-	EndedAt   time.Time `json:"ended_at"`
+	// EndedAt is when State became Ended. It is zero until then.
+	EndedAt time.Time `json:"ended_at"`
+	// EndReason says why the lease drains or has ended. It is empty exactly while the lease is Granted or
+	// Live. The reason of a drain stays when the lease ends. Only a force release replaces it, or another
+	// early end of a lease that could still be reclaimed.
 	EndReason EndReason `json:"end_reason"`
-	EndedBy   string    `json:"ended_by"`   // who has ended it; ignore it without EndReason
-	EndDetail string    `json:"end_detail"` // an operator's reason, or "the outcome of 2 of its effects is unknown"
-	Unknown   int       `json:"unknown"`    // effects with an unknown outcome
-	// Unsettled: it ended uncleanly and nobody has reported yet what it left behind.
-	// Its scope stays blocked until somebody has (I6).
+	// EndedBy is who has decided EndReason: [Authority], [ByFailover], "node NAME" or an operator. Ignore
+	// it without an EndReason: it may then hold a mark for releases before 0.4.
+	EndedBy string `json:"ended_by"`
+	// EndDetail explains EndReason to users, and is set with it. Examples are an operator's reason, and
+	// "the outcome of 2 of its effects is unknown". It may be empty.
+	EndDetail string `json:"end_detail"`
+	// Unknown counts the effects without a known outcome, as the node last reported them: with its release,
+	// or later with an [Account]. An operator who resolves an effect does not lower it. 0 proves nothing
+	// unless Accounted is true.
+	Unknown int `json:"unknown"`
+	// Unsettled says that the lease has ended, and keeps its scope closed: no scope is Open while it has
+	// such a lease (I6). An unclean end sets it, unless the policy is free and no process of the holder is
+	// known to run on. A reset that is due or is retried sets it too. It is cleared when the node reports
+	// that nothing is left, when a reset has succeeded, and when the scope is reopened.
 	Unsettled bool `json:"unsettled"`
-	// Accounted: its node has reported what it left; the evidence is complete.
+	// Accounted says that the evidence of an ended lease is complete, although it may have unknown effects.
+	// A release sets it if the node's journal reaches back to the grant, and so does a later Account. It is
+	// also set where no report is needed: at the end of a keep, and at a clean end that only leaves a reset.
 	Accounted bool `json:"accounted"`
-	Confirm   bool `json:"confirm"` // every effect is confirmed by the authority before it is sent
+	// Confirm says that the sidecar sends an effect only after the authority has recorded it. The evidence
+	// is then complete without a report. It is the policy's ConfirmEach at the grant. Fixed.
+	Confirm bool `json:"confirm"`
 
-	Lineage string `json:"lineage,omitempty"` // the operation that it belongs to, over several holders
-	Ordinal uint64 `json:"ordinal,omitempty"` // of the request; 0: none
+	// Lineage names the operation that the lease belongs to, over several holders, such as "build-7/test".
+	// It comes from the request, and a keep inherits it. It is empty if there is none. Fixed.
+	Lineage string `json:"lineage,omitempty"`
+	// Ordinal is the number that the request has in the order of its scope, such as a build number. If the
+	// holder succeeds, Record.Ordinal rises to it. 0 means none. Fixed.
+	Ordinal uint64 `json:"ordinal,omitempty"`
 
-	// A newer request may replace it. Once marked it starts no new effect,
-	// settles and releases; after SupersedeUntil it is ended early.
-	Supersedable   bool      `json:"supersedable,omitempty"`
-	SupersededBy   string    `json:"superseded_by,omitempty"` // "kind id" of the newer holder: HolderOf reads it
+	// Supersedable says that a newer request may replace the lease. Fixed.
+	Supersedable bool `json:"supersedable,omitempty"`
+	// SupersededBy is "kind id" of the holder of that newer request, as [HolderOf] reads it. It is empty
+	// until [Facts.Supersede] sets it, and never changes afterwards. The lease still counts. Its holder
+	// starts no new effect unless it MayCleanUp, and has to release.
+	SupersededBy string `json:"superseded_by,omitempty"`
+	// SupersedeUntil is when a superseded lease that is still live begins to drain. It is set once, with
+	// SupersededBy, and is zero until then.
 	SupersedeUntil time.Time `json:"supersede_until"`
 
-	// Marks are further facts. Read them with CurrentMarks, or with a method such as IsRecalled.
+	// Marks are further facts, which can change in any state. A change replaces the map, because the copies
+	// of a lease share it. It is nil if there are none. Read it with CurrentMarks, or with a method such as
+	// IsRecalled.
 	Marks Marks `json:"marks,omitempty"`
 
-	// Labels are the labels that the inventory lists for the device. Only responses to its node have them.
+	// Labels are the labels that the inventory listed for the device when this use of it began. The
+	// authority adds them to its responses to the node. They are empty in a lease that a store returns.
 	Labels device.Labels `json:"labels,omitempty"`
-	// OnUncleanEnd is the present policy of the scope. It is never stored: only responses to its node have it.
+	// OnUncleanEnd is the present policy of the scope. The authority adds it to those responses in which
+	// the node needs it, and never stores it. Empty means that it was not named.
 	OnUncleanEnd OnUncleanEnd `json:"-"`
 }
 
@@ -191,32 +266,58 @@ const (
 	Quarantined ScopeState = "quarantined"
 )
 
-// Record is the row of a scope. It is never deleted (DESIGN 3, Epoch 2).
+// Record is the row of a scope. It is never deleted, so that no epoch is issued twice. A scope without a
+// row counts as one that has only Scope and the state Open. Only the authority writes a record, under the
+// lock of its scope, and all of its times are by the clock of the store.
 type Record struct {
-	Scope  scope.Scope `json:"scope"`
-	Epoch  epoch.Epoch `json:"epoch"` // the highest ever issued
-	State  ScopeState  `json:"state"`
-	Reason string      `json:"reason"` // why it is not open
-	// Forgotten: it had a data loss or its records contradict each other, so holders that no record
-	// names may have acted. Only somebody who has checked the scope can reopen it.
+	// Scope is the key of the row. It never changes.
+	Scope scope.Scope `json:"scope"`
+	// Epoch is the highest fencing token that was issued for the scope. It never falls (I2). Each grant
+	// raises it. So do a force release, the end of a delegation, and a node's proof of a grant that the
+	// store has lost. It can therefore be above the epoch of the present holder. 0 means that the store
+	// knows of no grant.
+	Epoch epoch.Epoch `json:"epoch"`
+	// State says whether work may be granted, which needs Open. It is never Open while Forgotten is true or
+	// a lease is Unsettled (I6). It does not say whether the scope is held: only the leases do. After a
+	// takeover from another site, an Open row can count as Blocked: read it through [Facts.Seen].
+	State ScopeState `json:"state"`
+	// Reason tells users why the scope is not open. It is empty while the scope is Open. It can change while
+	// the scope stays closed, for example when a node reports its effects.
+	Reason string `json:"reason"`
+	// Forgotten says that a holder may have acted of which the store has no lease. It is set by a data loss,
+	// by the proof of a lost grant, and when records contradict each other. To settle the known leases is
+	// then not enough. The scope opens when all nodes have reported, when it is reconciled, or after a reset
+	// under a new lease. Every reopening clears it.
 	Forgotten bool `json:"forgotten"`
-	// ForgottenAt is when that was found out last: earlier reports of nodes do not count.
+	// ForgottenAt is when Forgotten was set, or the time of the data loss that is its cause. Earlier reports
+	// of nodes do not count. A further data loss moves it, so that all nodes must report again. It is zero
+	// unless Forgotten is true.
 	ForgottenAt time.Time `json:"forgotten_at"`
-	// Ordinal is the highest of a request that succeeded: a lower one is
-	// outdated, however it waits (FC-38).
+	// Ordinal is the highest ordinal of a request that has succeeded. A request with a lower one is rejected
+	// as outdated, unless it is a rollback (FC-38). It falls only when an operator lowers it, at this site or
+	// at another one. 0 means that no ordinal is outdated.
 	Ordinal uint64 `json:"ordinal,omitempty"`
-	// OrdinalEpoch is OrdinalState.Epoch; 0: unknown. A replica of 0.3 would reject it in a check-in.
+	// OrdinalEpoch is the epoch of the last success, or after a lowering the last epoch that it takes back.
+	// It tells a merge of two histories whether a lowering applies to Ordinal. 0 means unknown, so read it
+	// through OrdinalState. It is not in the JSON, because a replica of 0.3 would reject such a check-in.
 	OrdinalEpoch epoch.Epoch `json:"-"`
-	// Lowering is the last one of Ordinal.
+	// Lowering is the last lowering of Ordinal. It stays, so that a late report of a success that it has
+	// taken back does not raise Ordinal again. It is zero if there was none.
 	Lowering Lowering `json:"lowering,omitzero"`
-	// Listing is what the inventory said about a device at its grant. For the queue of devices it names
-	// the inventory in force. It also remembers a name that no inventory has listed.
-	// The rules of leases only preserve it.
+	// Listing belongs to the authority's inventory of devices, and the rules of this package only preserve
+	// it. It is empty, except in three cases:
+	//
+	//   - For a device that is in use or closed: its entry in the inventory when that use began. It is
+	//     cleared when the device is open and free again.
+	//   - For a device name that no inventory had listed at its first grant: a note of that.
+	//   - For the queue of a tenant's devices: the version of the inventory in force.
 	Listing string `json:"listing,omitempty"`
-	// Queued is how many wait for the scope, parked ones too.
+	// Queued counts the requests that wait for the scope, parked ones too. It changes in the transaction in
+	// which a request joins or leaves the queue.
 	Queued int `json:"queued,omitempty"`
-	// DueAt is when the scope's waiters must be checked again although
-	// nothing ends there; zero: never (I9).
+	// DueAt is when the authority must look at the queue and the reservations of the scope again, although
+	// no lease ends (I9). Each transaction that serves the queue sets it anew. A time in the past means at
+	// once, and zero means never.
 	DueAt time.Time `json:"due_at"`
 }
 
