@@ -29,8 +29,9 @@ func (n *claims) handleAcquired(a *lease.Answer) {
 		if h := n.holds.findInStage(l.ID, asked); h != nil {
 			// A set that is newer than the response may have lacked the lease. And only a claim or a set
 			// says how long a lease with a limit lasts.
-			h.live = l.State == lease.Live && n.versions.Applied.Before(a.Version) && l.MaxUntil.IsZero()
-			h.livePolicy = h.request.policyOfLiveGrant(l)
+			if l.State == lease.Live && n.versions.Applied.Before(a.Version) && l.MaxUntil.IsZero() {
+				h.live = &liveGrant{policy: h.request.policyOfLiveGrant(l)}
+			}
 			n.recordGrant(h, l, a.Version, a.Detail)
 		}
 		l.State = lease.Granted // nothing has run under it, if it is a stray one
@@ -136,7 +137,7 @@ func (n *claims) onHoldStored(id string, err error) {
 	switch {
 	case err != nil:
 		n.requests.failRequest(h.request, ownership.Refused, n.records.writeError, nil)
-	case h.live:
+	case h.live != nil:
 		n.openLiveGrant(h)
 	default:
 		h.setStage(claiming)
@@ -149,7 +150,7 @@ func (n *claims) onHoldStored(id string, err error) {
 // later waits at least that long, or for this node's confirmation.
 func (n *claims) openLiveGrant(h *hold) {
 	n.markClaimed(h)
-	n.suspension.notePolicy(h, h.livePolicy)
+	n.suspension.notePolicy(h, h.live.policy)
 	if !n.trust.isCertain() || n.limits.pending[h] {
 		n.heartbeat.sendSoon()
 		return
@@ -353,7 +354,7 @@ func (n *requests) forgetCovers(r *request, c *AcquireCommand) {
 func (h *hold) isCoverEnough() bool {
 	r := h.request
 	mattersAfterReboot := r.Binding.Work != "" || r.isDetached() || r.CommandID != ""
-	return h.live && r.covers == coversStored && !mattersAfterReboot
+	return h.live != nil && r.covers == coversStored && !mattersAfterReboot
 }
 
 // policyOfLiveGrant returns what follows an unclean end of a lease that needs no claim, or "" if that is unknown.

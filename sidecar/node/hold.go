@@ -12,62 +12,141 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// hold is one scope of a request.
+// hold is one scope of a request, from the caller's Start until the node forgets it. It has at most one
+// lease at a time. Several holds have the same lease if their requests are nested.
 type hold struct {
-	number  uint64 // orders the holds of a node
+	// number orders the holds of this process by age. It begins at 1, and never changes.
+	number uint64
+	// request lists the hold among its holds. It is never nil, and never changes.
 	request *request
-	wanted  Ask
-	stage   stage
-	term    ownership.Term // without what the Trust adds
+	// wanted is what the request asks of this scope. If it asks for any device, Scope is the queue of devices
+	// while there is no grant, and the chosen device while there is one. Nothing else of it changes. After a
+	// restart it has only Scope.
+	wanted Ask
+	// stage says what the hold waits for. Only setStage changes it.
+	stage stage
+	// term is what the caller and the gate are told. Its Key never changes. While the hold is renewed, term
+	// lacks the deadlines and the doubt of the session, so read it through holds.currentTerm. A change is
+	// published only after holds.markChanged.
+	term ownership.Term
+
 	grant
 	endState
 }
 
-// grant is what a hold knows of its lease. A request that is made again begins without one.
+// grant is what a hold knows of its lease. holds.assignLease sets it, and holds.unassignLease zeroes it, so
+// a request that is sent again begins without one. A nested hold begins with a copy of the grant that it shares.
 type grant struct {
-	lease       string           // chosen before the request is sent
-	version     lease.SetVersion // an older set cannot have the lease yet
-	since       time.Time
-	limit       boottime.Instant // its latest deadline; zero: none
-	limitedBy   string           // what sets that limit, if the authority has said so
-	reliance    reliance
-	options     LeaseOptions
-	live        bool               // it needs no claim
-	livePolicy  lease.OnUncleanEnd // with live; empty: the authority has named none
-	shared      bool               // the lease was another hold's before
-	fromRestart bool               // the lease is from the previous process
-	suspended   bool               // it has outlasted its hard deadline
-	sealed      *SealedGrant       // nil: this process has no receipt for the lease
-	delegation  *delegation        // under which this node has granted the lease; nil: the authority has
+	// lease is the id of the lease. The node chooses it before it sends the request, so it does not show
+	// that anything was granted: isGranted does. holds.byLease lists the hold under it. It is empty before an
+	// attempt is sent, and after the hold has given its lease up.
+	lease string
+	// version is the set version with which the node learned of the grant, or of the conversion of a use.
+	// An older set may lack the lease, and does not end it. It is zero before the grant, and in a restored hold.
+	version lease.SetVersion
+	// since is the lease's AcquiredAt, from the grant or the last set. It is only shown to users. It is zero
+	// before the grant, and after a restart until the first set.
+	since time.Time
+	// limit is the hard deadline that follows from the lease's own limit. No heartbeat moves it. The response
+	// to the claim gives a first value, and each set that lists the lease replaces it. Zero means that there is
+	// no limit, or that none is known yet: see limits.pending.
+	limit boottime.Instant
+	// limitedBy tells users which reservation sets that limit. It comes with the response that grants the
+	// lease, and is empty if that names none, or if a set has brought the grant.
+	limitedBy string
+	// reliance becomes renewed when the gate opens, or when the hold is restored. A later value is final for
+	// this lease: the node never relies on it again.
+	reliance reliance
+	// options are those with which the lease was requested, also if another hold has requested it. They are
+	// set with lease, except for Protected, which the grant sets. They do not change afterwards.
+	options LeaseOptions
+	// live is set with a grant whose gate may open without a claim. It is nil for any other grant, and also
+	// for a live lease that has a limit of its own, or that a set has brought or overtaken.
+	live *liveGrant
+	// shared says that the hold has got its lease from a hold around it, and not by a grant. It stays true when
+	// that hold ends.
+	shared bool
+	// fromRestart says that the previous process has acquired the lease. It stays true after a set has
+	// confirmed the lease.
+	fromRestart bool
+	// suspended says that the hold has outlasted the hard deadline of the session, and that its gate admits
+	// nothing. The part suspension sets it at that deadline, and clears it when the hold is confirmed or lost.
+	suspended bool
+	// sealed is the lease with its receipt, by which the node reclaims a grant that a failover has lost. It
+	// comes with the response to the acquire or the claim, and only one with a higher epoch replaces it. It is
+	// nil if this process has no receipt, as in a restored hold.
+	sealed *SealedGrant
+	// delegation is the one under which this node has granted the lease. It stays set when the use is converted
+	// to an ordinary lease, so ask isUse. It is nil if the authority has granted the lease.
+	delegation *delegation
+}
+
+// liveGrant is what a node knows of a grant that needs no claim.
+type liveGrant struct {
+	// policy says what follows an unclean end. For other grants the response to the claim says that. It is
+	// empty if the authority has named none.
+	policy lease.OnUncleanEnd
 }
 
 // reliance says whether the node relies on a lease.
 type reliance uint8
 
 const (
-	unused   reliance = iota // not yet
-	renewed                  // for as long as the session
-	lapsed                   // not any more: its deadlines stay as they are
+	unused   reliance = iota // its gate has not opened yet
+	renewed                  // its deadlines move with those of the session
+	lapsed                   // the node relies on it no longer, and its deadlines stay as they are
 	orphaned                 // its session has ended, so there is nobody to release to
 )
 
-// endState is what is known about the end of a hold.
+// endState is what is known about the end of a hold. It begins as zero, and outlasts the grant. A field that
+// is called stored is in the HoldRecord, and so survives a restart.
 type endState struct {
-	endReason       lease.EndReason // the reason that its release gives
-	ending          Ending
-	sharerSucceeded bool   // a hold that has left its lease has succeeded
-	unfenced        bool   // the gate is known to have admitted no request under its lease
-	keeps           bool   // its release asks for a keep
-	noHandOnReason  string // why the scope was not handed on
-	reset           Reset  // the outcome of its reset hook
-	refusedAt       uint64 // number of the last message before its release was rejected; 0 once a later set lists the lease
-	activity        activity
-	graceUntil      boottime.Instant // by then this process has read a release that arrived while it was paused
-	callerLeft      bool             // the caller needs to learn nothing more
-	waitingRelease  *Ending          // its caller has asked for it while the hold was suspended
-
-	// These are for the history of the scope. They are not stored, so a restart makes them unknown.
-	jobResult  lease.JobResult
+	// endReason is the reason that the release gives to the authority. It is empty until a hold with a lease
+	// ends. It is then Released if the caller has released the hold, and otherwise CallerGone. It is also
+	// CallerGone for an heir that has never used the scope, and after an interrupted reset hook.
+	endReason lease.EndReason
+	// ending has the options of the caller's release, and is zero without one. A retry with options replaces
+	// them, until the caller's work has stopped. The node clears HandOnTo if the heir is gone. Result is
+	// always zero: jobResult has it. Succeeded and HandOnTo are stored.
+	ending Ending
+	// sharerSucceeded says that another hold of the same lease has succeeded, and has ended before this one.
+	// The release then reports a success, however this hold ends. It is never cleared, and is stored.
+	sharerSucceeded bool
+	// unfenced says that the gate has admitted no request under the lease. It comes with the count of effects
+	// before the release. False can also mean that this is not known.
+	unfenced bool
+	// keeps says that the release asks to keep the scope for the pipeline. It is set with ending, if the request
+	// has KeepFor, and the caller has succeeded and names no heir. It is stored.
+	keeps bool
+	// noHandOnReason tells the caller why the scope was not handed on to the heir that it has named. It is set
+	// during the release, and is empty if nothing has prevented that.
+	noHandOnReason string
+	// reset is the outcome of the reset hook. It is zero until the hook has ended or was interrupted, and
+	// without a hook. Processes of the hook may still run when it is set.
+	reset Reset
+	// refusedAt is the number of the last message that the node had sent when it learned that the heir is gone.
+	// The authority may have accepted an earlier copy of that release, and lost it in a restore. So while it is
+	// not 0, the reset hook does not start, and the lease is not reclaimed. A set that was fetched later and
+	// lists the lease clears it.
+	refusedAt uint64
+	// activity is what is known of the caller's work. It begins as working, also for a caller without work, and
+	// only rises.
+	activity activity
+	// graceUntil is set when a hold whose work may still run is lost at its deadline. This process may have been
+	// paused, and a release may be unread. So a caller that leaves does not count as stopped before this time.
+	// It has nothing to do with the grace of the session. Zero means no such wait.
+	graceUntil boottime.Instant
+	// callerLeft says that the caller has released the hold or is gone. A lost hold is then forgotten as soon as
+	// it has no lease, because nobody has to learn of the loss. It is never cleared.
+	callerLeft bool
+	// waitingRelease has the options of the last release that was rejected because the hold was suspended, or is
+	// nil. The caller retries that release. It is stored, and after a restart the node retries it instead.
+	waitingRelease *Ending
+	// jobResult is the first known result that the caller has reported, or that of another hold which has left
+	// the lease. It is only for the history of the scope. Zero means unknown, as after a restart.
+	jobResult lease.JobResult
+	// sentWrites counts the writes under the lease, and comes together with unfenced. It is only for the history
+	// of the scope. Zero means unknown.
 	sentWrites lease.WriteCount
 }
 

@@ -99,7 +99,12 @@ func (n *uses) beginUse(d *delegation, h *hold) {
 	d.use = granted.ID
 	h.request.callerClaimed = true
 	d.next++
-	n.holds.assignLease(h, grant{lease: granted.ID, options: h.requestedOptions(), live: true, livePolicy: lease.FreeAfter, delegation: d})
+	n.holds.assignLease(h, grant{
+		lease:      granted.ID,
+		options:    h.requestedOptions(),
+		live:       &liveGrant{policy: lease.FreeAfter},
+		delegation: d,
+	})
 	n.claims.recordGrant(h, &granted, d.version, "")
 	n.setUseTimer(h)
 }
