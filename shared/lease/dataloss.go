@@ -311,6 +311,9 @@ func (c Case) Contradiction() string {
 	return ""
 }
 
+// actionQuarantined is the audit action of a scope that goes to quarantine, for any cause.
+const actionQuarantined = "scope-quarantined"
+
 // Quarantine closes a scope whose records contradict each other: its leases
 // end early and only an operator with the right to administer may reconcile it. Its
 // epoch is put above every one that was seen.
@@ -323,5 +326,5 @@ func (f Facts) Quarantine(p Policy, c Case, why string) Change {
 	for _, l := range c.Leases {
 		ch = ch.merge(f.endOrDrainLease(p, c.Apply(ch), l, DoublyOwned, why))
 	}
-	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, "scope-quarantined", why))
+	return ch.merge(f.closeScopeAsForgotten(c.Apply(ch), Quarantined, actionQuarantined, why))
 }

@@ -49,11 +49,12 @@ func (f Facts) evidenceFromEffects(l Lease, effects []effect.Effect) []Evidence 
 // ever moves from open to Unknown to an outcome, so a delayed report cannot
 // undo an outcome (I7).
 func (e Evidence) Newer(stored Evidence) bool {
-	return certaintyRank(e.Effect.State) > certaintyRank(stored.Effect.State)
+	return Certainty(e.Effect.State) > Certainty(stored.Effect.State)
 }
 
-// certaintyRank orders the states of an effect by what is known of it.
-func certaintyRank(s effect.State) int {
+// Certainty ranks the states of an effect by how much is known. Stores keep it beside the state,
+// and overwrite only rows with a lower rank.
+func Certainty(s effect.State) int {
 	switch s {
 	case effect.Planned, effect.Started:
 		return 0
@@ -66,10 +67,6 @@ func certaintyRank(s effect.State) int {
 	}
 	return -1
 }
-
-// Certainty ranks the states of an effect by how much is known. Stores keep it beside the state,
-// and overwrite only rows with a lower rank.
-func Certainty(s effect.State) int { return certaintyRank(s) }
 
 // AccountRequest is the report of a node about a lease of its own that ended without a
 // receipt. The gate is closed and nothing is in flight; Quiescence holds what the journal
@@ -93,8 +90,8 @@ func Account(f Facts, p Policy, c Case, r AccountRequest) (Change, Answer) {
 	if refused := f.Speaks(s, r.Session, r.Nonce); refused != nil {
 		return Change{}, *refused
 	}
-	if r.Quiescence.Unknown < 0 {
-		return Change{}, newRejection(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", r.Quiescence.Unknown))
+	if refused := r.Quiescence.checkFields(); refused != nil {
+		return Change{}, *refused
 	}
 	ch := f.Settle(p, c)
 	c = c.Apply(ch)
@@ -225,8 +222,7 @@ func (f Facts) recordFoundOrdinal(c Case, e Evidence) Change {
 	}
 	ch := c.Scope.recordSuccess(l.Ordinal, l.Epoch)
 	if ch.Scope != nil && ch.Scope.Ordinal > c.Scope.Ordinal {
-		reason := fmt.Sprintf("ordinal %d has succeeded; the highest known was %d", l.Ordinal, c.Scope.Ordinal)
-		ch.Audit = []Audit{f.newAuditLine(e.Observation.By, ActionOrdinalRecorded, l, reason)}
+		ch.Audit = f.auditRecordedOrdinal(e.Observation.By, c.Scope, l)
 	}
 	return ch
 }
@@ -257,7 +253,7 @@ func (l *Lease) clearSurvivors() {
 // report that arrives after the receipt or the account changes nothing.
 func (f Facts) recordSurvivors(c Case, s Session, r ResultRequest) (Change, Answer) {
 	leases := slices.Concat(c.Leases, c.Unsettled)
-	i := slices.IndexFunc(leases, func(l Lease) bool { return l.ID == r.Lease && l.Epoch == r.Epoch && l.Node == s.Node })
+	i := slices.IndexFunc(leases, func(l Lease) bool { return r.namesLease(l, s.Node) })
 	if i < 0 || leases[i].Accounted || leases[i].Survivors() == r.Survivors {
 		return Change{}, Answer{Code: AlreadyEnded, Epoch: c.Scope.Epoch, Detail: "the report on lease " + r.Lease + " changes nothing"}
 	}

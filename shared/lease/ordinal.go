@@ -83,6 +83,13 @@ func (f Facts) auditRollback(r AcquireRequest, rec Record, l Lease) []Audit {
 	return []Audit{f.newAuditLine(l.Holder.String(), ActionOrdinalPassed, l, reason)}
 }
 
+// auditRecordedOrdinal returns the line for a success of l that no release has recorded. before is the
+// record without that success.
+func (f Facts) auditRecordedOrdinal(by string, before Record, l Lease) []Audit {
+	reason := fmt.Sprintf("ordinal %d has succeeded; the highest known was %d", l.Ordinal, before.Ordinal)
+	return []Audit{f.newAuditLine(by, ActionOrdinalRecorded, l, reason)}
+}
+
 // Lowering records that an operator has lowered the ordinal of a scope. The zero value says that none has.
 type Lowering struct {
 	// Successes up to Epoch are taken back. Every later grant has a higher epoch.

@@ -52,7 +52,7 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (C
 		return Change{}, newRejection(SessionUnknown, unknownSessionDetail(r.Session))
 	}
 	if s.Nonce != r.Nonce {
-		return Change{}, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+r.Session)
+		return Change{}, s.resumedAnswer()
 	}
 	l, ok := c.findLease(r.Ref)
 	if !ok {
@@ -101,16 +101,18 @@ func (f Facts) releaseLease(p Policy, c Case, r ReleaseRequest, hookRan bool) (C
 }
 
 func (r ReleaseRequest) checkFields() *Answer {
-	var a Answer
-	switch {
-	case r.Why != Released && r.Why != CallerGone && r.Why != HandedOff:
-		a = newRejection(InvalidRequest, fmt.Sprintf("why %q: must be %s, %s or %s", r.Why, Released, CallerGone, HandedOff))
-	case r.Quiescence.Unknown < 0:
-		a = newRejection(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", r.Quiescence.Unknown))
-	default:
-		return nil
+	if r.Why != Released && r.Why != CallerGone && r.Why != HandedOff {
+		detail := fmt.Sprintf("why %q: must be %s, %s or %s", r.Why, Released, CallerGone, HandedOff)
+		return new(newRejection(InvalidRequest, detail))
 	}
-	return &a
+	return r.Quiescence.checkFields()
+}
+
+func (q Quiescence) checkFields() *Answer {
+	if q.Unknown < 0 {
+		return new(newRejection(InvalidRequest, fmt.Sprintf("unknown effects %d: must not be negative", q.Unknown)))
+	}
+	return nil
 }
 
 func joinDetail(a, b string) string {
@@ -137,6 +139,11 @@ type ResultRequest struct {
 	Survivors string
 }
 
+// namesLease reports whether r is about l, and l is a lease of the node that has sent r.
+func (r ResultRequest) namesLease(l Lease, node string) bool {
+	return l.ID == r.Lease && l.Epoch == r.Epoch && l.Node == node
+}
+
 // RecordResult records the ordinal of a lease, and quarantines its scope after a failed reset, as the
 // release would have done (DESIGN 5.9). It ends no lease and opens no scope. A failed reset no longer
 // counts once its lease is settled and the scope was granted again. A retry answers AlreadyEnded.
@@ -152,11 +159,11 @@ func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) 
 	case s.ID == "":
 		return Change{}, newRejection(SessionUnknown, unknownSessionDetail(r.Session))
 	case s.Nonce != r.Nonce:
-		return Change{}, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+r.Session)
+		return Change{}, s.resumedAnswer()
 	case r.Survivors != "":
 		return f.recordSurvivors(c, s, r)
 	}
-	isOwn := func(l Lease) bool { return l.ID == r.Lease && l.Epoch == r.Epoch && l.Node == s.Node }
+	isOwn := func(l Lease) bool { return r.namesLease(l, s.Node) }
 	isOpenOrUnsettled := slices.ContainsFunc(c.Leases, isOwn) || slices.ContainsFunc(c.Unsettled, isOwn)
 	if refused := f.Elsewhere(c.Scope.Scope); refused != nil && !isOpenOrUnsettled {
 		return Change{}, *refused
@@ -165,10 +172,9 @@ func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) 
 	by := "node " + s.Node
 	rec := c.Scope
 	if r.Ordinal > rec.Ordinal && !rec.Lowering.TakesBack(r.Epoch) {
-		l := Lease{ID: r.Lease, Scope: rec.Scope, Node: s.Node, Epoch: r.Epoch}
-		reason := fmt.Sprintf("ordinal %d has succeeded; the highest known was %d", r.Ordinal, rec.Ordinal)
+		l := Lease{ID: r.Lease, Scope: rec.Scope, Node: s.Node, Epoch: r.Epoch, Ordinal: r.Ordinal}
 		ch = rec.recordSuccess(r.Ordinal, r.Epoch)
-		ch.Audit = []Audit{f.newAuditLine(by, ActionOrdinalRecorded, l, reason)}
+		ch.Audit = f.auditRecordedOrdinal(by, rec, l)
 	}
 	isRetried := p.ResetHook == HealingHook && (rec.State == Blocked || isOpenOrUnsettled)
 	hasFailedLast := r.ResetFailed != "" && (isOpenOrUnsettled || r.Epoch >= rec.Epoch)

@@ -67,13 +67,18 @@ func (f Facts) openAfterReset(c Case, by string) Change {
 	due := filter(c.Unsettled, Lease.IsResetDue)
 	wasOnlyDue := len(due) > 0 && len(due) == len(c.Unsettled)
 	if wasOnlyDue && !c.Scope.Forgotten {
-		last := slices.MaxFunc(due, func(a, b Lease) int { return a.EndedAt.Compare(b.EndedAt) })
+		last := findLastEnded(due)
 		c.Scope.Reason = ""
 		if last.Purpose != Clean { // that one only stands in for an unknown use
 			why += " after " + last.Holder.String()
 		}
 	}
 	return f.openScope(c, by, "scope-cleaned", why)
+}
+
+// findLastEnded needs at least one lease.
+func findLastEnded(ended []Lease) Lease {
+	return slices.MaxFunc(ended, func(a, b Lease) int { return a.EndedAt.Compare(b.EndedAt) })
 }
 
 // overlapsEndOf reports whether other, which is unsettled, ended while l was held. No lease to
@@ -101,7 +106,7 @@ func (f Facts) quarantineAfterFailedReset(c Case, by, why string) Change {
 	rec := c.Scope
 	rec.State = Quarantined
 	rec.Reason = fmt.Sprintf("the reset hook on %s failed: %s", by, strings.TrimSpace(why))
-	line := f.newAuditLine(by, "scope-quarantined", Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)
+	line := f.newAuditLine(by, actionQuarantined, Lease{Scope: rec.Scope, Epoch: rec.Epoch}, rec.Reason)
 	return Change{Scope: &rec, Audit: []Audit{line}}
 }
 
@@ -306,7 +311,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 	if slices.ContainsFunc(c.Promises, isDrain) {
 		return &Answer{Code: Rejected, Reason: ScopeDrained, Epoch: c.Scope.Epoch, Detail: "a failed reset is not retried during a drain"}
 	}
-	last := slices.MaxFunc(failed, func(a, b Lease) int { return a.EndedAt.Compare(b.EndedAt) })
+	last := findLastEnded(failed)
 	doublings := min(countAttempts(failed)-1, maxResetAttempts)
 	pause := min(firstResetPause<<doublings, longestResetPause)
 	retryAt := last.EndedAt.Add(pause)

@@ -156,7 +156,7 @@ func Heartbeat(f Facts, s Session, b Beat) (Session, Answer) {
 	case s.End != SessionOpen:
 		return s, s.endedAnswer()
 	case s.Nonce != b.Nonce:
-		return s, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
+		return s, s.resumedAnswer()
 	}
 	s.ExpiresAt = f.Now.Add(s.TTL)
 	isAheadOfStore := s.Version(f.Generation).Before(b.Applied)
@@ -187,7 +187,7 @@ func Close(f Facts, s Session, nonce string) (Change, Answer) {
 	case s.End != SessionOpen:
 		return Change{}, Answer{Code: AlreadyEnded, Detail: string(s.End)}
 	case s.Nonce != nonce:
-		return Change{}, newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
+		return Change{}, s.resumedAnswer()
 	}
 	s.End, s.EndedAt = SessionClosed, f.Now
 	return Change{Sessions: []Session{s}}, Answer{Code: Done}
@@ -242,4 +242,9 @@ func (s Session) endedAnswer() Answer {
 		reason = NodeRevoked
 	}
 	return newRejection(reason, fmt.Sprintf("session %s was %s", s.ID, s.End))
+}
+
+// resumedAnswer is the refusal for a process whose session another one has resumed.
+func (s Session) resumedAnswer() Answer {
+	return newRejection(WrongNonce, "another process of node "+s.Node+" resumed session "+s.ID)
 }
