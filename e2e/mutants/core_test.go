@@ -31,7 +31,7 @@ func core() []mutant {
 		{"a receipt does not move the time of a cut (I6)", "shared/lease/dataloss.go", "if rec.ForgottenAt.IsZero() {", "if true {", story("restore-revoke-and-receipt")},
 		{"no report is final while a lost command may act (I6)", "sidecar/node/node.go", "s.Working == 0 && ", "", story("restore-under-a-paused-command")},
 		{"a hold is stored before it is claimed", "sidecar/node/claims.go", "h.toRecord(), n.accounts.startCover(h))", "n.accounts.startCover(h))", story("quick-restart")},
-		{"a hold that was not stored is refused", "sidecar/node/claims.go", "case err != nil:", "case false:", story("full-disk")},
+		{"a hold that was not stored is refused", "sidecar/node/claims.go", "case err != nil:\n\t\tn.requests.failRequest(", "case false:\n\t\tn.requests.failRequest(", story("full-disk")},
 		{"a late answer to a claim opens nothing (FC-92)", "sidecar/node/claims.go", "if !n.trust.isFresh(p) {", "if false {", node + " -run=TestFC92_ARepeatedAnswer"},
 		{"a gate opens only under a certain session", "sidecar/node/claims.go", "h.stage == ready && n.trust.isCertain()", "h.stage == ready", node + " -run=TestAGrantWaitsForACertain"},
 		{"a caller that stands still gets nothing (FC-15)", "sidecar/node/claims.go", "if !r.Claims || r.callerClaimed {", "if true {", story("paused-waiter")},

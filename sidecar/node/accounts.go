@@ -179,6 +179,12 @@ func (n *accounts) forgetLease(id string) {
 	n.records.addChanges(DeleteCover(id))
 }
 
+func (n *accounts) forgetLeases(ids []string) {
+	for _, id := range ids {
+		n.forgetLease(id)
+	}
+}
+
 func (n *accounts) onSessionEnded() { clear(n.inFlight) }
 
 const maxPollInterval = 10 * time.Minute

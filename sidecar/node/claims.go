@@ -302,10 +302,11 @@ const (
 // because of its reset. And a caller may be paused by now if its request has waited on this node (FC-15).
 func (n *requests) mayBeGrantedLive(r *request) bool {
 	needsClaim := func(h *hold) bool { return h.wanted.Scope.Kind() == scope.Device || h.wanted.Reservation != "" }
-	isWork := cmp.Or(r.Purpose, lease.Work) == lease.Work
 	isFresh := !n.hasPassed(r.startedAt.Add(autoClaimWindow))
-	return isWork && isFresh && !slices.ContainsFunc(r.sent, needsClaim)
+	return r.isForWork() && isFresh && !slices.ContainsFunc(r.sent, needsClaim)
 }
+
+func (r *request) isForWork() bool { return cmp.Or(r.Purpose, lease.Work) == lease.Work }
 
 func (n *requests) storeCovers(r *request) {
 	r.covers = storingCovers
@@ -320,17 +321,15 @@ func (n *requests) storeCovers(r *request) {
 // onCoversStored sends the attempt, unless it has ended meanwhile. After a failed write its grant needs a claim.
 func (n *requests) onCoversStored(stored continuation, err error) {
 	r := n.byID[stored.request]
-	if r == nil || err != nil {
-		for _, id := range stored.covered {
-			n.accounts.forgetLease(id)
-		}
-	}
-	if r == nil {
+	switch {
+	case r == nil:
+		n.accounts.forgetLeases(stored.covered)
 		return
-	}
-	r.covers = coversStored
-	if err != nil {
+	case err != nil:
+		n.accounts.forgetLeases(stored.covered)
 		r.covers = noCovers
+	default:
+		r.covers = coversStored
 	}
 	n.sendAttempt(r)
 }

@@ -42,7 +42,7 @@ type grant struct {
 	// attempt is sent, and after the hold has given its lease up.
 	lease string
 	// version is the set version with which the node learned of the grant, or of the conversion of a use.
-	// An older set may lack the lease, and does not end it. It is zero before the grant, and in a restored hold.
+	// An older set may lack the lease, and does not end it. It is zero before the grant. A restart zeroes it.
 	version lease.SetVersion
 	// since is the lease's AcquiredAt, from the grant or the last set. It is only shown to users. It is zero
 	// before the grant, and after a restart until the first set.
@@ -54,8 +54,8 @@ type grant struct {
 	// limitedBy tells users which reservation sets that limit. It comes with the response that grants the
 	// lease, and is empty if that names none, or if a set has brought the grant.
 	limitedBy string
-	// reliance becomes renewed when the gate opens, or when the hold is restored. A later value is final for
-	// this lease: the node never relies on it again.
+	// reliance becomes renewed when the gate opens, or when the hold is restored. It only rises: once it is
+	// lapsed or orphaned, the node never relies on this lease again.
 	reliance reliance
 	// options are those with which the lease was requested, also if another hold has requested it. They are
 	// set with lease, except for Protected, which the grant sets. They do not change afterwards.
@@ -101,8 +101,8 @@ const (
 // endState is what is known about the end of a hold. It begins as zero, and outlasts the grant. A field that
 // is called stored is in the HoldRecord, and so survives a restart.
 type endState struct {
-	// endReason is the reason that the release gives to the authority. It is empty until a hold with a lease
-	// ends. It is then Released if the caller has released the hold, and otherwise CallerGone. It is also
+	// endReason is the reason that the release gives to the authority. It is empty until the release of a
+	// grant starts. It is then Released if the caller has released the hold, and otherwise CallerGone. It is also
 	// CallerGone for an heir that has never used the scope, and after an interrupted reset hook.
 	endReason lease.EndReason
 	// ending has the options of the caller's release, and is zero without one. A retry with options replaces
@@ -153,6 +153,9 @@ type endState struct {
 func (h *hold) isRenewed() bool { return h.reliance == renewed }
 
 func (h *hold) isGranted() bool { return h.stage != asked && h.term.Lease != "" }
+
+// hasLeaseSucceeded reports whether h has succeeded, or a hold that has left the same lease before it.
+func (h *hold) hasLeaseSucceeded() bool { return h.ending.Succeeded || h.sharerSucceeded }
 
 // carriesSuccess reports whether the release of h says that its ordinal has succeeded. The
 // caller of a lost hold is told of the loss instead.

@@ -137,7 +137,7 @@ func (n *releases) sendRelease(h *hold, q lease.Quiescence) {
 	}
 	q.Partial = q.Partial && h.reliance != unused
 	c := ReleaseCommand{LeaseRef: h.leaseRef(), Why: h.endReason, Quiescence: q, Ending: h.ending}
-	c.Succeeded = c.Succeeded || h.sharerSucceeded
+	c.Succeeded = h.hasLeaseSucceeded()
 	hadCommandOrSteps := h.request.Binding.Work != "" || h.request.Binding.Detach > 0
 	c.Unfenced = h.unfenced && !h.shared && hadCommandOrSteps
 	c.Result = h.jobResult

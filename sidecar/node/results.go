@@ -38,7 +38,7 @@ func (n *results) restoreResults(stored []LeaseResult) {
 
 // storeSuccess stores the ordinal of a hold that has succeeded.
 func (n *results) storeSuccess(h *hold) {
-	if (h.ending.Succeeded || h.sharerSucceeded) && h.options.Ordinal != 0 {
+	if h.hasLeaseSucceeded() && h.options.Ordinal != 0 {
 		r := n.resultOf(h)
 		r.Ordinal = h.options.Ordinal
 		n.putResult(r)

@@ -166,7 +166,7 @@ func (n *sharing) findRemainingSharer(h *hold) *hold {
 // passOnSuccess leaves the success of h to a hold that keeps the lease. The release then records the
 // ordinal, however that hold ends.
 func (n *sharing) passOnSuccess(h, remaining *hold) {
-	if (h.ending.Succeeded || h.sharerSucceeded) && !remaining.sharerSucceeded {
+	if h.hasLeaseSucceeded() && !remaining.sharerSucceeded {
 		remaining.sharerSucceeded = true
 		n.records.putHold(remaining)
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"slices"
 	"strings"
 	"time"
@@ -40,8 +39,7 @@ func (n *uses) isEligible(r *request) bool {
 		return false
 	}
 	plainAsk := Ask{Scope: r.Scope, Units: min(r.Units, 1)}
-	isForWork := cmp.Or(r.Purpose, lease.Work) == lease.Work
-	if r.Ask != plainAsk || !isForWork || n.hasResetHook(r.Scope) {
+	if r.Ask != plainAsk || !r.isForWork() || n.hasResetHook(r.Scope) {
 		return false
 	}
 	return isPrintable(r.Holder.ID) && isPrintable(r.Lineage)
