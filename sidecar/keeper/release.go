@@ -158,7 +158,9 @@ func (k *Keeper) awaitReleased(ctx context.Context, notices <-chan node.Notice, 
 			if !open {
 				return last, nil
 			}
-			if n.Given() && (n.Final || !n.Keeps) || e.NoWait && n.Sent {
+			awaitsKeep := n.Keeps && !n.Final
+			isDone := n.Given() && !awaitsKeep
+			if isDone || (e.NoWait && n.Sent) {
 				if n.Cleaning && e.HandOnTo != "" {
 					n.Reason, n.Detail = ownership.NoSuccessor, "the scope is not handed on: it is reset first, and then goes to the next request in the queue"
 				}
