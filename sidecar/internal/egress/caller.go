@@ -8,7 +8,9 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/pipe"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // errCallerGone is returned when the caller closed its socket before its user could be identified.
@@ -60,4 +62,17 @@ func unixPeerUID(c *net.UnixConn) (uint32, error) {
 		return 0, fmt.Errorf("read peer credentials: %w", err)
 	}
 	return cred.Uid, nil
+}
+
+// IsHolderOrRoot reports whether the user of a caller's socket may send requests under a hold of the user holder.
+func IsHolderOrRoot(caller, holder uint32) bool { return caller == holder || caller == 0 }
+
+// CheckEndedFor returns the refusal that names the end of a hold. That names scope and holder, so it is nil if
+// mayUse rejects the user of the hold. It is also nil if the gate remembers no such hold.
+func CheckEndedFor(g *gate.Gate, key ownership.Key, mayUse func(holder uint32) bool) *gate.Refusal {
+	ended := g.CheckEnded(key)
+	if ended == nil || !mayUse(ended.Term.UID) {
+		return nil
+	}
+	return ended
 }

@@ -1,6 +1,7 @@
 package egress
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"syscall"
@@ -38,4 +39,22 @@ func SetLinger(c any, seconds int) {
 	if t, ok := c.(interface{ SetLinger(int) error }); ok {
 		_ = t.SetLinger(seconds) // a closed socket needs none
 	}
+}
+
+// PeekSocket looks at what the kernel has received, without waiting and without consuming it. It returns
+// true and no error if the peer has ended its half, and nothing is left to read. It fails with
+// syscall.EAGAIN if neither data nor that end has arrived.
+func PeekSocket(c syscall.Conn) (isAtEnd bool, err error) {
+	raw, err := c.SyscallConn()
+	if err != nil {
+		return false, err
+	}
+	var n int
+	var peekErr error
+	err = raw.Control(func(fd uintptr) {
+		var one [1]byte
+		n, _, peekErr = syscall.Recvfrom(int(fd), one[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
+	})
+	err = cmp.Or(err, peekErr)
+	return err == nil && n == 0, err
 }

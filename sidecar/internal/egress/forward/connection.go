@@ -74,8 +74,7 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	if len(w.targets) > 0 && !w.isConnect { // else the request has been read
 		asked, to, refused := w.readConnectRequest(caller.(tcpConn), f.cfg.Clock.Now().Add(headTimeout+f.cfg.MaxPause))
 		if caller, w = asked, to; refused != nil {
-			f.recordRefusal(w, refused)
-			w.rejectCaller(caller, refused)
+			f.recordAndReject(caller, w, refused)
 			return
 		}
 	}
@@ -91,8 +90,7 @@ func (f *Forwarder) serveConn(caller socketConn, w destination) {
 	enableResetOnClose(caller)
 	permit, refused := f.checkUserAndAdmit(caller, w)
 	if refused != nil {
-		f.recordRefusal(w, refused)
-		w.rejectCaller(caller, refused)
+		f.recordAndReject(caller, w, refused)
 		return
 	}
 	life, _, refused := f.effects.Begin(permit, w.newConnectEffect(), egress.RetryPolicy{})
@@ -134,25 +132,15 @@ func (f *Forwarder) passToHandler(caller socketConn, w destination) {
 	case !w.isConnect && isClosedUnused(caller): // no request is lost, so there is nothing to record
 		caller.Close()
 	default:
-		f.recordRefusal(w, refused)
-		w.rejectCaller(caller, refused)
+		f.recordAndReject(caller, w, refused)
 	}
 }
 
 // isClosedUnused reports whether a caller has closed its connection without sending anything. Port checks
 // do that, and so do HTTP clients with a spare connection. The kernel no longer knows their user.
 func isClosedUnused(caller socketConn) bool {
-	raw, err := caller.SyscallConn()
-	if err != nil {
-		return false
-	}
-	isAtEnd := false
-	err = raw.Control(func(fd uintptr) {
-		var one [1]byte
-		n, _, err := syscall.Recvfrom(int(fd), one[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		isAtEnd = n == 0 && err == nil
-	})
-	return err == nil && isAtEnd
+	isAtEnd, _ := egress.PeekSocket(caller) // false after an error
+	return isAtEnd
 }
 
 // checkUserAndAdmit admits only the holder's user, and only while the hold is owned.
@@ -169,18 +157,19 @@ func (w destination) checkCallerUser(caller socketConn) *gate.Refusal {
 	if err != nil {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
 	}
-	if uid != w.uid && uid != 0 {
+	if !egress.IsHolderOrRoot(uid, w.uid) {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "the caller is another user than the holder"}
 	}
 	return nil
 }
 
-// recordRefusal matters because a reset does not tell the caller the reason.
-func (f *Forwarder) recordRefusal(w destination, why *gate.Refusal) {
+// recordAndReject records the refusal first, because a reset does not tell the caller the reason.
+func (f *Forwarder) recordAndReject(caller socketConn, w destination, why *gate.Refusal) {
 	if why.Term.Scope.IsZero() {
 		why.Term = f.cfg.Gate.Term(w.key)
 	}
 	f.effects.Refuse(w.newConnectEffect(), why)
+	w.rejectCaller(caller, why)
 }
 
 // dialAndForward returns when both halves have ended, with nil if they ended cleanly.

@@ -2,6 +2,7 @@ package forward
 
 import (
 	"bufio"
+	"cmp"
 	"net"
 	"net/http"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -100,8 +102,7 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		refused = to.selectTarget(r.RequestURI)
 	}
 	if refused != nil {
-		f.recordRefusal(to, refused)
-		to.rejectCaller(tcp, refused)
+		f.recordAndReject(tcp, to, refused)
 		return
 	}
 	f.serveInBackground(bufferedConn{tcpConn: tcp, read: bufio.NewReader(tcp)}, to)
@@ -134,12 +135,6 @@ func (p Provider) checkMayPassUnread() *gate.Refusal {
 
 // explainEndedHold returns the refusal that names the end of a hold, if the caller is its user, and else noHold.
 func (f *Forwarder) explainEndedHold(caller socketConn, key ownership.Key, noHold *gate.Refusal) *gate.Refusal {
-	ended := f.cfg.Gate.CheckEnded(key)
-	if ended == nil {
-		return noHold
-	}
-	if refused := (destination{uid: ended.Term.UID}).checkCallerUser(caller); refused != nil {
-		return noHold
-	}
-	return ended
+	mayUse := func(holder uint32) bool { return destination{uid: holder}.checkCallerUser(caller) == nil }
+	return cmp.Or(egress.CheckEndedFor(f.cfg.Gate, key, mayUse), noHold)
 }

@@ -16,8 +16,7 @@ func (f *Forwarder) forwardReadOnly(caller socketConn, w destination) {
 		_, refused = f.cfg.Gate.AdmitRead(w.key)
 	}
 	if refused != nil {
-		f.recordRefusal(w, refused)
-		w.rejectCaller(caller, refused)
+		f.recordAndReject(caller, w, refused)
 		return
 	}
 	ctx, cancel := context.WithCancel(f.ending)

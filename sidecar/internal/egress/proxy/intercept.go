@@ -106,8 +106,7 @@ func (p *Proxy) isFromHoldUser(r *http.Request, key ownership.Key) bool {
 		return true
 	}
 	uid, err := lookUpUID()
-	isHolderOrRoot := uid == hold.UID || uid == 0
-	if err == nil && isHolderOrRoot {
+	if err == nil && egress.IsHolderOrRoot(uid, hold.UID) {
 		return true
 	}
 	p.cfg.Log.Warn("the caller is another user than the holder", zap.Stringer("scope", hold.Scope), zap.String("node", p.cfg.Node),

@@ -18,6 +18,7 @@ import (
 	"golang.org/x/net/http/httpguts"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
 // maxHeaderBytes is the size of the heads of one response, in bytes, as in net/http.
@@ -191,17 +192,8 @@ func (c *Conn) isBufferEmpty() bool {
 
 // isSocketSilent reports whether the kernel has received neither data nor the end of the connection.
 func (c *Conn) isSocketSilent() bool {
-	raw, err := c.socket.SyscallConn()
-	if err != nil {
-		return false
-	}
-	silent := false
-	err = raw.Control(func(fd uintptr) {
-		var one [1]byte
-		_, _, err := syscall.Recvfrom(int(fd), one[:], syscall.MSG_PEEK|syscall.MSG_DONTWAIT)
-		silent = errors.Is(err, syscall.EAGAIN)
-	})
-	return err == nil && silent
+	_, err := egress.PeekSocket(c.socket)
+	return errors.Is(err, syscall.EAGAIN)
 }
 
 // limitedReader is the connection as one call reads it.
