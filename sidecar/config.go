@@ -235,8 +235,11 @@ func (c Config) maxPause() time.Duration {
 	if c.Session.Grace == 0 {
 		return 0
 	}
-	return c.Session.TTL + c.Session.Grace
+	return c.longestOutage()
 }
+
+// longestOutage is how long a hold can last without a renewal, with its grace.
+func (c Config) longestOutage() time.Duration { return c.Session.TTL + c.Session.Grace }
 
 // CheckFiles tries what Run will need of the disk, as the user of this process. It
 // reports every problem by its field, and changes nothing.

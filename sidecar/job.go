@@ -3,7 +3,6 @@ package sidecar
 import (
 	"context"
 	"errors"
-	"os"
 	"slices"
 	"sync"
 	"time"
@@ -59,7 +58,7 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	if !s.cfg.Job.Enabled {
 		return s.serve(ctx)
 	}
-	if s.cfg.Job.PIDFile != "" && isPID1() {
+	if s.cfg.Job.PIDFile != "" && observe.IsOwnProgramPID1() {
 		s.close()
 		return errors.New("job.pid_file: the sidecar cannot see the processes of other containers; in Kubernetes, set shareProcessNamespace: true for the pod")
 	}
@@ -76,13 +75,6 @@ func (s *Sidecar) Run(ctx context.Context) error {
 	}
 	end()
 	return errors.Join(<-awaited, err)
-}
-
-// isPID1 reports whether this program is the first process of its PID namespace.
-func isPID1() bool {
-	first, err := os.Stat("/proc/1/exe")
-	own, ownErr := os.Stat("/proc/self/exe")
-	return err == nil && ownErr == nil && os.SameFile(first, own)
 }
 
 // awaitJob blocks until the job has ended and its holds have ended. A job that is still at work keeps its
@@ -204,7 +196,7 @@ func (s *Sidecar) checkMayStillReport() error {
 	switch {
 	case s.uplink.IsRevoked():
 		return errNodeRevoked
-	case s.keeper.Status().ConfirmedAgo >= s.cfg.Session.TTL+s.cfg.Session.Grace:
+	case s.keeper.Status().ConfirmedAgo >= s.cfg.longestOutage():
 		return errGraceOver
 	}
 	return nil

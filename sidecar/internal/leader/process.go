@@ -4,9 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
-	"slices"
-	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
@@ -77,11 +74,10 @@ func checkConnected(c *net.TCPConn) error {
 
 // findSocketHolder returns the oldest process with the socket: between fork and exec a child has it too.
 func findSocketHolder(socket egress.SocketOwner, pids []int) (oldest process, found bool) {
-	link := fmt.Sprintf("socket:[%d]", socket.Inode)
 	for _, pid := range pids {
 		candidate, err := observe.Identify(pid)
 		couldBeOldest := !found || candidate.StartTime < oldest.startTime
-		if err != nil || !couldBeOldest || !hasDescriptor(pid, link) {
+		if err != nil || !couldBeOldest || !observe.HasSocket(pid, socket.Inode) {
 			continue
 		}
 		if candidate.State() == observe.Alive { // else the pid may have been reused
@@ -89,13 +85,4 @@ func findSocketHolder(socket egress.SocketOwner, pids []int) (oldest process, fo
 		}
 	}
 	return oldest, found
-}
-
-func hasDescriptor(pid int, link string) bool {
-	dir := "/proc/" + strconv.Itoa(pid) + "/fd/"
-	entries, _ := os.ReadDir(dir) // the process may have ended, or belong to another user
-	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
-		target, _ := os.Readlink(dir + e.Name()) // it may have been closed
-		return target == link
-	})
 }

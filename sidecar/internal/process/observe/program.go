@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -19,6 +20,31 @@ func Program(pid int) string {
 func IsShell(pid int) bool {
 	shells := []string{"sh", "ash", "bash", "busybox", "dash", "ksh", "ksh93", "mksh", "zsh"}
 	return slices.Contains(shells, filepath.Base(Program(pid)))
+}
+
+// CommandLine returns the arguments of a process, each followed by a NUL. It is "" for one that has ended.
+func CommandLine(pid int) string {
+	line, _ := os.ReadFile(procDir(pid) + "/cmdline")
+	return string(line)
+}
+
+// IsOwnProgramPID1 reports whether the first process of this PID namespace runs the same program as this one.
+func IsOwnProgramPID1() bool {
+	first, err := os.Stat(procDir(1) + "/exe")
+	own, ownErr := os.Stat("/proc/self/exe")
+	return err == nil && ownErr == nil && os.SameFile(first, own)
+}
+
+// HasSocket reports whether a process has the socket with this inode open. It is false for one that has
+// ended, or belongs to another user.
+func HasSocket(pid int, inode uint32) bool {
+	dir := procDir(pid) + "/fd/"
+	link := fmt.Sprintf("socket:[%d]", inode)
+	entries, _ := os.ReadDir(dir)
+	return slices.ContainsFunc(entries, func(e os.DirEntry) bool {
+		target, _ := os.Readlink(dir + e.Name()) // it may have been closed
+		return target == link
+	})
 }
 
 // CatchesSignal reports whether a process has a handler for sig.

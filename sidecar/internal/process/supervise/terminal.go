@@ -1,7 +1,6 @@
 package supervise
 
 import (
-	"fmt"
 	"os"
 	"os/signal"
 	"slices"
@@ -49,8 +48,8 @@ func openTerminal(s Spec) terminal {
 // findEnclosingSupervisor returns the leader of this process group if it was started as the inner supervisor
 // of s will be. This process is then a part of another supervised command.
 func findEnclosingSupervisor(s Spec) int {
-	line, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", unix.Getpgrp())) // the leader may have ended
-	if s.Inner && strings.HasPrefix(string(line), strings.Join(s.Args[:2], "\x00")+"\x00") {
+	line := observe.CommandLine(unix.Getpgrp())
+	if s.Inner && strings.HasPrefix(line, strings.Join(s.Args[:2], "\x00")+"\x00") {
 		return unix.Getpgrp()
 	}
 	return 0
