@@ -14,8 +14,8 @@ type release struct {
 	commit  string // empty for the version of this tree
 }
 
-// releases returns the list, oldest first.
-func releases() []release {
+// listReleases returns the oldest first.
+func listReleases() []release {
 	var all []release
 	for line := range strings.Lines(releaseList) {
 		line = strings.TrimSpace(line)
@@ -30,7 +30,7 @@ func releases() []release {
 
 // treeVersion is the version of these sources.
 func treeVersion() string {
-	all := releases()
+	all := listReleases()
 	return all[len(all)-1].version
 }
 
@@ -58,7 +58,7 @@ func versionOfBuild(listed string, recorded Info) string {
 // release, as 0.2 and 0.3 do. It returns any other text unchanged.
 func WithRelease(software string) string {
 	program, build, _ := strings.Cut(software, "/")
-	for _, r := range releases() {
+	for _, r := range listReleases() {
 		if r.commit == "" {
 			continue
 		}

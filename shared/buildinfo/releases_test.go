@@ -24,6 +24,7 @@ func gitLines(t *testing.T, args ...string) []string {
 	t.Helper()
 	exectest.SkipIfShort(t)
 	if _, err := os.Stat(filepath.Join(root, ".git")); err != nil {
+		require.Empty(t, os.Getenv("CI"), "this test needs a git checkout")
 		t.Skip("needs a git checkout")
 	}
 	out, err := exec.Command("git", append([]string{"-C", root}, args...)...).Output()
@@ -33,7 +34,7 @@ func gitLines(t *testing.T, args ...string) []string {
 
 func TestReleases_AreOrderedAndEndWithThisTree(t *testing.T) {
 	t.Parallel()
-	all := releases()
+	all := listReleases()
 	for i, r := range all {
 		require.Regexp(t, `^v\d+\.\d+\.\d+$`, r.version)
 		if i == len(all)-1 {
@@ -48,7 +49,7 @@ func TestReleases_AreOrderedAndEndWithThisTree(t *testing.T) {
 func TestReleases_AgreeWithGitTags(t *testing.T) {
 	t.Parallel()
 	commits := map[string]string{}
-	for _, r := range releases() {
+	for _, r := range listReleases() {
 		commits[r.version] = r.commit
 	}
 	for _, tag := range gitLines(t, "tag", "--list", "v[0-9]*", "--merged", "HEAD") {
@@ -69,7 +70,7 @@ func TestReleases_AgreeWithGitTags(t *testing.T) {
 func TestReleases_NoOtherFileNamesTheirCommits(t *testing.T) {
 	t.Parallel()
 	const shortestID = 7
-	all := releases()
+	all := listReleases()
 	for _, path := range gitLines(t, "ls-files", "--", ":!shared/buildinfo/releases.txt") {
 		content, err := os.ReadFile(filepath.Join(root, path))
 		if errors.Is(err, fs.ErrNotExist) {
@@ -139,7 +140,7 @@ func TestFromOwnBuild_KeepsTheVersionOfAnotherModule(t *testing.T) {
 
 func TestWithRelease_NamesOnlyAnUnchangedRelease(t *testing.T) {
 	t.Parallel()
-	revision := releases()[2].commit[:shortRevision]
+	revision := listReleases()[2].commit[:shortRevision]
 	named := "forgeyard-sidecar/v0.3.0 (" + revision + ")"
 	require.Equal(t, named, WithRelease("forgeyard-sidecar/v0.0.0-20261229005516-"+revision))
 	require.Equal(t, named, WithRelease("forgeyard-sidecar/unknown ("+revision+")"))
