@@ -62,11 +62,11 @@ func compile(t target, dir string) (build, error) {
 	if err := cmd.Run(); err != nil {
 		return build{}, fmt.Errorf("compile: %w", err)
 	}
-	return identify(build{target: t, dir: dir})
+	return readOrigin(build{target: t, dir: dir})
 }
 
-// identify reads the origin from a program and the list that it embeds, so that packages and programs agree.
-func identify(b build) (build, error) {
+// readOrigin reads a program and the list that it embeds, so that packages and programs agree.
+func readOrigin(b build) (build, error) {
 	programs, err := filepath.Glob(filepath.Join(b.dir, "*"))
 	if err != nil || len(programs) == 0 {
 		return b, fmt.Errorf("no program in %s: %w", b.dir, err)

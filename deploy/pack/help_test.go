@@ -53,7 +53,7 @@ func TestPackagesHaveManPagesAndCompletions(t *testing.T) {
 // packEmptyPrograms returns a folder with the packages of programs that were not compiled.
 func packEmptyPrograms(t *testing.T) string {
 	t.Helper()
-	b, into := build{target: targets()[0], dir: t.TempDir(), origin: origin{at: epoch()}}, t.TempDir()
+	b, into := build{target: targets()[0], dir: t.TempDir(), origin: origin{at: earliestFileTime()}}, t.TempDir()
 	for _, program := range b.programs {
 		if err := os.WriteFile(filepath.Join(b.dir, filepath.Base(program)), nil, 0o700); err != nil {
 			t.Fatal(err)

@@ -22,12 +22,12 @@ type origin struct {
 	version  string    // such as v0.4.0 or v0.4.0-rc.1
 	revision string    // empty without git information
 	modified bool      // the checkout differed from revision
-	at       time.Time // of the commit, or epoch()
+	at       time.Time // of the commit, or earliestFileTime()
 }
 
-// epoch is the time of files where the commit's is unknown. A zip file has no
+// earliestFileTime is for files whose commit time is unknown. A zip file has no
 // earlier one.
-func epoch() time.Time { return time.Date(1980, 1, 1, 0, 0, 0, 0, time.UTC) }
+func earliestFileTime() time.Time { return time.Date(1980, 1, 1, 0, 0, 0, 0, time.UTC) }
 
 // readListedVersion returns the version of the tree from a list of releases.
 func readListedVersion(path string) (string, error) {
@@ -45,7 +45,7 @@ func readListedVersion(path string) (string, error) {
 // originOf combines the listed version with what the go command has recorded in a program.
 // It rejects a tag that contradicts the list.
 func originOf(listed string, info *debug.BuildInfo) (origin, error) {
-	o := origin{version: listed, at: epoch()}
+	o := origin{version: listed, at: earliestFileTime()}
 	for _, s := range info.Settings {
 		switch s.Key {
 		case "vcs.revision":
