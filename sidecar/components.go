@@ -329,7 +329,6 @@ type inspector struct{ s *Sidecar }
 
 var _ uplink.Inspector = inspector{}
 
-// Inspect implements uplink.Inspector.
 func (i inspector) Inspect(q uplink.Question) uplink.Report {
 	r := uplink.Report{State: i.s.keeper.Status().State}
 	for _, e := range i.s.gate.View().Holds {
@@ -362,7 +361,6 @@ func (e journalAdapter) Effects(scope, state string, limit int) []effect.Effect 
 	return e.List(journal.Filter{Scope: scope, State: effect.State(state), Limit: limit})
 }
 
-// Reconcile implements localapi.Effects.
 func (e journalAdapter) Reconcile(r lease.Resolution) {
 	e.Journal.Reconcile(r.Effect, r.Outcome, r.Seen)
 }
@@ -374,7 +372,6 @@ var _ proxy.TokenSigner = (*uplinkSigner)(nil)
 
 var errStarting = fmt.Errorf("%w: the sidecar is starting", keeper.ErrUnreachable)
 
-// Vouch implements proxy.TokenSigner.
 func (n *uplinkSigner) Vouch(ctx context.Context, t ownership.Term) (string, time.Duration, error) {
 	if up := n.up.Load(); up != nil {
 		return up.Vouch(ctx, t)

@@ -24,7 +24,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/measure"
 )
 
-// options are the flags of the program.
 type options struct {
 	rows     string
 	peers    bool

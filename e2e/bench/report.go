@@ -79,7 +79,6 @@ func printTargets(w io.Writer, rows []row, got results, counted map[string]count
 	}
 }
 
-// printCounts prints a line for each operation.
 func printCounts(w io.Writer, counted map[string]counts) {
 	names := []string{roundTrips, transactions, fsyncs, walBytes, sidecarAllocations, authorityAllocations}
 	var lines [][]string
@@ -95,7 +94,6 @@ func printCounts(w io.Writer, counted map[string]counts) {
 	}
 }
 
-// printLimits prints each count beside its limit.
 func printLimits(w io.Writer, counted, limits map[string]counts) {
 	var lines [][]string
 	for _, operation := range sortedKeys(counted) {
@@ -107,7 +105,6 @@ func printLimits(w io.Writer, counted, limits map[string]counts) {
 	measure.Table(w, []string{"operation", "count", "measured", "limit"}, lines)
 }
 
-// printTurns prints all figures of all turns.
 func printTurns(w io.Writer, rows []row, got results) {
 	var lines [][]string
 	for _, r := range rows {

@@ -16,7 +16,6 @@ type Tally struct {
 	struck map[string]int // histories with each fault
 }
 
-// Add counts a history.
 func (t *Tally) Add(h History) {
 	t.Histories++
 	if t.struck == nil {

@@ -116,7 +116,6 @@ func writeFlagList(b *strings.Builder, flags *pflag.FlagSet, otherwise string) {
 // without its size.
 type plainFlag struct{ pflag.Value }
 
-// Type implements pflag.Value.
 func (p plainFlag) Type() string {
 	switch t := p.Value.Type(); t {
 	case "bool":

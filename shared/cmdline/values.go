@@ -22,7 +22,6 @@ type normalizingValue struct {
 	read Reader
 }
 
-// Set implements pflag.Value.
 func (r normalizingValue) Set(text string) error {
 	text, err := r.read(text)
 	if err != nil {

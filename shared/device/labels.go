@@ -27,7 +27,6 @@ type Labels string
 // InvalidError says which label is wrong and what is allowed.
 type InvalidError struct{ Label, Allowed string }
 
-// Error implements error.
 func (e *InvalidError) Error() string { return fmt.Sprintf("label %.100q: %s", e.Label, e.Allowed) }
 
 // NewLabels validates labels. It fails with *InvalidError.

@@ -9,7 +9,6 @@ import (
 // Action says what happened, in the audit log and in metrics.
 type Action string
 
-// The actions.
 const (
 	SiteAdded         Action = "site-added"
 	SiteJoined        Action = "site-joined"
@@ -51,7 +50,6 @@ type Change struct {
 // Reason is why a rule refuses, in a word that programs can match.
 type Reason string
 
-// The reasons.
 const (
 	NoSites     Reason = "no-sites"
 	UnknownSite Reason = "unknown-site"
@@ -73,7 +71,6 @@ type RefusedError struct {
 	Site   string // with OtherSite: the owner
 }
 
-// Error implements error.
 func (e *RefusedError) Error() string { return string(e.Reason) + ": " + e.Detail }
 
 // Refuse returns a *RefusedError.

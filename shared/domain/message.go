@@ -10,7 +10,6 @@ import (
 // Wish is the kind of request about one domain.
 type Wish string
 
-// The kinds of request.
 const (
 	Keep  Wish = ""       // raises and confirms nothing
 	New   Wish = "new"    // asks who owns the domain, and for a new generation

@@ -26,7 +26,6 @@ func (j *JSON) Marshal(v any) ([]byte, error) {
 	return plaintext.JSON(text), err
 }
 
-// NewDecoder implements runtime.Marshaler.
 func (j *JSON) NewDecoder(r io.Reader) runtime.Decoder {
 	return runtime.DecoderFunc(func(v any) error {
 		body, err := io.ReadAll(r)

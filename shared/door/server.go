@@ -95,7 +95,6 @@ type bufferedBody struct {
 	err  error // that it ended with
 }
 
-// Close implements io.Closer.
 func (*bufferedBody) Close() error { return nil }
 
 // Body returns the JSON value of a request without consuming it, or nil if it has none.
@@ -126,7 +125,6 @@ func TooLargeText(limit int64) string {
 // errorReader returns the error that ended a body, or io.EOF.
 type errorReader struct{ err error }
 
-// Read implements io.Reader.
 func (e errorReader) Read([]byte) (int, error) {
 	if e.err == nil {
 		return 0, io.EOF

@@ -33,7 +33,6 @@ func OpenWithin(path string, wait time.Duration) (*File, error) {
 	return &File{db: db}, nil
 }
 
-// Load implements Marks.
 func (f *File) Load(k Key) (m Mark, err error) {
 	err = f.db.View(func(tx *bbolt.Tx) error {
 		m, err = loadMark(tx, k)
@@ -42,7 +41,6 @@ func (f *File) Load(k Key) (m Mark, err error) {
 	return m, err
 }
 
-// Store implements Marks.
 func (f *File) Store(keys []Key, m Mark) error {
 	return f.db.Update(func(tx *bbolt.Tx) error {
 		for _, k := range keys {
@@ -54,7 +52,6 @@ func (f *File) Store(keys []Key, m Mark) error {
 	})
 }
 
-// Close closes the file.
 func (f *File) Close() error { return f.db.Close() }
 
 // CompareTx compares the offered mark with the stored one, and changes nothing. It fails like Judge.

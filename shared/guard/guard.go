@@ -113,17 +113,14 @@ type Memory struct {
 
 var _ Marks = (*Memory)(nil)
 
-// NewMemory makes an empty one.
 func NewMemory() *Memory { return &Memory{marks: map[Key]Mark{}} }
 
-// Load implements Marks.
 func (m *Memory) Load(k Key) (Mark, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.marks[k], nil
 }
 
-// Store implements Marks.
 func (m *Memory) Store(keys []Key, mark Mark) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()

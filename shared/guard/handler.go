@@ -103,7 +103,6 @@ type trackedBody struct {
 	fullyRead atomic.Bool
 }
 
-// Read implements io.Reader.
 func (u *trackedBody) Read(b []byte) (int, error) {
 	n, err := u.ReadCloser.Read(b)
 	if err == io.EOF {
@@ -140,7 +139,6 @@ type HeaderError struct {
 // Unwrap makes errors.Is find ErrMalformed.
 func (e *HeaderError) Unwrap() error { return ErrMalformed }
 
-// Error implements error.
 func (e *HeaderError) Error() string { return "guard: header " + e.Name + ": " + e.Problem }
 
 // SetHeader writes the headers that FromHeader reads: the slots of one lease, and its mark.

@@ -45,7 +45,6 @@ type StaleError struct {
 // Unwrap makes errors.Is find ErrStale.
 func (e *StaleError) Unwrap() error { return ErrStale }
 
-// Error implements error.
 func (e *StaleError) Error() string {
 	return fmt.Sprintf("guard: token %s of %s is below %s, which was accepted before", e.Offered, e.Key, e.Seen)
 }
@@ -61,7 +60,6 @@ type ConflictError struct {
 // Unwrap makes errors.Is find ErrConflict.
 func (e *ConflictError) Unwrap() error { return ErrConflict }
 
-// Error implements error.
 func (e *ConflictError) Error() string {
 	return fmt.Sprintf("guard: token %s of %s came with lease %s and before with lease %s", e.Epoch, e.Key, e.Offered, e.Seen)
 }

@@ -9,7 +9,6 @@ import (
 // Code is the result of a request.
 type Code string
 
-// The codes.
 const (
 	Begun       Code = "begun"       // the caller must execute it, and then Complete it
 	Running     Code = "running"     // another caller executes it; Record names the node and the time

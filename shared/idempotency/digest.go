@@ -15,13 +15,10 @@ type Digest [sha256.Size]byte
 
 const digestPrefix = "sha256:"
 
-// String returns the text form.
 func (d Digest) String() string { return digestPrefix + hex.EncodeToString(d[:]) }
 
-// MarshalText implements encoding.TextMarshaler.
 func (d Digest) MarshalText() ([]byte, error) { return []byte(d.String()), nil }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (d *Digest) UnmarshalText(text []byte) error {
 	var err error
 	*d, err = ParseDigest(string(text))

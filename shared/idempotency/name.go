@@ -41,7 +41,6 @@ type InvalidError struct {
 // maxValueInError bounds how much of a refused value an error repeats, in bytes.
 const maxValueInError = 300
 
-// Error implements error.
 func (e *InvalidError) Error() string {
 	value := e.Value
 	if len(value) > maxValueInError {

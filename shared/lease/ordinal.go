@@ -162,7 +162,6 @@ func (r Record) OrdinalState() OrdinalState {
 	return s
 }
 
-// WithOrdinalState returns the record with another ordinal.
 func (r Record) WithOrdinalState(s OrdinalState) Record {
 	r.Ordinal = s.Ordinal
 	r.OrdinalEpoch = s.Epoch

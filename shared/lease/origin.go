@@ -38,7 +38,6 @@ type OriginError struct {
 	Problem string // what is allowed
 }
 
-// Error implements error.
 func (e *OriginError) Error() string { return e.Field + ": " + e.Problem }
 
 // Validate returns an *OriginError for the first invalid field.

@@ -11,7 +11,6 @@ import (
 // that its effects stopped (DESIGN 3, ScopePolicy; I6).
 type OnUncleanEnd string
 
-// The three choices.
 const (
 	ReconcileAfter OnUncleanEnd = "reconcile" // block until an operator has reconciled the scope
 	FreeAfter      OnUncleanEnd = "free"      // grant on: the holder's effects are fenced or harmless
@@ -21,7 +20,6 @@ const (
 // ResetHook says what the nodes have declared about the reset hook of a scope.
 type ResetHook string
 
-// The kinds of reset hooks.
 const (
 	NoResetHook ResetHook = ""
 	PlainHook   ResetHook = "plain"   // a failed reset is final
@@ -31,7 +29,6 @@ const (
 // Requirement says what kind of coordination a scope needs.
 type Requirement string
 
-// The requirements.
 const (
 	None       Requirement = "none"
 	Optimistic Requirement = "optimistic"
@@ -43,7 +40,6 @@ const (
 // modes).
 type Mode string
 
-// The modes.
 const (
 	ModeAllowParallel  Mode = "allow-parallel"  // nobody waits for anybody
 	ModeQueue          Mode = "queue"           // wait in the queue
@@ -52,7 +48,6 @@ const (
 	ModeLatest         Mode = "latest"          // let the holder finish, and replace the waiters
 )
 
-// Modes returns all modes.
 func Modes() []Mode {
 	return []Mode{ModeQueue, ModeCancelPrevious, ModeRejectNew, ModeAllowParallel, ModeLatest}
 }

@@ -259,7 +259,6 @@ func (l Lease) Units() int { return len(l.Slots) }
 // derived from its leases so that they cannot disagree (DESIGN 3, Scope 3).
 type ScopeState string
 
-// The stored scope states.
 const (
 	Open        ScopeState = "open"
 	Blocked     ScopeState = "blocked-for-reconciliation"
@@ -331,7 +330,6 @@ type LockFile struct {
 // SessionEnd says why a session row was ended.
 type SessionEnd string
 
-// The ends of a session.
 const (
 	SessionOpen     SessionEnd = ""
 	SessionClosed   SessionEnd = "closed"   // by its own process, every gate closed: silent at once

@@ -10,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
-// The reasons of reservations.
 const (
 	ScopeFrozen         Reason = "frozen"   // nobody new until a time; Answer.Reservation says who, until when and why
 	ScopeDrained        Reason = "drained"  // nobody new until it is lifted

@@ -128,13 +128,10 @@ func (c *clientCall) SendMsg(request any) error {
 	return nil
 }
 
-// CloseSend implements grpc.ClientStream.
 func (*clientCall) CloseSend() error { return nil }
 
-// Context implements grpc.ClientStream.
 func (c *clientCall) Context() context.Context { return c.ctx }
 
-// RecvMsg implements grpc.ClientStream.
 func (c *clientCall) RecvMsg(into any) error {
 	for {
 		body, err := c.popMessage()

@@ -52,7 +52,6 @@ func NewClient(cfg Config) *Client {
 	return c
 }
 
-// Closed reports whether Close was called.
 func (c *Client) Closed() bool { return c.life.Err() != nil }
 
 // Close ends every call, and returns when the connection is closed.
@@ -72,7 +71,6 @@ func (c *Client) Close() error {
 	return nil
 }
 
-// Invoke implements grpc.ClientConnInterface.
 func (c *Client) Invoke(ctx context.Context, method string, request, response any, opts ...grpc.CallOption) error {
 	conn, fallback, err := c.chooseConnOrFallback(ctx, opts)
 	switch {
@@ -88,7 +86,6 @@ func (c *Client) Invoke(ctx context.Context, method string, request, response an
 	return call.RecvMsg(response)
 }
 
-// NewStream implements grpc.ClientConnInterface.
 func (c *Client) NewStream(ctx context.Context, d *grpc.StreamDesc, method string, opts ...grpc.CallOption) (grpc.ClientStream, error) {
 	conn, fallback, err := c.chooseConnOrFallback(ctx, opts)
 	switch {

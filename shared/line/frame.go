@@ -45,7 +45,6 @@ type frame struct {
 // errTooLarge is for a frame whose body was skipped.
 type errTooLarge struct{ size, limit int }
 
-// Error implements error.
 func (e errTooLarge) Error() string {
 	return fmt.Sprintf("the message has %d bytes: at most %d", e.size, e.limit)
 }

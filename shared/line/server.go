@@ -36,7 +36,6 @@ type method struct {
 
 var _ grpc.ServiceRegistrar = (*Server)(nil)
 
-// RegisterService implements grpc.ServiceRegistrar.
 func (s *Server) RegisterService(d *grpc.ServiceDesc, service any) {
 	add := func(name string, serve func(*serverCall) (any, error)) {
 		if name = "/" + d.ServiceName + "/" + name; s.methods == nil {
@@ -200,10 +199,8 @@ type serverCall struct {
 	read    bool
 }
 
-// Context implements grpc.ServerStream.
 func (c *serverCall) Context() context.Context { return c.ctx }
 
-// RecvMsg implements grpc.ServerStream.
 func (c *serverCall) RecvMsg(into any) error {
 	if c.read {
 		return io.EOF
@@ -215,7 +212,6 @@ func (c *serverCall) RecvMsg(into any) error {
 	return c.conn.Check(into.(proto.Message))
 }
 
-// SendMsg implements grpc.ServerStream.
 func (c *serverCall) SendMsg(m any) error {
 	c.conn.out.waitForBufferSpace(context.Background())
 	f, err := encodeFrame(c.number, frameMessage, m.(proto.Message))

@@ -26,7 +26,6 @@ type Error struct {
 	Guess time.Time
 }
 
-// Error implements error.
 func (e *Error) Error() string { return fmt.Sprintf("%.*q: %s", maxTextLength, e.Text, e.Problem) }
 
 // Problem returns what is wrong without the text, for a caller that names the text itself.

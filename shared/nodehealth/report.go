@@ -9,7 +9,6 @@ import (
 // Cause says why a node was uncertain.
 type Cause string
 
-// The causes.
 const (
 	StoodStill  Cause = "stood-still"           // the sidecar was paused: it was stopped, or its machine was overloaded
 	Unreachable Cause = "authority-unreachable" // the authority did not confirm the session in time

@@ -14,7 +14,6 @@ type Box[T any] struct {
 	busy   bool // the last batch had several items
 }
 
-// New returns an empty Box.
 func New[T any]() *Box[T] { return &Box[T]{ready: make(chan struct{}, 1)} }
 
 // Put adds an item. After Close it drops the item, and returns false.

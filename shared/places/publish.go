@@ -15,7 +15,6 @@ import (
 // TakenError says that another sidecar is the one that callers find.
 type TakenError struct{ Path string }
 
-// Error implements error.
 func (e *TakenError) Error() string {
 	return fmt.Sprintf("%s belongs to another sidecar", e.Path)
 }

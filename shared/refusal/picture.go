@@ -12,7 +12,6 @@ const MaxBlockers = 24
 // Relation says why a job is in the way.
 type Relation string
 
-// The relations.
 const (
 	Holds    Relation = "holds"    // it holds the scope
 	Ahead    Relation = "ahead"    // it waits for the scope, and is served first

@@ -53,7 +53,6 @@ type Record struct {
 	Picture Picture       `json:"picture"`
 }
 
-// ID returns the id of the request.
 func (r Record) ID() string { return r.Job.Request }
 
 // TurnedAway reports whether the job still wanted its scopes. It is false for a request that its

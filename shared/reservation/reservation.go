@@ -11,20 +11,17 @@ import (
 // states persist and travel as their text.
 type Kind string
 
-// The kinds.
 const (
 	Units  Kind = "units"  // units of one scope are kept for their owner
 	Freeze Kind = "freeze" // on a pattern of scopes: holders continue, no new lease is granted
 	Drain  Kind = "drain"  // the same for one scope, until it is lifted
 )
 
-// Kinds lists every kind.
 func Kinds() []Kind { return []Kind{Units, Freeze, Drain} }
 
 // Cause says in a word why a scope is drained.
 type Cause string
 
-// The causes.
 const (
 	Maintenance Cause = "maintenance"
 	Unhealthy   Cause = "unhealthy"
@@ -32,7 +29,6 @@ const (
 	OtherCause  Cause = "other"
 )
 
-// State is the state of a reservation.
 type State string
 
 // Pending and Active are alive; the others are ends.

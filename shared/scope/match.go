@@ -69,7 +69,6 @@ func (p Pattern) Tenant() string { return p.tenant }
 // String returns the canonical text.
 func (p Pattern) String() string { return p.text }
 
-// Matches reports whether p matches s.
 func (p Pattern) Matches(s Scope) bool { return !s.IsZero() && Match(p.text, s.String()) }
 
 // Patterns limit something to some scopes. An empty list means all scopes.

@@ -39,7 +39,6 @@ type InvalidError struct {
 	Allowed string
 }
 
-// Error implements error.
 func (e *InvalidError) Error() string {
 	value := e.Value
 	if len(value) > maxValueInError {

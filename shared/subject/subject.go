@@ -47,7 +47,6 @@ type InvalidError struct {
 	Problem string
 }
 
-// Error implements error.
 func (e *InvalidError) Error() string {
 	if e.Type == "" {
 		return "subject: " + e.Problem

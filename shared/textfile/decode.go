@@ -10,7 +10,6 @@ import (
 	"golang.org/x/text/encoding/charmap"
 )
 
-// byteOrderMark is the byte-order mark.
 const byteOrderMark = "\ufeff"
 
 // Decode returns raw as UTF-8 without a byte-order mark. It leaves line ends as they are, and does

@@ -14,7 +14,6 @@ type Error struct {
 	Found string
 }
 
-// Error implements error.
 func (e *Error) Error() string {
 	return fmt.Sprintf("line %d %s: save the text as UTF-8", e.Line, e.Found)
 }

@@ -11,7 +11,6 @@ import (
 // Name is the name of a span.
 type Name string
 
-// The spans.
 const (
 	Acquire            Name = "concurrency.acquire"
 	Wait               Name = "concurrency.wait"

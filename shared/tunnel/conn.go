@@ -41,7 +41,6 @@ func newFramedConn(conn net.Conn, c clock.Clock) *framedConn {
 	return f
 }
 
-// Read implements io.Reader.
 func (c *framedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	c.lastRead.Store(int64(c.clock.Boot()))

@@ -200,7 +200,6 @@ func (t *Tunnel) Listener() net.Listener { return listener{t} }
 
 type listener struct{ t *Tunnel }
 
-// Accept implements net.Listener.
 func (l listener) Accept() (net.Conn, error) {
 	stream, err := l.t.session.Accept()
 	if errors.Is(err, yamux.ErrSessionShutdown) || errors.Is(err, io.EOF) {
@@ -209,10 +208,8 @@ func (l listener) Accept() (net.Conn, error) {
 	return stream, err
 }
 
-// Close implements net.Listener.
 func (l listener) Close() error { return l.t.Close() }
 
-// Addr implements net.Listener.
 func (l listener) Addr() net.Addr { return l.t.session.Addr() }
 
 // Peer is the verified certificate of the other end.

@@ -128,7 +128,6 @@ func (p Permit) IsInGrace() bool {
 	return t.State != ownership.Lost && p.gate.clock.Boot().Before(t.GraceUntil)
 }
 
-// Key returns the key of the hold.
 func (p Permit) Key() ownership.Key { return p.key }
 
 // Term is the hold's term at this moment; zero when the hold is gone.

@@ -26,7 +26,6 @@ import (
 // fetchCost is about the CPU time that one lease of a set takes, on both sides.
 const fetchCost = 20 * time.Microsecond
 
-// Config is what a Keeper needs.
 type Config struct {
 	Node          string
 	BootID        string
@@ -249,7 +248,6 @@ type Cleaner interface {
 // reason, the detail and, when the scope is held, the holder.
 type RefusedError struct{ Term ownership.Term }
 
-// Error implements error.
 func (e *RefusedError) Error() string {
 	return "keeper: " + e.Term.Scope.String() + ": " + string(e.Term.Reason) + ": " + e.Term.Detail
 }

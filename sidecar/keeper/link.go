@@ -10,7 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
-// Registration implements the uplink's Registrar.
+// Registration returns what to send on a new connection. It fails with ErrStopped while the node may not register.
 func (k *Keeper) Registration() (r node.Registration, err error) {
 	err = k.runOnLoop(context.Background(), func() error {
 		var ok bool
@@ -23,13 +23,13 @@ func (k *Keeper) Registration() (r node.Registration, err error) {
 	return r, err
 }
 
-// Registered implements the uplink's Registrar. It returns when the session is durable.
+// Registered takes the response to a registration. It returns when the session is durable.
 func (k *Keeper) Registered(ctx context.Context, r node.Registered) error {
 	k.cfg.Health.Connected()
 	return k.postEventAndWait(ctx, r, &k.joined)
 }
 
-// Waiting implements the uplink's Registrar.
+// Waiting takes a response that gives the node no session.
 func (k *Keeper) Waiting(a lease.Answer) {
 	if a.Reason == lease.NodeConflict {
 		k.metrics.conflicts.Inc()
@@ -37,13 +37,11 @@ func (k *Keeper) Waiting(a lease.Answer) {
 	k.postEvent(node.NotRegistered{Answer: a})
 }
 
-// ConnectFailed implements the uplink's Registrar.
 func (k *Keeper) ConnectFailed(why string) { k.postEvent(node.ConnectFailed{Why: why}) }
 
-// Disconnected implements the uplink's Registrar.
 func (k *Keeper) Disconnected() { k.postEvent(node.Disconnected{}) }
 
-// Nudged implements the uplink's Registrar.
+// Nudged takes a hint that the set of the session has reached v.
 func (k *Keeper) Nudged(v lease.SetVersion) { k.postEvent(node.Nudged{Version: v}) }
 
 // News handles a version hint that comes with pushed grants.

@@ -272,7 +272,6 @@ func (n *endedLeases) forgetIfResolved(id string, q lease.Quiescence) {
 	}
 }
 
-// maxRecentLeases bounds the memory of recentLeases.
 const maxRecentLeases = 4096
 
 // recentLeases is a set of lease ids that drops the oldest when it is full.

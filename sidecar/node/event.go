@@ -129,7 +129,6 @@ type Reset struct {
 // ResetResult is the kind of that outcome.
 type ResetResult string
 
-// The results.
 const (
 	ResetDone        ResetResult = "done"
 	ResetFailed      ResetResult = "failed"

@@ -289,7 +289,6 @@ var stages = [...]struct {
 	gone:       {"gone", "nothing", nil},
 }
 
-// String returns the name of the stage.
 func (s stage) String() string { return stages[s].name }
 
 // isUnopened reports whether the caller still waits for the hold.

@@ -256,7 +256,6 @@ func (s Status) KnowsWhatIsLeft(now boottime.Instant, b lease.Budget) bool {
 	return isConfirmed && nothingIsPending && !s.LostCache
 }
 
-// Status returns the state of the session.
 func (n *Node) Status() Status {
 	return Status{
 		Session:    n.session.id,

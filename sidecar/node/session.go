@@ -292,7 +292,6 @@ type SiteWaitsError struct {
 	Why string // for users
 }
 
-// Error implements error.
 func (e *SiteWaitsError) Error() string { return e.Why }
 
 // siteWaitReason returns the reason in a *SiteWaitsError, and else nothing.

@@ -34,7 +34,6 @@ func (m Moment) uncertaintyReason() (ownership.Reason, string) {
 	return why, "not confirmed by the authority in time" + reasonSuffix(m.describeDelay())
 }
 
-// describeDelay returns Delayed as text.
 func (m Moment) describeDelay() string {
 	switch m.Delayed {
 	case ownership.StoodStill:
@@ -61,7 +60,6 @@ func (m Moment) Jump(last Moment) string {
 	return ""
 }
 
-// timerKind is what a timer is for.
 type timerKind uint8
 
 const (

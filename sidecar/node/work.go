@@ -99,7 +99,6 @@ type Report struct {
 // What is the kind of a Report, and its message in the log.
 type What string
 
-// The kinds.
 const (
 	HoldChanged      What = "hold"
 	HoldRestored     What = "hold restored"

@@ -31,7 +31,6 @@ type Grant struct {
 	SkipsReset bool   // no reset hook runs at the release
 }
 
-// GrantOf returns the Grant of a lease.
 func GrantOf(l lease.Lease) Grant {
 	g := Grant{Labels: l.Labels, Warning: l.Warning(), SkipsReset: l.SkipsReset()}
 	switch {

@@ -10,7 +10,6 @@ import (
 // Detail says how much of a history is written down.
 type Detail int
 
-// The levels.
 const (
 	Nothing  Detail = iota
 	Outline         // faults, leases, holds and calls

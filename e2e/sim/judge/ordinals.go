@@ -32,7 +32,6 @@ func (g *Grant) NoteContact(since time.Duration) {
 	}
 }
 
-// LeaseID returns the id of the lease.
 func (g *Grant) LeaseID() string { return g.lease.ID }
 
 // noteAccounts notes the leases for which their nodes have accounted in a transaction.

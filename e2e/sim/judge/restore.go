@@ -11,7 +11,6 @@ import (
 // Places are where a lease is recorded. I6 is not promised for one that all of them have lost.
 type Places int
 
-// The places.
 const (
 	database Places = 1 << iota
 	Cache

@@ -195,13 +195,11 @@ func (j *journal) flushSoon() {
 	})
 }
 
-// recordIntent records an intent.
 func (j *journal) recordIntent(e effect.Effect, durable func(error)) {
 	j.entries = append(j.entries, entry{Effect: e, needsReport: true})
 	j.flush(durable)
 }
 
-// recordKilledWork records work that was killed.
 func (j *journal) recordKilledWork(e effect.Effect) {
 	if j.findEntry(e.ID) == nil {
 		e.State, j.hasUnsavedKilledWork = effect.Unknown, true

@@ -122,7 +122,6 @@ func (m *Machine) findJob(pid int) *Job {
 	return nil
 }
 
-// String returns the name of the job.
 func (j *Job) String() string { return j.plan.Job }
 
 // Ended reports whether the job neither waits nor works.
@@ -247,7 +246,6 @@ func (p *process) abandonAll(b node.Binding) {
 	}
 }
 
-// buildRequest returns what a job asks for.
 func (j *Job) buildRequest() node.Start {
 	plan := &j.plan
 	scopeRequests := j.listAsks()

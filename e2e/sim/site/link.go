@@ -81,12 +81,10 @@ func (s *Site) exchangeFiles(v story.Carry) {
 // link is the end of the link at one replica. It implements inmemory.Link.
 type link struct{ *Replica }
 
-// Hello implements inmemory.Link.
 func (l link) Hello(context.Context, string) (domain.Card, error) {
 	return callOtherSite(l, func(ctx context.Context, r *Replica) (domain.Card, error) { return r.Sites.Hello(ctx) }, func(domain.Card) {})
 }
 
-// Ask implements inmemory.Link.
 func (l link) Ask(_ context.Context, _ domain.Peer, q inmemory.Letter) (inmemory.Letter, error) {
 	if !l.actor.Dead() {
 		l.site.noteQuestion(q)

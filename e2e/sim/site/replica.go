@@ -197,7 +197,6 @@ func (r scheduler) Sleep(d time.Duration) {
 	}
 }
 
-// Wait implements inmemory.Scheduler.
 func (r scheduler) Wait(ready func() bool) { r.poll(ready, callTimeout) }
 
 func (r scheduler) poll(ready func() bool, limit time.Duration) {

@@ -27,21 +27,18 @@ func New(start time.Time) *Manual {
 	return m
 }
 
-// Now implements clock.Clock.
 func (m *Manual) Now() time.Time {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.wall
 }
 
-// Boot implements clock.Clock.
 func (m *Manual) Boot() boottime.Instant {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.boot
 }
 
-// Mono implements clock.Clock.
 func (m *Manual) Mono() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -79,7 +76,6 @@ func (m *Manual) WaitForTimers(n int) {
 	}
 }
 
-// NewTimer implements clock.Clock.
 func (m *Manual) NewTimer(d time.Duration) clock.Timer {
 	t := &timer{m: m, c: make(chan time.Time, 1)}
 	t.Reset(d)
@@ -104,7 +100,6 @@ type timer struct {
 	due time.Duration
 }
 
-// C implements clock.Timer.
 func (t *timer) C() <-chan time.Time { return t.c }
 
 // Reset implements clock.Timer; like time.Timer's it drops a stale tick.
@@ -121,7 +116,6 @@ func (t *timer) Reset(d time.Duration) {
 	t.m.armed.Broadcast()
 }
 
-// Stop implements clock.Timer.
 func (t *timer) Stop() {
 	t.m.mu.Lock()
 	defer t.m.mu.Unlock()

@@ -21,7 +21,6 @@ type Rule struct {
 // RuleError says what is wrong with a rule.
 type RuleError struct{ Rule, Must string }
 
-// Error implements error.
 func (e *RuleError) Error() string { return fmt.Sprintf("rule %q: %s", e.Rule, e.Must) }
 
 // ParseRules reads rules. The first that names a ref counts. It fails with

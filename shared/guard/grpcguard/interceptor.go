@@ -89,7 +89,6 @@ type fencedStream struct {
 	refused error
 }
 
-// RecvMsg implements grpc.ServerStream.
 func (f *fencedStream) RecvMsg(m any) error {
 	f.releaseSlots()
 	if f.refused != nil {

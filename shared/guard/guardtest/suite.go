@@ -36,7 +36,6 @@ type Subject struct {
 // Harness makes a subject that has seen nothing.
 type Harness func(t *testing.T) Subject
 
-// Run runs the whole suite.
 func Run(t *testing.T, h Harness) {
 	for _, c := range []struct {
 		name   string

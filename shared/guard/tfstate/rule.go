@@ -31,7 +31,6 @@ type refusedError struct {
 	holder json.RawMessage // of the lock, which Terraform shows
 }
 
-// Error implements error.
 func (e *refusedError) Error() string { return e.detail }
 
 // lockIfSameLease returns l if it was taken under m, which the guard has admitted. A lock of a

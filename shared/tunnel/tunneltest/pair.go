@@ -19,7 +19,6 @@ type PKI struct {
 	Server tls.Certificate
 }
 
-// NewPKI makes a fresh one.
 func NewPKI(t testing.TB) PKI {
 	t.Helper()
 	ca, err := identity.NewCA(time.Now(), identity.DefaultTrustDomain)

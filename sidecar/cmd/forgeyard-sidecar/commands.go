@@ -242,7 +242,6 @@ func newStatusCommand(environ []string) *cobra.Command {
 // exitCode is an error that sets the exit code and prints nothing.
 type exitCode int
 
-// Error implements error.
 func (c exitCode) Error() string { return fmt.Sprintf("exit code %d", int(c)) }
 
 // newSuperviseHookCommand is the parent of a reset hook, started by a running sidecar.

@@ -98,7 +98,6 @@ func (d *devSidecar) addDataDirAdvice(err error) error {
 	return places.Foreign(err, "keep the files elsewhere with --data-dir DIR")
 }
 
-// printNextSteps prints what to do next.
 func (d *devSidecar) printNextSteps(ready sidecar.Ready) {
 	find := places.Of(d.environ)
 	run := []string{"forgeyard", "run"}

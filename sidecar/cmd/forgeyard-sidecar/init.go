@@ -34,7 +34,6 @@ const (
 	packagedGroup = "forgeyard"
 )
 
-// initOptions are init's flags.
 type initOptions struct {
 	dir, node, caFile string
 	hosts, providers  []string

@@ -90,7 +90,6 @@ type permitWriter struct {
 	written int64
 }
 
-// Write implements io.Writer.
 func (p *permitWriter) Write(b []byte) (int, error) {
 	if refused := p.permit.CheckRunning(); refused != nil {
 		return 0, refused
@@ -111,7 +110,6 @@ func (p *permitWriter) closeWrite() error {
 // errorsAsEOF is a reader that reports every error as io.EOF.
 type errorsAsEOF struct{ from io.Reader }
 
-// Read implements io.Reader.
 func (u errorsAsEOF) Read(b []byte) (int, error) {
 	n, err := u.from.Read(b)
 	if err != nil {
@@ -129,7 +127,6 @@ type errorIgnoringWriter struct {
 	gone bool
 }
 
-// Write implements io.Writer.
 func (h *errorIgnoringWriter) Write(b []byte) (int, error) {
 	if !h.gone {
 		_, err := h.to.Write(b)

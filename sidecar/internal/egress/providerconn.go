@@ -43,7 +43,6 @@ func newProviderConn(ctx context.Context, c clock.Clock, caller, provider Duplex
 	return a
 }
 
-// Read implements io.Reader.
 func (a *providerConn) Read(b []byte) (int, error) {
 	n, err := a.Duplex.Read(b)
 	if n > 0 {

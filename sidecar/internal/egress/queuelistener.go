@@ -26,7 +26,6 @@ func (q *QueueListener) Put(c net.Conn) {
 	}
 }
 
-// Accept implements net.Listener.
 func (q *QueueListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-q.conns:
@@ -36,11 +35,9 @@ func (q *QueueListener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
 func (q *QueueListener) Close() error {
 	q.once.Do(func() { close(q.ended) })
 	return nil
 }
 
-// Addr implements net.Listener.
 func (q *QueueListener) Addr() net.Addr { return &net.TCPAddr{} }

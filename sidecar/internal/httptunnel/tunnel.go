@@ -16,7 +16,6 @@ import (
 	"time"
 )
 
-// DialFunc opens a connection.
 type DialFunc = func(ctx context.Context, network, address string) (net.Conn, error)
 
 // AddressName is the name under which a holder finds the sidecar's own address for CONNECT requests.
@@ -57,7 +56,6 @@ type Error struct {
 	Err    error  // why there was none
 }
 
-// Error implements error.
 func (e *Error) Error() string {
 	if e.Status == 0 {
 		return fmt.Sprintf("the HTTP proxy %s did not respond: %v", e.Proxy, e.Err)
@@ -128,5 +126,4 @@ func sendConnect(c net.Conn, target string, header http.Header) (*http.Response,
 // byteByByte keeps a bufio.Reader from reading ahead, into the data of a server that speaks first.
 type byteByByte struct{ from io.Reader }
 
-// Read implements io.Reader.
 func (r byteByByte) Read(b []byte) (int, error) { return r.from.Read(b[:min(len(b), 1)]) }

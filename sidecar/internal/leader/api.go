@@ -93,7 +93,6 @@ type statusObserver struct {
 
 func (o *statusObserver) report(accepted bool) { o.once.Do(func() { o.finish(accepted) }) }
 
-// WriteHeader implements http.ResponseWriter.
 func (o *statusObserver) WriteHeader(status int) {
 	o.report(status == http.StatusOK || status == http.StatusCreated)
 	o.ResponseWriter.WriteHeader(status)

@@ -90,5 +90,4 @@ type interceptedConn struct {
 	provider string
 }
 
-// Read implements io.Reader.
 func (c interceptedConn) Read(b []byte) (int, error) { return c.read.Read(b) }

@@ -30,7 +30,6 @@ const (
 	maxStreams    = 1 << 20     // of one connection: a controller has a watch for each kind
 )
 
-// Config is what a Server needs.
 type Config struct {
 	Settings
 	Provider      string // the API server, as the Proxy knows it

@@ -32,7 +32,6 @@ type Authority interface {
 	Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error)
 }
 
-// Config is what Attempts need.
 type Config struct {
 	Node      string
 	BootID    string

@@ -14,7 +14,6 @@ type Conn struct {
 	delay func()
 }
 
-// Read implements net.Conn.
 func (c *Conn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if n > 0 {
@@ -23,13 +22,11 @@ func (c *Conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write implements net.Conn.
 func (c *Conn) Write(b []byte) (int, error) {
 	c.delay()
 	return c.Conn.Write(b)
 }
 
-// LocalAddr implements net.Conn.
 func (*Conn) LocalAddr() net.Addr { return loopbackAddr() }
 
 // SyscallConn implements syscall.Conn. It always fails.
@@ -66,7 +63,6 @@ func (l *Listener) Dial(ctx context.Context) (net.Conn, error) {
 	}
 }
 
-// Accept implements net.Listener.
 func (l *Listener) Accept() (net.Conn, error) {
 	select {
 	case c := <-l.dialed:
@@ -76,13 +72,11 @@ func (l *Listener) Accept() (net.Conn, error) {
 	}
 }
 
-// Close implements net.Listener.
 func (l *Listener) Close() error {
 	l.closing.Do(func() { close(l.closed) })
 	return nil
 }
 
-// Addr implements net.Listener.
 func (*Listener) Addr() net.Addr { return loopbackAddr() }
 
 // loopbackAddr is on the loopback interface, as the servers require. No socket can listen on its port 0.

@@ -32,7 +32,6 @@ var configTemplate string
 // ErrExists says that a file has content that Write would lose.
 var ErrExists = errors.New("exists, and is not overwritten")
 
-// Options say what Write writes.
 type Options struct {
 	Dir, DataDir string   // absolute
 	Socket       string   // empty: the default
@@ -50,7 +49,6 @@ type Provider struct{ Name, URL string }
 // In returns the path of a file in Dir.
 func (o Options) In(name string) string { return filepath.Join(o.Dir, name) }
 
-// RenderConfig returns the text of the configuration.
 func (o Options) RenderConfig() ([]byte, error) {
 	// YAML's double quotes have all escapes that Go writes for UTF-8.
 	t, err := template.New(ConfigFile).Funcs(template.FuncMap{"quote": strconv.Quote, "address": net.JoinHostPort}).Parse(configTemplate)

@@ -17,7 +17,6 @@ var ErrClosed = errors.New("nodetest: the connection has ended")
 // RefusedError is a response to a registration that opens no session.
 type RefusedError struct{ Answer lease.Answer }
 
-// Error implements error.
 func (e *RefusedError) Error() string {
 	return fmt.Sprintf("register: %s: %s", e.Answer.Reason, e.Answer.Detail)
 }

@@ -16,7 +16,6 @@ import (
 // Verb names what a command does, in logs and metrics.
 type Verb string
 
-// The verbs.
 const (
 	VerbRegister     Verb = "register"
 	VerbAcquire      Verb = "acquire"
@@ -46,7 +45,6 @@ type Command struct {
 	Action       Action
 }
 
-// WithAction returns the command with its action.
 func (c Command) WithAction(a Action) Command {
 	c.Action = a
 	return c

@@ -85,7 +85,6 @@ type AheadError struct {
 	Detail  string
 }
 
-// Error implements error.
 func (e *AheadError) Error() string { return "decide: a receipt is ahead of the store: " + e.Detail }
 
 // MoreLocksError says that the transaction has to lock these scopes too.
@@ -96,7 +95,6 @@ type MoreLocksError struct {
 	demands []inventory.Demand // the last attempt locks every device that could meet these
 }
 
-// Error implements error.
 func (e *MoreLocksError) Error() string {
 	return fmt.Sprintf("decide: %v have to be locked too", e.Scopes)
 }

@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// The verbs of delegations.
 const (
 	VerbConvert    Verb = "convert"
 	VerbReportUses Verb = "report-uses"

@@ -199,7 +199,6 @@ type SurveyNeededError struct {
 	Needed     string // equal to Stored if that is a version of this inventory
 }
 
-// Error implements error.
 func (e *SurveyNeededError) Error() string {
 	return fmt.Sprintf("decide: the inventory of %s has changed", e.Queue.Tenant())
 }

@@ -5,7 +5,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// The verbs of idempotency keys.
 const (
 	VerbKeyBegin    Verb = "key-begin"
 	VerbKeyComplete Verb = "key-complete"

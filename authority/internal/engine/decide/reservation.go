@@ -10,7 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// The verbs of reservations.
 const (
 	VerbReserve   Verb = "reserve"
 	VerbProlong   Verb = "prolong"

@@ -30,7 +30,6 @@ type Journal interface {
 	Prove(e effect.Effect, outcome effect.State, seen string)
 }
 
-// Config is what Effects need.
 type Config struct {
 	Gate       *gate.Gate
 	Stale      *stale.Counter // nil: stale writes are not counted
@@ -87,7 +86,6 @@ type Declaration struct {
 // InputError describes an invalid field.
 type InputError struct{ Field, Value, Allowed string }
 
-// Error implements error.
 func (e *InputError) Error() string { return fmt.Sprintf("%s %q: %s", e.Field, e.Value, e.Allowed) }
 
 const maxNameLength = 200

@@ -34,7 +34,6 @@ type bufferedConn struct {
 	read *bufio.Reader
 }
 
-// Read implements io.Reader.
 func (a bufferedConn) Read(b []byte) (int, error) { return a.read.Read(b) }
 
 // readConnectRequest also finds the provider that the request is for.

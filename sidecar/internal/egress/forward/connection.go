@@ -42,7 +42,6 @@ func disableResetOnClose(c socketConn) { egress.SetLinger(c, -1) }
 // cleanCloseConn passes the provider's EOF to the caller without a reset.
 type cleanCloseConn struct{ socketConn }
 
-// CloseWrite implements egress.Duplex.
 func (p cleanCloseConn) CloseWrite() error {
 	disableResetOnClose(p.socketConn)
 	return p.socketConn.CloseWrite()

@@ -31,7 +31,6 @@ type Journal interface {
 	egress.Journal
 }
 
-// Config is what a Forwarder needs.
 type Config struct {
 	Node      string
 	Providers []Provider

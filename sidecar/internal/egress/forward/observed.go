@@ -102,7 +102,6 @@ type observedCaller struct {
 	*observer
 }
 
-// CloseWrite implements egress.Duplex.
 func (c observedCaller) CloseWrite() error {
 	c.noteProviderEnd()
 	return c.cleanCloseConn.CloseWrite()
@@ -114,7 +113,6 @@ type observedProvider struct {
 	*observer
 }
 
-// Read implements io.Reader.
 func (p observedProvider) Read(b []byte) (int, error) {
 	n, err := p.Duplex.Read(b)
 	if n > 0 {

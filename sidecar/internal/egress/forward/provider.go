@@ -46,7 +46,6 @@ var placeholder = regexp.MustCompile(`\{(name|labels\.([a-z][a-z0-9_]*))\}`)
 // addressSafeName matches names that are one host, or one element of a path.
 var addressSafeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// Validate checks every field.
 func (p Provider) Validate() error {
 	if p.Name == "" || p.Name != url.PathEscape(p.Name) {
 		return fmt.Errorf("name %q: must be a plain word", p.Name)

@@ -20,7 +20,6 @@ type Listeners struct {
 	byAddress map[netip.AddrPort]*listener
 }
 
-// New returns an empty set.
 func New(c clock.Clock) *Listeners {
 	return &Listeners{clock: c, byAddress: map[netip.AddrPort]*listener{}}
 }
@@ -54,7 +53,6 @@ type listener struct {
 	isClosed bool
 }
 
-// Accept implements net.Listener.
 func (l *listener) Accept() (net.Conn, error) {
 	for {
 		if c := l.dequeue(); c != nil {
@@ -90,10 +88,8 @@ func (l *listener) enqueue(c net.Conn) {
 	_ = l.own.SetDeadline(time.Unix(1, 0)) // it is open
 }
 
-// Addr implements net.Listener.
 func (l *listener) Addr() net.Addr { return l.own.Addr() }
 
-// Close implements net.Listener.
 func (l *listener) Close() error {
 	l.all.mu.Lock()
 	if l.all.byAddress[l.at] == l {

@@ -179,5 +179,4 @@ type jobConn struct {
 	caller egress.IdentifiedAddr
 }
 
-// RemoteAddr implements net.Conn.
 func (c jobConn) RemoteAddr() net.Addr { return c.caller }

@@ -145,7 +145,6 @@ type spoolFile struct {
 	free func(*os.File) (int64, error)
 }
 
-// Write implements io.Writer.
 func (s spoolFile) Write(p []byte) (int, error) {
 	left, err := s.free(s.f)
 	if err == nil && left < diskReserve+int64(len(p)) {

@@ -102,7 +102,6 @@ type Journal interface {
 
 var _ Journal = (*journal.Journal)(nil)
 
-// Config is what a Proxy needs.
 type Config struct {
 	Node       string
 	Providers  []Provider

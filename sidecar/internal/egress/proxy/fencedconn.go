@@ -94,7 +94,6 @@ func (f *fencedConn) checkWriteLocked() error {
 	return refused
 }
 
-// Close implements net.Conn.
 func (f *fencedConn) Close() error {
 	if f.keepsSocket.Load() {
 		f.stopWrites()
@@ -170,7 +169,6 @@ func (f *fencedConn) enableReset() bool {
 	return ok && socket.SetLinger(0) == nil
 }
 
-// DialFunc opens a connection.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
 // orDefault returns f, or the function of d if f is nil.

@@ -285,5 +285,4 @@ type streamError struct {
 	Cause    error
 }
 
-// Error implements error.
 func (e streamError) Error() string { return "stream reset" }

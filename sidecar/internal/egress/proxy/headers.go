@@ -75,7 +75,6 @@ func isReservedHeader(name string) bool {
 	return strings.HasPrefix(normalized, "fencing") || strings.HasPrefix(normalized, "forgeyard")
 }
 
-// copyEndToEndHeaders copies the headers that are forwarded.
 func copyEndToEndHeaders(in http.Header) http.Header {
 	out := make(http.Header, len(in)+4) // room for ours
 	maps.Copy(out, in)

@@ -39,7 +39,6 @@ func newBoundConn(c net.Conn, binding connBinding) boundConn {
 	return boundConn{Conn: c, binding: binding, pinged: &pingedTransport{}}
 }
 
-// Close implements net.Conn.
 func (c boundConn) Close() error {
 	defer c.pinged.markCallerGone()
 	return c.Conn.Close()
@@ -170,7 +169,6 @@ type tlsTunnelConn struct {
 	socket halfCloser
 }
 
-// CloseRead implements halfCloser.
 func (s tlsTunnelConn) CloseRead() error { return s.socket.CloseRead() }
 
 // CloseWrite implements halfCloser. It ends TLS cleanly, then the socket's half.

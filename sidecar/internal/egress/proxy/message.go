@@ -202,7 +202,7 @@ type preview struct {
 	err  error
 }
 
-// valueAt implements route.Request.Value.
+// valueAt is the function for route.Request.Value.
 func (p *preview) valueAt(at route.Place) (string, bool, error) {
 	if at.Of != route.OfHeader {
 		if !p.read {

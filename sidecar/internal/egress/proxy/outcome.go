@@ -89,7 +89,6 @@ type capturedBody struct {
 	whole    bool
 }
 
-// Read implements io.Reader.
 func (k *capturedBody) Read(b []byte) (int, error) {
 	n, err := k.from.Read(b)
 	if len(k.text) <= maxResponseSize {
@@ -119,7 +118,6 @@ func (k *capturedBody) decodedReader() io.Reader {
 // requireEOF is a reader that fails unless its source has no data left.
 type requireEOF struct{ from io.Reader }
 
-// Read implements io.Reader.
 func (a requireEOF) Read(b []byte) (int, error) {
 	n, err := a.from.Read(b)
 	if n > 0 {

@@ -176,7 +176,6 @@ func (p *pool) putFenced(l *pooledConn, g *gate.Gate, permit gate.Permit) {
 	}
 }
 
-// closeMatching closes the idle connections that match.
 func (p *pool) closeMatching(match func(*pooledConn) bool) {
 	var dropped []*pooledConn
 	p.mu.Lock()

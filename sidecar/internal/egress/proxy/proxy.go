@@ -214,7 +214,6 @@ type call struct {
 
 func (c call) isFencedWrite() bool { return c.op.Fenced() && c.op.Kind == route.Mutation }
 
-// ServeHTTP implements http.Handler.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if r.Method == http.MethodConnect && r.Header.Get(control.HoldKeyHeader) != "" && p.cfg.ServeNamed != nil {
 		p.cfg.ServeNamed(w, r)

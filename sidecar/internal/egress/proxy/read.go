@@ -123,7 +123,6 @@ type streamedBody struct {
 	ended atomic.Bool
 }
 
-// Read implements io.Reader.
 func (s *streamedBody) Read(b []byte) (int, error) {
 	n, err := s.from.Read(b)
 	s.ended.Store(errors.Is(err, io.EOF))

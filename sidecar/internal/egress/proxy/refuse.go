@@ -168,7 +168,6 @@ func newRedactedLogger(l *zap.Logger) *log.Logger {
 
 type redactingWriter struct{ log *zap.Logger }
 
-// Write implements io.Writer.
 func (r redactingWriter) Write(text []byte) (int, error) {
 	r.log.Debug("http server", zap.Int("message_bytes", len(text)))
 	return len(text), nil

@@ -78,7 +78,6 @@ func (b *bufferPool) getBuffer() *buffer {
 // flushWriter passes every part of a response on at once: callers stream.
 type flushWriter struct{ w http.ResponseWriter }
 
-// Write implements io.Writer.
 func (f flushWriter) Write(b []byte) (int, error) {
 	n, err := f.w.Write(b)
 	if err == nil {

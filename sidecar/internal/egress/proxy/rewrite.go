@@ -133,7 +133,6 @@ type readCloser struct {
 
 type errorReader struct{ err error }
 
-// Read implements io.Reader.
 func (f errorReader) Read([]byte) (int, error) { return 0, f.err }
 
 // toProxyURL returns false for an address that stays as it is. What follows the provider's own
@@ -335,7 +334,6 @@ type streamReplacer struct {
 	from, to []byte
 }
 
-// Transform implements transform.Transformer.
 func (p streamReplacer) Transform(dst, src []byte, atEOF bool) (written, read int, err error) {
 	for {
 		rest := src[read:]

@@ -106,7 +106,6 @@ type halfCloser interface {
 	CloseWrite() error
 }
 
-// Read implements io.Reader.
 func (c callerConn) Read(b []byte) (int, error) { return c.read.Read(b) }
 
 // CloseWrite ends the caller's connection cleanly, after the provider has. Until then the
@@ -179,7 +178,6 @@ func watchCloseFrames(provider egress.Duplex, protocol string) *closeFrameWatche
 	return f
 }
 
-// Read implements io.Reader.
 func (f *closeFrameWatcher) Read(b []byte) (int, error) {
 	n, err := f.Duplex.Read(b)
 	if f.parseFrame != nil {

@@ -143,7 +143,6 @@ type upload struct {
 	isBroken    bool  // the caller has ended the body too soon
 }
 
-// Read implements io.Reader.
 func (u *upload) Read(b []byte) (int, error) {
 	u.reading.Lock()
 	defer u.reading.Unlock()

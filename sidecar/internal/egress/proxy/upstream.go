@@ -225,7 +225,6 @@ type handshakeCache struct {
 	offered bool // it got one
 }
 
-// Get implements tls.ClientSessionCache.
 func (h *handshakeCache) Get(key string) (session *tls.ClientSessionState, ok bool) {
 	if h.resume {
 		session, h.offered = h.ClientSessionCache.Get(key)

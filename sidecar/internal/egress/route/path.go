@@ -14,7 +14,6 @@ type PathError struct {
 	Problem string
 }
 
-// Error implements error.
 func (e *PathError) Error() string { return fmt.Sprintf("path %q: %s", e.Path, e.Problem) }
 
 // decodedPath is the segments of a path as one kind of server reads it.

@@ -43,7 +43,6 @@ type Place struct {
 // String is the text that UnmarshalText reads.
 func (p Place) String() string { return string(p.Of) + ":" + p.Name }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (p *Place) UnmarshalText(text []byte) error {
 	of, name, _ := strings.Cut(string(text), ":")
 	*p = Place{Of: Of(of), Name: name}
@@ -91,7 +90,6 @@ type part struct {
 // String is the text that UnmarshalText reads.
 func (t Template) String() string { return t.text }
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (t *Template) UnmarshalText(text []byte) error {
 	*t = Template{text: string(text)}
 	rest := t.text

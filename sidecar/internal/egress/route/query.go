@@ -13,7 +13,6 @@ type QueryError struct {
 	Problem string
 }
 
-// Error implements error.
 func (e *QueryError) Error() string {
 	if e.Key == "" {
 		return "query: " + e.Problem

@@ -13,7 +13,6 @@ import (
 // Kind says whether an operation changes something.
 type Kind string
 
-// The kinds of operations.
 const (
 	Read     Kind = "read"
 	Mutation Kind = "mutation"

@@ -164,10 +164,8 @@ type recordedConn struct {
 	data io.Reader
 }
 
-// Read implements io.Reader.
 func (c recordedConn) Read(b []byte) (int, error) { return c.data.Read(b) }
 
-// Write implements io.Writer.
 func (c recordedConn) Write(b []byte) (int, error) { return len(b), nil }
 
 // requestTunnel sends CONNECT, and returns how the connection is fenced, or why the sidecar refuses it.

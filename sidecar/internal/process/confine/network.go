@@ -20,7 +20,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
-// Config is what a Network needs.
 type Config struct {
 	Addresses []netip.AddrPort // of the holds of the run
 	Holds     []Hold           // the same holds, in the order of their scopes
@@ -43,7 +42,6 @@ type Network struct {
 	running          sync.WaitGroup
 }
 
-// New prepares a Network.
 func New(cfg Config) (*Network, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0)
 	if err != nil {

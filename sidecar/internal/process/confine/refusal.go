@@ -16,7 +16,6 @@ type UnavailableError struct {
 	Advice string
 }
 
-// Error implements error.
 func (e *UnavailableError) Error() string {
 	return fmt.Sprintf("no network namespace (%v): %s", e.Err, e.Advice)
 }

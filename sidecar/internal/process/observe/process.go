@@ -12,7 +12,6 @@ import (
 // State is what is known of a process.
 type State uint8
 
-// The states.
 const (
 	Unknown State = iota
 	Alive

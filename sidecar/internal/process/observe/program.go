@@ -50,7 +50,6 @@ func HasSocket(pid int, inode uint32) bool {
 // CatchesSignal reports whether a process has a handler for sig.
 func CatchesSignal(pid int, sig syscall.Signal) bool { return isInSignalSet(pid, "SigCgt:", sig) }
 
-// IgnoresSignal reports whether a process ignores sig.
 func IgnoresSignal(pid int, sig syscall.Signal) bool { return isInSignalSet(pid, "SigIgn:", sig) }
 
 // isInSignalSet reads a field of proc_pid_status(5). It is false for a process that has ended.

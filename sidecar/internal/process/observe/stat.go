@@ -57,7 +57,6 @@ func readStatIn(dir string, id int) (Stat, error) {
 	}, nil
 }
 
-// Process returns the process that s describes.
 func (s Stat) Process() Process { return Process{PID: s.PID, StartTime: s.StartTime} }
 
 // hasExited is false for a process whose first thread is a zombie while others run.

@@ -58,7 +58,6 @@ func New(cfg Config) *Runner {
 	return c
 }
 
-// Cleans implements keeper.Cleaner.
 func (c *Runner) Cleans(s scope.Scope) bool {
 	_, ok := c.findHook(s)
 	return ok

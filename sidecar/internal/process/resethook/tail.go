@@ -19,7 +19,6 @@ type tailBuffer struct {
 	text []byte
 }
 
-// Write implements io.Writer.
 func (t *tailBuffer) Write(b []byte) (int, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -75,7 +75,6 @@ const (
 	longestKillPause = 500 * time.Millisecond
 )
 
-// Start runs the command.
 func Start(s Spec) (*Group, error) {
 	path := s.Path
 	if path == "" {

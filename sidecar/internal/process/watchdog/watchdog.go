@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// Config is what a Watchdog needs.
 type Config struct {
 	Clock clock.Clock
 	Log   *zap.Logger

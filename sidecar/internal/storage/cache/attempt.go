@@ -31,15 +31,12 @@ type Attempt struct {
 	Rerun   bool                `json:"rerun,omitempty"`
 }
 
-// PutAttempt stores an attempt.
 func (c *Cache) PutAttempt(a Attempt) error { return c.put(bucketAttempts, a.ID, a) }
 
-// DeleteAttempt forgets one.
 func (c *Cache) DeleteAttempt(id string) error {
 	return c.remove(bucketAttempts, id)
 }
 
-// Attempts returns every attempt.
 func (c *Cache) Attempts() ([]Attempt, error) {
 	return readBucket[Attempt](c, bucketAttempts, "attempt")
 }

@@ -32,7 +32,6 @@ func createMissingCovers(tx *bbolt.Tx) error {
 	})
 }
 
-// Covers returns every cover.
 func (c *Cache) Covers() ([]node.Cover, error) {
 	if err := c.flushLogToFile(); err != nil {
 		return nil, err

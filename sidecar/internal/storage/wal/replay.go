@@ -14,7 +14,6 @@ type DamageError struct {
 	Problem string
 }
 
-// Error implements error.
 func (e *DamageError) Error() string { return "log " + e.Path + " is damaged: " + e.Problem }
 
 // Replay returns the records that follow from, oldest first. The zero Position has none. With a

@@ -28,7 +28,6 @@ const (
 	Vault      Form = "vault"
 )
 
-// UnmarshalText implements encoding.TextUnmarshaler.
 func (f *Form) UnmarshalText(text []byte) error {
 	all := []Form{Git, Google, Kubernetes, Message, NPM, OCI, S3, Stripe, Terraform, Vault}
 	*f = Form(text)

@@ -16,7 +16,6 @@ type body struct {
 	err  error // the error that has ended the call
 }
 
-// Read implements io.Reader.
 func (b *body) Read(p []byte) (n int, err error) {
 	if b.err != nil {
 		return 0, b.err
@@ -49,10 +48,8 @@ func (b *body) Close() error {
 // tunnel is the connection after it has switched to another protocol.
 type tunnel struct{ c *Conn }
 
-// Read implements io.Reader.
 func (t tunnel) Read(p []byte) (int, error) { return t.c.in.Read(p) }
 
-// Write implements io.Writer.
 func (t tunnel) Write(p []byte) (int, error) { return t.c.conn.Write(p) }
 
 // CloseWrite ends the half of the client.
@@ -63,7 +60,6 @@ func (t tunnel) CloseWrite() error {
 	return errors.ErrUnsupported
 }
 
-// Close implements io.Closer.
 func (t tunnel) Close() error {
 	t.c.unwatch()
 	return t.c.Close()

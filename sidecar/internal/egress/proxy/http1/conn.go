@@ -207,7 +207,6 @@ type limitedReader struct {
 	recorded  []byte
 }
 
-// Read implements io.Reader.
 func (s *limitedReader) Read(b []byte) (n int, err error) {
 	if s.left <= 0 {
 		s.err = errLongHead

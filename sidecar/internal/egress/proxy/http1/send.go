@@ -115,7 +115,6 @@ type countingWriter struct {
 	written atomic.Int64
 }
 
-// Write implements io.Writer.
 func (w *countingWriter) Write(b []byte) (int, error) {
 	n, err := w.to.Write(b)
 	w.written.Add(int64(n))
