@@ -100,7 +100,7 @@ func (s *Server) copyDatabase(t testing.TB, original string) string {
 			t.Logf("pgtest: drop database: %v", err)
 		}
 	})
-	return s.URL(name)
+	return s.URL(name) + "&connect_timeout=60" // a stalled machine fails no connection
 }
 
 // exec runs one statement on a connection of its own.

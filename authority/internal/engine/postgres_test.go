@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/oklog/ulid/v2"
 	"github.com/stretchr/testify/require"
@@ -20,7 +21,7 @@ import (
 
 func openPostgres(t testing.TB, url string) *postgres.Store {
 	t.Helper()
-	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxTTL: maxTTL + lockDelay})
+	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxPause: time.Minute, MaxTTL: maxTTL + lockDelay})
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
 	return s

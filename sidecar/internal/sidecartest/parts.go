@@ -1,6 +1,7 @@
 package sidecartest
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"path/filepath"
@@ -27,11 +28,12 @@ import (
 
 // Machine is the environment in which the parts of a sidecar run.
 type Machine struct {
-	Node      string
-	Dir       string
-	Clock     clock.Clock
-	Log       *zap.Logger
-	Authority interface {
+	Node        string
+	Dir         string
+	Clock       clock.Clock
+	EffectClock clock.Clock // of the journal; nil: Clock
+	Log         *zap.Logger
+	Authority   interface {
 		localapi.Authority
 		once.Authority
 	}
@@ -66,7 +68,7 @@ func Open(t T, m Machine) *Parts {
 	require.NoError(t, err)
 	p.cache, _, err = cache.Open(cache.Config{Dir: m.Dir, Now: m.Clock.Now()})
 	require.NoError(t, err)
-	p.Journal, err = journal.Open(journal.Config{Path: filepath.Join(m.Dir, "journal.db"), Clock: m.Clock, Log: m.Log})
+	p.Journal, err = journal.Open(journal.Config{Path: filepath.Join(m.Dir, "journal.db"), Clock: cmp.Or(m.EffectClock, m.Clock), Log: m.Log})
 	require.NoError(t, err)
 	p.Keeper, err = keeper.New(keeper.Config{
 		Node: m.Node, BootID: boot, Budget: m.Budget, Grace: m.Grace, SettleTimeout: m.SettleTimeout, Cache: p.cache, LockFile: lockFile, Gate: p.Gate, Effects: p.Journal,

@@ -81,7 +81,7 @@ func Start(t T, opts Options) *Sidecar {
 	dir, err := os.MkdirTemp("", "fy-local-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Clock: newClock()}
+	s := &Sidecar{t: t, opts: opts, dir: dir, Socket: filepath.Join(dir, "s"), Clock: startClock(t)}
 	s.Authority = newAuthority(t, opts, s.Clock, startTime)
 	s.Run()
 	t.Cleanup(s.Stop)
@@ -98,12 +98,12 @@ func (s *Sidecar) Run() {
 	level := zap.NewAtomicLevelAt(zap.DebugLevel)
 	log := zaptest.NewLogger(t, zaptest.Level(level))
 	s.Parts = Open(t, Machine{
-		Node: thisNode, Dir: s.dir, Clock: s.Clock, Log: log, Authority: s.Authority,
+		Node: thisNode, Dir: s.dir, Clock: s.Clock, EffectClock: effectClock{s.Clock}, Log: log, Authority: s.Authority,
 		Budget: s.opts.Budget, Grace: s.opts.Grace, SettleTimeout: time.Second, Cleaner: s.opts.Cleaner, Patience: s.opts.Patience, OwnsScopes: s.opts.OwnsScopes,
 	})
 	k := s.Keeper
 	raw, err := forward.New(forward.Config{
-		Node: thisNode, Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: s.Clock, Log: log,
+		Node: thisNode, Providers: s.opts.Providers, Gate: s.Gate, Journal: s.Journal, Confirmer: k, Clock: effectClock{s.Clock}, Log: log,
 		Registerer: prometheus.NewRegistry(), TTL: s.opts.Budget.TTL, Dir: filepath.Join(s.dir, "holds"),
 	})
 	require.NoError(t, err)

@@ -3,7 +3,6 @@ package sidecartest
 import (
 	"context"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -95,26 +94,54 @@ func (s *Sidecar) PassTime(d time.Duration) {
 	}
 }
 
-// Clock is the clock of the machine, ahead by the time that a test has skipped. All its readings move
-// together, so the sidecar sees neither a sleep nor a step.
+// Clock counts the time in which this process has run, and the time that a test has skipped. So a frozen
+// machine lets no timeout of the sidecar pass. All its readings move together: the sidecar sees neither a
+// sleep nor a step.
 type Clock struct {
-	skipped atomic.Int64 // a time.Duration
+	startWall time.Time
+	startBoot boottime.Instant
 
-	mu     sync.Mutex
-	timers map[*timer]time.Duration // not stopped, with the monotonic time at which each is due
+	mu       sync.Mutex
+	elapsed  time.Duration
+	lastRead time.Duration            // on the machine's monotonic clock
+	timers   map[*timer]time.Duration // not stopped, with the value of elapsed at which each is due
 }
 
-var _ clock.Clock = (*Clock)(nil)
+// maxGap is the longest time between two readings that counts in full.
+const maxGap = 500 * time.Millisecond
 
-func newClock() *Clock { return &Clock{timers: map[*timer]time.Duration{}} }
+// startClock returns a Clock that shows the time of the machine, and runs until the test ends.
+func startClock(t T) *Clock {
+	system := clock.System()
+	c := &Clock{startWall: system.Now(), startBoot: system.Boot(), lastRead: system.Mono(), timers: map[*timer]time.Duration{}}
+	ctx, cancel := context.WithCancel(context.Background())
+	t.Cleanup(cancel)
+	go func() {
+		for ctx.Err() == nil {
+			<-time.After(maxGap / 5)
+			c.Mono()
+		}
+	}()
+	return c
+}
 
-func (c *Clock) ahead() time.Duration { return time.Duration(c.skipped.Load()) }
+func (c *Clock) Now() time.Time { return c.startWall.Add(c.Mono()) }
 
-func (c *Clock) Now() time.Time { return clock.System().Now().Add(c.ahead()) }
+func (c *Clock) Boot() boottime.Instant { return c.startBoot.Add(c.Mono()) }
 
-func (c *Clock) Boot() boottime.Instant { return clock.System().Boot().Add(c.ahead()) }
+// Mono is the time since startClock.
+func (c *Clock) Mono() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.readLocked()
+}
 
-func (c *Clock) Mono() time.Duration { return clock.System().Mono() + c.ahead() }
+func (c *Clock) readLocked() time.Duration {
+	now := clock.System().Mono()
+	c.elapsed += min(now-c.lastRead, maxGap)
+	c.lastRead = now
+	return c.elapsed
+}
 
 func (c *Clock) NewTimer(d time.Duration) clock.Timer {
 	t := &timer{clock: c, system: time.NewTimer(d)}
@@ -125,13 +152,18 @@ func (c *Clock) NewTimer(d time.Duration) clock.Timer {
 func (c *Clock) skip(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.skipped.Add(int64(d))
+	c.elapsed += d
 	for t, due := range c.timers {
 		if isPending := t.system.Stop(); isPending {
-			t.system.Reset(due - c.Mono())
+			t.system.Reset(due - c.readLocked())
 		}
 	}
 }
+
+// effectClock has the wall clock of the machine, because callers name the time of a cancel by that.
+type effectClock struct{ *Clock }
+
+func (effectClock) Now() time.Time { return clock.System().Now() }
 
 type timer struct {
 	clock  *Clock
@@ -143,7 +175,7 @@ func (t *timer) C() <-chan time.Time { return t.system.C }
 func (t *timer) Reset(d time.Duration) {
 	t.clock.mu.Lock()
 	defer t.clock.mu.Unlock()
-	t.clock.timers[t] = t.clock.Mono() + d
+	t.clock.timers[t] = t.clock.readLocked() + d
 	t.system.Reset(d)
 }
 
@@ -154,24 +186,6 @@ func (t *timer) Stop() {
 	t.system.Stop()
 }
 
-// StartStopwatch returns a function that says for how long this process has run since. A time in which
-// the machine was frozen counts as one tick, so a bound on the result holds there too.
-func StartStopwatch(t T) (elapsed func() time.Duration) {
-	const tick = 10 * time.Millisecond
-	ctx, cancel := context.WithCancel(context.Background())
-	t.Cleanup(cancel)
-	var ticks atomic.Int64
-	go func() {
-		ticker := time.NewTicker(tick) // it drops the ticks that nobody reads
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ticker.C:
-				ticks.Add(1)
-			case <-ctx.Done():
-				return
-			}
-		}
-	}()
-	return func() time.Duration { return time.Duration(ticks.Load()) * tick }
-}
+// StartStopwatch returns a function that says for how long this process has run since. A bound on that
+// holds on a machine that freezes too.
+func StartStopwatch(t T) (elapsed func() time.Duration) { return startClock(t).Mono }

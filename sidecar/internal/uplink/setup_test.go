@@ -60,6 +60,11 @@ type stream struct {
 	gone chan struct{} // closed when the stream has ended
 }
 
+// patientTunnel has timeouts that a stalled machine does not reach. They are in real time.
+func patientTunnel() tunnel.Options {
+	return tunnel.Options{KeepAlive: time.Minute, WriteTimeout: time.Minute, HandshakeTimeout: time.Minute}
+}
+
 func serveReplica(t *testing.T, pki tunneltest.PKI) *replica {
 	t.Helper()
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
@@ -76,7 +81,7 @@ func serveReplica(t *testing.T, pki tunneltest.PKI) *replica {
 				return
 			}
 			go func() {
-				tun, err := tunnel.Accept(context.Background(), tls.Server(conn, conf), tunnel.Options{})
+				tun, err := tunnel.Accept(context.Background(), tls.Server(conn, conf), patientTunnel())
 				if err != nil {
 					return // the test sees that nothing registers
 				}
@@ -277,6 +282,7 @@ func runNew(t *testing.T, pki tunneltest.PKI, r *registrar, build func(uplink.Co
 	f.credential = &fixed{pair: pki.Node(t, identity.Node{Name: nodeName, Tenants: []string{"acme"}}), roots: pki.CA.Pool(), soon: make(chan struct{}, 16)}
 	cfg := uplink.Config{
 		Credential: f.credential, Node: nodeName, Software: "test", Registrar: r, Inspector: r, Clock: f.clock, Log: zaptest.NewLogger(t), MaxPause: maxPause,
+		Tunnel: patientTunnel(),
 	}
 	configure(&cfg)
 	f.Uplink = build(cfg)

@@ -39,12 +39,18 @@ func (c *shiftedClock) Boot() boottime.Instant {
 	return c.Clock.Boot().Add(time.Duration(c.boot.Load()))
 }
 
-// longUp is an engine whose expiry pause of the start is over.
-type longUp struct{ coordinator.Engine }
+// longUp is an engine whose expiry pause of the start is over. It reports a step of a clock only if
+// the test has made one: the engine cannot tell a step from a response that a frozen machine has delayed.
+type longUp struct {
+	coordinator.Engine
+	clock *shiftedClock
+}
 
 func (e longUp) History() engine.History {
 	h := e.Engine.History()
-	if h.PauseCause == storeclock.Start {
+	isShifted := e.clock.wall.Load() != 0 || e.clock.boot.Load() != 0
+	wasFrozen := h.PauseCause == storeclock.Stepped && !isShifted
+	if h.PauseCause == storeclock.Start || wasFrozen {
 		h.Pause, h.PauseCause = 0, storeclock.NoCause
 	}
 	return h
@@ -90,7 +96,7 @@ func startOn(t *testing.T, db replicatest.Database, s store.Store, c replicatest
 	timing := b.Timing
 	timing.Sweep = 6 * time.Second // nothing sweeps, and a replica counts as live for a minute
 	b.doctor = New(Config{Core: b.Core, Timing: timing, Limits: Limits{SlowStore: time.Minute, Ignore: []string{"durability", "disk"}}, Log: b.Core.Config().Log})
-	b.doctor.core.Engine, b.doctor.core.Clock = longUp{b.Engine}, b.clock
+	b.doctor.core.Engine, b.doctor.core.Clock = longUp{b.Engine, b.engine}, b.clock
 	return b
 }
 

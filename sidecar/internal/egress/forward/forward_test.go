@@ -204,6 +204,8 @@ func TestAddressesOutliveARestart(t *testing.T) {
 			d := <-conns
 			require.Equal(t, "ok", read(t, d, 2))
 			require.NoError(t, c.Close())
+			_, err = io.ReadAll(d) // the sidecar must see the caller's end first
+			require.NoError(t, err)
 			require.NoError(t, d.Close())
 			require.Equal(t, effect.Succeeded, b.only().State)
 		})
