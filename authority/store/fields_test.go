@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
@@ -59,7 +60,7 @@ func openMemory(*testing.T) (store.Store, error) {
 }
 
 func openSQLite(t *testing.T) (store.Store, error) {
-	return sqlite.Open(t.Context(), sqlite.Config{
+	return sqlitetest.Open(t.Context(), sqlite.Config{
 		Path: filepath.Join(t.TempDir(), "authority.db"), MemoryPath: filepath.Join(t.TempDir(), "memory.json"),
 		Clock: clock.System(), MaxTTL: storetest.MaxTTL,
 	})

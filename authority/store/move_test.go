@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/move"
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -20,7 +21,7 @@ import (
 func TestMove_KeepsEveryField(t *testing.T) {
 	t.Parallel()
 	path, marker := filepath.Join(t.TempDir(), "authority.db"), filepath.Join(t.TempDir(), "marker")
-	file, err := sqlite.Open(t.Context(), sqlite.Config{Path: path, MemoryPath: marker, Clock: clock.System(), MaxTTL: storetest.MaxTTL})
+	file, err := sqlitetest.Open(t.Context(), sqlite.Config{Path: path, MemoryPath: marker, Clock: clock.System(), MaxTTL: storetest.MaxTTL})
 	require.NoError(t, err)
 	_, err = file.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute})
 	require.NoError(t, err)

@@ -7,13 +7,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 )
 
 func TestBackup_CopiesAStoreInUseAndItsRestoreIsNoticed(t *testing.T) {
 	cfg, file := config(t), filepath.Join(t.TempDir(), "backup #1.db")
-	s, err := sqlite.Open(t.Context(), cfg)
+	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
@@ -33,7 +34,7 @@ func TestBackup_CopiesAStoreInUseAndItsRestoreIsNoticed(t *testing.T) {
 	require.Equal(t, os.FileMode(0o600), info.Mode())
 
 	require.NoError(t, os.Rename(file, cfg.Path))
-	s, err = sqlite.Open(t.Context(), cfg)
+	s, err = sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer s.Close()
 	next, err := raise(t.Context(), s)

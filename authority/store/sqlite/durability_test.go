@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -137,7 +138,7 @@ func killAfter(t *testing.T, path, marker string, n int) []epoch.Epoch {
 // until it execs.
 func TestFC99_AFileThatWasPutBackIsNoticed(t *testing.T) {
 	cfg := config(t)
-	s, err := sqlite.Open(t.Context(), cfg)
+	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	first, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
@@ -180,7 +181,7 @@ func TestASecondProcessIsRefusedClearly(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
 	cfg := config(t)
-	s, err := sqlite.Open(t.Context(), cfg)
+	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer s.Close()
 	cmd := exec.Command(os.Args[0])

@@ -9,15 +9,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
-	"github.com/forgeyard/concurrency/authority/store/sqlite"
 )
 
 // A file and a restore marker of the version before have no longest time. The sessions that they
 // have count with today's lock delay.
 func TestTheLongestSilenceIsAddedToAFileOfBefore(t *testing.T) {
 	cfg := config(t) // not parallel, as TestFC99_AFileThatWasPutBackIsNoticed
-	s, err := sqlite.Open(t.Context(), cfg)
+	s, err := sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
 	require.NoError(t, err)
@@ -42,7 +42,7 @@ func TestTheLongestSilenceIsAddedToAFileOfBefore(t *testing.T) {
 	require.NotEqual(t, string(text), before)
 	require.NoError(t, os.WriteFile(cfg.MemoryPath, []byte(before), 0o600))
 
-	s, err = sqlite.Open(t.Context(), cfg)
+	s, err = sqlitetest.Open(t.Context(), cfg)
 	require.NoError(t, err)
 	defer s.Close()
 	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I2", MaxTTL: time.Minute, LockDelay: time.Second})

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -17,7 +18,7 @@ import (
 // whole table, nor every lease that a scope ever had.
 func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 	t.Parallel()
-	s, err := sqlite.Open(t.Context(), config(t))
+	s, err := sqlitetest.Open(t.Context(), config(t))
 	require.NoError(t, err)
 	defer s.Close()
 	whole := regexp.MustCompile(`^SCAN (l|lease|e|effect|w|waiter|p|a|place|r|reservation|i|idempotency|command|audit|s|session|c|scope)$`)
@@ -44,7 +45,7 @@ func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 
 func TestPrune_ReadsTheOldestRowsByAnIndex(t *testing.T) {
 	t.Parallel()
-	s, err := sqlite.Open(t.Context(), config(t))
+	s, err := sqlitetest.Open(t.Context(), config(t))
 	require.NoError(t, err)
 	defer s.Close()
 	for _, statement := range sqlite.PruneStatements() {
@@ -59,7 +60,7 @@ func TestPrune_ReadsTheOldestRowsByAnIndex(t *testing.T) {
 
 func TestLastLeases_ReadsNewestRowsByIndex(t *testing.T) {
 	t.Parallel()
-	s, err := sqlite.Open(t.Context(), config(t))
+	s, err := sqlitetest.Open(t.Context(), config(t))
 	require.NoError(t, err)
 	defer s.Close()
 	steps, err := s.Plan(t.Context(), sqlite.LastLeasesQuery)

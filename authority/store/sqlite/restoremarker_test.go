@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -30,7 +31,7 @@ func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 			cfg := config(t)
 			var whys []string
 			start := func(id string) store.Standing {
-				s, err := sqlite.Open(t.Context(), cfg)
+				s, err := sqlitetest.Open(t.Context(), cfg)
 				require.NoError(t, err)
 				defer s.Close()
 				st, err := s.Enlist(t.Context(), store.Incarnation{ID: id, Forget: func(_ store.Loaded, why string) (store.Changes, error) {
@@ -57,7 +58,7 @@ func TestAStartWithoutOutsideMemoryCountsAsACut(t *testing.T) {
 func TestI2_ACopyWithoutOutsideMemoryRepeatsNoGeneration(t *testing.T) {
 	cfg := config(t)
 	start := func() epoch.Generation {
-		s, err := sqlite.Open(t.Context(), cfg)
+		s, err := sqlitetest.Open(t.Context(), cfg)
 		require.NoError(t, err)
 		defer s.Close()
 		st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I"})
@@ -97,7 +98,7 @@ func TestAFileThatIsNoOutsideMemoryIsLeftAlone(t *testing.T) {
 	for _, text := range []string{"node: n1\n", `{"name":"n1"}`, "[]"} {
 		cfg := config(t)
 		require.NoError(t, os.WriteFile(cfg.MemoryPath, []byte(text), 0o600))
-		s, err := sqlite.Open(t.Context(), cfg)
+		s, err := sqlitetest.Open(t.Context(), cfg)
 		require.NoError(t, err)
 		_, err = s.Enlist(t.Context(), store.Incarnation{ID: "I1"})
 		require.ErrorContains(t, err, cfg.MemoryPath+" is not a restore marker file")

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/move"
+	"github.com/forgeyard/concurrency/authority/internal/sqlitetest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -48,7 +49,7 @@ func newIncarnation() store.Incarnation {
 }
 
 func (in *installation) openFile() (*sqlite.Store, error) {
-	return sqlite.Open(in.t.Context(), sqlite.Config{Path: in.file, MemoryPath: in.marker, Clock: clock.System(), MaxTTL: time.Minute})
+	return sqlitetest.Open(in.t.Context(), sqlite.Config{Path: in.file, MemoryPath: in.marker, Clock: clock.System(), MaxTTL: time.Minute})
 }
 
 // serveFile starts on the file as an authority does, and stops.
