@@ -23,6 +23,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -121,6 +122,7 @@ func (a *Authority) Run(ctx context.Context) error {
 		return fmt.Errorf("open store: %w", err)
 	}
 	defer s.Close()
+	fullstore.LogMissingParts(a.log, s, s.inapplicable)
 	name := replicaName(a.cfg.Listen.People, listeners.operators.Addr())
 	if a.traces, err = telemetry.StartTraces(a.cfg.Tracing, Software, name, a.log, a.registry); err != nil {
 		return err
@@ -163,7 +165,7 @@ type components struct {
 	servers  servers
 }
 
-func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name string) (components, error) {
+func (a *Authority) assembleComponents(ctx context.Context, s *openedStore, name string) (components, error) {
 	sealer, err := a.loadSealer(ctx, s)
 	if err != nil {
 		return components{}, err
@@ -172,21 +174,18 @@ func (a *Authority) assembleComponents(ctx context.Context, s store.Store, name 
 	if err != nil {
 		return components{}, err
 	}
-	rights, err := a.newRights(s)
-	if err != nil {
-		return components{}, err
-	}
+	rights := a.newRights(s)
 	policies := replica.NewPolicies(a.cfg.Policy, a.cfg.Timing)
 	nodes := connections.New(inspectTimeout, a.registry)
 	f := notify.New(notify.Config{
-		Notices: replicaNoticesFor(a.cfg.Store, s),
+		Notices: s.notices,
 		Nudger:  nodes,
 		Clock:   a.clock,
 		Log:     a.log.Named("feed"),
 		Metrics: a.registry,
 	})
 	core := coordinator.Config{
-		Store:       s,
+		Store:       s.Store,
 		Connections: nodes,
 		NotifyMoved: f.Moved,
 		Sealer:      sealer,
@@ -353,7 +352,7 @@ func (a *Authority) delayStop(ctx context.Context, e *engine.Engine) (serving co
 	}
 }
 
-func (a *Authority) loadSealer(ctx context.Context, s store.Store) (decide.Sealer, error) {
+func (a *Authority) loadSealer(ctx context.Context, s fullstore.Store) (decide.Sealer, error) {
 	keys, err := readReceiptKeys(a.cfg.ReceiptKeyFile)
 	if err != nil {
 		return decide.Sealer{}, err

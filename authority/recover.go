@@ -20,6 +20,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/admin/savedmarker"
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -75,7 +76,7 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 }
 
 // openStoreToRecover does not check whose store it is. The registration does.
-func openStoreToRecover(ctx context.Context, cfg Config) (s checkedStore, isEmpty bool, err error) {
+func openStoreToRecover(ctx context.Context, cfg Config) (s *openedStore, isEmpty bool, err error) {
 	if err := cfg.Validate(); err != nil {
 		return nil, false, err
 	}
@@ -91,7 +92,7 @@ func openStoreToRecover(ctx context.Context, cfg Config) (s checkedStore, isEmpt
 	return s, isEmpty, nil
 }
 
-func newRecoveryEngine(s store.Store, cfg Config, log *zap.Logger) *engine.Engine {
+func newRecoveryEngine(s fullstore.Store, cfg Config, log *zap.Logger) *engine.Engine {
 	policies := replica.NewPolicies(cfg.Policy, cfg.Timing)
 	return engine.New(s, engine.Options{
 		Clock: clock.System(), MaxTTL: cfg.Timing.MaxTTL, LockDelay: cfg.Timing.LockDelay, Interval: cfg.Timing.Interval,
@@ -100,7 +101,7 @@ func newRecoveryEngine(s store.Store, cfg Config, log *zap.Logger) *engine.Engin
 }
 
 // finishRecovery writes the audit line, and counts what the data loss has changed.
-func finishRecovery(ctx context.Context, s store.Store, st store.Standing, reason string) (Recovery, error) {
+func finishRecovery(ctx context.Context, s fullstore.Store, st store.Standing, reason string) (Recovery, error) {
 	r := Recovery{Generation: st.Generation, Pause: st.Longest, NeedsOperator: st.DataLoss.IsManual()}
 	if err := auditAsHostUser(ctx, s, "authority-recovered", reason); err != nil {
 		return r, err
@@ -154,7 +155,7 @@ func hostUser() string {
 	return store.PersonPrefix + account + "@" + host
 }
 
-func auditAsHostUser(ctx context.Context, s store.Store, action, reason string) error {
+func auditAsHostUser(ctx context.Context, s fullstore.Store, action, reason string) error {
 	if err := s.Record(ctx, lease.Audit{Actor: hostUser(), Action: action, Reason: reason}); err != nil {
 		return fmt.Errorf("the command has taken effect, but its line is missing from the audit log: %w", err)
 	}
@@ -209,13 +210,11 @@ func RecoverWithRevocations(ctx context.Context, cfg Config, reason string, revo
 
 // refuseUsedStore returns the error for a store that is not empty. Unless the call only repeats a recovery,
 // a replica may have started on the empty store, and written a marker that lacks the revocations.
-func refuseUsedStore(ctx context.Context, s store.Store, markerPath string) error {
-	if losses, ok := s.(store.DataLosses); ok {
-		loss, err := losses.ReadDataLoss(ctx)
-		if err == nil && loss.IsManual() {
-			return errors.New("the store is not empty, because `recover --revoked` has run before. Nothing was changed. " +
-				"Start the replicas, and revoke further nodes with `forgeyard nodes revoke`")
-		}
+func refuseUsedStore(ctx context.Context, s fullstore.Store, markerPath string) error {
+	loss, err := s.ReadDataLoss(ctx)
+	if err == nil && loss.IsManual() {
+		return errors.New("the store is not empty, because `recover --revoked` has run before. Nothing was changed. " +
+			"Start the replicas, and revoke further nodes with `forgeyard nodes revoke`")
 	}
 	refusal := errors.New("the store is not empty, so no node was revoked. If a replica has started on the empty store, revoked nodes can get leases. " +
 		"Stop it, replace the store with an empty one, and repeat this command with --revoked")
@@ -223,7 +222,7 @@ func refuseUsedStore(ctx context.Context, s store.Store, markerPath string) erro
 }
 
 // saveRestrictions writes what a recovery from a second loss needs. authorityID is that of the restore marker, or "".
-func saveRestrictions(ctx context.Context, s store.Store, cfg StoreConfig, authorityID string, log *zap.Logger) error {
+func saveRestrictions(ctx context.Context, s fullstore.Store, cfg StoreConfig, authorityID string, log *zap.Logger) error {
 	path := cfg.restoreMarkerPath()
 	if path == "" {
 		return nil
@@ -256,7 +255,7 @@ func giveToFolderOwner(path string) error {
 }
 
 // revokeInEmptyStore accepts a revocation that an interrupted recovery has written.
-func revokeInEmptyStore(ctx context.Context, s store.Store, name, reason string) error {
+func revokeInEmptyStore(ctx context.Context, s fullstore.Store, name, reason string) error {
 	named, err := s.Named(ctx, name)
 	if err != nil {
 		return err

@@ -17,9 +17,9 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/quota"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/webhook"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
-	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/policy"
 )
@@ -178,14 +178,10 @@ type rights struct {
 	devices   []inventory.Entry
 }
 
-func (a *Authority) newRights(s store.Store) (*rights, error) {
-	usages, ok := s.(store.Usages)
-	if !ok {
-		return nil, fmt.Errorf("store %s cannot list what is held", a.cfg.Store.Kind)
-	}
+func (a *Authority) newRights(s fullstore.Store) *rights {
 	f, log := promauto.With(a.registry), a.log.Named("rights")
 	r := &rights{
-		users: a.users, nodes: &access.Nodes{}, join: join.NewRules(a.clock, log), limiter: quota.New(usages, a.clock, log, a.registry), log: log,
+		users: a.users, nodes: &access.Nodes{}, join: join.NewRules(a.clock, log), limiter: quota.New(s, a.clock, log, a.registry), log: log,
 		reloads: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_rights_reloads_total", Help: "Reloads of the roles, the join rules, the quotas, the devices and the webhooks, by result.",
 		}, []string{"part", "result"}),
@@ -198,7 +194,7 @@ func (a *Authority) newRights(s store.Store) (*rights, error) {
 	r.stale.WithLabelValues(partJoin)
 	r.stale.WithLabelValues(partDevices)
 	r.stale.WithLabelValues(partWebhooks)
-	return r, nil
+	return r
 }
 
 // applyInitial puts the rights of a valid configuration in force.

@@ -15,23 +15,30 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/admin/move"
 	"github.com/forgeyard/concurrency/authority/internal/admin/setup"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/notify"
-	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
-// checkedStore is a store that can tell whether it is the one that its restore marker is about.
-type checkedStore interface {
-	store.Store
+// openedStore is the configured store, with what depends on its kind.
+type openedStore struct {
+	fullstore.Store
+	markerChecker
+	notices      notify.Notices   // the channel between the replicas; nil: there can be only one
+	inapplicable []fullstore.Part // this kind of store does not need them
+}
+
+// markerChecker can tell whether a store is the one that its restore marker is about.
+type markerChecker interface {
 	CheckAuthority(context.Context) error
 	IsUnused(context.Context) (bool, error)
 }
 
 // openStore opens the configured store. It refuses one that is empty or another authority's,
 // unless there is no restore marker.
-func openStore(ctx context.Context, cfg Config, clk clock.Clock) (store.Store, error) {
+func openStore(ctx context.Context, cfg Config, clk clock.Clock) (*openedStore, error) {
 	s, err := openUncheckedStore(ctx, cfg, clk)
 	if err != nil {
 		return nil, err
@@ -45,17 +52,25 @@ func openStore(ctx context.Context, cfg Config, clk clock.Clock) (store.Store, e
 
 // openUncheckedStore opens the configured store. Postgres must have been migrated; the
 // embedded one migrates itself.
-func openUncheckedStore(ctx context.Context, cfg Config, clk clock.Clock) (checkedStore, error) {
+func openUncheckedStore(ctx context.Context, cfg Config, clk clock.Clock) (*openedStore, error) {
 	// As the rules count it: a small step back of the clock expires nobody.
 	maxTTL := cfg.Timing.MaxTTL + cfg.Timing.LockDelay
 	if cfg.Store.Kind == StorePostgres {
-		return postgres.Open(ctx, postgres.Config{
+		s, err := postgres.Open(ctx, postgres.Config{
 			URL: cfg.Store.URL, MaxConns: cfg.Store.MaxConns, MaxTTL: maxTTL, MemoryPath: cfg.Store.restoreMarkerPath(),
 		})
+		if err != nil {
+			return nil, err
+		}
+		return &openedStore{Store: fullstore.Complete(s), markerChecker: s, notices: s.Notices(cfg.Store.ListenURL)}, nil
 	}
-	return sqlite.Open(ctx, sqlite.Config{
+	s, err := sqlite.Open(ctx, sqlite.Config{
 		Path: cfg.Store.Path, MemoryPath: cfg.Store.restoreMarkerPath(), Clock: clk, MaxTTL: maxTTL,
 	})
+	if err != nil {
+		return nil, err
+	}
+	return &openedStore{Store: fullstore.Complete(s), markerChecker: s, inapplicable: fullstore.SharedParts()}, nil
 }
 
 // restoreMarkerPath names the restore marker; empty: there is none. The usual name differs by the kind
@@ -85,15 +100,6 @@ func (s StoreConfig) configuredMarkerPath() string {
 		return ""
 	}
 	return filepath.Join(folder, "memory", setup.PostgresMarkerFile)
-}
-
-// replicaNoticesFor returns the channel between the replicas of a store, or nil if there can be
-// only one replica.
-func replicaNoticesFor(cfg StoreConfig, s store.Store) notify.Notices {
-	if pg, ok := s.(*postgres.Store); ok {
-		return pg.Notices(cfg.ListenURL)
-	}
-	return nil
 }
 
 // Migrate brings the schema of the configured store up to this program.

@@ -19,6 +19,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica"
 	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
 	"github.com/forgeyard/concurrency/authority/internal/sites"
@@ -63,7 +64,7 @@ func New(cfg Config) (*Replica, error) {
 		Scheduler: cfg.Scheduler, Committed: cfg.Committed, DomainMarker: domains, Recovers: cfg.Recovers, Lossless: cfg.Lossless,
 		RestrictionMarker: cfg.Restrictions.asEngineMarker(),
 		Core: coordinator.Config{
-			Store: r.store, Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
+			Store: fullstore.Complete(r.store), Connections: r.connections, NotifyMoved: r.notifyMoved, Clock: cfg.Clock, Log: cfg.Log, NewID: r.NewID,
 			Sealer:  decide.Sealer{Authority: r.AuthorityID(), Key: epoch.ReceiptKey{1}},
 			Replica: fmt.Sprint("replica-", r.store.Number()), Incarnation: r.NewID(), StoreKind: "memory", Quotas: r.quotas, NodeGrants: grants,
 		},

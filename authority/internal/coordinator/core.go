@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -129,7 +130,7 @@ type Engine interface {
 
 // Config of a Core. A field is needed unless its comment says what nil means.
 type Config struct {
-	Store       store.Store
+	Store       fullstore.Store
 	Engine      Engine
 	Connections *connections.Registry
 	NotifyMoved func([]decide.Moved) // notifies the nodes of these sessions; must not block

@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -28,7 +29,7 @@ import (
 
 // commandRecorder is a store that remembers the last command it was given.
 type commandRecorder struct {
-	store.Store
+	fullstore.Store
 	last atomic.Pointer[store.Command]
 }
 

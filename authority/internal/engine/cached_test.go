@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -20,7 +21,7 @@ import (
 // readCountingStore counts the decisions on records that were read. It allows any slack, so that a
 // slow machine fails no proof.
 type readCountingStore struct {
-	store.Store
+	fullstore.Store
 	reads *atomic.Int32
 }
 

@@ -23,11 +23,10 @@ func (e *Engine) DataLoss() *lease.DataLoss {
 // RefreshDataLoss reads which tenants are still awaited, because another replica may have got the last
 // report. It reads nothing if none is.
 func (e *Engine) RefreshDataLoss(ctx context.Context) error {
-	losses, ok := e.store.(store.DataLosses)
-	if !ok || !e.DataLoss().IsOpen() {
+	if !e.DataLoss().IsOpen() {
 		return nil
 	}
-	d, err := losses.ReadDataLoss(ctx)
+	d, err := e.store.ReadDataLoss(ctx)
 	if err != nil {
 		return fmt.Errorf("read the last data loss: %w", err)
 	}
@@ -37,12 +36,8 @@ func (e *Engine) RefreshDataLoss(ctx context.Context) error {
 
 // NarrowDataLoss stores that only these tenants have nodes that must still report on d.
 func (e *Engine) NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants []string) error {
-	losses, ok := e.store.(store.DataLosses)
-	if !ok {
-		return store.ErrUnsupported
-	}
 	d.AllTenants, d.Tenants = false, tenants
-	if err := losses.UpdateDataLoss(ctx, d); err != nil {
+	if err := e.store.UpdateDataLoss(ctx, d); err != nil {
 		return fmt.Errorf("store which tenants have reported: %w", err)
 	}
 	e.applyDataLossUpdate(&d)
@@ -51,12 +46,8 @@ func (e *Engine) NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants [
 
 // EndManualRecovery stores that the scopes which d closes need no operator any more.
 func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error {
-	losses, ok := e.store.(store.DataLosses)
-	if !ok {
-		return store.ErrUnsupported
-	}
 	d.NeedsOperator = false
-	if err := losses.UpdateDataLoss(ctx, d); err != nil {
+	if err := e.store.UpdateDataLoss(ctx, d); err != nil {
 		return fmt.Errorf("end the recovery: %w", err)
 	}
 	if err := e.Renew(ctx); err != nil { // Renew detects another data loss, after which the update changes nothing
@@ -80,14 +71,6 @@ func (e *Engine) applyDataLossUpdate(d *lease.DataLoss) {
 	if d != nil && h.dataLoss != nil && d.At.Equal(h.dataLoss.At) {
 		h.dataLoss = d
 	}
-}
-
-// knownDataLoss returns the data loss of a registration, unless the store cannot record its end.
-func (e *Engine) knownDataLoss(st store.Standing) *lease.DataLoss {
-	if _, ok := e.store.(store.DataLosses); !ok {
-		return nil
-	}
-	return st.DataLoss
 }
 
 // longestCutOff is how long a node may be silent and still be expected back. The commits that a failover has

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -230,7 +231,7 @@ func (e *Engine) buildDryRunFacts() lease.Facts {
 }
 
 // copyScope returns the other scopes that a transaction on sc may lock.
-func (d *DryRun) copyScope(ctx context.Context, s store.Store, sc scope.Scope) (related []scope.Scope, _ error) {
+func (d *DryRun) copyScope(ctx context.Context, s fullstore.Store, sc scope.Scope) (related []scope.Scope, _ error) {
 	view, err := s.Scope(ctx, sc)
 	if err != nil {
 		return nil, err
@@ -268,13 +269,8 @@ func (d *DryRun) copyScope(ctx context.Context, s store.Store, sc scope.Scope) (
 	return related, err
 }
 
-func (d *DryRun) copyReservations(ctx context.Context, s store.Store) (err error) {
-	var found []reservation.Reservation
-	if indexed, ok := s.(store.Lookups); ok {
-		found, err = indexed.ReservationsOn(ctx, slices.Collect(maps.Keys(d.Scopes)))
-	} else {
-		found, err = s.Promises(ctx, store.PromiseFilter{})
-	}
+func (d *DryRun) copyReservations(ctx context.Context, s fullstore.Store) error {
+	found, err := s.ReservationsOn(ctx, slices.Collect(maps.Keys(d.Scopes)))
 	putAll(d.reservations, found, reservationID)
 	return err
 }
@@ -282,7 +278,7 @@ func (d *DryRun) copyReservations(ctx context.Context, s store.Store) (err error
 // AddReservation adds the reservation that an action changes. A freeze may cover no scope of the copy.
 func (d *DryRun) AddReservation(r reservation.Reservation) { d.reservations[r.ID] = r }
 
-func (d *DryRun) copySessions(ctx context.Context, s store.Store, waiters []waitqueue.Waiter, leases []lease.Lease) (err error) {
+func (d *DryRun) copySessions(ctx context.Context, s fullstore.Store, waiters []waitqueue.Waiter, leases []lease.Lease) error {
 	ids := map[string]bool{}
 	for _, w := range waiters {
 		ids[w.Session] = true
@@ -293,17 +289,12 @@ func (d *DryRun) copySessions(ctx context.Context, s store.Store, waiters []wait
 	if len(ids) == 0 {
 		return nil
 	}
-	var found []lease.Session
-	if indexed, ok := s.(store.Lookups); ok {
-		found, err = indexed.SessionsByID(ctx, slices.Collect(maps.Keys(ids)))
-	} else {
-		found, err = s.Sessions(ctx)
-	}
+	found, err := s.SessionsByID(ctx, slices.Collect(maps.Keys(ids)))
 	putAll(d.sessions, found, sessionID)
 	return err
 }
 
-func (d *DryRun) copyUnsettled(ctx context.Context, s store.Store, sc scope.Scope) error {
+func (d *DryRun) copyUnsettled(ctx context.Context, s fullstore.Store, sc scope.Scope) error {
 	unsettled, err := s.Unsettled(ctx, sc, math.MaxInt32)
 	for _, l := range unsettled {
 		effects, err := s.EffectsUnder(ctx, l, maxDryRunEffects)

@@ -16,6 +16,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -94,7 +95,7 @@ func (o Options) withDefaults() Options {
 
 // Engine works from Start until Close. Without a Scheduler it is safe for concurrent use.
 type Engine struct {
-	store   store.Store
+	store   fullstore.Store
 	decider decide.Decider // only the writer uses it
 	opts    Options
 	metrics *metrics
@@ -119,7 +120,7 @@ type Engine struct {
 }
 
 // New makes an engine over s; s stays the caller's to close.
-func New(s store.Store, o Options) *Engine {
+func New(s fullstore.Store, o Options) *Engine {
 	o = o.withDefaults()
 	e := &Engine{
 		store:           s,

@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -18,7 +19,7 @@ import (
 
 // faultyStore is a real store whose responses a test can change.
 type faultyStore struct {
-	store.Store
+	fullstore.Store
 	transact      func(run func() error) error // nil: as it is
 	heartbeat     func(beats []lease.Beat, wait bool, run func() (store.Beats, error)) (store.Beats, error)
 	identity      atomic.Pointer[store.Identity]
@@ -223,7 +224,7 @@ func TestConflictOfOneCommandDoesNotFailTheOthers(t *testing.T) {
 
 // conflictingStore fails every batch that touches one scope.
 type conflictingStore struct {
-	store.Store
+	fullstore.Store
 	scope string
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -29,12 +30,13 @@ func newCoroutineScheduler(t *testing.T) *coroutineScheduler {
 	o := newOptions(clk)
 	o.Scheduler = c
 	o.OnCommit = func(commands []decide.Command, _ decide.Outcome) { c.batches = append(c.batches, len(commands)) }
-	c.eng = startEngine(t, memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{MaxTTL: maxTTL, Hook: func(p memory.Point) error {
+	s := memory.New(memory.Config{Now: clk.Now}).Open(memory.Options{MaxTTL: maxTTL, Hook: func(p memory.Point) error {
 		if p.Step == memory.StepCommit || p.Step == memory.StepWait {
 			c.Wait(p.Ready)
 		}
 		return nil
-	}}), o)
+	}})
+	c.eng = startEngine(t, fullstore.Complete(s), o)
 	return c
 }
 

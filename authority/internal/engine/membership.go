@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -44,12 +45,11 @@ type membership struct {
 }
 
 // newMembership returns nil if the replica takes no part.
-func newMembership(s store.Store, o Options) *membership {
-	recoverable, ok := s.(store.Recovery)
-	if !ok || !o.Recovers {
+func newMembership(s fullstore.Store, o Options) *membership {
+	if !o.Recovers || !s.Has(fullstore.Recovery) {
 		return nil
 	}
-	return &membership{store: recoverable, cfg: recovery.Config{
+	return &membership{store: s, cfg: recovery.Config{
 		Replica: o.Incarnation, Live: max(o.Live, minLive), Pause: o.MaxTTL + o.LockDelay, Lossless: o.Lossless,
 	}}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store/postgres"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -19,12 +20,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
-func openPostgres(t testing.TB, url string) *postgres.Store {
+func openPostgres(t testing.TB, url string) fullstore.Store {
 	t.Helper()
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxPause: time.Minute, MaxTTL: maxTTL + lockDelay})
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
-	return s
+	return fullstore.Complete(s)
 }
 
 // newDatabase returns the URL of an empty, migrated database.

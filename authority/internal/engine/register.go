@@ -170,7 +170,7 @@ func (e *Engine) applyReplicaStatus(st store.Standing, asked boottime.Instant, c
 	h.renewed = asked
 	h.lostAt = st.CutAt
 	h.reclaimsIn = st.ReclaimsIn
-	h.dataLoss = e.knownDataLoss(st)
+	h.dataLoss = st.DataLoss
 	seen := e.observeClockLocked(storeclock.Reading{Store: st.Now, Asked: asked, Answered: at})
 	if seen == storeclock.Start {
 		h.steps.count = st.ClockSteps

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -10,21 +9,20 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/recovery"
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// nodeDecisionStore writes a decision with its original times. Every store of this module implements it.
-type nodeDecisionStore interface {
-	PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error
-}
-
 // ChangeNode is store.Fleet.ChangeNode, and keeps the decision for a recovery. If From equals To it keeps
 // the stored decision, because the response to that one may have been lost.
 func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	if e.restrictions == nil {
-		return e.changeNodeUnlessSame(ctx, c)
+		if c.From == c.To {
+			return nil
+		}
+		return e.store.ChangeNode(ctx, c)
 	}
 	g := e.highestGeneration()
 	round, _ := e.restrictions.checkMerged() // a merge orders its decisions with this one
@@ -64,13 +62,6 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	return e.logNodeDecision(g, after)
 }
 
-func (e *Engine) changeNodeUnlessSame(ctx context.Context, c store.NodeChange) error {
-	if c.From == c.To {
-		return nil
-	}
-	return e.store.ChangeNode(ctx, c)
-}
-
 // readNode returns the zero value if the node has no row.
 func (e *Engine) readNode(ctx context.Context, c store.NodeChange) (store.Node, error) {
 	named, err := e.store.Named(ctx, c.Name)
@@ -82,17 +73,14 @@ func (e *Engine) readNode(ctx context.Context, c store.NodeChange) (store.Node, 
 
 // logNodeDecision keeps a stored decision for the recovery from a failover.
 func (e *Engine) logNodeDecision(g epoch.Generation, n store.Node) error {
-	decision := recovery.NodeDecision{NodeChange: toNodeChange("", n), At: n.ChangedAt}
+	change := store.NodeChange{Name: n.Name, Tenants: n.Tenants, To: n.State, By: n.ChangedBy, Reason: n.Reason}
+	decision := recovery.NodeDecision{NodeChange: change, At: n.ChangedAt}
 	return e.members.writeLog(g, func() { e.members.log.RecordNodeDecision(decision, e.opts.Clock.Boot()) })
 }
 
 // replayRemoval rejects the certificates from before a removal that a failover has lost, when a later
 // decision has replaced it.
 func (e *Engine) replayRemoval(ctx context.Context, d recovery.NodeDecision) error {
-	db, ok := e.store.(nodeDecisionStore)
-	if !ok {
-		return nil
-	}
 	before, err := e.readNode(ctx, d.NodeChange)
 	if err != nil || before.Name == "" {
 		return err
@@ -105,11 +93,7 @@ func (e *Engine) replayRemoval(ctx context.Context, d recovery.NodeDecision) err
 	removedAt := d.At.UTC().Format(time.RFC3339)
 	reason := fmt.Sprintf("the node was removed by %s on %s, so its earlier certificates stay rejected", d.By, removedAt)
 	line := lease.Audit{Actor: lease.Authority, Action: restriction.ActionRestored, Node: d.Name, Reason: reason}
-	return db.PutNodeDecision(ctx, before, after, line)
-}
-
-func toNodeChange(from store.NodeState, n store.Node) store.NodeChange {
-	return store.NodeChange{Name: n.Name, Tenants: n.Tenants, From: from, To: n.State, By: n.ChangedBy, Reason: n.Reason}
+	return e.store.PutNodeDecision(ctx, before, after, line)
 }
 
 // mergeNode writes a decision, and returns the actions that end the sessions which it forbids.
@@ -126,25 +110,15 @@ func (e *Engine) mergeNode(ctx context.Context, n restriction.Node, named []stor
 	return actions, nil
 }
 
-func (e *Engine) writeNodeUpdate(ctx context.Context, u restriction.NodeUpdate) (err error) {
+func (e *Engine) writeNodeUpdate(ctx context.Context, u restriction.NodeUpdate) error {
 	if u.Audit == nil {
 		return nil
 	}
 	g := e.highestGeneration()
-	if db, ok := e.store.(nodeDecisionStore); ok {
-		err = db.PutNodeDecision(ctx, u.Before, u.After, *u.Audit)
-	} else {
-		err = e.changeNodeUnlessSame(ctx, toNodeChange(u.Before.State, u.After))
-	}
-	if err != nil {
+	if err := e.store.PutNodeDecision(ctx, u.Before, u.After, *u.Audit); err != nil {
 		return err
 	}
 	return e.logNodeDecision(g, u.After)
-}
-
-// joinTokenLimiter lowers the uses that a token has left. Every store of this module implements it.
-type joinTokenLimiter interface {
-	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
 }
 
 // SpendJoinToken is store.Fleet.SpendJoinToken, and keeps the use as a restriction. It fails during a recovery,
@@ -233,18 +207,10 @@ func (e *Engine) mergeJoinToken(ctx context.Context, t restriction.JoinToken) er
 	return nil
 }
 
-// writeJoinTokenLimit lowers the uses of a token, or deletes one that is revoked. In a store that is no
-// joinTokenLimiter, it can only delete a token that has no uses left.
+// writeJoinTokenLimit lowers the uses of a token, or deletes one that is revoked.
 func (e *Engine) writeJoinTokenLimit(ctx context.Context, t restriction.JoinToken) (changed bool, _ error) {
-	if db, ok := e.store.(joinTokenLimiter); ok && !t.Revoked {
-		return db.LimitJoinToken(ctx, t.Hash, t.UsesLeft)
+	if t.Revoked {
+		return fullstore.DeleteJoinToken(ctx, e.store, t.Hash)
 	}
-	if t.UsesLeft > 0 {
-		return false, nil
-	}
-	err := e.store.DropJoinToken(ctx, t.Hash)
-	if errors.Is(err, store.ErrTokenRefused) {
-		return false, nil
-	}
-	return err == nil, err
+	return e.store.LimitJoinToken(ctx, t.Hash, t.UsesLeft)
 }

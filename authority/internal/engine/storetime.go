@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -49,8 +50,7 @@ func (e *Engine) observeClockStepsLocked(count int64, at boottime.Instant) {
 }
 
 func (e *Engine) checkClockStepsStoredLocked() error {
-	_, storesSteps := e.store.(store.ClockSteps)
-	if storesSteps && e.history.steps.stored < e.history.steps.seen {
+	if e.history.steps.stored < e.history.steps.seen && e.store.Has(fullstore.ClockSteps) {
 		return errClockStepNotStored
 	}
 	return nil
@@ -66,7 +66,7 @@ func (e *Engine) storeClockStep(ctx context.Context) error {
 	if !pending {
 		return nil
 	}
-	count, err := e.store.(store.ClockSteps).CountClockStep(ctx)
+	count, err := e.store.CountClockStep(ctx)
 	if err != nil {
 		return fmt.Errorf("store a step of the store's clock: %w", err)
 	}
@@ -114,15 +114,14 @@ type servedReading struct {
 // renewed, so that restarts do not keep their leases for ever. Each sweep calls it after Renew. It
 // does nothing outside an expiry pause.
 func (e *Engine) CountServedTime(ctx context.Context) error {
-	db, ok := e.store.(store.ServedTime)
 	h := e.History()
 	asked := e.opts.Clock.Boot()
 	renews := e.CheckRenewalsAllowed() == nil
-	if !ok || h.Pause == 0 || !renews {
+	if h.Pause == 0 || !renews {
 		e.served.Store(nil)
 		return nil
 	}
-	r, err := db.ReadServedTime(ctx, maxServedSessions)
+	r, err := e.store.ReadServedTime(ctx, maxServedSessions)
 	if err != nil {
 		return fmt.Errorf("read the served time: %w", err)
 	}
@@ -137,7 +136,7 @@ func (e *Engine) CountServedTime(ctx context.Context) error {
 	if len(r.Expired) == 0 {
 		return nil
 	}
-	if err := db.SaveServedTime(ctx, next.counts.Text()); err != nil {
+	if err := e.store.SaveServedTime(ctx, next.counts.Text()); err != nil {
 		return fmt.Errorf("save the served time: %w", err)
 	}
 	return nil

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -20,7 +21,9 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-func start(t *testing.T, s store.Store) *replicatest.Replica {
+func open(db *memory.Database) fullstore.Store { return fullstore.Complete(db.Open(memory.Options{})) }
+
+func start(t *testing.T, s fullstore.Store) *replicatest.Replica {
 	return replicatest.Start(t, replicatest.Config{Store: s, Clock: clock.System(), Rules: []policy.Rule{
 		{Match: "acme/device:*", Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
 	}})
@@ -49,13 +52,13 @@ func findHook(t *testing.T, r *replicatest.Replica, name string) lease.ResetHook
 func TestResetHooks_ReachEveryReplica(t *testing.T) {
 	t.Parallel()
 	db := memory.New(memory.Config{Now: time.Now})
-	own, other := start(t, db.Open(memory.Options{})), start(t, db.Open(memory.Options{}))
+	own, other := start(t, open(db)), start(t, open(db))
 	sweeps := sweeper.NewMaintenance(other.Core)
 
 	runSession(t, own, store.ResetHook{Match: "acme/*", Heals: true})
 	require.Equal(t, lease.HealingHook, findHook(t, own, "acme/device:a"), "at once")
 	require.Equal(t, lease.NoResetHook, findHook(t, own, "acme/environment:a"), "under another policy")
-	require.Equal(t, lease.HealingHook, findHook(t, start(t, db.Open(memory.Options{})), "acme/device:a"), "at the start")
+	require.Equal(t, lease.HealingHook, findHook(t, start(t, open(db)), "acme/device:a"), "at the start")
 	require.NoError(t, sweeps.Sweep(t.Context()))
 	require.Equal(t, lease.HealingHook, findHook(t, other, "acme/device:a"), "after a sweep")
 
@@ -84,7 +87,7 @@ func TestResetHooks_OfOneJobEndWithItsSession(t *testing.T) {
 
 func TestRegister_KeepsHooksAtANodeConflict(t *testing.T) {
 	t.Parallel()
-	r := start(t, memory.New(memory.Config{Now: time.Now}).Open(memory.Options{}))
+	r := start(t, open(memory.New(memory.Config{Now: time.Now})))
 	_, _, err := r.Nodes.Register(t.Context(), host(), registration(store.ResetHook{Match: "acme/*"}))
 	require.NoError(t, err)
 	second := registration()
@@ -98,7 +101,7 @@ func TestRegister_KeepsHooksAtANodeConflict(t *testing.T) {
 
 func TestRegister_RejectsInvalidHooks(t *testing.T) {
 	t.Parallel()
-	r := start(t, memory.New(memory.Config{Now: time.Now}).Open(memory.Options{}))
+	r := start(t, open(memory.New(memory.Config{Now: time.Now})))
 	for name, hooks := range map[string][]store.ResetHook{
 		"no tenant":    {{Match: "*"}},
 		"unknown kind": {{Match: "acme/devise:*"}},

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -215,12 +216,18 @@ func TestFC98_ReceiptAheadOfTheStoreRaisesAboveIt(t *testing.T) {
 	require.Greater(t, b.engine.History().Generation, before)
 	require.Greater(t, uint32(b.engine.History().Generation), uint32(e>>40))
 	witness.session = got.GetRegistered().GetSession()
-	early := witness.acquire("acme/environment:other")
+	const unseen, free = "acme/environment:other", "acme/environment:free-other"
+	blocked := witness.acquire(unseen)
+	require.Equal(t, "rejected", blocked.GetCode(), "the lost history may have left work there")
+	require.Equal(t, string(lease.ScopeBlocked), blocked.GetReason())
+	early := witness.acquire(free)
 	require.Equal(t, "busy", early.GetCode(), "who held it in the lost history may still act")
 	require.Equal(t, "history-cut", early.GetReason())
 	b.clock.Advance(maxTTL + lockDelay)
 	require.Equal(t, "renewed", witness.beat().GetCode())
-	next := witness.acquire("acme/environment:other")
+	require.Equal(t, "rejected", witness.acquire(unseen).GetCode(), "it stays blocked until the nodes have reported")
+	next := witness.acquire(free)
+	require.Equal(t, "acquired", next.GetCode())
 	require.Greater(t, next.GetEpoch(), e)
 	require.NoError(t, a.stream.Send(&pb.OpenRequest{Frames: []*pb.UpFrame{{Seq: 77, Body: &pb.UpFrame_Heartbeat{
 		Heartbeat: &pb.Heartbeat{Session: a.session, Nonce: a.nonce, Applied: a.applied},

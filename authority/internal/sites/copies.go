@@ -8,6 +8,7 @@ import (
 	"maps"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/idempotency"
@@ -106,14 +107,13 @@ func (c domainCopy) restrictTo(m *domain.Map, p domain.Pattern) domainCopy {
 	return c
 }
 
-// readCopies returns nothing on a store without store.Replication.
+// keepsCopies reports whether this site requests and sends copies. Otherwise it acts like one of an older release.
+func (s *Service) keepsCopies() bool { return s.replica.Store.Has(fullstore.Replication) }
+
 func (s *Service) readCopies(ctx context.Context) (all copies, err error) {
 	all = copies{Domains: map[domain.Pattern]domainCopy{}, Peers: map[string]bool{}}
-	if s.replication == nil {
-		return all, nil
-	}
 	var text string
-	all.version, text, err = s.replication.ReadCopies(ctx)
+	all.version, text, err = s.replica.Store.ReadCopies(ctx)
 	if err == nil && text != "" {
 		err = json.Unmarshal([]byte(text), &all)
 	}
@@ -126,9 +126,6 @@ func (s *Service) readCopies(ctx context.Context) (all copies, err error) {
 // updateCopies stores what change makes of all, if it reports a change. After a conflict it calls
 // change again with the present copies.
 func (s *Service) updateCopies(ctx context.Context, all copies, change func(copies) bool) (copies, error) {
-	if s.replication == nil {
-		return all, nil
-	}
 	for attempt := 1; ; attempt++ {
 		changed := change(all)
 		if !changed {
@@ -136,7 +133,7 @@ func (s *Service) updateCopies(ctx context.Context, all copies, change func(copi
 		}
 		text := encodeJSON(all)
 		version := s.replica.NewID()
-		err := s.replication.SaveCopies(ctx, all.version, version, string(text))
+		err := s.replica.Store.SaveCopies(ctx, all.version, version, string(text))
 		if err == nil {
 			all.version = version
 			return all, nil

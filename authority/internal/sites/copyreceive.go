@@ -16,7 +16,7 @@ const maxLowered = 10_000
 
 // buildCopyRequest asks for the changes in the domains that this site may get from the receiver of m.
 func (s *Service) buildCopyRequest(ctx context.Context, r domaincache.Records, m domain.Message, limit int) (*copyRequest, error) {
-	if s.replication == nil {
+	if !s.keepsCopies() {
 		return nil, nil
 	}
 	out := &copyRequest{Limit: limit}

@@ -84,7 +84,7 @@ func (s *Service) attachDomainState(ctx context.Context, state domain.State, q L
 		requestsCopies := q.CopyRequest != nil
 		all, err = s.updateCopies(ctx, all, func(all copies) bool { return all.setPeerCopies(q.From, requestsCopies) })
 	}
-	if q.CopyRequest == nil || s.replication == nil {
+	if q.CopyRequest == nil || !s.keepsCopies() {
 		attachErr := s.attachHandoverState(ctx, state, q, a)
 		return cmp.Or(attachErr, err)
 	}
@@ -143,7 +143,7 @@ func (s *Service) buildUpdates(ctx context.Context, m *domain.Map, all copies, q
 	for pages := 0; pages < 2 && len(cursors) > 0; pages++ {
 		earliest := slices.MinFunc(cursors, func(x, y copyCursor) int { return cmp.Compare(x.Position, y.Position) })
 		limit := min(max(q.CopyRequest.Limit, 1), filePageSize)
-		page, err := s.replication.ChangesAfter(ctx, earliest.Position, limit)
+		page, err := s.replica.Store.ChangesAfter(ctx, earliest.Position, limit)
 		if err != nil {
 			return nil, fmt.Errorf("list changed ordinals and keys: %w", err)
 		}

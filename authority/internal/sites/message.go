@@ -55,7 +55,7 @@ func (s *Service) Hello(ctx context.Context) (domain.Card, error) {
 		Generation:  f.Generation,
 		Silence:     f.Silence,
 		Now:         f.Now,
-		Copies:      s.replication != nil,
+		Copies:      s.keepsCopies(),
 	}, nil
 }
 

@@ -44,8 +44,6 @@ type Service struct {
 	log     *zap.Logger
 	metrics *metrics
 
-	replication store.Replication // nil: the store has none
-
 	timers  conditionTimers // used only by Tend
 	polls   peerPolls
 	changed chan struct{} // wakes Run
@@ -64,7 +62,6 @@ func New(core *coordinator.Core, cfg Config) *Service {
 		changed: make(chan struct{}, 1),
 	}
 	s.metrics = newMetrics(s)
-	s.replication, _ = r.Store.(store.Replication)
 	return s
 }
 

@@ -57,10 +57,7 @@ func (s *Service) importDomain(ctx context.Context, t transfer, all copies, p do
 
 // markImported keeps the freezes and drains of a copy, so that this site can tell which it has lifted.
 func (s *Service) markImported(ctx context.Context, t transfer, all copies, p domain.Pattern, c domainCopy) (copies, error) {
-	if s.replication == nil {
-		return all, nil
-	}
-	page, err := s.replication.ChangesAfter(ctx, math.MaxInt64, 1)
+	page, err := s.replica.Store.ChangesAfter(ctx, math.MaxInt64, 1)
 	if err != nil {
 		return all, fmt.Errorf("read the head of the changes: %w", err)
 	}

@@ -164,8 +164,6 @@ func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int
 	return zeroOnError(n, err)
 }
 
-var _ store.Webhooks = (*Store)(nil)
-
 // ReadWebhookCursor implements store.Webhooks.
 func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
 	var out store.WebhookCursor

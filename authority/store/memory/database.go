@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/enlist"
 	"github.com/forgeyard/concurrency/shared/domain"
@@ -85,10 +86,10 @@ type Store struct {
 	closed bool
 }
 
+// fullstore.Indexed does not apply: the database of a test is small, so the fallbacks serve it.
 var (
-	_ store.Store       = (*Store)(nil)
-	_ store.Replication = (*Store)(nil)
-	_ store.Recovery    = (*Store)(nil)
+	_ fullstore.Common = (*Store)(nil)
+	_ fullstore.Shared = (*Store)(nil)
 )
 
 // Open connects a process to the database.

@@ -118,8 +118,6 @@ func (l *loader) loadUnsettled() {
 	}
 }
 
-var _ store.LeaseMarks = (*Store)(nil)
-
 // MarkEndedLease implements store.LeaseMarks.
 func (s *Store) MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error {
 	return s.runWrite(ctx, "MarkEndedLease", func(c *call) error {

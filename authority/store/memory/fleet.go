@@ -234,8 +234,6 @@ func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	})
 }
 
-var _ store.ResetHooks = (*Store)(nil)
-
 // SaveResetHooks implements store.ResetHooks.
 func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error {
 	return s.runWrite(ctx, "SaveResetHooks", func(c *call) error {

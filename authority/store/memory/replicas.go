@@ -344,8 +344,6 @@ func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []st
 	})
 }
 
-var _ store.DataLosses = (*Store)(nil)
-
 // ReadDataLoss implements store.DataLosses.
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 	return runRead(ctx, s, "ReadDataLoss", func(db *Database) *lease.DataLoss { return db.authority.dataLoss })
@@ -362,8 +360,6 @@ func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	})
 }
 
-var _ store.ClockSteps = (*Store)(nil)
-
 // CountClockStep implements store.ClockSteps.
 func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	err = s.runWrite(ctx, "CountClockStep", func(c *call) error {
@@ -373,8 +369,6 @@ func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	})
 	return zeroOnError(count, err)
 }
-
-var _ store.ServedTime = (*Store)(nil)
 
 // ReadServedTime implements store.ServedTime.
 func (s *Store) ReadServedTime(ctx context.Context, limit int) (store.ServedTimeRecords, error) {

@@ -9,8 +9,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-var _ store.Trends = (*Store)(nil)
-
 // LeasesEndedIn implements store.Trends.
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
 	return runRead(ctx, s, "LeasesEndedIn", func(db *Database) []lease.Lease {

@@ -194,8 +194,6 @@ func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int
 	return int(tag.RowsAffected()), translateError(err)
 }
 
-var _ store.Webhooks = (*Store)(nil)
-
 // ReadWebhookCursor implements store.Webhooks.
 func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

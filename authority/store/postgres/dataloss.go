@@ -23,8 +23,6 @@ const dataLossPage = 5000
 
 const updateDataLoss = `UPDATE authority SET data_loss_at = cut_at, data_loss = $2 WHERE cut_at = $1`
 
-var _ store.DataLosses = (*Store)(nil)
-
 // ReadDataLoss implements store.DataLosses.
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)

@@ -125,8 +125,6 @@ func readUnsettled(r pgx.BatchResults, l *store.Loaded) error {
 	return nil
 }
 
-var _ store.LeaseMarks = (*Store)(nil)
-
 // lockUnsettledScope waits for the transactions that may write an ended lease. They write only unsettled ones,
 // and never from the record cache, so a settled lease needs no lock that a grant could wait for.
 const lockUnsettledScope = `SELECT 1 FROM scope WHERE id = (SELECT scope_id FROM lease WHERE id = $1 AND unsettled) FOR UPDATE`

@@ -209,8 +209,6 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 	return translateError(err)
 }
 
-var _ store.ResetHooks = (*Store)(nil)
-
 const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM node n WHERE n.reset_hooks <> '' AND n.state <> 'removed'
 	AND (NOT n.one_job OR EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = ''
 	AND s.tenants @> n.tenants AND s.tenants <@ n.tenants))`

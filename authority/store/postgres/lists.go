@@ -162,11 +162,6 @@ func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]l
 	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
 }
 
-var (
-	_ store.Lookups      = (*Store)(nil)
-	_ store.RecordLookup = (*Store)(nil)
-)
-
 const recordsOfScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id = ANY($1::bytea[])`
 
 const namedSessions = `SELECT ` + sqlread.SessionColumns + ` FROM session s WHERE s.id = ANY($1::text[])`
@@ -192,8 +187,6 @@ func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]res
 	ids, _ := scopeArrays(scopes)
 	return queryRows(ctx, s.pool, sqlread.ScanReservation, reservationsOnScopes, ids, store.TenantsOf(scopes))
 }
-
-var _ store.ScopePages = (*Store)(nil)
 
 // ScopesAfter implements store.ScopePages.
 func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {

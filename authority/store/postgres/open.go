@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -56,9 +57,9 @@ type Store struct {
 }
 
 var (
-	_ store.Store       = (*Store)(nil)
-	_ store.Replication = (*Store)(nil)
-	_ store.Recovery    = (*Store)(nil)
+	_ fullstore.Common  = (*Store)(nil)
+	_ fullstore.Shared  = (*Store)(nil)
+	_ fullstore.Indexed = (*Store)(nil)
 )
 
 // Open connects and checks the schema, which Migrate must have made. It fails

@@ -7,8 +7,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-var _ store.StepPruner = (*Store)(nil)
-
 // cutoff is the end of a retention. It calls now(), because a volatile function such as clock_timestamp()
 // cannot bound the scan of an index (PostgreSQL manual, 38.7). LEAST passes over NULL.
 const cutoff = `LEAST(now(), $2) - $3::interval`

@@ -323,8 +323,6 @@ func (s *Store) lockAndReadRoster(ctx context.Context, conn *pgxpool.Conn) (stor
 	return roster, cmp.Or(err, translateError(results.Close()))
 }
 
-var _ store.ClockSteps = (*Store)(nil)
-
 // CountClockStep implements store.ClockSteps.
 func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
@@ -332,8 +330,6 @@ func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	err = s.pool.QueryRow(ctx, `UPDATE authority SET clock_steps = clock_steps + 1 RETURNING clock_steps`).Scan(&count)
 	return count, translateError(err)
 }
-
-var _ store.ServedTime = (*Store)(nil)
 
 // ReadServedTime implements store.ServedTime.
 func (s *Store) ReadServedTime(ctx context.Context, limit int) (r store.ServedTimeRecords, err error) {

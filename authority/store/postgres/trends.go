@@ -11,8 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-var _ store.Trends = (*Store)(nil)
-
 // addTrendSums is one statement, so a paused replica holds no lock. Of two replicas, the second waits for the
 // row of the cursor, and then finds it changed.
 const addTrendSums = `WITH moved AS (

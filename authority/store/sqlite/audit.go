@@ -164,8 +164,6 @@ func (s *Store) execWrite(ctx context.Context, query string, args ...any) (int, 
 	return int(n), nil
 }
 
-var _ store.Webhooks = (*Store)(nil)
-
 // ReadWebhookCursor implements store.Webhooks.
 func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
 	c := store.WebhookCursor{Name: name, Now: s.now()}

@@ -9,8 +9,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-var _ store.DataLosses = (*Store)(nil)
-
 // ReadDataLoss implements store.DataLosses.
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 	return readDataLoss(ctx, s.read)

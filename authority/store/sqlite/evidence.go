@@ -123,8 +123,6 @@ func loadUnsettled(ctx context.Context, tx querier, scopes []scope.Scope, l *sto
 	return nil
 }
 
-var _ store.LeaseMarks = (*Store)(nil)
-
 // MarkEndedLease implements store.LeaseMarks.
 func (s *Store) MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {

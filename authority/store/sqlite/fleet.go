@@ -208,8 +208,6 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 	})
 }
 
-var _ store.ResetHooks = (*Store)(nil)
-
 // declaredHooksQuery sorts the tenants of a session, because only those of a node are stored in order.
 const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM node n INDEXED BY node_with_hooks
 	WHERE n.reset_hooks <> '' AND n.state <> 'removed' AND (NOT n.one_job OR EXISTS

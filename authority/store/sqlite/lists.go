@@ -161,11 +161,6 @@ func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]l
 	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = ? ORDER BY e.certainty >= 2, e.id DESC LIMIT ?`, l.ID, limit)
 }
 
-var (
-	_ store.Lookups      = (*Store)(nil)
-	_ store.RecordLookup = (*Store)(nil)
-)
-
 const recordsOfScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (SELECT unhex(value) FROM json_each(?))`
 
 const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
@@ -196,8 +191,6 @@ func formatScopeIDs(scopes []scope.Scope) []string {
 	}
 	return ids
 }
-
-var _ store.ScopePages = (*Store)(nil)
 
 // ScopesAfter implements store.ScopePages.
 func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {

@@ -20,6 +20,7 @@ import (
 	_ "modernc.org/sqlite" // the driver named "sqlite"
 	lib "modernc.org/sqlite/lib"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/filelock"
@@ -66,9 +67,10 @@ type Store struct {
 	lastMarker atomic.Pointer[restoreMarker] // what was last written to the restore marker
 }
 
+// fullstore.Shared does not apply: one process has the file, so there is no other replica and no failover.
 var (
-	_ store.Store       = (*Store)(nil)
-	_ store.Replication = (*Store)(nil)
+	_ fullstore.Common  = (*Store)(nil)
+	_ fullstore.Indexed = (*Store)(nil)
 )
 
 // Open opens or creates the file, with its folders, and brings its schema up to date.

@@ -7,8 +7,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
-var _ store.StepPruner = (*Store)(nil)
-
 // Conditions on a row r. ?2 is the end of its retention.
 const (
 	nodeName         = `substr(r.name, 1, instr(r.name || '@', '@') - 1)`

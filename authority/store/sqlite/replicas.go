@@ -215,8 +215,6 @@ func applyHeartbeat(ctx context.Context, tx writeTx, f lease.Facts, b lease.Beat
 	return answer, translateError(err)
 }
 
-var _ store.ServedTime = (*Store)(nil)
-
 // ReadServedTime implements store.ServedTime. One file has no failovers, so the timeline is empty.
 func (s *Store) ReadServedTime(ctx context.Context, limit int) (r store.ServedTimeRecords, err error) {
 	if err := s.read.QueryRowContext(ctx, `SELECT served_time FROM authority`).Scan(&r.Text); err != nil {

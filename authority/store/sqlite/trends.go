@@ -10,8 +10,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-var _ store.Trends = (*Store)(nil)
-
 const (
 	moveTrendCursor = `INSERT INTO trend_cursor (id, body) SELECT 1, ?2 WHERE ?1 = (` + sqlread.TrendCursorQuery + `)
 		ON CONFLICT (id) DO UPDATE SET body = excluded.body`

@@ -242,12 +242,11 @@ func (c *Coordinator) listDevicesToCheck(caller Caller, hooks scope.Patterns) []
 // readDevicesToCheck is readCases without sessions and unsettled leases, which no idle device has. Nodes ask before
 // each batch of checks, so it takes three queries for any number of devices.
 func (c *Coordinator) readDevicesToCheck(ctx context.Context, devices []scope.Scope) ([]lease.Case, error) {
-	lookup, ok := c.cfg.Store.(store.RecordLookup)
-	if !ok || len(devices) == 0 {
-		return c.readCases(ctx, devices)
+	if len(devices) == 0 {
+		return nil, nil
 	}
 	kinds := selectKindsOf(devices)
-	records, errRecords := lookup.RecordsOf(ctx, devices)
+	records, errRecords := c.cfg.Store.RecordsOf(ctx, devices)
 	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: kinds, Limit: math.MaxInt32})
 	reservations, errReservations := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: kinds, AsOf: c.cfg.Engine.StoreNow()})
 	if err := errors.Join(errRecords, errLeases, errReservations); err != nil {

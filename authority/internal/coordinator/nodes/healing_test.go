@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
@@ -35,7 +36,7 @@ type healingLab struct {
 
 func newHealingLab(t *testing.T, heals bool, devices ...*inventory.Device) *healingLab {
 	manual := clocktest.New(time.Now())
-	s := inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}).Open(memory.Options{})
+	s := fullstore.Complete(inmemory.NewDatabase(inmemory.DatabaseConfig{Now: manual.Now}).Open(memory.Options{}))
 	l := startHealingLab(t, replicatest.Config{Store: s, Clock: manual}, heals, devices...)
 	l.clock = manual
 	return l
@@ -102,9 +103,7 @@ func namesOf(records []lease.Record) (names []string) {
 
 // scopeCountingStore counts the reads of single scopes.
 type scopeCountingStore struct {
-	store.Store
-	store.RecordLookup
-	store.ResetHooks
+	fullstore.Store
 	reads atomic.Int64
 }
 
@@ -116,8 +115,7 @@ func (s *scopeCountingStore) Scope(ctx context.Context, sc scope.Scope) (store.S
 func TestListIdleDevices_ReadsNoDeviceOnItsOwn(t *testing.T) {
 	t.Parallel()
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
-		s := db.Open(t, clock.System())
-		counted := &scopeCountingStore{Store: s, RecordLookup: s.(store.RecordLookup), ResetHooks: s.(store.ResetHooks)}
+		counted := &scopeCountingStore{Store: db.Open(t, clock.System())}
 		l := startHealingLab(t, replicatest.Config{Store: counted, Clock: clock.System()}, true)
 		l.requireOnlyIdleDevicesListed()
 		counted.reads.Store(0)

@@ -39,10 +39,6 @@ func (c *Coordinator) RecordRejectedWrites(ctx context.Context, caller Caller, r
 	if err := checkRejectedWrites(reports); err != nil {
 		return nil, err
 	}
-	db, canMark := c.cfg.Store.(store.LeaseMarks)
-	if !canMark {
-		return nil, nil
-	}
 	if err := c.cfg.Engine.CheckRenewalsAllowed(); err != nil {
 		return nil, err
 	}
@@ -58,7 +54,7 @@ func (c *Coordinator) RecordRejectedWrites(ctx context.Context, caller Caller, r
 			retry = append(retry, l.ID)
 			continue
 		}
-		err = r.markLease(ctx, db, *l)
+		err = r.markLease(ctx, c.cfg.Store, *l)
 		if errors.Is(err, store.ErrConflict) {
 			retry = append(retry, l.ID)
 		} else if err != nil {

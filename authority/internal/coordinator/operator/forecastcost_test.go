@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -22,10 +23,7 @@ import (
 var errFullScan = errors.New("this read grows with the store")
 
 // noScanStore rejects the reads of all records of a kind.
-type noScanStore struct {
-	store.Store
-	store.Lookups
-}
+type noScanStore struct{ fullstore.Store }
 
 func (noScanStore) Sessions(context.Context) ([]lease.Session, error)     { return nil, errFullScan }
 func (noScanStore) OpenEffects(context.Context) ([]lease.Evidence, error) { return nil, errFullScan }
@@ -49,7 +47,7 @@ func TestAForecastReadsOnlyTheRecordsOfItsScopes(t *testing.T) {
 	const prod = "acme/environment:prod"
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		s, admin := db.Open(t, clock.System()), replicatest.Admin()
-		r := replicatest.Start(t, replicatest.Config{Store: noScanStore{s, s.(store.Lookups)}, Clock: clock.System()})
+		r := replicatest.Start(t, replicatest.Config{Store: noScanStore{s}, Clock: clock.System()})
 		a, b := r.Register("node-a", ""), r.Register("node-b", "")
 		held := a.Hold(prod, "web-6")
 		b.Acquire(b.Acquisition(prod, "web-7", time.Hour), lease.Queued)
@@ -73,7 +71,7 @@ func TestAForecastReadsOnlyTheRecordsOfItsScopes(t *testing.T) {
 			require.NoError(t, err)
 			require.Empty(t, lifted.Rejections, on)
 		}
-		found, err := s.(store.Lookups).ReservationsOn(t.Context(), []scope.Scope{held.Scope})
+		found, err := s.ReservationsOn(t.Context(), []scope.Scope{held.Scope})
 		require.NoError(t, err)
 		require.Len(t, found, 2)
 		require.ElementsMatch(t, []string{prod, "acme/custom:*"}, []string{found[0].On, found[1].On})

@@ -70,14 +70,6 @@ func selectReadableScopes(p access.Person, pattern string) (store.Selection, err
 
 func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, list page.List, r page.Request) (none page.Of[lease.Record], _ error) {
 	nameOf := func(rec lease.Record) string { return rec.Scope.String() }
-	pages, hasPages := c.cfg.Store.(store.ScopePages)
-	if !hasPages {
-		all, _, err := c.cfg.Store.FindScopes(ctx, of, "", noLimit)
-		if err != nil {
-			return none, err
-		}
-		return page.Slice(list, r, all, nameOf, strings.Compare)
-	}
 	after, err := page.After[string](list, r.Token)
 	if err != nil {
 		return none, err
@@ -85,7 +77,7 @@ func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, lis
 	if after == nil {
 		after = new("")
 	}
-	rows, total, err := pages.ScopesAfter(ctx, of, *after, r.Limit+1)
+	rows, total, err := c.cfg.Store.ScopesAfter(ctx, of, *after, r.Limit+1)
 	return page.Cut(list, rows, r.Limit, total, nameOf), err
 }
 

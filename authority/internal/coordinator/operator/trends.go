@@ -8,6 +8,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/input"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/trends"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -50,11 +51,10 @@ func (c *Coordinator) readTrends(ctx context.Context, q trends.Query) (trends.Re
 	if err != nil {
 		return trends.Report{}, err
 	}
-	st, hasTrends := c.cfg.Store.(trends.Store)
-	if !hasTrends {
+	if !c.cfg.Store.Has(fullstore.Trends) {
 		return trends.Report{}, &input.Error{Field: "period", Value: string(q.Period), Problem: "this kind of store keeps no trends"}
 	}
-	return trends.History{Store: st}.Read(ctx, c.StoreNow(), q)
+	return trends.History{Store: c.cfg.Store}.Read(ctx, c.StoreNow(), q)
 }
 
 func groupByLabel(devices []*inventory.Device, byScope map[string]store.TrendFigures) []LabelTrend {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/refusal"
@@ -20,7 +21,7 @@ const maxScopeReads = 128
 // reads nothing more.
 type reader struct {
 	ctx            context.Context
-	store          store.Store
+	store          fullstore.Store
 	held           map[scope.Scope][]lease.Lease
 	readCandidates func() ([]waitqueue.Waiter, error)
 	err            error

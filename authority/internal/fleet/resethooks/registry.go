@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/auth/access"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -18,7 +19,7 @@ import (
 // Registry is one replica's copy of the declared hooks. It is safe for concurrent use, and holds no lock
 // while it calls the store.
 type Registry struct {
-	store   store.ResetHooks // nil: no hook is known
+	store   fullstore.Store
 	devices *inventory.Current
 	grants  *access.Nodes
 
@@ -38,17 +39,16 @@ type declaration struct {
 }
 
 // New returns an empty registry. Call Refresh before the first decision.
-func New(s store.Store, devices *inventory.Current, grants *access.Nodes) *Registry {
-	hooks, _ := s.(store.ResetHooks)
+func New(s fullstore.Store, devices *inventory.Current, grants *access.Nodes) *Registry {
 	return &Registry{
-		store: hooks, devices: devices, grants: grants,
+		store: s, devices: devices, grants: grants,
 		declared: map[string]declaration{}, index: newIndex(), updatedAt: map[string]uint64{},
 	}
 }
 
 // Declare replaces the hooks of a node that has registered. It writes only if they differ from those of n.
 func (r *Registry) Declare(ctx context.Context, n store.Node, hooks []store.ResetHook) error {
-	if r.store == nil || len(hooks)+len(n.ResetHooks) == 0 {
+	if !r.store.Has(fullstore.ResetHooks) || len(hooks)+len(n.ResetHooks) == 0 {
 		return nil
 	}
 	d := store.DeclaredHooks{Node: n.Name, Tenants: n.Tenants, Hooks: slices.Clone(hooks)}
@@ -68,9 +68,6 @@ func (r *Registry) Declare(ctx context.Context, n store.Node, hooks []store.Rese
 
 // Refresh reads the hooks of all nodes with one call of the store. If it fails, the copy stays.
 func (r *Registry) Refresh(ctx context.Context) error {
-	if r.store == nil {
-		return nil
-	}
 	r.dropCacheIfGrantsChanged()
 	began := r.nextSequence()
 	listed, err := r.store.ListResetHooks(ctx)

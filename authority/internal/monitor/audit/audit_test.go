@@ -13,6 +13,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -31,10 +32,10 @@ const retention = 10 * time.Hour
 type replica struct {
 	*audit.Log
 	t     *testing.T
-	store store.Store
+	store fullstore.Store
 }
 
-func start(t *testing.T, s store.Store, c clock.Clock, name string) replica {
+func start(t *testing.T, s fullstore.Store, c clock.Clock, name string) replica {
 	e := engine.New(s, engine.Options{
 		Clock: c, MaxTTL: time.Minute, LockDelay: time.Second, Interval: time.Minute, Incarnation: name, Live: 24 * time.Hour,
 		Policies: func(scope.Scope) lease.Policy { return lease.Policy{} },
@@ -47,7 +48,7 @@ func start(t *testing.T, s store.Store, c clock.Clock, name string) replica {
 func inMemory(t *testing.T) (*memory.Database, *clocktest.Manual, replica) {
 	c := clocktest.New(time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC))
 	db := memory.New(memory.Config{Now: c.Now})
-	return db, c, start(t, db.Open(memory.Options{MaxTTL: time.Minute}), c, "a")
+	return db, c, start(t, fullstore.Complete(db.Open(memory.Options{MaxTTL: time.Minute})), c, "a")
 }
 
 func migrated(t *testing.T) string {
@@ -58,7 +59,7 @@ func onPostgres(t *testing.T, url, name string) replica {
 	s, err := postgres.Open(t.Context(), postgres.Config{URL: url, MaxConns: 4, MaxTTL: time.Minute, MaxPause: time.Minute})
 	require.NoError(t, err)
 	t.Cleanup(func() { s.Close() })
-	return start(t, s, clock.System(), name)
+	return start(t, fullstore.Complete(s), clock.System(), name)
 }
 
 func (r replica) write(n int) error {
@@ -202,7 +203,7 @@ func TestTheRetentionKeepsTheChainIntact(t *testing.T) {
 
 // stalledReads is a store on which no verification ends.
 type stalledReads struct {
-	store.Store
+	fullstore.Store
 	pruned chan struct{}
 }
 
@@ -219,7 +220,7 @@ func (s stalledReads) PruneAuditLinks(context.Context, time.Time, int) (int, err
 func TestLinksArePrunedBeforeAVerificationHasEnded(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(time.Now())
-	s := stalledReads{memory.New(memory.Config{Now: c.Now}).Open(memory.Options{MaxTTL: time.Minute}), make(chan struct{}, 100)}
+	s := stalledReads{fullstore.Complete(memory.New(memory.Config{Now: c.Now}).Open(memory.Options{MaxTTL: time.Minute})), make(chan struct{}, 100)}
 	go start(t, s, c, "a").Run(t.Context())
 	require.Eventually(t, func() bool {
 		c.Advance(time.Minute)

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -30,7 +31,7 @@ type Engine interface {
 
 // Config of a Log.
 type Config struct {
-	Store     store.Store
+	Store     fullstore.Store
 	Engine    Engine
 	Key       chain.Key
 	Retention time.Duration // of lines

@@ -125,7 +125,10 @@ func TestReplicasLearnOfEachOthersFaults(t *testing.T) {
 // listen gives the replica a feed that listens at url.
 func (b *bench) listen(url string) {
 	cfg := b.Core.Config()
-	f := notify.New(notify.Config{Notices: b.store.(*postgres.Store).Notices(url), Nudger: cfg.Connections, Clock: clock.System(), Log: cfg.Log})
+	s, err := postgres.Open(b.t.Context(), postgres.Config{URL: b.db.Address, MaxConns: 2})
+	require.NoError(b.t, err)
+	b.t.Cleanup(func() { s.Close() })
+	f := notify.New(notify.Config{Notices: s.Notices(url), Nudger: cfg.Connections, Clock: clock.System(), Log: cfg.Log})
 	done := make(chan struct{})
 	go func() {
 		defer close(done)

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -61,7 +62,7 @@ type bench struct {
 	*replicatest.Replica
 	t      *testing.T
 	db     replicatest.Database
-	store  store.Store
+	store  fullstore.Store
 	doctor *Doctor
 	clock  *shiftedClock // of the doctor
 	engine *shiftedClock // of the engine
@@ -89,7 +90,7 @@ func newBench(t *testing.T, db replicatest.Database) *bench {
 }
 
 // startOn ignores the checks of the machine that runs the test, and of its shared Postgres.
-func startOn(t *testing.T, db replicatest.Database, s store.Store, c replicatest.Config) *bench {
+func startOn(t *testing.T, db replicatest.Database, s fullstore.Store, c replicatest.Config) *bench {
 	b := &bench{t: t, db: db, store: s, clock: &shiftedClock{Clock: clock.System()}, engine: &shiftedClock{Clock: clock.System()}}
 	c.Store, c.Clock, c.Rules = s, b.engine, rules(3)
 	b.Replica = replicatest.Start(t, c)
@@ -221,7 +222,7 @@ func (b *bench) connectOwner(n replicatest.Node, l lease.Lease, unknown int) {
 
 // hookedStore is a store that calls before ahead of the calls that a test disturbs.
 type hookedStore struct {
-	store.Store
+	fullstore.Store
 	before func(call string) error
 }
 

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -30,15 +31,9 @@ const (
 	noLimit       = math.MaxInt32
 )
 
-// Store is what the trends are read from and written to.
-type Store interface {
-	store.Store
-	store.Trends
-}
-
 // History sums and reads the trends of a store. It is safe for concurrent use.
 type History struct {
-	Store Store
+	Store fullstore.Store
 }
 
 // cursor is stored with the sums.

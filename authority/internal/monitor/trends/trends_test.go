@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/memory"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -22,7 +23,7 @@ const (
 
 // scriptedStore has a made-up history, and keeps the sums in a real store.
 type scriptedStore struct {
-	Store
+	fullstore.Store
 	t      *testing.T
 	now    time.Time
 	ended  []lease.Lease
@@ -33,7 +34,7 @@ type scriptedStore struct {
 
 func newScriptedStore(t *testing.T) *scriptedStore {
 	s := &scriptedStore{t: t, now: time.Date(2026, 3, 31, 12, 30, 0, 0, time.UTC)}
-	s.Store = memory.New(memory.Config{Now: func() time.Time { return s.now }}).Open(memory.Options{})
+	s.Store = fullstore.Complete(memory.New(memory.Config{Now: func() time.Time { return s.now }}).Open(memory.Options{}))
 	return s
 }
 

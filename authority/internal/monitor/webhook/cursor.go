@@ -51,7 +51,7 @@ func (c *cursor) isDue() bool {
 }
 
 func (s *Sender) readCursor(ctx context.Context, name string) (*cursor, error) {
-	stored, err := s.cursors.ReadWebhookCursor(ctx, name)
+	stored, err := s.core.Store.ReadWebhookCursor(ctx, name)
 	c := &cursor{WebhookCursor: stored}
 	if err == nil && stored.State != "" {
 		err = json.Unmarshal([]byte(stored.State), &c.Status)
@@ -86,7 +86,7 @@ func (s *Sender) swapCursor(ctx context.Context, c *cursor) (bool, error) {
 		return false, err
 	}
 	c.State = string(state)
-	swapped, err := s.cursors.SwapWebhookCursor(ctx, c.WebhookCursor)
+	swapped, err := s.core.Store.SwapWebhookCursor(ctx, c.WebhookCursor)
 	if err != nil {
 		return false, fmt.Errorf("store cursor: %w", err)
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -194,7 +195,7 @@ func TestBlockedEvent_DoesNotDependOnTheReasonOfTheScope(t *testing.T) {
 }
 
 // withoutBlockLines is the audit log as a replica of 0.3 writes it.
-type withoutBlockLines struct{ store.Store }
+type withoutBlockLines struct{ fullstore.Store }
 
 func (s withoutBlockLines) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
 	lines, err := s.Store.FindAudit(ctx, f, after, limit)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -94,7 +95,7 @@ func TestReopened_IsNotSentAfterADueOrRetriedReset(t *testing.T) {
 
 // lineCountingStore counts the audit lines that searches return.
 type lineCountingStore struct {
-	store.Store
+	fullstore.Store
 	lines int
 }
 

@@ -15,7 +15,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator"
-	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -52,7 +52,6 @@ type Config struct {
 type Sender struct {
 	cfg         Config
 	core        coordinator.Config
-	cursors     store.Webhooks // nil: the store has none
 	client      *http.Client
 	attempts    *prometheus.CounterVec
 	storeSlot   chan struct{}               // of capacity 1: taken while the store is in use
@@ -67,7 +66,6 @@ type Sender struct {
 // New returns a Sender without endpoints. It starts nothing.
 func New(cfg Config) *Sender {
 	s := &Sender{cfg: cfg, core: cfg.Core.Config(), client: newHTTPClient(), storeSlot: make(chan struct{}, 1), replaced: make(chan struct{}, 1)}
-	s.cursors, _ = s.core.Store.(store.Webhooks)
 	s.attempts = promauto.With(s.core.Metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_webhook_messages_total", Help: "Messages that this replica has delivered, failed to deliver, or dropped.",
 	}, []string{"webhook", "result"})
@@ -77,7 +75,7 @@ func New(cfg Config) *Sender {
 // ReplaceEndpoints applies the endpoints, and reports whether they differ from the former ones.
 // Events after its return are sent, also to a webhook that was disabled, unless the store did not respond.
 func (s *Sender) ReplaceEndpoints(ctx context.Context, endpoints []Endpoint) (changed bool, err error) {
-	if s.cursors == nil && len(endpoints) > 0 {
+	if len(endpoints) > 0 && !s.core.Store.Has(fullstore.Webhooks) {
 		return false, ErrUnsupportedStore
 	}
 	changed = !reflect.DeepEqual(endpoints, s.currentEndpoints())

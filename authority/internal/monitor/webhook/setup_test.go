@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/operator"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -81,12 +82,12 @@ func (r *receiver) takeRequests() (out []request) {
 
 // shiftedCursors adds an offset to the store's clock, as webhooks read it.
 type shiftedCursors struct {
-	store.Webhooks
+	fullstore.Store
 	offset *atomic.Int64
 }
 
 func (s shiftedCursors) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
-	c, err := s.Webhooks.ReadWebhookCursor(ctx, name)
+	c, err := s.Store.ReadWebhookCursor(ctx, name)
 	c.Now = c.Now.Add(time.Duration(s.offset.Load()))
 	return c, err
 }
@@ -100,7 +101,7 @@ func (frozenBootClock) Boot() boottime.Instant { return 1 }
 type fixture struct {
 	*replicatest.Replica
 	t        *testing.T
-	store    store.Store
+	store    fullstore.Store
 	node     replicatest.Node
 	sender   *Sender
 	receiver *receiver
@@ -114,7 +115,8 @@ func runOnBothStores(t *testing.T, test func(*testing.T, *fixture)) {
 		f := &fixture{t: t, store: db.Open(t, clock.System()), receiver: newReceiver(t)}
 		f.Replica = replicatest.Start(t, replicatest.Config{Store: f.store, Clock: clock.System(), Rules: policyRules()})
 		f.sender = New(Config{Core: f.Core, DashboardURL: "https://forgeyard.test", Log: f.Core.Config().Log})
-		f.sender.cursors, f.sender.core.Clock = shiftedCursors{f.sender.cursors, &f.offset}, frozenBootClock{clock.System()}
+		f.sender.core.Store = shiftedCursors{f.store, &f.offset}
+		f.sender.core.Clock = frozenBootClock{clock.System()}
 		f.node = f.Register("node-a", "")
 		f.endpoint = Endpoint{name: "chat", format: formatJSON, url: f.receiver.URL + secretPath, patterns: []string{"acme/*"}, key: []byte("key")}
 		f.applyEndpoints(f.endpoint)
@@ -132,7 +134,7 @@ func policyRules() []policy.Rule {
 
 // newOtherSender returns a sender that shares only the store with the first one, as that of another replica does.
 func (f *fixture) newOtherSender() *Sender {
-	return &Sender{cfg: f.sender.cfg, core: f.sender.core, cursors: f.sender.cursors, storeSlot: make(chan struct{}, 1)}
+	return &Sender{cfg: f.sender.cfg, core: f.sender.core, storeSlot: make(chan struct{}, 1)}
 }
 
 func (f *fixture) applyEndpoints(endpoints ...Endpoint) {

@@ -49,11 +49,7 @@ func (c *Maintenance) IsBehind() bool { return c.isBehind }
 // deleteOldRows lets the tables take turns until none has old rows or the budget is used up. The batch
 // doubles after a round that has left rows, and halves after any other. keep is valid only for history.
 func (c *Maintenance) deleteOldRows(ctx context.Context, keep store.Retention, history engine.History) error {
-	pruner, hasSteps := c.cfg.Store.(store.StepPruner)
-	if !hasSteps {
-		return c.cfg.Store.Prune(ctx, keep, maxPruneBatch)
-	}
-	steps := pruner.PruneSteps(keep)
+	steps := c.cfg.Store.PruneSteps(keep)
 	until := c.cfg.Clock.Boot().Add(pruneBudget)
 	for len(steps) > 0 && c.cfg.Clock.Boot().Before(until) {
 		var err error

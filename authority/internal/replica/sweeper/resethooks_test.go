@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/coordinator/nodes"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/replica/replicatest"
 	"github.com/forgeyard/concurrency/authority/internal/replica/sweeper"
 	"github.com/forgeyard/concurrency/authority/store"
@@ -22,7 +23,7 @@ import (
 
 // watchedStore counts the calls that a blocked scope can cause.
 type watchedStore struct {
-	*memory.Store
+	fullstore.Store
 	transactions, reads atomic.Int64
 	beforeScan          func()
 }
@@ -56,14 +57,15 @@ type lab struct {
 func newLab(t *testing.T) *lab {
 	clock := clocktest.New(time.Now().UTC()) // command ids have the real time
 	db := memory.New(memory.Config{Now: clock.Now})
-	start := func(s store.Store) *replicatest.Replica {
+	open := func() fullstore.Store { return fullstore.Complete(db.Open(memory.Options{})) }
+	start := func(s fullstore.Store) *replicatest.Replica {
 		return replicatest.Start(t, replicatest.Config{Store: s, Clock: clock, Rules: []policy.Rule{
 			{Match: "acme/device:*", Why: "it has a reset hook", OnUncleanEnd: lease.CleanAfter},
 		}})
 	}
 	device, err := scope.Parse("acme/device:phone")
 	require.NoError(t, err)
-	l := &lab{t: t, serving: start(db.Open(memory.Options{})), store: &watchedStore{Store: db.Open(memory.Options{})}, device: device}
+	l := &lab{t: t, serving: start(open()), store: &watchedStore{Store: open()}, device: device}
 	l.sweeps = sweeper.NewMaintenance(start(l.store).Core)
 	return l
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/internal/monitor/trends"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
@@ -14,12 +15,11 @@ const trendsBudget = 3 * time.Second
 // SumTrends adds the latest history to the sums of the charts, and reports whether it has left work. It does
 // nothing while the store's clock or its records are in doubt. It may run beside the other methods.
 func (c *Maintenance) SumTrends(ctx context.Context) (isBehind bool, _ error) {
-	st, hasTrends := c.cfg.Store.(trends.Store)
 	before := c.cfg.Engine.History()
-	if !hasTrends || c.isHistoryInDoubt(before) {
+	if !c.cfg.Store.Has(fullstore.Trends) || c.isHistoryInDoubt(before) {
 		return false, nil
 	}
-	history := trends.History{Store: st}
+	history := trends.History{Store: c.cfg.Store}
 	// All replicas agree on StoreNow. By KeptUntil, one could delete what another has just added.
 	err := history.ResetIfAhead(ctx, c.cfg.Engine.StoreNow())
 	if err != nil {

@@ -1,0 +1,100 @@
+package fullstore
+
+import (
+	"context"
+	"errors"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+// Store has every method that the authority calls. Complete makes one.
+type Store interface {
+	Common
+	Shared
+	Indexed
+
+	// Has reports whether the store has a part itself. Ask only where no fallback can stand in for it.
+	Has(Part) bool
+}
+
+// Required is what the authority cannot start without.
+type Required interface {
+	store.Store
+	store.Usages
+}
+
+// Common has the parts that apply to every store.
+type Common interface {
+	Required
+	store.DataLosses
+	store.ServedTime
+	store.ResetHooks
+	store.LeaseMarks
+	store.Replication
+	store.Webhooks
+	store.Trends
+	NodeDecisionWriter
+	JoinTokenLimiter
+}
+
+// Shared has the parts that apply only to a database with several replicas.
+type Shared interface {
+	store.Recovery
+	store.ClockSteps
+}
+
+// Indexed has the parts that only bound the cost of a call on a large database.
+type Indexed interface {
+	store.Lookups
+	store.RecordLookup
+	store.ScopePages
+	store.StepPruner
+}
+
+// NodeDecisionWriter writes again the decisions about nodes that a data loss has lost.
+type NodeDecisionWriter interface {
+	// PutNodeDecision writes the decision of after, with its original times, and the audit line. It fails
+	// with store.ErrConflict unless the node still has the decision of before.
+	PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error
+}
+
+// JoinTokenLimiter takes away again the uses of a join token that a data loss has given back.
+type JoinTokenLimiter interface {
+	// LimitJoinToken lowers the uses that a token has left. It never raises them.
+	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
+}
+
+// Part names an optional interface, or an optional method that has no released interface.
+type Part string
+
+// The parts of a Store.
+const (
+	DataLosses      Part = "DataLosses"
+	ServedTime      Part = "ServedTime"
+	ResetHooks      Part = "ResetHooks"
+	LeaseMarks      Part = "LeaseMarks"
+	Replication     Part = "Replication"
+	Webhooks        Part = "Webhooks"
+	Trends          Part = "Trends"
+	PutNodeDecision Part = "PutNodeDecision"
+	LimitJoinToken  Part = "LimitJoinToken"
+	Recovery        Part = "Recovery"
+	ClockSteps      Part = "ClockSteps"
+	Lookups         Part = "Lookups"
+	RecordLookup    Part = "RecordLookup"
+	ScopePages      Part = "ScopePages"
+	StepPruner      Part = "StepPruner"
+)
+
+// SharedParts returns the parts of Shared.
+func SharedParts() []Part { return []Part{Recovery, ClockSteps} }
+
+// DeleteJoinToken is DropJoinToken for a token that may be gone already.
+func DeleteJoinToken(ctx context.Context, s store.Fleet, hash [32]byte) (existed bool, _ error) {
+	err := s.DropJoinToken(ctx, hash)
+	if errors.Is(err, store.ErrTokenRefused) {
+		return false, nil
+	}
+	return err == nil, err
+}
