@@ -154,10 +154,7 @@ func webhookCases() []Case {
 }
 
 func testWebhookCursor(t *testing.T, b *Bench) {
-	db, ok := b.Store.(store.Webhooks)
-	if !ok {
-		t.Skip("the store does not implement store.Webhooks")
-	}
+	db := requireOptional[store.Webhooks](t, b.Store)
 	write := func() store.AuditLine {
 		require.NoError(t, b.Store.Record(t.Context(), lease.Audit{Actor: lease.Authority, Action: "tested"}))
 		lines, err := b.Store.FindAudit(t.Context(), store.AuditFilter{On: new("")}, nil, 1)

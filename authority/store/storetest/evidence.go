@@ -282,14 +282,6 @@ func leaseMarkCases() []Case {
 	}
 }
 
-func (b *Bench) openLeaseMarks(t *testing.T) store.LeaseMarks {
-	db, ok := b.DB.Open(t).(store.LeaseMarks)
-	if !ok {
-		t.Skip("the store does not implement store.LeaseMarks")
-	}
-	return db
-}
-
 // endUnsettled ends a lease so that transactions may still write it.
 func (b *Bench) endUnsettled(t *testing.T, l lease.Lease) lease.Lease {
 	l.State, l.EndReason, l.EndedAt, l.Unsettled = lease.Ended, lease.Expired, l.AcquiredAt, true
@@ -300,7 +292,7 @@ func (b *Bench) endUnsettled(t *testing.T, l lease.Lease) lease.Lease {
 }
 
 func testMarkEndedLease(t *testing.T, b *Bench) {
-	db := b.openLeaseMarks(t)
+	db := requireOptional[store.LeaseMarks](t, b.DB.Open(t))
 	l := b.acquireAndClaim(t, scopeNamed(t, "marked"), b.openSession(t, "n1", MaxTTL))
 	lines := []lease.Audit{{Actor: "node n1", Action: "marked", Scope: l.Scope.String(), Lease: l.ID, Node: "n1", Epoch: l.Epoch, Reason: "late"}}
 	require.ErrorIs(t, db.MarkEndedLease(t.Context(), l, lease.Marks{"n": "1"}, lines), store.ErrConflict)
@@ -325,7 +317,7 @@ func testMarkEndedLease(t *testing.T, b *Bench) {
 }
 
 func testMarkWaitsForTransaction(t *testing.T, b *Bench) {
-	db := b.openLeaseMarks(t)
+	db := requireOptional[store.LeaseMarks](t, b.DB.Open(t))
 	l := b.endUnsettled(t, b.acquireAndClaim(t, scopeNamed(t, "raced"), b.openSession(t, "n1", MaxTTL)))
 	waiting := b.DB.Waiting(t)
 	var marked chan error

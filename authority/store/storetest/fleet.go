@@ -1,7 +1,6 @@
 package storetest
 
 import (
-	"context"
 	"crypto/sha256"
 	"fmt"
 	"sync"
@@ -10,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
@@ -282,16 +282,8 @@ func testRecordWritesAuditLine(t *testing.T, b *Bench) {
 	require.Equal(t, lease.Audit{Actor: "token:abc", Action: "node-enrolled", Node: "n1", Reason: "acme"}, lines[0])
 }
 
-// nodeDecisionStore is optional. Without it, a decision that a data loss has lost comes back with a new time.
-type nodeDecisionStore interface {
-	PutNodeDecision(ctx context.Context, before, after store.Node, line lease.Audit) error
-}
-
 func testLostNodeDecisionKeepsItsTimes(t *testing.T, b *Bench) {
-	db, ok := b.Store.(nodeDecisionStore)
-	if !ok {
-		t.Skip("the store has no PutNodeDecision")
-	}
+	db := requireOptional[fullstore.NodeDecisionWriter](t, b.Store)
 	ctx, at := t.Context(), time.Date(2026, 1, 2, 3, 4, 5, 6000, time.UTC)
 	line := lease.Audit{Actor: lease.Authority, Action: "restriction-restored", Node: "a", Reason: "lost"}
 	seen, err := b.Store.SeeNode(ctx, store.Visit{Node: "a", Tenants: []string{"acme"}})
@@ -321,10 +313,7 @@ func testLostNodeDecisionKeepsItsTimes(t *testing.T, b *Bench) {
 
 // The recovery from a failover orders the decisions about a node by their times.
 func testNodeDecisionTimesRise(t *testing.T, b *Bench) {
-	db, ok := b.Store.(nodeDecisionStore)
-	if !ok {
-		t.Skip("the store has no PutNodeDecision")
-	}
+	db := requireOptional[fullstore.NodeDecisionWriter](t, b.Store)
 	beforeClockStep := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
 	admitted := store.Node{Name: "a", State: store.NodeAdmitted, ChangedBy: "op", ChangedAt: beforeClockStep}
 	line := lease.Audit{Actor: lease.Authority, Action: "restriction-lifted", Node: "a"}
@@ -415,7 +404,7 @@ func (b *Bench) leaveUnsettledLease(t *testing.T, node string) {
 }
 
 func testGoneMachinesArePruned(t *testing.T, b *Bench) {
-	requireDataLosses(t, b) // a store that was written for 0.3 may keep all machines
+	requireOptional[store.DataLosses](t, b.Store) // a store that was written for 0.3 may keep all machines
 	acme := []string{"acme"}
 	for _, name := range []string{"blocking", "killed", "reported", "reported-long-ago", "stopped"} {
 		b.seeMachine(t, name, time.Hour)
@@ -441,7 +430,7 @@ func testGoneMachinesArePruned(t *testing.T, b *Bench) {
 }
 
 func testOldRemovalsArePruned(t *testing.T, b *Bench) {
-	requireDataLosses(t, b)
+	requireOptional[store.DataLosses](t, b.Store)
 
 	const expiredAtOnce = -time.Hour // as a life: nothing that was issued before the decision is valid
 	decide := func(name string, life time.Duration, to store.NodeState) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 )
 
@@ -58,16 +59,8 @@ func testBadJoinTokenIsRejected(t *testing.T, b *Bench) {
 	require.ErrorIs(t, err, store.ErrTokenRefused)
 }
 
-// joinTokenLimiter is optional. Without it, a token that has uses left gets back those that a data loss has lost.
-type joinTokenLimiter interface {
-	LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int) (changed bool, _ error)
-}
-
 func testJoinTokenLimitOnlyLowersUses(t *testing.T, b *Bench) {
-	db, ok := b.Store.(joinTokenLimiter)
-	if !ok {
-		t.Skip("the store has no LimitJoinToken")
-	}
+	db := requireOptional[fullstore.JoinTokenLimiter](t, b.Store)
 	hash := sha256.Sum256([]byte("secret"))
 	limit := func(usesLeft int) bool {
 		changed, err := db.LimitJoinToken(t.Context(), hash, usesLeft)

@@ -422,9 +422,7 @@ func testUsageListsHeldAndWaiting(t *testing.T, b *Bench) {
 	b.writeWaiters(t, both, gone)
 	b.writeWaiters(t, gone.Leave(b.Start.Now, lease.Cancelled, ""))
 
-	usages, ok := b.Store.(store.Usages)
-	require.True(t, ok, "quotas need store.Usages")
-	uses, err := usages.Usage(t.Context())
+	uses, err := b.completeStore(t).Usage(t.Context())
 	require.NoError(t, err)
 	require.ElementsMatch(t, []store.Use{
 		{ID: held.ID, Session: holder.ID, Tenant: "umbrella"},

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -64,9 +65,6 @@ func testLaterStartsSeeDataLoss(t *testing.T, b *Bench) {
 }
 
 func testLaterStartsSeeReclaims(t *testing.T, b *Bench) {
-	if _, ok := b.Store.(store.Recovery); !ok {
-		t.Skip("the store has no failovers")
-	}
 	require.NoError(t, b.Store.EndPause(t.Context(), b.Start.Generation))
 	allowsReclaims := func(mayReclaim bool) bool {
 		_, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test", MayReclaim: mayReclaim})
@@ -74,6 +72,10 @@ func testLaterStartsSeeReclaims(t *testing.T, b *Bench) {
 		later, err := b.DB.Open(t).Enlist(t.Context(), store.Incarnation{ID: "I2", Live: time.Minute})
 		require.NoError(t, err)
 		return later.ReclaimsIn == later.Generation
+	}
+	if !b.completeStore(t).Has(fullstore.Recovery) { // the authority never sets MayReclaim for such a store
+		require.False(t, allowsReclaims(false))
+		return
 	}
 	require.True(t, allowsReclaims(true))
 	require.True(t, allowsReclaims(true), "a second failover")
@@ -194,14 +196,6 @@ func dataLossCases() []Case {
 	}
 }
 
-func requireDataLosses(t *testing.T, b *Bench) store.DataLosses {
-	db, ok := b.Store.(store.DataLosses)
-	if !ok {
-		t.Skip("the store does not implement store.DataLosses")
-	}
-	return db
-}
-
 func (b *Bench) declareDataLoss(t *testing.T, storedUntil time.Time) lease.DataLoss {
 	t.Helper()
 	st, err := b.Store.Enlist(t.Context(), store.Incarnation{
@@ -216,7 +210,7 @@ func (b *Bench) declareDataLoss(t *testing.T, storedUntil time.Time) lease.DataL
 }
 
 func testAwaitedTenantsAreStored(t *testing.T, b *Bench) {
-	db := requireDataLosses(t, b)
+	db := requireOptional[store.DataLosses](t, b.Store)
 	require.Nil(t, b.Start.DataLoss)
 	first := b.declareDataLoss(t, time.Time{})
 	first.AllTenants, first.Tenants = false, []string{"acme"}
@@ -233,7 +227,7 @@ func testAwaitedTenantsAreStored(t *testing.T, b *Bench) {
 }
 
 func testOnlyFirstDataLossIsShort(t *testing.T, b *Bench) {
-	db, until := requireDataLosses(t, b), time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
+	db, until := requireOptional[store.DataLosses](t, b.Store), time.Date(2026, 6, 1, 12, 0, 0, 0, time.UTC)
 	b.declareDataLoss(t, until)
 	stored, err := db.ReadDataLoss(t.Context())
 	require.NoError(t, err)
@@ -242,7 +236,7 @@ func testOnlyFirstDataLossIsShort(t *testing.T, b *Bench) {
 }
 
 func testOpenDataLossKeepsEndedSessions(t *testing.T, b *Bench) {
-	requireDataLosses(t, b)
+	requireOptional[store.DataLosses](t, b.Store)
 	s := b.openSession(t, "n1", MaxTTL)
 	s.End, s.EndedAt = lease.SessionClosed, b.declareDataLoss(t, time.Time{}).At
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Nodes: []string{s.Node}}, func(store.Loaded) (store.Changes, error) {
@@ -254,7 +248,7 @@ func testOpenDataLossKeepsEndedSessions(t *testing.T, b *Bench) {
 }
 
 func testManualRecoveryOutlivesDataLoss(t *testing.T, b *Bench) {
-	db := requireDataLosses(t, b)
+	db := requireOptional[store.DataLosses](t, b.Store)
 	_, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test", NeedsOperator: true})
 	require.NoError(t, err)
 	second := b.declareDataLoss(t, time.Time{})
@@ -272,34 +266,32 @@ func clockStepCases() []Case {
 	}
 }
 
-func requireClockSteps(t *testing.T, b *Bench) store.ClockSteps {
-	db, ok := b.Store.(store.ClockSteps)
-	if !ok {
-		t.Skip("the store does not implement store.ClockSteps")
-	}
-	return db
-}
-
 func testClockStepsAreCounted(t *testing.T, b *Bench) {
-	count, err := requireClockSteps(t, b).CountClockStep(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, b.Start.ClockSteps+1, count)
+	want := b.Start.ClockSteps // any other count begins an expiry pause
+	if s := b.completeStore(t); s.Has(fullstore.ClockSteps) {
+		want++
+		count, err := s.CountClockStep(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, want, count)
+	}
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{}, func(l store.Loaded) (store.Changes, error) {
-		require.Equal(t, count, l.ClockSteps)
+		require.Equal(t, want, l.ClockSteps)
 		return store.Changes{}, nil
 	}))
 }
 
 func testHeartbeatNotBefore(t *testing.T, b *Bench) {
-	requireClockSteps(t, b)
 	early, due := b.openSession(t, "early", MaxTTL), b.openSession(t, "due", MaxTTL)
 	got, err := b.Store.Heartbeat(t.Context(), []lease.Beat{
 		{Session: early.ID, Nonce: early.Nonce, NotBefore: b.Start.Now.Add(time.Hour)},
 		{Session: due.ID, Nonce: due.Nonce, NotBefore: b.Start.Now},
 	}, false)
 	require.NoError(t, err)
-	require.True(t, got.Pulses[0].Skipped)
 	require.Equal(t, lease.Renewed, got.Pulses[1].Answer.Code)
+	if !b.completeStore(t).Has(fullstore.ClockSteps) { // a single replica sees every step itself
+		return
+	}
+	require.True(t, got.Pulses[0].Skipped)
 	require.NoError(t, b.Store.Transact(t.Context(), store.Batch{Sessions: []string{early.ID}}, func(l store.Loaded) (store.Changes, error) {
 		require.True(t, early.ExpiresAt.Equal(l.Sessions[early.ID].ExpiresAt))
 		return store.Changes{}, nil
@@ -311,10 +303,7 @@ func servedTimeCases() []Case {
 }
 
 func testServedTime(t *testing.T, b *Bench) {
-	db, ok := b.Store.(store.ServedTime)
-	if !ok {
-		t.Skip("the store does not implement store.ServedTime")
-	}
+	db := requireOptional[store.ServedTime](t, b.Store)
 	b.openSession(t, "live", MaxTTL)
 	holder, idle, ended := b.openSession(t, "holder", MaxTTL), b.openSession(t, "idle", MaxTTL), b.openSession(t, "ended", MaxTTL)
 	b.acquireAndClaim(t, scopeNamed(t, "prod"), holder)

@@ -20,10 +20,7 @@ func resetHookCases() []Case {
 
 // declareHooks records the visit, and saves the hooks of its node.
 func (b *Bench) declareHooks(t *testing.T, v store.Visit, hooks ...store.ResetHook) store.DeclaredHooks {
-	db, ok := b.Store.(store.ResetHooks)
-	if !ok {
-		t.Skip("the store does not implement store.ResetHooks")
-	}
+	db := requireOptional[store.ResetHooks](t, b.Store)
 	_, err := b.Store.SeeNode(t.Context(), v)
 	require.NoError(t, err)
 	d := store.DeclaredHooks{Node: v.Node, Tenants: v.Tenants, Hooks: hooks}

@@ -285,6 +285,7 @@ func testManyScopesInOneBatch(t *testing.T, b *Bench) {
 func leaseCases() []Case {
 	return []Case{
 		{"lease/every field comes back", testLeaseRoundTrip},
+		{"lease/marks are stored, also unknown ones", testLeaseMarksRoundTrip},
 		{"lease/FC93 a waiting acquirer is shown the lease that was granted meanwhile", testWaitingAcquireSeesNewLease},
 		{"lease/I1 a second exclusive lease is refused by the schema itself", testSecondExclusiveLeaseIsRejected},
 		{"lease/I2 an epoch given twice is refused by the schema itself", testDuplicateEpochIsRejected},
@@ -305,6 +306,29 @@ func testLeaseRoundTrip(t *testing.T, b *Bench) {
 	v, err := b.DB.Open(t).Scope(t.Context(), sc)
 	require.NoError(t, err)
 	require.Equal(t, []lease.Lease{l}, v.Leases)
+}
+
+// Rules read marks that no other field has, such as the one for a process that has survived its lease.
+func testLeaseMarksRoundTrip(t *testing.T, b *Bench) {
+	l := b.acquireAndClaim(t, scopeNamed(t, "marked"), b.openSession(t, "n1", MaxTTL))
+	l.ID = b.nextID("L")
+	l.Scope = scopeNamed(t, "inserted")
+	batch := store.Batch{Scopes: []scope.Scope{l.Scope}}
+	// The first write inserts the lease, and the others update it.
+	for _, marks := range []lease.Marks{{"of-a-later-release": "1"}, {"survivors": "pid 7", "empty": ""}, nil} {
+		l.Marks = marks
+		require.NoError(t, b.Store.Transact(t.Context(), batch, func(store.Loaded) (store.Changes, error) {
+			return store.Changes{Leases: []lease.Lease{l}}, nil
+		}))
+		require.NoError(t, b.DB.Open(t).Transact(t.Context(), batch, func(loaded store.Loaded) (store.Changes, error) {
+			require.Len(t, loaded.Leases[l.Scope.ID()], 1)
+			require.Equal(t, marks, loaded.Leases[l.Scope.ID()][0].Marks)
+			return store.Changes{}, nil
+		}))
+		read, err := b.Store.Lease(t.Context(), l.ID)
+		require.NoError(t, err)
+		require.Equal(t, marks, read.Marks)
+	}
 }
 
 // A load joined with the lock would have a snapshot from before the wait, and a full scope would

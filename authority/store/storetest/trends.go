@@ -22,15 +22,6 @@ func trendCases() []Case {
 	}
 }
 
-// requireOptional skips the case for a store that lacks an optional interface.
-func requireOptional[T any](t *testing.T, b *Bench) T {
-	optional, ok := b.Store.(T)
-	if !ok {
-		t.Skip("the store lacks this optional interface")
-	}
-	return optional
-}
-
 // newTrendSum returns n times a row whose figures all differ.
 func newTrendSum(width, start int64, scope string, n int64) store.TrendSum {
 	return store.TrendSum{
@@ -40,7 +31,7 @@ func newTrendSum(width, start int64, scope string, n int64) store.TrendSum {
 }
 
 func testTrendSumsAreGrouped(t *testing.T, b *Bench) {
-	trends := requireOptional[store.Trends](t, b)
+	trends := requireOptional[store.Trends](t, b.Store)
 	rows := []store.TrendSum{newTrendSum(10, 0, "a/x", 1), newTrendSum(10, 10, "a/x", 2), newTrendSum(10, 10, "b/y", 4), newTrendSum(5, 10, "a/x", 8)}
 	for _, step := range [][2]string{{"", "first"}, {"first", "second"}} {
 		isAdded, err := trends.AddTrendSums(t.Context(), step[0], step[1], rows)
@@ -64,7 +55,7 @@ func testTrendSumsAreGrouped(t *testing.T, b *Bench) {
 }
 
 func testTrendSumsAreAddedOnce(t *testing.T, b *Bench) {
-	trends := requireOptional[store.Trends](t, b)
+	trends := requireOptional[store.Trends](t, b.Store)
 	for _, step := range [][2]string{{"lost", "wrong"}, {"", "first"}, {"first", "second"}, {"", "wrong"}} {
 		var writers sync.WaitGroup
 		for range 3 {
@@ -84,7 +75,7 @@ func testTrendSumsAreAddedOnce(t *testing.T, b *Bench) {
 }
 
 func testResetTrends(t *testing.T, b *Bench) {
-	trends := requireOptional[store.Trends](t, b)
+	trends := requireOptional[store.Trends](t, b.Store)
 	addFirstSum := func() {
 		isAdded, err := trends.AddTrendSums(t.Context(), "", "first", []store.TrendSum{newTrendSum(10, 0, "a/x", 1)})
 		require.NoError(t, err)
@@ -105,7 +96,7 @@ func testResetTrends(t *testing.T, b *Bench) {
 }
 
 func testTrendPatternsAreLiteral(t *testing.T, b *Bench) {
-	trends := requireOptional[store.Trends](t, b)
+	trends := requireOptional[store.Trends](t, b.Store)
 	names := []string{"a/x", "a/X", "a/_", "a/%", "a/?", "a/[x]", `a/\`, "a/'", "a/ü"}
 	var rows []store.TrendSum
 	for _, name := range names {
@@ -121,7 +112,7 @@ func testTrendPatternsAreLiteral(t *testing.T, b *Bench) {
 }
 
 func testLeasesEndedIn(t *testing.T, b *Bench) {
-	trends := requireOptional[store.Trends](t, b)
+	trends := requireOptional[store.Trends](t, b.Store)
 	s := b.openSession(t, "n1", MaxTTL)
 	b.acquireAndClaim(t, scopeNamed(t, "held"), s)
 	b.endLease(t, b.acquireAndClaim(t, scopeNamed(t, "ended"), s), s, true)
@@ -141,7 +132,7 @@ func testLeasesEndedIn(t *testing.T, b *Bench) {
 }
 
 func testScopesAfter(t *testing.T, b *Bench) {
-	pages := requireOptional[store.ScopePages](t, b)
+	pages := b.completeStore(t)
 	s := b.openSession(t, "n1", MaxTTL)
 	for _, name := range []string{"eu-d", "us-a", "eu-b", "eu-a", "eu-c"} {
 		b.acquireAndClaim(t, scopeNamed(t, name), s)
