@@ -40,4 +40,4 @@ func (m *RestrictionMemory) asEngineMarker() engine.RestrictionMarker {
 
 // HasMerged reports whether the database has every restriction that the replica knew at the last data loss
 // which it has noticed.
-func (r *Replica) HasMerged() bool { return r.engine.Restrictions().Unmerged == 0 }
+func (r *Replica) HasMerged() bool { return r.engine.Restrictions().Status().Unmerged == 0 }

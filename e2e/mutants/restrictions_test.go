@@ -9,7 +9,7 @@ func restrictionRules() []mutant {
 	)
 	return []mutant{
 		{"what forbids survives a data loss", dir + "restrictionmerge.go", "append(k.known.List(), q.adopted...)", "nil", storyBreaks("restore-keeps-a-freeze-and-a-lift", "acknowledged")},
-		{"a revocation survives a data loss", dir + "restrictionmerge.go", "return e.mergeNode(ctx, *f.Node, stored.Nodes)", "return nil, nil", storyBreaks("restore-keeps-a-revocation", "acknowledged")},
+		{"a revocation survives a data loss", dir + "restrictionmerge.go", "return k.mergeNode(ctx, *f.Node, stored.Nodes)", "return nil, nil", storyBreaks("restore-keeps-a-revocation", "acknowledged")},
 		{"a restart keeps the restrictions", dir + "restrictions.go", "k.known.Put(r.Fact)", "", storyBreaks("restore-keeps-a-revocation", "acknowledged")},
 		{"a readmission survives a data loss", dir + "restriction/node.go", ", slices.ContainsFunc(n.Supersedes, row.ChangedAt.Equal):", ":", storyBreaks("restore-keeps-a-readmission", "expect")},
 		{"a lift survives a data loss", merge, "case r.State == reservation.Expired,", "case !r.State.Alive(),", storyBreaks("restore-keeps-a-freeze-and-a-lift", "acknowledged")},
@@ -20,10 +20,10 @@ func restrictionRules() []mutant {
 		{"a readmission undoes only what it has seen", dir + "restriction/node.go", "case n.State == store.NodeAdmitted && row.State != store.NodeAdmitted:", "case false:", pure + "TestMergeNode"},
 		{"a later generation shows no repair", merge, " && rec.Epoch.Generation() == q.Epoch.Generation()", "", pure + "TestMerge_OnlyAnEpoch"},
 		{"a check-in with a problem keeps the restrictions", dir + "recovery/checkin.go", "keepRestrictions(in.Commits)", "nil", engine + " -run=TestMerge_TakesWhatAReplica"},
-		{"a refresh believes no older copy", dir + "restrictions.go", "err := e.Renew(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestRefresh_ForgetsNothing"},
+		{"a refresh believes no older copy", dir + "restrictions.go", "err := k.engine.Renew(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestRefresh_ForgetsNothing"},
 		{"a repeated revocation notices a restore", dir + "revocations.go", "if repeatsRefusal {", "if false {", storyBreaks("revocation-before-a-restore-is-noticed", "acknowledged")},
 		{"a repeated revocation has a time of its own", dir + "revocations.go", "c.From != c.To || repeatsOldRefusal", "c.From != c.To || repeatsOldRefusal && false", engine + " -run=TestMerge_ALateReadmission"},
-		{"a check-in follows the join tokens", dir + "failover.go", "_, err := e.mergeJoinTokens(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestJoinToken_SurvivesAFailover"},
+		{"a check-in follows the join tokens", dir + "failover.go", "_, err := e.restrictions.mergeJoinTokens(ctx); err != nil", "err := ctx.Err(); err != nil", engine + " -run=TestJoinToken_SurvivesAFailover"},
 		{"a join token is merged before its use", dir + "revocations.go", "k.findJoinToken(hash); known != nil", "k.findJoinToken(hash); false", engine + " -run=TestJoinToken_IsRefusedBefore"},
 		{"a join token without a row is revoked", dir + "restriction/jointoken.go", "append(tokens, t.Revoke())", "append(tokens, *t)", engine + " -run=TestJoinToken_IsMergedAfter"},
 	}

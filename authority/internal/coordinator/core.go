@@ -17,7 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine"
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
-	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/connections"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/inventory"
 	"github.com/forgeyard/concurrency/authority/internal/fleet/resethooks"
@@ -112,7 +111,6 @@ type Engine interface {
 	CheckRenewalsAllowed() error
 	Set(ctx context.Context, session string, known []string) (store.Set, error)
 	Confirm(ctx context.Context, c store.Confirmation) (bool, error)
-	ChangeNode(ctx context.Context, c store.NodeChange) error
 	NewDryRun(ctx context.Context, scopes ...scope.Scope) (*engine.DryRun, error)
 	AddDeadlockCandidates(ctx context.Context, d *engine.DryRun) error
 	Domains() *domaincache.Cache
@@ -125,7 +123,7 @@ type Engine interface {
 	CheckReadsComplete(ctx context.Context, since engine.History) error
 	StoreNow() time.Time
 	KeptUntil() time.Time
-	RestrictionKeeper
+	Restrictions() *engine.Restrictions
 }
 
 // Config of a Core. A field is needed unless its comment says what nil means.
@@ -258,19 +256,10 @@ func SiteError(a *lease.Answer) error {
 	return &domain.RefusedError{Reason: domain.OtherSite, Detail: a.Detail, Site: a.Site}
 }
 
-// RestrictionKeeper is the part of an Engine that keeps what forbids through a data loss.
-type RestrictionKeeper interface {
-	MaintainRestrictions(ctx context.Context) (hasMerged bool, _ error)
-	Restrictions() engine.RestrictionStatus
-	PlanImport(ctx context.Context, f restriction.Fact) (decide.Command, error)
-	SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error)
-	RevokeJoinToken(ctx context.Context, t store.JoinToken) error
-}
-
 // MaintainRestrictions lets the engine merge after a data loss. A replica that is late can bring a freeze or an
 // ordinal for a scope that is delegated again, or lift what a queue waits for.
 func (c *Core) MaintainRestrictions(ctx context.Context) error {
-	hasMerged, err := c.cfg.Engine.MaintainRestrictions(ctx)
+	hasMerged, err := c.cfg.Engine.Restrictions().Maintain(ctx)
 	if !hasMerged {
 		return err
 	}

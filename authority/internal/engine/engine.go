@@ -60,7 +60,7 @@ type Options struct {
 	RestrictionMarker RestrictionMarker
 
 	// Recovers makes the replica take part in admissions and in the recovery after a failover, if its store
-	// has store.Recovery. Start may then wait for a sweep of another replica. Lossless is the declaration of
+	// has fullstore.Recovery. Start may then wait for a sweep of another replica. Lossless is the declaration of
 	// the operator that no failover loses a commit.
 	Recovers, Lossless bool
 
@@ -107,7 +107,7 @@ type Engine struct {
 	history  history     // of the store, with the expiry pause
 	served   atomic.Pointer[servedReading]
 
-	restrictions *restrictions // nil: it keeps none
+	restrictions *Restrictions
 
 	mu     sync.RWMutex // held for reading while something is put into a queue
 	closed bool
@@ -130,9 +130,9 @@ func New(s fullstore.Store, o Options) *Engine {
 		commands:        make(chan *call, o.Queue),
 		domains:         domaincache.New(s, o.Clock, o.DomainMarker, o.Log),
 		members:         newMembership(s, o),
-		restrictions:    newRestrictions(o),
 		queuedFollowUps: map[string]bool{},
 	}
+	e.restrictions = newRestrictions(e)
 	e.decider.Devices.Rules = inventory.Rules{PolicyOf: o.Policies, MayAcquire: o.MayAcquire}
 	e.decider.Devices.Surveys = map[scope.Scope]decide.PoolSurvey{}
 	e.driver = newDriver(e)
@@ -151,7 +151,7 @@ func (e *Engine) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if err := e.mergeRestrictions(); err != nil {
+	if err := e.restrictions.mergePending(); err != nil {
 		e.opts.Log.Warn("no command runs until the restrictions are merged; retrying", zap.Error(err))
 	}
 	e.driver.start()
@@ -236,6 +236,9 @@ func (e *Engine) submitCommand(ctx context.Context, c decide.Command) *call {
 	}
 	return queued
 }
+
+// Restrictions returns what this replica keeps through a data loss.
+func (e *Engine) Restrictions() *Restrictions { return e.restrictions }
 
 // Queued is how many commands wait for the writer.
 func (e *Engine) Queued() int { return len(e.commands) }

@@ -137,7 +137,7 @@ func (e *Engine) sealLog(r store.Roster) {
 // checkIn stores what this replica knows, and returns the roster with it. After an error it returns seen.
 func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, error) {
 	// No log has the changes of join tokens. The recovery waits for the check-in, and so for these too.
-	if _, err := e.mergeJoinTokens(ctx); err != nil {
+	if _, err := e.restrictions.mergeJoinTokens(ctx); err != nil {
 		return seen, fmt.Errorf("check in after a failover: %w", err)
 	}
 	m := e.members
@@ -177,7 +177,7 @@ func (e *Engine) replayLost(ctx context.Context, r store.Roster, lost []recovery
 	}
 	for _, d := range recovery.ListRemovals(lost) {
 		if err == nil {
-			err = e.replayRemoval(ctx, d)
+			err = e.restrictions.replayRemoval(ctx, d)
 		}
 	}
 	if err != nil {

@@ -144,7 +144,7 @@ func TestFC51_RevocationsAndConfirmedEffectsAreWrittenAgain(t *testing.T) {
 	confirmed, err := first.Confirm(t.Context(), store.Confirmation{Ref: refOf(a, held), Node: a.name, Effect: call})
 	require.NoError(t, err)
 	require.True(t, confirmed)
-	require.NoError(t, first.ChangeNode(t.Context(), store.NodeChange{Name: "stolen", To: store.NodeRevoked, By: "person:sre", Reason: "lost laptop"}))
+	require.NoError(t, first.Restrictions().ChangeNode(t.Context(), store.NodeChange{Name: "stolen", To: store.NodeRevoked, By: "person:sre", Reason: "lost laptop"}))
 
 	require.False(t, c.failOver(standby))
 	effects, err := c.reader.Effects(t.Context(), prod, 10)

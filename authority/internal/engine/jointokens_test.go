@@ -21,7 +21,7 @@ func (c *cluster) createJoinToken(secret string, uses int) store.JoinToken {
 }
 
 func (c *cluster) spendJoinToken(m *member, token store.JoinToken) error {
-	_, err := m.SpendJoinToken(c.t.Context(), token.Hash)
+	_, err := m.Restrictions().SpendJoinToken(c.t.Context(), token.Hash)
 	return err
 }
 
@@ -42,7 +42,7 @@ func TestJoinToken_SurvivesAFailoverThatIsRecovered(t *testing.T) {
 	first, second, _, _ := c.startTwoReplicas()
 	revoked, used := c.createJoinToken("revoked", 9), c.createJoinToken("used", 3)
 	standby := c.db.Snapshot()
-	require.NoError(t, second.RevokeJoinToken(t.Context(), revoked))
+	require.NoError(t, second.Restrictions().RevokeJoinToken(t.Context(), revoked))
 	require.NoError(t, c.spendJoinToken(first, used))
 	require.NoError(t, c.spendJoinToken(second, used))
 
@@ -59,7 +59,7 @@ func TestJoinToken_AdmitsNobodyIfAFailoverPrecedesItsUse(t *testing.T) {
 	first, second, _, _ := c.startTwoReplicas()
 	revoked := c.createJoinToken("revoked", 9)
 	standby := c.db.Snapshot()
-	require.NoError(t, second.RevokeJoinToken(t.Context(), revoked))
+	require.NoError(t, second.Restrictions().RevokeJoinToken(t.Context(), revoked))
 	first.beforeSpend = func() { c.db.Restore(standby, memory.Failover) }
 	require.ErrorIs(t, c.spendJoinToken(first, revoked), engine.ErrRecovering)
 }
@@ -70,7 +70,7 @@ func TestJoinToken_StaysRevokedIfAFailoverPrecedesTheResponse(t *testing.T) {
 	revoked := c.createJoinToken("revoked", 9)
 	standby := c.db.Snapshot()
 	first.afterCommit = func() { require.False(t, c.failOver(standby)) }
-	require.NoError(t, first.RevokeJoinToken(t.Context(), revoked))
+	require.NoError(t, first.Restrictions().RevokeJoinToken(t.Context(), revoked))
 	require.Nil(t, first.afterCommit, "the failover has happened")
 	c.requireUsesLeft()
 }
@@ -82,7 +82,7 @@ func TestJoinToken_IsMergedAfterARestoreByAReplicaThatHasOnlyReadIt(t *testing.T
 	c.createJoinToken("unused", 5)
 	c.maintainRestrictions(second)
 	backup := c.db.Snapshot()
-	require.NoError(t, first.RevokeJoinToken(t.Context(), revoked))
+	require.NoError(t, first.Restrictions().RevokeJoinToken(t.Context(), revoked))
 	require.NoError(t, c.spendJoinToken(first, spent))
 	c.advanceTime(time.Minute)
 	c.maintainRestrictions(second)
@@ -100,11 +100,11 @@ func TestJoinToken_IsRefusedBeforeTheMerge(t *testing.T) {
 	c := newCluster(t)
 	only, revoked := c.startReplica(&memory.Outside{}), c.createJoinToken("revoked", 9)
 	backup := c.db.Snapshot()
-	require.NoError(t, only.RevokeJoinToken(t.Context(), revoked))
+	require.NoError(t, only.Restrictions().RevokeJoinToken(t.Context(), revoked))
 	c.db.Restore(backup, memory.Dump)
 	c.advanceTime(time.Second)
 
-	require.Positive(t, only.Restrictions().Unmerged)
+	require.Positive(t, only.Restrictions().Status().Unmerged)
 	require.ErrorIs(t, c.spendJoinToken(only, revoked), store.ErrTokenRefused)
 }
 
@@ -112,11 +112,11 @@ func TestJoinToken_IsForgottenWhenItHasExpired(t *testing.T) {
 	c := newCluster(t)
 	only, revoked := c.startReplica(&memory.Outside{}), c.createJoinToken("revoked", 9)
 	backup := c.db.Snapshot()
-	require.NoError(t, only.RevokeJoinToken(t.Context(), revoked))
+	require.NoError(t, only.Restrictions().RevokeJoinToken(t.Context(), revoked))
 	c.advanceTime(time.Hour + time.Minute)
 	c.maintainRestrictions(only)
 	c.db.Restore(backup, memory.Dump)
 	c.advanceTime(time.Second)
 
-	require.Zero(t, only.Restrictions().Unmerged)
+	require.Zero(t, only.Restrictions().Status().Unmerged)
 }

@@ -38,8 +38,8 @@ type mergeQueue struct {
 
 // beginMergeIfLost queues all facts if a registration shows a data loss that this replica has not merged for,
 // however long ago that was. Call it before the replica accepts transactions of the new generation.
-func (k *restrictions) beginMergeIfLost(st store.Standing, cause storeclock.Cause, adopted []restriction.Fact) {
-	if k == nil {
+func (k *Restrictions) beginMergeIfLost(st store.Standing, cause storeclock.Cause, adopted []restriction.Fact) {
+	if !k.isKeeping {
 		return
 	}
 	loss := st.CutAt.Truncate(time.Microsecond)
@@ -58,7 +58,7 @@ func (k *restrictions) beginMergeIfLost(st store.Standing, cause storeclock.Caus
 	}
 }
 
-func (k *restrictions) endMergeIfCompleteLocked() {
+func (k *Restrictions) endMergeIfCompleteLocked() {
 	q := &k.merge
 	if len(q.pending) > 0 {
 		return
@@ -71,10 +71,7 @@ func (k *restrictions) endMergeIfCompleteLocked() {
 }
 
 // checkMerged returns the round in which a transaction reads. It fails with errMergeDue.
-func (k *restrictions) checkMerged() (round uint64, _ error) {
-	if k == nil {
-		return 0, nil
-	}
+func (k *Restrictions) checkMerged() (round uint64, _ error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if len(k.merge.pending) > 0 {
@@ -90,10 +87,7 @@ type mergeChunk struct {
 	keepsConflicting bool
 }
 
-func (k *restrictions) nextChunk() mergeChunk {
-	if k == nil {
-		return mergeChunk{}
-	}
+func (k *Restrictions) nextChunk() mergeChunk {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	q := &k.merge
@@ -105,7 +99,7 @@ func (k *restrictions) nextChunk() mergeChunk {
 	return mergeChunk{facts: facts, round: q.round, keepsConflicting: q.conflicts >= maxMergeConflicts}
 }
 
-func (k *restrictions) recordChunkResult(c mergeChunk, err error) {
+func (k *Restrictions) recordChunkResult(c mergeChunk, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	q := &k.merge
@@ -124,29 +118,29 @@ func (k *restrictions) recordChunkResult(c mergeChunk, err error) {
 	}
 }
 
-// mergeRestrictions writes what the database may lack. Only the writer calls it, before each transaction. After
+// mergePending writes what the database may lack. Only the writer calls it, before each transaction. After
 // an error the next call continues.
-func (e *Engine) mergeRestrictions() error {
+func (k *Restrictions) mergePending() error {
 	for {
-		chunk := e.restrictions.nextChunk()
+		chunk := k.nextChunk()
 		if len(chunk.facts) == 0 {
 			return nil
 		}
-		if e.stopping.Load() {
+		if k.engine.stopping.Load() {
 			return ErrClosed
 		}
-		err := e.writeChunk(chunk)
-		e.restrictions.recordChunkResult(chunk, err)
+		err := k.writeChunk(chunk)
+		k.recordChunkResult(chunk, err)
 		if err != nil {
 			return fmt.Errorf("merge the restrictions that this replica knows: %w", err)
 		}
 	}
 }
 
-func (e *Engine) writeChunk(chunk mergeChunk) error {
+func (k *Restrictions) writeChunk(chunk mergeChunk) error {
 	var commands []decide.Command
 	for _, f := range chunk.facts {
-		actions, err := e.planMerge(f, chunk.keepsConflicting)
+		actions, err := k.planMerge(f, chunk.keepsConflicting)
 		if err != nil {
 			return err
 		}
@@ -157,38 +151,38 @@ func (e *Engine) writeChunk(chunk mergeChunk) error {
 	if len(commands) == 0 {
 		return nil
 	}
-	outcome, err := e.transactWithLockRetry(commands)
+	outcome, err := k.engine.transactWithLockRetry(commands)
 	if err == nil {
-		e.opts.OnCommit(commands, outcome)
+		k.engine.opts.OnCommit(commands, outcome)
 	}
 	return err
 }
 
 // planMerge returns the actions for a fact. It writes one about a node or a join token at once, because no
 // transaction has their rows.
-func (e *Engine) planMerge(f restriction.Fact, keepsConflicting bool) ([]decide.Action, error) {
-	ctx, cancel := e.driver.txContext()
+func (k *Restrictions) planMerge(f restriction.Fact, keepsConflicting bool) ([]decide.Action, error) {
+	ctx, cancel := k.engine.driver.txContext()
 	defer cancel()
-	stored, err := e.readStored(ctx, f)
+	stored, err := k.readStored(ctx, f)
 	isTaken := keepsConflicting && f.Block != nil && stored.Lease == nil
 	if err == nil && (isTaken || f.NeedsNewID(stored)) {
 		f = f.WithNewID()
-		stored, err = e.readStored(ctx, f)
+		stored, err = k.readStored(ctx, f)
 	}
 	switch {
 	case err != nil:
 		return nil, err
 	case f.Node != nil:
-		return e.mergeNode(ctx, *f.Node, stored.Nodes)
+		return k.mergeNode(ctx, *f.Node, stored.Nodes)
 	case f.JoinToken != nil:
-		return nil, e.mergeJoinToken(ctx, *f.JoinToken)
+		return nil, k.mergeJoinToken(ctx, *f.JoinToken)
 	}
 	return []decide.Action{decide.Merge(f, stored)}, nil
 }
 
 // PlanImport returns the command that merges a fact of another site, before this one takes its scope over.
-func (e *Engine) PlanImport(ctx context.Context, f restriction.Fact) (decide.Command, error) {
-	stored, err := e.readStored(ctx, f)
+func (k *Restrictions) PlanImport(ctx context.Context, f restriction.Fact) (decide.Command, error) {
+	stored, err := k.readStored(ctx, f)
 	return decide.Command{Action: decide.Import(f, stored)}, err
 }
 
@@ -196,26 +190,26 @@ func (e *Engine) PlanImport(ctx context.Context, f restriction.Fact) (decide.Com
 const quarantineLines = 16
 
 // readStored reads the rows about a fact that no transaction loads.
-func (e *Engine) readStored(ctx context.Context, f restriction.Fact) (s restriction.Stored, err error) {
+func (k *Restrictions) readStored(ctx context.Context, f restriction.Fact) (s restriction.Stored, err error) {
 	switch f.Kind() {
 	case restriction.OfNode:
-		s.Nodes, err = e.store.Named(ctx, f.Node.Name)
+		s.Nodes, err = k.store.Named(ctx, f.Node.Name)
 	case restriction.OfClosure:
-		found, err := e.store.Promises(ctx, store.PromiseFilter{ID: f.Closure.ID, Ended: true})
+		found, err := k.store.Promises(ctx, store.PromiseFilter{ID: f.Closure.ID, Ended: true})
 		if err != nil || len(found) == 0 {
 			return s, err
 		}
 		s.Closure = &found[0]
 	case restriction.OfBlock:
 		id := f.Block.ID
-		found, err := e.store.Leases(ctx, store.LeaseFilter{Scope: f.Scope(), FromID: id, Search: id, Ended: true})
+		found, err := k.store.Leases(ctx, store.LeaseFilter{Scope: f.Scope(), FromID: id, Search: id, Ended: true})
 		if i := slices.IndexFunc(found, func(l lease.Lease) bool { return l.ID == id }); i >= 0 {
 			s.Lease = &found[i]
 		}
 		return s, err
 	case restriction.OfQuarantine:
 		filter := store.AuditFilter{On: new(f.Scope().String()), Actions: restriction.QuarantineActions()}
-		lines, err := e.store.FindAudit(ctx, filter, nil, quarantineLines)
+		lines, err := k.store.FindAudit(ctx, filter, nil, quarantineLines)
 		for i := range lines {
 			if s.Quarantined == nil || *s.Quarantined < lines[i].Epoch {
 				s.Quarantined = &lines[i].Epoch

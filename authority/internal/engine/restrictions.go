@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/restriction"
+	"github.com/forgeyard/concurrency/authority/internal/fullstore"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/epoch"
@@ -39,11 +40,15 @@ type RestrictionRecord struct {
 	NeedsOperator *bool `json:"needs_operator,omitempty"`
 }
 
-// restrictions has the revocations, freezes, blocks and other facts that this replica writes again after a
-// data loss (DESIGN 5.8). Its methods are safe for concurrent use.
-type restrictions struct {
-	marker RestrictionMarker // may be nil
-	log    *zap.Logger
+// Restrictions has the revocations, freezes, blocks and other facts that a replica writes again after a
+// data loss (DESIGN 5.8). Decisions about nodes and join tokens reach the store through it. Its methods
+// are safe for concurrent use.
+type Restrictions struct {
+	engine    *Engine // runs the transactions of a merge, and knows the history of the store
+	store     fullstore.Store
+	isKeeping bool              // false: the replica takes no part in recoveries, so the set stays empty
+	marker    RestrictionMarker // may be nil
+	log       *zap.Logger
 
 	mu    sync.Mutex // never held during a call of the store, or while waiting for the disk
 	known restriction.Set
@@ -59,12 +64,19 @@ type restrictions struct {
 	refresh refreshCursor // only the sweeper uses it
 }
 
-// newRestrictions returns nil for a replica that takes no part in recoveries.
-func newRestrictions(o Options) *restrictions {
-	if !o.Recovers {
-		return nil
+func newRestrictions(e *Engine) *Restrictions {
+	k := &Restrictions{}
+	if e.opts.Recovers {
+		k = loadRestrictions(e.opts.RestrictionMarker, e.opts.Log)
 	}
-	k := &restrictions{marker: o.RestrictionMarker, log: o.Log, needsRewrite: true}
+	k.engine = e
+	k.store = e.store
+	return k
+}
+
+// loadRestrictions reads a marker, which may be nil. The result has no engine and no store yet.
+func loadRestrictions(marker RestrictionMarker, log *zap.Logger) *Restrictions {
+	k := &Restrictions{isKeeping: true, marker: marker, log: log, needsRewrite: true}
 	if k.marker == nil {
 		return k
 	}
@@ -90,20 +102,16 @@ type RestrictionStatus struct {
 	MarkerErr error // why a restart would forget some
 }
 
-// Restrictions returns the state of the restrictions that this replica keeps.
-func (e *Engine) Restrictions() RestrictionStatus {
-	k := e.restrictions
-	if k == nil {
-		return RestrictionStatus{}
-	}
+// Status returns the state of the restrictions that this replica keeps.
+func (k *Restrictions) Status() RestrictionStatus {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return RestrictionStatus{Unmerged: len(k.merge.pending), MarkerErr: k.markerErr}
 }
 
 // learnCommit records what a transaction has changed, before anybody gets its response.
-func (k *restrictions) learnCommit(round uint64, l store.Loaded, changes store.Changes, results []decide.Result) {
-	if k == nil {
+func (k *Restrictions) learnCommit(round uint64, l store.Loaded, changes store.Changes, results []decide.Result) {
+	if !k.isKeeping {
 		return
 	}
 	before := restriction.RowsBefore(l)
@@ -118,7 +126,7 @@ func (k *restrictions) learnCommit(round uint64, l store.Loaded, changes store.C
 
 // learnRows records rows that were read or written in a round of mergeQueue. It waits for the disk only for
 // what an operator has decided. Nodes report ordinals and blocks again, so these can wait for the next sweep.
-func (k *restrictions) learnRows(round uint64, all ...restriction.Rows) {
+func (k *Restrictions) learnRows(round uint64, all ...restriction.Rows) {
 	var facts []restriction.Fact
 	k.mu.Lock()
 	for _, rows := range all {
@@ -149,7 +157,7 @@ func toRecords(facts []restriction.Fact) []RestrictionRecord {
 	return records
 }
 
-func (k *restrictions) appendLocked(records []RestrictionRecord) {
+func (k *Restrictions) appendLocked(records []RestrictionRecord) {
 	if k.marker == nil || len(records) == 0 {
 		return
 	}
@@ -160,7 +168,7 @@ func (k *restrictions) appendLocked(records []RestrictionRecord) {
 }
 
 // recordMarkerErrLocked logs once each time that the marker begins to fail. The replica works without it.
-func (k *restrictions) recordMarkerErrLocked(err error) {
+func (k *Restrictions) recordMarkerErrLocked(err error) {
 	if err == nil {
 		return
 	}
@@ -173,7 +181,7 @@ func (k *restrictions) recordMarkerErrLocked(err error) {
 }
 
 // syncMarker returns when the disk has every record so far.
-func (k *restrictions) syncMarker() {
+func (k *Restrictions) syncMarker() {
 	k.mu.Lock()
 	records := k.records
 	isUnsynced := k.isUnsynced
@@ -192,10 +200,7 @@ func (k *restrictions) syncMarker() {
 const minStaleRecords = 1000
 
 // rewriteMarkerIfDue compacts the marker when half of it is replaced, and repairs one that has failed.
-func (k *restrictions) rewriteMarkerIfDue() {
-	if k == nil {
-		return
-	}
+func (k *Restrictions) rewriteMarkerIfDue() {
 	k.mu.Lock()
 	isDue := k.marker != nil && (k.needsRewrite || k.records > 2*k.known.Len()+minStaleRecords)
 	k.needsRewrite = false
@@ -212,7 +217,7 @@ func (k *restrictions) rewriteMarkerIfDue() {
 	k.recordMarkerErrLocked(err)
 }
 
-func (k *restrictions) listRecords() []RestrictionRecord {
+func (k *Restrictions) listRecords() []RestrictionRecord {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	records := append(toRecords(k.known.List()), RestrictionRecord{MergedLoss: k.merge.mergedLoss})
@@ -221,6 +226,44 @@ func (k *restrictions) listRecords() []RestrictionRecord {
 	}
 	k.records = len(records)
 	return records
+}
+
+// SaveManualRecovery adds to a marker that these nodes are refused, and that closed scopes wait for an
+// operator. Call it before RecoverManually, because the restore marker that it writes says that these
+// restrictions are complete.
+func SaveManualRecovery(marker RestrictionMarker, refused []store.Node, log *zap.Logger) error {
+	k := loadRestrictions(marker, log)
+	k.known.Learn(restriction.Rows{Nodes: refused})
+	k.needsOperator = true
+	return marker.Replace(k.listRecords)
+}
+
+// HasManualRecovery reports whether closed scopes waited for an operator when the marker was last written.
+func HasManualRecovery(marker RestrictionMarker, log *zap.Logger) bool {
+	return loadRestrictions(marker, log).isRecoveryManual()
+}
+
+// isRecoveryManual reports whether a further data loss needs an operator, even if the store has forgotten that.
+func (k *Restrictions) isRecoveryManual() bool {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	return k.needsOperator
+}
+
+// learnManualRecovery records whether the last data loss needs an operator.
+func (k *Restrictions) learnManualRecovery(needsOperator bool) {
+	if !k.isKeeping {
+		return
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if k.needsOperator == needsOperator {
+		return
+	}
+	k.needsOperator = needsOperator
+	if !k.needsRewrite {
+		k.appendLocked([]RestrictionRecord{{NeedsOperator: &needsOperator}})
+	}
 }
 
 // The bounds of one refresh. The next one continues.
@@ -236,30 +279,29 @@ type refreshCursor struct {
 	lookupsDone int
 }
 
-// MaintainRestrictions merges after a data loss, even if no command arrives. Every Options.Live it also learns
-// what other replicas have decided. Each sweep calls it after Renew. hasMerged says that queues and delegations
-// may be out of date.
-func (e *Engine) MaintainRestrictions(ctx context.Context) (hasMerged bool, err error) {
-	k := e.restrictions
-	if k == nil {
+// Maintain merges after a data loss, even if no command arrives. Every Options.Live it also learns what other
+// replicas have decided. Each sweep calls it after Renew. hasMerged says that queues and delegations may be
+// out of date.
+func (k *Restrictions) Maintain(ctx context.Context) (hasMerged bool, err error) {
+	if !k.isKeeping {
 		return false, nil
 	}
 	if _, due := k.checkMerged(); due != nil {
-		if _, err := e.Do(ctx, decide.Command{Action: decide.AwaitMerge()}); err != nil {
+		if _, err := k.engine.Do(ctx, decide.Command{Action: decide.AwaitMerge()}); err != nil {
 			return false, err
 		}
 	}
-	k.learnManualRecovery(e.DataLoss().IsManual())
-	if now := e.opts.Clock.Boot(); !now.Before(k.refresh.dueAt) {
-		k.refresh.dueAt = now.Add(max(e.opts.Live, minLive))
-		err = e.refreshRestrictions(ctx)
+	k.learnManualRecovery(k.engine.DataLoss().IsManual())
+	if now := k.engine.opts.Clock.Boot(); !now.Before(k.refresh.dueAt) {
+		k.refresh.dueAt = now.Add(max(k.engine.opts.Live, minLive))
+		err = k.learnFromStore(ctx)
 		k.rewriteMarkerIfDue()
 	}
 	k.syncMarker()
 	return k.takeMergeNews(), err
 }
 
-func (k *restrictions) takeMergeNews() bool {
+func (k *Restrictions) takeMergeNews() bool {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	hasNews := k.merge.hasNews
@@ -274,12 +316,11 @@ type restrictionReading struct {
 	gone           []restriction.Fact // in force, and without a row: it has expired, was deleted as old, or never committed
 }
 
-// refreshRestrictions learns what other replicas have decided, so that this one can merge it after a data loss.
+// learnFromStore learns what other replicas have decided, so that this one can merge it after a data loss.
 // It also forgets what was undone so long ago that the database has deleted the row.
-func (e *Engine) refreshRestrictions(ctx context.Context) error {
-	k := e.restrictions
-	g := e.highestGeneration()
-	r, err := e.readRestrictions(ctx)
+func (k *Restrictions) learnFromStore(ctx context.Context) error {
+	g := k.engine.highestGeneration()
+	r, err := k.readFromStore(ctx)
 	if err != nil {
 		return fmt.Errorf("read the restrictions in force: %w", err)
 	}
@@ -289,7 +330,7 @@ func (e *Engine) refreshRestrictions(ctx context.Context) error {
 	if !hasChanges {
 		return nil
 	}
-	isCurrent, err := e.isReadCurrent(ctx, g)
+	isCurrent, err := k.isReadCurrent(ctx, g)
 	if isCurrent {
 		k.applyReading(r)
 	}
@@ -298,28 +339,27 @@ func (e *Engine) refreshRestrictions(ctx context.Context) error {
 
 // isReadCurrent reports whether what was read under generation g can be trusted. A read alone does not
 // notice an older copy of the database, in which a restriction or its undoing is missing.
-func (e *Engine) isReadCurrent(ctx context.Context, g epoch.Generation) (bool, error) {
-	if err := e.Renew(ctx); err != nil {
+func (k *Restrictions) isReadCurrent(ctx context.Context, g epoch.Generation) (bool, error) {
+	if err := k.engine.Renew(ctx); err != nil {
 		return false, err
 	}
-	return e.highestGeneration() == g, nil
+	return k.engine.highestGeneration() == g, nil
 }
 
-func (e *Engine) readRestrictions(ctx context.Context) (r restrictionReading, err error) {
-	k := e.restrictions
+func (k *Restrictions) readFromStore(ctx context.Context) (r restrictionReading, err error) {
 	k.mu.Lock()
 	r.round = k.merge.round
 	r.version = k.known.Version()
 	k.mu.Unlock()
-	r.rows, err = e.listRowsInForce(ctx)
+	r.rows, err = k.listRowsInForce(ctx)
 	if err != nil {
 		return r, err
 	}
-	tokens, err := e.mergeJoinTokens(ctx) // an announced switchover can lose a revocation without a data loss
+	tokens, err := k.mergeJoinTokens(ctx) // an announced switchover can lose a revocation without a data loss
 	if err != nil {
 		return r, err
 	}
-	now := e.KeptUntil()
+	now := k.engine.KeptUntil()
 	k.mu.Lock()
 	r.rows.JoinTokens = k.known.InferJoinTokens(tokens, now)
 	missing := k.known.ListMissing(r.rows)
@@ -327,31 +367,31 @@ func (e *Engine) readRestrictions(ctx context.Context) (r restrictionReading, er
 	for range min(len(missing), maxRefreshLookups) {
 		f := missing[k.refresh.lookupsDone%len(missing)]
 		k.refresh.lookupsDone++
-		if err := e.lookUpRow(ctx, f, &r); err != nil {
+		if err := k.lookUpRow(ctx, f, &r); err != nil {
 			return r, err
 		}
 	}
 	return r, nil
 }
 
-func (e *Engine) listRowsInForce(ctx context.Context) (rows restriction.Rows, err error) {
-	rows.Nodes, err = e.store.Refused(ctx)
+func (k *Restrictions) listRowsInForce(ctx context.Context) (rows restriction.Rows, err error) {
+	rows.Nodes, err = k.store.Refused(ctx)
 	if err != nil {
 		return rows, err
 	}
 	for _, kind := range []reservation.Kind{reservation.Freeze, reservation.Drain} {
-		alive, err := e.store.Promises(ctx, store.PromiseFilter{Kind: kind})
+		alive, err := k.store.Promises(ctx, store.PromiseFilter{Kind: kind})
 		if err != nil {
 			return rows, err
 		}
 		rows.Closures = append(rows.Closures, alive...)
 	}
-	rows.Leases, err = e.store.Unsettled(ctx, scope.Scope{}, refreshPageSize)
+	rows.Leases, err = k.store.Unsettled(ctx, scope.Scope{}, refreshPageSize)
 	if err != nil {
 		return rows, err
 	}
-	cursor := &e.restrictions.refresh
-	rows.Scopes, err = e.store.ClosedAfter(ctx, nil, cursor.afterScope, refreshPageSize)
+	cursor := &k.refresh
+	rows.Scopes, err = k.store.ClosedAfter(ctx, nil, cursor.afterScope, refreshPageSize)
 	cursor.afterScope = scope.ID{}
 	if len(rows.Scopes) == refreshPageSize {
 		cursor.afterScope = rows.Scopes[refreshPageSize-1].Scope.ID()
@@ -360,14 +400,14 @@ func (e *Engine) listRowsInForce(ctx context.Context) (rows restriction.Rows, er
 }
 
 // lookUpRow adds the row of a fact that no list had.
-func (e *Engine) lookUpRow(ctx context.Context, f restriction.Fact, r *restrictionReading) error {
+func (k *Restrictions) lookUpRow(ctx context.Context, f restriction.Fact, r *restrictionReading) error {
 	if f.Quarantine != nil {
-		view, err := e.store.Scope(ctx, f.Scope())
+		view, err := k.store.Scope(ctx, f.Scope())
 		view.Record.Scope = f.Scope()
 		r.rows.Scopes = append(r.rows.Scopes, view.Record)
 		return err
 	}
-	stored, err := e.readStored(ctx, f)
+	stored, err := k.readStored(ctx, f)
 	if err != nil {
 		return err
 	}
@@ -379,7 +419,7 @@ func (e *Engine) lookUpRow(ctx context.Context, f restriction.Fact, r *restricti
 }
 
 // applyReading leaves alone what a commit of this replica has changed since the reading began.
-func (k *restrictions) applyReading(r restrictionReading) {
+func (k *Restrictions) applyReading(r restrictionReading) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if r.round != k.merge.round || len(k.merge.pending) > 0 {

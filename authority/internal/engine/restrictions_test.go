@@ -43,7 +43,7 @@ func liftFreeze(t *testing.T, e *engine.Engine, freeze reservation.Reservation) 
 
 func changeNode(t *testing.T, e *engine.Engine, name string, from, to store.NodeState) {
 	t.Helper()
-	require.NoError(t, e.ChangeNode(t.Context(), store.NodeChange{Name: name, Tenants: []string{"acme"}, From: from, To: to, By: "op", Reason: "sold"}))
+	require.NoError(t, e.Restrictions().ChangeNode(t.Context(), store.NodeChange{Name: name, Tenants: []string{"acme"}, From: from, To: to, By: "op", Reason: "sold"}))
 }
 
 // requireRestrictions counts the freezes and the refused nodes of a database.
@@ -61,7 +61,7 @@ func requireRestrictions(t *testing.T, s fullstore.Store, freezes, nodes int) {
 func (c *cluster) maintainRestrictions(m *member) {
 	c.t.Helper()
 	require.NoError(c.t, m.Renew(c.t.Context()))
-	_, err := m.MaintainRestrictions(c.t.Context())
+	_, err := m.Restrictions().Maintain(c.t.Context())
 	require.NoError(c.t, err)
 }
 
@@ -114,7 +114,7 @@ func TestMerge_PrecedesEveryCommandOfALateReplica(t *testing.T) {
 
 	c.sweeping = append(c.sweeping, second)
 	c.advanceTime(2 * maxTTL)
-	require.Positive(t, second.Restrictions().Unmerged)
+	require.Positive(t, second.Restrictions().Status().Unmerged)
 	require.Equal(t, lease.ScopeFrozen, acquireScope(t, second.Engine, registerNode(t, first.Engine, "node-c"), prod).Reason)
 }
 
@@ -172,7 +172,7 @@ func TestRefresh_ForgetsNothingThatAnOlderCopyLacks(t *testing.T) {
 	backup := c.db.Snapshot()
 	freezeProd(t, only.Engine, freezeCommand())
 	c.db.Restore(backup, memory.FileCopy)
-	_, err := only.MaintainRestrictions(t.Context()) // before anything has noticed the copy
+	_, err := only.Restrictions().Maintain(t.Context()) // before anything has noticed the copy
 	require.NoError(t, err)
 
 	c.maintainRestrictions(only)
@@ -186,7 +186,7 @@ func TestMerge_ReadsItsFileAfterARestoreOfTheEmbeddedStore(t *testing.T) {
 		o.Recovers, o.RestrictionMarker = true, &engine.RestrictionFile{Path: f.marker + ".restrictions", Authority: "A"}
 		e := startEngine(t, s, o)
 		use(e, s)
-		require.NoError(t, e.Restrictions().MarkerErr)
+		require.NoError(t, e.Restrictions().Status().MarkerErr)
 		e.Close()
 		require.NoError(t, s.Close())
 		clk.Advance(time.Second)

@@ -17,22 +17,22 @@ import (
 
 // ChangeNode is store.Fleet.ChangeNode, and keeps the decision for a recovery. If From equals To it keeps
 // the stored decision, because the response to that one may have been lost.
-func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
-	if e.restrictions == nil {
+func (k *Restrictions) ChangeNode(ctx context.Context, c store.NodeChange) error {
+	if !k.isKeeping {
 		if c.From == c.To {
 			return nil
 		}
-		return e.store.ChangeNode(ctx, c)
+		return k.store.ChangeNode(ctx, c)
 	}
-	g := e.highestGeneration()
-	round, _ := e.restrictions.checkMerged() // a merge orders its decisions with this one
-	before, err := e.readNode(ctx, c)
+	g := k.engine.highestGeneration()
+	round, _ := k.checkMerged() // a merge orders its decisions with this one
+	before, err := k.readNode(ctx, c)
 	if err != nil {
 		return err
 	}
 	repeatsRefusal := c.From == c.To && c.To != store.NodeAdmitted
 	if repeatsRefusal {
-		isCurrent, err := e.isReadCurrent(ctx, g)
+		isCurrent, err := k.isReadCurrent(ctx, g)
 		if err != nil {
 			return err
 		}
@@ -41,13 +41,13 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 		}
 	}
 	// A late replica may know that the node was admitted after the stored decision, so this one needs a time of its own.
-	repeatsOldRefusal := repeatsRefusal && before.ChangedAt.Before(e.History().LostAt)
+	repeatsOldRefusal := repeatsRefusal && before.ChangedAt.Before(k.engine.History().LostAt)
 	after := before
 	if c.From != c.To || repeatsOldRefusal {
-		if err := e.store.ChangeNode(ctx, c); err != nil {
+		if err := k.store.ChangeNode(ctx, c); err != nil {
 			return err
 		}
-		after, err = e.readNode(ctx, c)
+		after, err = k.readNode(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -58,13 +58,13 @@ func (e *Engine) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	if after.ChangedAt.IsZero() { // no operator has ever decided about it
 		return nil
 	}
-	e.restrictions.learnRows(round, restriction.Rows{Nodes: []store.Node{before}}, restriction.Rows{Nodes: []store.Node{after}})
-	return e.logNodeDecision(g, after)
+	k.learnRows(round, restriction.Rows{Nodes: []store.Node{before}}, restriction.Rows{Nodes: []store.Node{after}})
+	return k.logNodeDecision(g, after)
 }
 
 // readNode returns the zero value if the node has no row.
-func (e *Engine) readNode(ctx context.Context, c store.NodeChange) (store.Node, error) {
-	named, err := e.store.Named(ctx, c.Name)
+func (k *Restrictions) readNode(ctx context.Context, c store.NodeChange) (store.Node, error) {
+	named, err := k.store.Named(ctx, c.Name)
 	if i := slices.IndexFunc(named, func(n store.Node) bool { return n.Of(c.Tenants) }); i >= 0 {
 		return named[i], err
 	}
@@ -72,16 +72,17 @@ func (e *Engine) readNode(ctx context.Context, c store.NodeChange) (store.Node, 
 }
 
 // logNodeDecision keeps a stored decision for the recovery from a failover.
-func (e *Engine) logNodeDecision(g epoch.Generation, n store.Node) error {
+func (k *Restrictions) logNodeDecision(g epoch.Generation, n store.Node) error {
 	change := store.NodeChange{Name: n.Name, Tenants: n.Tenants, To: n.State, By: n.ChangedBy, Reason: n.Reason}
 	decision := recovery.NodeDecision{NodeChange: change, At: n.ChangedAt}
-	return e.members.writeLog(g, func() { e.members.log.RecordNodeDecision(decision, e.opts.Clock.Boot()) })
+	m := k.engine.members
+	return m.writeLog(g, func() { m.log.RecordNodeDecision(decision, k.engine.opts.Clock.Boot()) })
 }
 
 // replayRemoval rejects the certificates from before a removal that a failover has lost, when a later
 // decision has replaced it.
-func (e *Engine) replayRemoval(ctx context.Context, d recovery.NodeDecision) error {
-	before, err := e.readNode(ctx, d.NodeChange)
+func (k *Restrictions) replayRemoval(ctx context.Context, d recovery.NodeDecision) error {
+	before, err := k.readNode(ctx, d.NodeChange)
 	if err != nil || before.Name == "" {
 		return err
 	}
@@ -93,13 +94,13 @@ func (e *Engine) replayRemoval(ctx context.Context, d recovery.NodeDecision) err
 	removedAt := d.At.UTC().Format(time.RFC3339)
 	reason := fmt.Sprintf("the node was removed by %s on %s, so its earlier certificates stay rejected", d.By, removedAt)
 	line := lease.Audit{Actor: lease.Authority, Action: restriction.ActionRestored, Node: d.Name, Reason: reason}
-	return e.store.PutNodeDecision(ctx, before, after, line)
+	return k.store.PutNodeDecision(ctx, before, after, line)
 }
 
 // mergeNode writes a decision, and returns the actions that end the sessions which it forbids.
-func (e *Engine) mergeNode(ctx context.Context, n restriction.Node, named []store.Node) (actions []decide.Action, _ error) {
+func (k *Restrictions) mergeNode(ctx context.Context, n restriction.Node, named []store.Node) (actions []decide.Action, _ error) {
 	for _, u := range restriction.MergeNode(n, named) {
-		if err := e.writeNodeUpdate(ctx, u); err != nil {
+		if err := k.writeNodeUpdate(ctx, u); err != nil {
 			return nil, err
 		}
 		if row := u.After; row.State != store.NodeAdmitted {
@@ -110,85 +111,84 @@ func (e *Engine) mergeNode(ctx context.Context, n restriction.Node, named []stor
 	return actions, nil
 }
 
-func (e *Engine) writeNodeUpdate(ctx context.Context, u restriction.NodeUpdate) error {
+func (k *Restrictions) writeNodeUpdate(ctx context.Context, u restriction.NodeUpdate) error {
 	if u.Audit == nil {
 		return nil
 	}
-	g := e.highestGeneration()
-	if err := e.store.PutNodeDecision(ctx, u.Before, u.After, *u.Audit); err != nil {
+	g := k.engine.highestGeneration()
+	if err := k.store.PutNodeDecision(ctx, u.Before, u.After, *u.Audit); err != nil {
 		return err
 	}
-	return e.logNodeDecision(g, u.After)
+	return k.logNodeDecision(g, u.After)
 }
 
 // SpendJoinToken is store.Fleet.SpendJoinToken, and keeps the use as a restriction. It fails during a recovery,
 // because a replica that has yet to check in may know that the token is revoked.
-func (e *Engine) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
-	k, g := e.restrictions, e.highestGeneration()
-	if k == nil {
-		return e.store.SpendJoinToken(ctx, hash)
+func (k *Restrictions) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
+	g := k.engine.highestGeneration()
+	if !k.isKeeping {
+		return k.store.SpendJoinToken(ctx, hash)
 	}
 	// The last check suffices for safety, but a refusal there costs a use.
-	if err := e.checkNothingToRecover(ctx, g); err != nil {
+	if err := k.engine.checkNothingToRecover(ctx, g); err != nil {
 		return store.JoinToken{}, err
 	}
 	round, _ := k.checkMerged() // only the fact about this token has to come first
 	if known := k.findJoinToken(hash); known != nil {
-		if err := e.mergeJoinToken(ctx, *known); err != nil {
+		if err := k.mergeJoinToken(ctx, *known); err != nil {
 			return store.JoinToken{}, err
 		}
 	}
-	spent, err := e.store.SpendJoinToken(ctx, hash)
+	spent, err := k.store.SpendJoinToken(ctx, hash)
 	if err != nil {
 		return store.JoinToken{}, err
 	}
 	k.learnJoinToken(round, restriction.NewJoinToken(spent))
-	if err := e.checkNothingToRecover(ctx, g); err != nil {
+	if err := k.engine.checkNothingToRecover(ctx, g); err != nil {
 		return store.JoinToken{}, err
 	}
 	return spent, nil
 }
 
 // RevokeJoinToken is store.Fleet.DropJoinToken, and keeps the revocation as a restriction.
-func (e *Engine) RevokeJoinToken(ctx context.Context, t store.JoinToken) error {
-	k, g := e.restrictions, e.highestGeneration()
+func (k *Restrictions) RevokeJoinToken(ctx context.Context, t store.JoinToken) error {
+	g := k.engine.highestGeneration()
 	round, _ := k.checkMerged() // a revocation needs no order
-	if err := e.store.DropJoinToken(ctx, t.Hash); err != nil {
+	if err := k.store.DropJoinToken(ctx, t.Hash); err != nil {
 		return err
 	}
-	if k == nil {
+	if !k.isKeeping {
 		return nil
 	}
 	revoked := restriction.NewJoinToken(t).Revoke()
 	k.learnJoinToken(round, revoked)
-	if e.members.checkLogOpen(g) != nil { // the replica may have checked in without it
-		return e.mergeJoinToken(ctx, revoked)
+	if k.engine.members.checkLogOpen(g) != nil { // the replica may have checked in without it
+		return k.mergeJoinToken(ctx, revoked)
 	}
 	return nil
 }
 
-func (k *restrictions) findJoinToken(hash [32]byte) *restriction.JoinToken {
+func (k *Restrictions) findJoinToken(hash [32]byte) *restriction.JoinToken {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.known.FindJoinToken(hash)
 }
 
-func (k *restrictions) learnJoinToken(round uint64, t restriction.JoinToken) {
+func (k *Restrictions) learnJoinToken(round uint64, t restriction.JoinToken) {
 	k.learnRows(round, restriction.Rows{JoinTokens: []restriction.JoinToken{t}})
 }
 
 // mergeJoinTokens writes the uses and revocations that the database lacks. It returns the rows from before.
-func (e *Engine) mergeJoinTokens(ctx context.Context) ([]store.JoinToken, error) {
-	stored, err := e.store.JoinTokens(ctx)
+func (k *Restrictions) mergeJoinTokens(ctx context.Context) ([]store.JoinToken, error) {
+	stored, err := k.store.JoinTokens(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("list the join tokens: %w", err)
 	}
-	k := e.restrictions
 	k.mu.Lock()
 	lost := k.known.ListLostJoinTokens(stored)
 	k.mu.Unlock()
 	for _, t := range lost {
-		if err := e.mergeJoinToken(ctx, t); err != nil {
+		if err := k.mergeJoinToken(ctx, t); err != nil {
 			return nil, err
 		}
 	}
@@ -196,10 +196,10 @@ func (e *Engine) mergeJoinTokens(ctx context.Context) ([]store.JoinToken, error)
 }
 
 // mergeJoinToken writes the limit of a token, with an audit line if that changes its row. It is idempotent.
-func (e *Engine) mergeJoinToken(ctx context.Context, t restriction.JoinToken) error {
-	changed, err := e.writeJoinTokenLimit(ctx, t)
+func (k *Restrictions) mergeJoinToken(ctx context.Context, t restriction.JoinToken) error {
+	changed, err := k.writeJoinTokenLimit(ctx, t)
 	if err == nil && changed {
-		err = e.store.Record(ctx, t.NewAuditLine())
+		err = k.store.Record(ctx, t.NewAuditLine())
 	}
 	if err != nil {
 		return fmt.Errorf("restore the uses or the revocation of a join token: %w", err)
@@ -208,9 +208,9 @@ func (e *Engine) mergeJoinToken(ctx context.Context, t restriction.JoinToken) er
 }
 
 // writeJoinTokenLimit lowers the uses of a token, or deletes one that is revoked.
-func (e *Engine) writeJoinTokenLimit(ctx context.Context, t restriction.JoinToken) (changed bool, _ error) {
+func (k *Restrictions) writeJoinTokenLimit(ctx context.Context, t restriction.JoinToken) (changed bool, _ error) {
 	if t.Revoked {
-		return fullstore.DeleteJoinToken(ctx, e.store, t.Hash)
+		return fullstore.DeleteJoinToken(ctx, k.store, t.Hash)
 	}
-	return e.store.LimitJoinToken(ctx, t.Hash, t.UsesLeft)
+	return k.store.LimitJoinToken(ctx, t.Hash, t.UsesLeft)
 }

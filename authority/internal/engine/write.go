@@ -124,7 +124,7 @@ func (e *Engine) failBatch(batch []*call, attempt int, err error) {
 // transactAfterMerge first merges the restrictions, also if a data loss is found during the transaction.
 func (e *Engine) transactAfterMerge(commands []decide.Command) (decide.Outcome, error) {
 	for {
-		if err := e.mergeRestrictions(); err != nil {
+		if err := e.restrictions.mergePending(); err != nil {
 			return decide.Outcome{}, err
 		}
 		outcome, err := e.transactWithSurveys(commands)

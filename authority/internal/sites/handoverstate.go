@@ -236,7 +236,7 @@ func (s *Service) importClosedScopes(ctx context.Context, from string, closed []
 	for i, c := range closed {
 		fact := restriction.FromClosedScope(c.toRecord(), from, now)
 		var err error
-		commands[i], err = s.replica.Engine.PlanImport(ctx, fact)
+		commands[i], err = s.replica.Engine.Restrictions().PlanImport(ctx, fact)
 		if err != nil {
 			return fmt.Errorf("read what is stored of %s: %w", c.Scope, err)
 		}

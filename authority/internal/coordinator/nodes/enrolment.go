@@ -99,7 +99,7 @@ func (c *Coordinator) spendJoinToken(ctx context.Context, token, node string) (a
 	if err != nil {
 		return admission{}, err
 	}
-	spent, err := c.cfg.Engine.SpendJoinToken(ctx, hash)
+	spent, err := c.cfg.Engine.Restrictions().SpendJoinToken(ctx, hash)
 	if errors.Is(err, store.ErrTokenRefused) {
 		err = refuseJoinToken()
 	}

@@ -96,7 +96,7 @@ func (c *Coordinator) RevokeJoinToken(ctx context.Context, p access.Person, fing
 		if t.Fingerprint() != fingerprint {
 			continue
 		}
-		if err := c.cfg.Engine.RevokeJoinToken(ctx, t); err != nil {
+		if err := c.cfg.Engine.Restrictions().RevokeJoinToken(ctx, t); err != nil {
 			return err
 		}
 		return c.auditJoinToken(ctx, p, tokenRevoked, "token "+fingerprint)

@@ -316,7 +316,7 @@ func (c *Coordinator) setNodeState(ctx context.Context, p access.Person, n store
 	const attempts = 3
 	for tried := 1; ; tried++ {
 		change := store.NodeChange{Name: n.Name, Tenants: n.Tenants, From: n.State, To: to, By: p.Principal(), Reason: reason}
-		err := c.cfg.Engine.ChangeNode(ctx, change)
+		err := c.cfg.Engine.Restrictions().ChangeNode(ctx, change)
 		if err == nil && n.State != to {
 			c.cfg.Log.Warn("node "+string(to), zap.String("node", n.Name), zap.Strings("tenants", n.Tenants), zap.String("actor", change.By), zap.String("reason", reason))
 		}

@@ -32,7 +32,7 @@ import (
 func (d *Doctor) gatherFacts(ctx context.Context) *facts {
 	f := &facts{
 		limits: d.cfg.Limits, failover: d.cfg.Failover, grace: d.core.SweepGrace, slack: 3 * d.cfg.Timing.Live(), history: d.core.Engine.History(),
-		restrictions:  d.core.Engine.Restrictions(),
+		restrictions:  d.core.Engine.Restrictions().Status(),
 		policy:        func(s scope.Scope) lease.Policy { return d.core.Policies.Find(s).Policy },
 		policyInForce: d.cfg.Core.FindPolicyInForce,
 		hasResetHook:  func(s scope.Scope) bool { return operator.HasResetHook(d.cfg.Core, s) },
