@@ -115,7 +115,7 @@ func all() []mutant {
 		{"the pause after a cut ends only when it was waited out (FC-98)", "authority/internal/engine/register.go", "if g == 0 || !waited {", "if g == 0 || !waited && false {", engine + " -run=TestFC98_AClockSteppedAhead"},
 		{"I1: an empty store is refused", "authority/store/enlist/authority.go", " || expected == found {", " || expected == found || generation == 0 {", postgres + " -run=TestARunningReplicaLeavesASwapped"},
 		{"I2: a start notices a generation that was issued again", "authority/store/enlist/record.go", "case r.isGenerationReissued(f):", "case false:", postgres + " -run=TestFC97_AStartCompares.*/issued"},
-		{"I2: a running replica notices a generation that was issued again", "authority/store/enlist/decide.go", " || (inc.Used != 0 && last.isGenerationReissued(f))", "", postgres + " -run=TestI2_ARunningReplica"},
+		{"I2: a running replica notices a generation that was issued again", "authority/store/enlist/decide.go", "inc.Used != 0 && last.isGenerationReissued(f)", "false", postgres + " -run=TestI2_ARunningReplica"},
 		{"FC-107: a decision on memory proves that its lineages hold nothing", "authority/store/postgres/cache.go", "return []any{ids, names, b.Lineages}", "return []any{ids, names, b.Lineages[:0]}", postgres + " -run=TestFC107_ALeaseOfTheLineage"},
 		{"a deadline further ahead than possible has passed (FC-24)", "shared/lease/facts.go", "return left > 0 && left <= span", "return left > 0", rules},
 		torture("a drain waits for the holder's silence (FC-90)", "drain-wait", rules),

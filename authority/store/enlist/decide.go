@@ -64,7 +64,8 @@ func Decide(f Found, inc store.Incarnation, last Record, first bool) (Decision, 
 func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (Decision, error) {
 	var c markerComparison
 	// A replica has no witness if it was only paused for long, or has seen another identity.
-	if first || inc.Witness != 0 || (inc.Used != 0 && last.isGenerationReissued(f)) {
+	usesReissuedGeneration := inc.Used != 0 && last.isGenerationReissued(f)
+	if first || inc.Witness != 0 || usesReissuedGeneration {
 		c = last.compareWithDatabase(f, inc.Live)
 	}
 	if inc.Doubt != "" {
@@ -87,7 +88,8 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	st.Pausing = st.Pausing || st.Cut || st.Doubt != ""
 	if f.Others == 0 || cut {
 		seen := max(inc.Witness, inc.Used, c.former)
-		if st.Cut && inc.Joins && st.Domains == "" && f.Stored.Timeline != st.Identity.Timeline {
+		isLossyFailover := st.Cut && f.Stored.Timeline != st.Identity.Timeline
+		if isLossyFailover && inc.Joins && st.Domains == "" {
 			seen = max(seen, st.Generation) + unseenRaises
 		}
 		raised, err := epoch.Raise(st.Generation, seen, st.Now)
@@ -118,7 +120,9 @@ func (f Found) detectDataLoss(inc store.Incarnation, c markerComparison, announc
 // nextReclaimsIn allows no reclaims during the pause after an earlier data loss that has allowed none. A node
 // may not have heard of that one yet.
 func (f Found) nextReclaimsIn(inc store.Incarnation, st store.Standing) epoch.Generation {
-	if st.Cut && inc.MayReclaim && f.Stored.System == st.Identity.System && (!f.Pausing || f.ReclaimsIn == f.Generation) {
+	isLossInSameSystem := st.Cut && f.Stored.System == st.Identity.System
+	isPausedWithoutReclaims := f.Pausing && f.ReclaimsIn != f.Generation
+	if isLossInSameSystem && inc.MayReclaim && !isPausedWithoutReclaims {
 		return st.Generation
 	}
 	return f.ReclaimsIn

@@ -38,7 +38,7 @@ func effectValue(_ int, c sqlread.Column[sqlread.EffectRow]) string {
 
 func queueEvidenceWrites(p *pgx.Batch, es []lease.Evidence) {
 	if len(es) > 0 {
-		p.Queue(upsertEffects(), effectWriter().arrays(es)...)
+		p.Queue(upsertEffects(), effectWriter().buildArrays(es)...)
 	}
 }
 
@@ -49,7 +49,7 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 	}
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	_, err := s.pool.Exec(ctx, upsertEffects(), effectWriter().arrays(store.Reported(node, effects))...)
+	_, err := s.pool.Exec(ctx, upsertEffects(), effectWriter().buildArrays(store.Reported(node, effects))...)
 	return translateError(err)
 }
 

@@ -59,6 +59,6 @@ var upsertReservations = sync.OnceValue(func() string {
 // queueReservationWrites inserts reservations, or updates their mutable columns.
 func queueReservationWrites(p *pgx.Batch, rs []reservation.Reservation) {
 	for i := range rs { // one by one, in their order: they are few
-		p.Queue(upsertReservations(), reservationWriter().arrays(rs[i:i+1])...)
+		p.Queue(upsertReservations(), reservationWriter().buildArrays(rs[i:i+1])...)
 	}
 }

@@ -16,11 +16,14 @@ import (
 )
 
 // timeOrNull stores the zero time as NULL.
-func timeOrNull(t time.Time) *time.Time {
+func timeOrNull(t time.Time) *time.Time { return nullIfZero(&t) }
+
+// nullIfZero is timeOrNull without a copy.
+func nullIfZero(t *time.Time) *time.Time {
 	if t.IsZero() {
 		return nil
 	}
-	return &t
+	return t
 }
 
 // utcTime is a destination for a timestamptz column, in which NULL is the zero time.
@@ -96,20 +99,20 @@ func prepareArrayWriter[R, W any](t sqlread.Table[R, W]) func() arrayWriter[R, W
 	}
 }
 
-// arrays returns the arrays of all columns. Without records they are NULL.
-func (w arrayWriter[R, W]) arrays(records []R) []any {
+// buildArrays returns the arrays of all columns. Without records they are NULL.
+func (w arrayWriter[R, W]) buildArrays(records []R) []any {
 	rows := make([]W, len(records))
 	for i := range records {
 		rows[i] = w.table.ToRow(&records[i])
 	}
-	return w.arraysOfRows(rows)
+	return w.buildArraysOfRows(rows)
 }
 
-func (w arrayWriter[R, W]) arraysOfPointers(records []*R) []any {
-	return w.arraysOfRows(columnArray(records, w.table.ToRow))
+func (w arrayWriter[R, W]) buildArraysOfPointers(records []*R) []any {
+	return w.buildArraysOfRows(columnArray(records, w.table.ToRow))
 }
 
-func (w arrayWriter[R, W]) arraysOfRows(rows []W) []any {
+func (w arrayWriter[R, W]) buildArraysOfRows(rows []W) []any {
 	out := make([]any, len(w.columns), len(w.columns)+1) // put_sessions has one more
 	for i, c := range w.columns {
 		out[i] = c.build(rows)
@@ -128,26 +131,26 @@ func (w arrayWriter[R, W]) unnestAs(alias string) string {
 func newArrayColumn[W any](c sqlread.Column[W]) arrayColumn[W] {
 	switch field := c.Field(new(W)).(type) {
 	case *string:
-		return convertColumn(c, "text", unchanged[string])
+		return convertColumn(c, "text", dereference[string])
 	case *bool:
-		return convertColumn(c, "boolean", unchanged[bool])
+		return convertColumn(c, "boolean", dereference[bool])
 	case *int:
 		return convertColumn(c, "integer", func(n *int) int32 { return int32(*n) })
 	case *int64:
-		return convertColumn(c, "bigint", unchanged[int64])
+		return convertColumn(c, "bigint", dereference[int64])
 	case *uint64:
 		return convertColumn(c, "bigint", func(n *uint64) int64 { return int64(*n) })
 	case *epoch.Generation:
 		return convertColumn(c, "integer", func(g *epoch.Generation) int32 { return int32(*g) })
 	case *time.Time:
 		if c.Has(sqlread.Required) {
-			return convertColumn(c, "timestamptz", unchanged[time.Time])
+			return convertColumn(c, "timestamptz", dereference[time.Time])
 		}
 		return convertColumn(c, "timestamptz", nullIfZero)
 	case *time.Duration:
-		return convertColumn(c, "interval", unchanged[time.Duration])
+		return convertColumn(c, "interval", dereference[time.Duration])
 	case *[]byte:
-		return convertColumn(c, "bytea", unchanged[[]byte])
+		return convertColumn(c, "bytea", dereference[[]byte])
 	case *[]int:
 		return convertColumn(c, "text", func(list *[]int) string { return arrayLiteral(*list, strconv.Itoa) })
 	case *[]string:
@@ -172,15 +175,7 @@ func convertColumn[W, F, V any](c sqlread.Column[W], elementType string, convert
 	return arrayColumn[W]{elementType: elementType, build: build}
 }
 
-func unchanged[T any](v *T) T { return *v }
-
-// nullIfZero is timeOrNull without a copy.
-func nullIfZero(t *time.Time) *time.Time {
-	if t.IsZero() {
-		return nil
-	}
-	return t
-}
+func dereference[T any](v *T) T { return *v }
 
 // arrayLiteral writes {0,1}: an array of arrays would be flattened by unnest.
 func arrayLiteral[T any](values []T, text func(T) string) string {

@@ -69,11 +69,11 @@ func (s *Store) queueWrites(p *pgx.Batch, b store.Batch, l store.Loaded, c store
 // writeArgs returns the arguments of statements.write.
 func writeArgs(l store.Loaded, c store.Changes) []any {
 	return slices.Concat(
-		scopeWriter().arrays(changedScopeRecords(l, c)),
+		scopeWriter().buildArrays(changedScopeRecords(l, c)),
 		sessionArrays(l, c.Sessions),
 		leaseArrays(c.Leases),
 		waiterArrays(l, c.Waiters),
-		auditWriter().arrays(c.Audit),
+		auditWriter().buildArrays(c.Audit),
 	)
 }
 
@@ -149,11 +149,11 @@ const newSessionsArgument = 16
 func sessionArrays(l store.Loaded, changed []lease.Session) []any {
 	ordered := orderEndedFirst(changed, func(s *lease.Session) bool { return s.End != lease.SessionOpen })
 	ids := columnArray(ordered, func(s *lease.Session) string { return s.ID })
-	return slices.Insert(sessionWriter().arraysOfPointers(ordered), newSessionsArgument, any(idsNotLoaded(ids, l.Sessions)))
+	return slices.Insert(sessionWriter().buildArraysOfPointers(ordered), newSessionsArgument, any(idsNotLoaded(ids, l.Sessions)))
 }
 
 func leaseArrays(changed []lease.Lease) []any {
-	return leaseWriter().arraysOfPointers(orderEndedFirst(changed, func(l *lease.Lease) bool { return l.State == lease.Ended }))
+	return leaseWriter().buildArraysOfPointers(orderEndedFirst(changed, func(l *lease.Lease) bool { return l.State == lease.Ended }))
 }
 
 func queueResultWrites(p *pgx.Batch, cmds []store.Command, results map[int][]byte) {

@@ -1,11 +1,8 @@
 package sqlite_test
 
 import (
-	"database/sql"
-	"os"
 	"testing"
 
-	"github.com/pressly/goose/v3"
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
@@ -14,19 +11,10 @@ import (
 func TestOrdinalsAndKeysOfAnOlderFileAreListedAsChanges(t *testing.T) {
 	t.Parallel()
 	const beforeReplication = 20
-	cfg := config(t)
-	db, err := sql.Open("sqlite", cfg.Path)
-	require.NoError(t, err)
-	older, err := goose.NewProvider(goose.DialectSQLite3, db, os.DirFS("migrations"))
-	require.NoError(t, err)
-	_, err = older.UpTo(t.Context(), beforeReplication)
-	require.NoError(t, err)
-	_, err = db.ExecContext(t.Context(), `
+	cfg := createOlderFile(t, beforeReplication, `
 		INSERT INTO scope (id, name, epoch, state, reason, ordinal) VALUES (zeroblob(32), 'acme/environment:prod', 1, 'open', '', 42), (randomblob(32), 'acme/environment:test', 1, 'open', '', 0);
 		INSERT INTO idempotency (id, tenant, operation, state, attempt, session, begun_at, keep_until, body)
 		VALUES (randomblob(32), '', '', 'succeeded', '', '', 1, 1, '{"state":"succeeded"}'), (randomblob(32), '', '', 'unknown', '', '', 1, 0, '{"state":"unknown"}')`)
-	require.NoError(t, err)
-	require.NoError(t, db.Close())
 
 	s, err := sqlite.Open(t.Context(), cfg)
 	require.NoError(t, err)

@@ -217,7 +217,8 @@ func (c *Coordinator) completeClosure(ctx context.Context, closure *Closure, lat
 	if site.Unseen { // no hook is woken for it
 		closure.Cause, closure.Since = CauseOther, site.MovedAt
 	}
-	if closure.Present.ID != "" || len(latest) < closureLeases || p.Slots() == 1 || rec.Forgotten {
+	mayHaveOlderHolder := len(latest) >= closureLeases && p.Slots() != 1 && !rec.Forgotten
+	if closure.Present.ID != "" || !mayHaveOlderHolder {
 		return nil
 	}
 	view, err := c.cfg.Store.Scope(ctx, rec.Scope)

@@ -83,7 +83,7 @@ func (f ResetFacts) DeriveReset() *Reset {
 
 func (f ResetFacts) isDrained() bool {
 	return slices.ContainsFunc(f.Reservations, func(r reservation.Reservation) bool {
-		return r.Kind == reservation.Drain && r.Covers(f.Record.Scope) && r.At(f.Now).State == reservation.Active
+		return r.Kind == reservation.Drain && r.Covers(f.Record.Scope) && r.IsActiveAt(f.Now)
 	})
 }
 

@@ -83,7 +83,7 @@ func mergeIntoRow(n Node, row store.Node) NodeUpdate {
 	if row.Name == "" {
 		after.Name, after.Tenants = n.Name, n.Tenants
 	}
-	if n.replaces(row) {
+	if n.isLaterThan(row) {
 		after.State, after.Reason = n.State, n.Reason
 		after.ChangedBy, after.ChangedAt = n.ChangedBy, n.ChangedAt
 	}
@@ -118,8 +118,8 @@ func AdmitFromAfterRemoval(row store.Node, removedAt time.Time) time.Time {
 	return removedAt
 }
 
-// replaces reports whether n has come after the decision in a row. Only proof admits a node again.
-func (n Node) replaces(row store.Node) bool {
+// isLaterThan reports whether n has come after the decision in a row. Only proof admits a node again.
+func (n Node) isLaterThan(row store.Node) bool {
 	switch {
 	case row.ChangedAt.IsZero(), slices.ContainsFunc(n.Supersedes, row.ChangedAt.Equal):
 		return true

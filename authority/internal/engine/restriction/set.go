@@ -43,7 +43,7 @@ func (s *Set) Len() int {
 	return n
 }
 
-func (s *Set) find(k key) entry {
+func (s *Set) findEntry(k key) entry {
 	e, isInForce := s.inForce[k]
 	if isInForce {
 		return e
@@ -78,7 +78,9 @@ func (s *Set) Remove(f Fact) {
 }
 
 // HasChangedSince reports whether a fact with the same key as f was put after that version of the set.
-func (s *Set) HasChangedSince(f Fact, version uint64) bool { return s.find(f.key()).version > version }
+func (s *Set) HasChangedSince(f Fact, version uint64) bool {
+	return s.findEntry(f.key()).version > version
+}
 
 // trimHistory drops the oldest facts of a kind. It waits until they exceed the limit by a tenth, so that
 // the average cost of a Put stays constant.
@@ -166,7 +168,7 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 		if n.ChangedAt.IsZero() { // nobody has made a decision about this node
 			continue
 		}
-		known := s.find(key{kind: OfNode, name: store.NodeKey(n.Name, n.Tenants)}).Node
+		known := s.findEntry(key{kind: OfNode, name: store.NodeKey(n.Name, n.Tenants)}).Node
 		if known == nil || !known.isSameAs(n) {
 			facts = append(facts, newNodeFact(n, known))
 		}
@@ -199,7 +201,7 @@ func (s *Set) FindChanges(rows Rows) (facts []Fact) {
 // isClosureNew reports whether a freeze or drain is unknown to the set, or has since ended or been extended.
 // Any other difference is ignored, because r may come from a stored response that shows an earlier state.
 func (s *Set) isClosureNew(r reservation.Reservation) bool {
-	known := s.find(Fact{Closure: &r}.key()).Closure
+	known := s.findEntry(Fact{Closure: &r}.key()).Closure
 	if known == nil {
 		return true
 	}

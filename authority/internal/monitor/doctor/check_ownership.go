@@ -107,7 +107,11 @@ func checkUnreconciled(f *facts) verdict {
 		if since.IsZero() {
 			since = r.ForgottenAt
 		}
-		if r.State == lease.Open || f.hasContradictoryRecords(r) || isBeingReset(f, r, since) || f.rules.Elsewhere(r.Scope) != nil {
+		if r.State == lease.Open || isBeingReset(f, r, since) {
+			continue
+		}
+		isOfOtherSite := f.rules.Elsewhere(r.Scope) != nil
+		if isOfOtherSite || f.hasContradictoryRecords(r) {
 			continue
 		}
 		state := strings.TrimSuffix(string(r.State), "-for-reconciliation")
