@@ -33,7 +33,6 @@ type commandRecorder struct {
 	last atomic.Pointer[store.Command]
 }
 
-// Transact implements store.Store.
 func (s *commandRecorder) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	for _, c := range b.Commands {
 		s.last.Store(&c)

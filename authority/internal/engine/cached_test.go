@@ -25,7 +25,6 @@ type readCountingStore struct {
 	reads *atomic.Int32
 }
 
-// Transact implements store.Store.
 func (s readCountingStore) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	b.Slack = time.Hour
 	return s.Store.Transact(ctx, b, func(l store.Loaded) (store.Changes, error) {

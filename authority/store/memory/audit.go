@@ -82,7 +82,6 @@ func (s *Store) Audit(ctx context.Context, of string, limit int) ([]lease.Audit,
 	})
 }
 
-// FindAudit implements store.Store.
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
 	compare := func(a, b store.AuditKey) int {
 		if f.BySeq() {
@@ -99,14 +98,12 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 	})
 }
 
-// CountAudit implements store.Store.
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
 	return runRead(ctx, s, "CountAudit", func(db *Database) int {
 		return min(len(db.audit.find(func(l store.AuditLine) bool { return f.Matches(l.Audit) })), most)
 	})
 }
 
-// AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
 	return runRead(ctx, s, "AuditLines", func(db *Database) []store.AuditLine {
 		from := db.audit.countUpTo(after)
@@ -119,12 +116,10 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 	return s.AuditLines(ctx, after, math.MaxInt64, limit)
 }
 
-// AuditHead implements store.Store.
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
 	return runRead(ctx, s, "AuditHead", func(db *Database) store.AuditLink { return db.audit.lastLink() })
 }
 
-// AuditLinks implements store.Store.
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
 	return runRead(ctx, s, "AuditLinks", func(db *Database) (out []store.AuditLink) {
 		for _, l := range db.audit.links {
@@ -136,7 +131,6 @@ func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store
 	})
 }
 
-// AppendAuditLink implements store.Store.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
 	var follows bool
 	err := s.runWrite(ctx, "AppendAuditLink", func(c *call) error {
@@ -150,7 +144,6 @@ func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous
 	return zeroOnError(follows, err)
 }
 
-// PruneAuditLinks implements store.Store.
 func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int) (int, error) {
 	var n int
 	err := s.runWrite(ctx, "PruneAuditLinks", func(c *call) error {
@@ -164,7 +157,6 @@ func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int
 	return zeroOnError(n, err)
 }
 
-// ReadWebhookCursor implements store.Webhooks.
 func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
 	var out store.WebhookCursor
 	err := s.runWrite(ctx, "ReadWebhookCursor", func(c *call) error {
@@ -178,7 +170,6 @@ func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.Webho
 	return zeroOnError(out, err)
 }
 
-// SwapWebhookCursor implements store.Webhooks.
 func (s *Store) SwapWebhookCursor(ctx context.Context, next store.WebhookCursor) (swapped bool, err error) {
 	err = s.runWrite(ctx, "SwapWebhookCursor", func(c *call) error {
 		n := c.audit.countUpTo(next.Through)
@@ -247,7 +238,6 @@ func (l refusalLog) put(r refusal.Record) {
 	}
 }
 
-// PutRefusals implements store.Store.
 func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error {
 	return s.runWrite(ctx, "PutRefusals", func(c *call) error {
 		forEach(records, c.refusals.put)
@@ -255,7 +245,6 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 	})
 }
 
-// Refusal implements store.Store.
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
 	row, err := runRead(ctx, s, "Refusal", func(db *Database) refusalRow { return db.refusals.records[id] })
 	if err != nil || row.id == "" {
@@ -265,7 +254,6 @@ func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error)
 	return &r, err
 }
 
-// TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
 	rows, err := runRead(ctx, s, "TurnedAway", func(db *Database) []refusalRow {
 		return firstN(db.refusals.findNewestFirst(func(r refusalRow) bool { return r.scope == sc && r.turnedAway && !r.at.Before(since) }), limit)
@@ -277,7 +265,6 @@ func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time,
 	return zeroOnError(out, err)
 }
 
-// CountTurnedAway implements store.Store.
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
 	return runRead(ctx, s, "CountTurnedAway", func(db *Database) map[scope.Scope]int {
 		out := map[scope.Scope]int{}
@@ -290,7 +277,6 @@ func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.
 	})
 }
 
-// PruneRefusals implements store.Store.
 func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit int) (bool, error) {
 	var most int
 	err := s.runWrite(ctx, "PruneRefusals", func(c *call) error {
@@ -311,7 +297,6 @@ func pruneOldest[K comparable, V any](rows map[K]V, at func(V) time.Time, before
 	return n
 }
 
-// Lease implements store.Store.
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
 	return runRead(ctx, s, "Lease", func(db *Database) *lease.Lease {
 		if l, ok := db.leases.get(id); ok {

@@ -136,7 +136,6 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// AuthorityID implements store.Store.
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	return runRead(ctx, s, "AuthorityID", func(db *Database) string { return db.AuthorityID() })
 }

@@ -39,7 +39,6 @@ func newStartedEvidence(l *lease.Lease, e effect.Effect) lease.Evidence {
 	}}
 }
 
-// Report implements store.Store.
 func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect) error {
 	return s.runWrite(ctx, "Report", func(c *call) error {
 		forEach(store.Reported(node, effects), c.putEvidence)
@@ -47,7 +46,6 @@ func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect
 	})
 }
 
-// Confirm implements store.Store.
 func (s *Store) Confirm(ctx context.Context, asked store.Confirmation) (bool, error) {
 	var confirmed bool
 	err := s.runWrite(ctx, "Confirm", func(c *call) error {
@@ -75,7 +73,6 @@ func (db *Database) confirmEffect(c store.Confirmation) bool {
 	return true
 }
 
-// Effects implements store.Store.
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
 	return runRead(ctx, s, "Effects", func(db *Database) []lease.Evidence {
 		rows := slices.Concat(db.settledEffects.of[sc], filterRows(db.openEffects.of[sc], db.hasHeldOrUnsettledLease))
@@ -89,7 +86,6 @@ func (r *records) hasHeldOrUnsettledLease(e *lease.Evidence) bool {
 	return l != nil && (isHeld(l) || l.Unsettled)
 }
 
-// Unsettled implements store.Store.
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
 	return runRead(ctx, s, "Unsettled", func(db *Database) []lease.Lease { return db.leases.cloneRows(firstN(db.unsettledLeases(sc), limit)) })
 }
@@ -118,7 +114,6 @@ func (l *loader) loadUnsettled() {
 	}
 }
 
-// MarkEndedLease implements store.LeaseMarks.
 func (s *Store) MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error {
 	return s.runWrite(ctx, "MarkEndedLease", func(c *call) error {
 		if err := c.lockScopes([]scope.ID{before.Scope.ID()}); err != nil {

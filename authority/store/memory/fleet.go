@@ -40,7 +40,6 @@ func (r *records) rowForVisit(v store.Visit) nodeRow {
 	return n
 }
 
-// SeeNode implements store.Fleet.
 func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) {
 	var n nodeRow
 	err := s.runWrite(ctx, "SeeNode", func(c *call) error {
@@ -59,17 +58,14 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 	return zeroOnError(n.Node, err)
 }
 
-// Nodes implements store.Fleet.
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {
 	return s.listNodes(ctx, "Nodes", matchAll)
 }
 
-// Named implements store.Fleet.
 func (s *Store) Named(ctx context.Context, name string) ([]store.Node, error) {
 	return s.listNodes(ctx, "Named", func(n *nodeRow) bool { return n.Name == name })
 }
 
-// Refused implements store.Fleet.
 func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 	return s.listNodes(ctx, "Refused", func(n *nodeRow) bool { return n.State != store.NodeAdmitted })
 }
@@ -84,7 +80,6 @@ func (s *Store) listNodes(ctx context.Context, call string, match func(*nodeRow)
 	})
 }
 
-// NodeReported implements store.Fleet.
 func (s *Store) NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error {
 	return s.runWrite(ctx, "NodeReported", func(c *call) error {
 		if n, ok := c.findNode(name, tenants); ok {
@@ -103,7 +98,6 @@ func (r *records) clearReportTimes() {
 	}
 }
 
-// ChangeNode implements store.Fleet.
 func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 	return s.runWrite(ctx, "ChangeNode", func(c *call) error {
 		n, exists := c.findNode(ch.Name, ch.Tenants)
@@ -125,7 +119,6 @@ func (s *Store) ChangeNode(ctx context.Context, ch store.NodeChange) error {
 	})
 }
 
-// Record implements store.Fleet.
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {
 	return s.runWrite(ctx, "Record", func(c *call) error {
 		a.At = c.now()
@@ -159,7 +152,6 @@ func (s *Store) PutNodeDecision(ctx context.Context, before, after store.Node, l
 	})
 }
 
-// ReportHealth implements store.Fleet.
 func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) error {
 	return s.runWrite(ctx, "ReportHealth", func(c *call) error {
 		for _, r := range reports {
@@ -172,7 +164,6 @@ func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) 
 	})
 }
 
-// PutJoinToken implements store.Fleet.
 func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	return s.runWrite(ctx, "PutJoinToken", func(c *call) error {
 		if c.tokens.rows[t.Hash] != nil {
@@ -184,7 +175,6 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	})
 }
 
-// SpendJoinToken implements store.Fleet.
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	var t store.JoinToken
 	err := s.runWrite(ctx, "SpendJoinToken", func(c *call) error {
@@ -213,7 +203,6 @@ func (s *Store) LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int)
 	return zeroOnError(changed, err)
 }
 
-// JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 	return runRead(ctx, s, "JoinTokens", func(db *Database) []store.JoinToken {
 		rows := db.tokens.scan(matchAll)
@@ -222,7 +211,6 @@ func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 	})
 }
 
-// DropJoinToken implements store.Fleet.
 func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	return s.runWrite(ctx, "DropJoinToken", func(c *call) error {
 		t := c.tokens.rows[hash]
@@ -234,7 +222,6 @@ func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	})
 }
 
-// SaveResetHooks implements store.ResetHooks.
 func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error {
 	return s.runWrite(ctx, "SaveResetHooks", func(c *call) error {
 		if n, ok := c.findNode(d.Node, d.Tenants); ok {
@@ -245,7 +232,6 @@ func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error
 	})
 }
 
-// ListResetHooks implements store.ResetHooks.
 func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, error) {
 	return runRead(ctx, s, "ListResetHooks", func(db *Database) (out []store.DeclaredHooks) {
 		for _, n := range db.nodes.cloneRows(db.nodesWithHooks.rows) {

@@ -13,7 +13,6 @@ import (
 // noteRow is what an incarnation reports to the others about itself.
 type noteRow struct{ incarnation, note string }
 
-// Survey implements store.Health.
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	return runRead(ctx, s, "Survey", func(db *Database) store.Survey {
 		v := store.Survey{
@@ -39,7 +38,6 @@ func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	})
 }
 
-// Epochs implements store.Health.
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
 	return runRead(ctx, s, "Epochs", func(db *Database) []store.Epochs {
 		rows := db.scopes.scan(func(r *lease.Record) bool { return compareHashes(r.Scope.ID(), after) > 0 })
@@ -66,7 +64,6 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 	})
 }
 
-// PutNote implements store.Health.
 func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 	return s.runWrite(ctx, "PutNote", func(c *call) error {
 		c.notes.put(noteRow{incarnation, note})
@@ -80,7 +77,6 @@ func (s *Store) Database(ctx context.Context) (store.Database, error) {
 	return runRead(ctx, s, "Database", func(*Database) store.Database { return store.Database{} })
 }
 
-// ProbeKeys implements store.Health.
 func (s *Store) ProbeKeys(ctx context.Context) error {
 	return s.runWrite(ctx, "ProbeKeys", func(*call) error { return nil })
 }

@@ -70,19 +70,16 @@ func (r *records) selectLeases(f store.LeaseFilter) []*lease.Lease {
 	})
 }
 
-// Leases implements store.Store.
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
 	return runRead(ctx, s, "Leases", func(db *Database) []lease.Lease {
 		return db.leases.cloneRows(pageAfterCursor(db.selectLeases(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
-// CountLeases implements store.Store.
 func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, error) {
 	return runRead(ctx, s, "CountLeases", func(db *Database) int { return len(db.selectLeases(f)) })
 }
 
-// HeldBySession implements store.Store.
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
 	return runRead(ctx, s, "HeldBySession", func(db *Database) map[string]int {
 		held := map[string]int{}
@@ -93,7 +90,6 @@ func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[stri
 	})
 }
 
-// CountClosed implements store.Store.
 func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error) {
 	return runRead(ctx, s, "CountClosed", func(db *Database) int {
 		return len(filterRows(db.closedScopes.rows, func(r *lease.Record) bool { return of.Selects(r.Scope.String()) }))
@@ -115,19 +111,16 @@ func (r *records) selectWaiters(f store.WaiterFilter) []*waitqueue.Waiter {
 	})
 }
 
-// Waiters implements store.Store.
 func (s *Store) Waiters(ctx context.Context, f store.WaiterFilter) ([]waitqueue.Waiter, error) {
 	return runRead(ctx, s, "Waiters", func(db *Database) []waitqueue.Waiter {
 		return db.waiters.cloneRows(pageAfterCursor(db.selectWaiters(f), f.Cursor, compareQueueOrder, f.After, f.Limit))
 	})
 }
 
-// CountWaiters implements store.Store.
 func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, error) {
 	return runRead(ctx, s, "CountWaiters", func(db *Database) int { return len(db.selectWaiters(f)) })
 }
 
-// Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
 	return runRead(ctx, s, "Positions", func(db *Database) map[store.InQueue]int {
 		positions := map[store.InQueue]int{}
@@ -156,14 +149,12 @@ func (r *records) selectReservations(f store.PromiseFilter) []*reservation.Reser
 	})
 }
 
-// Promises implements store.Store.
 func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
 	return runRead(ctx, s, "Promises", func(db *Database) []reservation.Reservation {
 		return db.reservations.cloneRows(pageAfterCursor(db.selectReservations(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
-// CountPromises implements store.Store.
 func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
 	return runRead(ctx, s, "CountPromises", func(db *Database) int { return len(db.selectReservations(f)) })
 }
@@ -175,19 +166,16 @@ func (r *records) selectKeys(f store.KeyFilter) []*idempotency.Record {
 	})
 }
 
-// Keys implements store.Store.
 func (s *Store) Keys(ctx context.Context, f store.KeyFilter) ([]idempotency.Record, error) {
 	return runRead(ctx, s, "Keys", func(db *Database) []idempotency.Record {
 		return db.keys.cloneRows(pageAfterCursor(db.selectKeys(f), f.Cursor, compareNewestFirst, f.After, f.Limit))
 	})
 }
 
-// CountKeys implements store.Store.
 func (s *Store) CountKeys(ctx context.Context, f store.KeyFilter) (int, error) {
 	return runRead(ctx, s, "CountKeys", func(db *Database) int { return len(db.selectKeys(f)) })
 }
 
-// LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
 	return runRead(ctx, s, "LastLeases", func(db *Database) map[scope.Scope][]lease.Lease {
 		out := make(map[scope.Scope][]lease.Lease, len(scopes))
@@ -199,14 +187,12 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 	})
 }
 
-// OpenEffects implements store.Store.
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
 	return runRead(ctx, s, "OpenEffects", func(db *Database) []lease.Evidence {
 		return db.effects.cloneRows(db.effects.scan(func(e *lease.Evidence) bool { return e.Unresolved() && db.hasHeldOrUnsettledLease(e) }))
 	})
 }
 
-// FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
 	found, err := runRead(ctx, s, "FindScopes", func(db *Database) []lease.Record {
 		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
@@ -217,7 +203,6 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 	return firstN(found, limit), len(found), err
 }
 
-// Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	found, err := runRead(ctx, s, "Ordinals", func(db *Database) []lease.Record {
 		return db.scopes.cloneRows(db.scopes.scan(func(r *lease.Record) bool {
@@ -228,7 +213,6 @@ func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID
 	return firstN(found, limit), err
 }
 
-// EffectsUnder implements store.Store.
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
 	return runRead(ctx, s, "EffectsUnder", func(db *Database) []lease.Evidence {
 		all := slices.Concat(db.settledEffects.of[l.Scope], db.openEffects.of[l.Scope])
@@ -236,7 +220,6 @@ func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]l
 	})
 }
 
-// Usage implements store.Usages.
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
 	return runRead(ctx, s, "Usage", func(db *Database) (out []store.Use) {
 		for _, l := range db.leases.scan(func(l *lease.Lease) bool { return l.State != lease.Ended && l.Session != "" }) {

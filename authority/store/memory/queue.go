@@ -99,7 +99,6 @@ func (r *records) deadlockCandidates(named []string) ([]waitqueue.Waiter, []leas
 	return r.waiters.cloneRows(waiters), r.leases.cloneRows(r.leases.sortDistinct(lineageLeases))
 }
 
-// Ring implements store.Store.
 func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error) {
 	var lineageLeases []lease.Lease
 	waiters, err := runRead(ctx, s, "Ring", func(db *Database) (waiters []waitqueue.Waiter) {
@@ -109,7 +108,6 @@ func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, er
 	return waiters, lineageLeases, err
 }
 
-// Ahead implements store.Store.
 func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error) {
 	var n int
 	nearest, err := runRead(ctx, s, "Ahead", func(db *Database) []waitqueue.Waiter {

@@ -12,7 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// Set implements store.Store.
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
 	err := s.runTransaction(ctx, "Set", store.ErrUnavailable, func(c *call) error {
@@ -54,7 +53,6 @@ func (r *records) endedLeases(session string, known []string) []store.EndedLease
 	return out
 }
 
-// Scope implements store.Store.
 func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, error) {
 	return runRead(ctx, s, "Scope", func(db *Database) store.ScopeView {
 		held := db.heldOfScope.of[sc]
@@ -62,12 +60,10 @@ func (s *Store) Scope(ctx context.Context, sc scope.Scope) (store.ScopeView, err
 	})
 }
 
-// Closed implements store.Store.
 func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
 	return runRead(ctx, s, "Closed", func(db *Database) []lease.Record { return db.scopes.cloneRows(firstN(db.closedScopes.rows, limit)) })
 }
 
-// ClosedAfter implements store.Store.
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	return runRead(ctx, s, "Closed", func(db *Database) []lease.Record {
 		rows := filterRows(db.closedScopes.rows, func(r *lease.Record) bool { return r.Scope.ID().Compare(after) > 0 && of.Selects(r.Scope.String()) })
@@ -81,7 +77,6 @@ func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
 	return runRead(ctx, s, "Sessions", func(db *Database) []lease.Session { return db.sessionsByNode(isOpen) })
 }
 
-// SessionsSince implements store.Store.
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
 	return runRead(ctx, s, "SessionsSince", func(db *Database) []lease.Session {
 		return db.sessionsByNode(func(s *lease.Session) bool { return isOpen(s) || !s.EndedAt.Before(at) })
@@ -112,7 +107,6 @@ func (h dueClock) isSessionOverdue(s *lease.Session, grace time.Duration) bool {
 	return s != nil && (!isOpen(s) || h.hasPassed(s.ExpiresAt.Add(grace)) || s.ExpiresAt.After(h.now.Add(max(h.maxTTL, s.TTL))))
 }
 
-// Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
 	return runRead(ctx, s, "Due", func(db *Database) []scope.Scope {
 		due := db.dueScopes(dueClock{now: db.now(), maxTTL: s.opts.MaxTTL}, grace)

@@ -59,7 +59,6 @@ func (db *Database) replicaStatus() store.Standing {
 	}
 }
 
-// Renew implements store.Store.
 func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
 	var mine replicaRow
@@ -144,7 +143,6 @@ func (s *Store) lastMarker() enlist.Record {
 	return s.own
 }
 
-// EndPause implements store.Store.
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 	return s.runWrite(ctx, "EndPause", func(c *call) error {
 		c.authority.pausing = c.authority.pausing && c.authority.generation != g
@@ -152,7 +150,6 @@ func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 	})
 }
 
-// PrepareSwitchover implements store.Store.
 func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
 	return s.runWrite(ctx, "PrepareSwitchover", func(c *call) error {
 		c.authority.switchover, c.authority.switchoverAt = nonce, c.now()
@@ -300,7 +297,6 @@ func (db *Database) saveReplicas(inc store.Incarnation, st store.Standing, commi
 	db.replicas.put(stored)
 }
 
-// ReadRoster implements store.Recovery.
 func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
 	return runRead(ctx, s, "ReadRoster", func(*Database) store.Roster {
 		r := s.roster()
@@ -320,7 +316,6 @@ func (s *Store) roster() store.Roster {
 	}
 }
 
-// ChangeRoster implements store.Recovery.
 func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []store.ReplicaRow) error {
 	return s.runWrite(ctx, "ChangeRoster", func(c *call) error {
 		if err := c.lockRows(lockRoster, ""); err != nil {
@@ -344,12 +339,10 @@ func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []st
 	})
 }
 
-// ReadDataLoss implements store.DataLosses.
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 	return runRead(ctx, s, "ReadDataLoss", func(db *Database) *lease.DataLoss { return db.authority.dataLoss })
 }
 
-// UpdateDataLoss implements store.DataLosses.
 func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	d.Tenants = slices.Clone(d.Tenants)
 	return s.runWrite(ctx, "UpdateDataLoss", func(c *call) error {
@@ -360,7 +353,6 @@ func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	})
 }
 
-// CountClockStep implements store.ClockSteps.
 func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	err = s.runWrite(ctx, "CountClockStep", func(c *call) error {
 		c.authority.clockSteps++
@@ -370,7 +362,6 @@ func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	return zeroOnError(count, err)
 }
 
-// ReadServedTime implements store.ServedTime.
 func (s *Store) ReadServedTime(ctx context.Context, limit int) (store.ServedTimeRecords, error) {
 	return runRead(ctx, s, "ReadServedTime", func(db *Database) store.ServedTimeRecords {
 		holds := map[string]bool{}
@@ -389,7 +380,6 @@ func (s *Store) ReadServedTime(ctx context.Context, limit int) (store.ServedTime
 	})
 }
 
-// SaveServedTime implements store.ServedTime.
 func (s *Store) SaveServedTime(ctx context.Context, text string) error {
 	return s.runWrite(ctx, "SaveServedTime", func(c *call) error {
 		c.authority.servedTime = text

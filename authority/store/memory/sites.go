@@ -22,7 +22,6 @@ type sitesRow struct {
 	heard   map[string]time.Time
 }
 
-// ReadSites implements store.Store.
 func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var r store.SiteRecords
 	err := s.runTransaction(ctx, "ReadSites", store.ErrUnavailable, func(c *call) error {
@@ -35,7 +34,6 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	return zeroOnError(r, err)
 }
 
-// SaveSites implements store.Store.
 func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 	var mine replicaRow
 	err := s.runWrite(ctx, "SaveSites", func(c *call) (err error) {
@@ -69,7 +67,6 @@ func (s *Store) SaveSites(ctx context.Context, change store.SiteChange) error {
 	return err
 }
 
-// Attend implements store.Store.
 func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (store.Attendance, error) {
 	var a store.Attendance
 	err := s.runWrite(ctx, "Attend", func(c *call) error {
@@ -96,7 +93,6 @@ func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (stor
 	return zeroOnError(a, err)
 }
 
-// HeardFrom implements store.Store.
 func (s *Store) HeardFrom(ctx context.Context, site string) error {
 	return s.runWrite(ctx, "HeardFrom", func(c *call) error {
 		heard := map[string]time.Time{}
@@ -157,7 +153,6 @@ func (db *Database) pruneChanges(limit int) {
 	db.changes.prune(limit, func(c *changeRow) bool { return c.scope.IsZero() && db.keys.rows[c.id] == nil })
 }
 
-// ChangesAfter implements store.Replication.
 func (s *Store) ChangesAfter(ctx context.Context, after int64, limit int) (store.ChangePage, error) {
 	var page store.ChangePage
 	err := s.runWrite(ctx, "ChangesAfter", func(c *call) error {
@@ -182,13 +177,11 @@ func (db *Database) readChangedRecord(row *changeRow) store.ChangedRecord {
 	return store.ChangedRecord{Position: row.position, Scope: row.scope, Ordinal: rec.Ordinal, LoweredAt: row.lowered, OrdinalState: rec.OrdinalState(), Key: key}
 }
 
-// ReadCopies implements store.Replication.
 func (s *Store) ReadCopies(ctx context.Context) (version, text string, err error) {
 	row, err := runRead(ctx, s, "ReadCopies", func(db *Database) replicationRow { return db.authority.replication })
 	return row.version, row.copies, err
 }
 
-// SaveCopies implements store.Replication.
 func (s *Store) SaveCopies(ctx context.Context, read, version, text string) error {
 	return s.runWrite(ctx, "SaveCopies", func(c *call) error {
 		row := &c.authority.replication

@@ -21,13 +21,11 @@ type commandRow struct {
 
 func commandKey(c store.Command) string { return c.Principal + "\x00" + c.ID }
 
-// Transact implements store.Store.
 func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	_, err := s.TransactCounted(ctx, b, decide)
 	return err
 }
 
-// TransactCounted implements store.Recovery.
 func (s *Store) TransactCounted(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (int64, error) {
 	var mine replicaRow
 	err := s.runWriteWithRetries(ctx, "Transact", func(c *call) error {
@@ -325,7 +323,6 @@ func (l *loader) relevantReservations(sc scope.Scope) []*reservation.Reservation
 	})
 }
 
-// Heartbeat implements store.Store.
 func (s *Store) Heartbeat(ctx context.Context, beats []lease.Beat, wait bool) (store.Beats, error) {
 	var out store.Beats
 	err := s.runWrite(ctx, "Heartbeat", func(c *call) error {

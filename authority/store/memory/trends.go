@@ -9,7 +9,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// LeasesEndedIn implements store.Trends.
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
 	return runRead(ctx, s, "LeasesEndedIn", func(db *Database) []lease.Lease {
 		ended := db.leases.scan(func(l *lease.Lease) bool {
@@ -20,12 +19,10 @@ func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit 
 	})
 }
 
-// TrendCursor implements store.Trends.
 func (s *Store) TrendCursor(ctx context.Context) (string, error) {
 	return runRead(ctx, s, "TrendCursor", func(db *Database) string { return db.trendCursor })
 }
 
-// AddTrendSums implements store.Trends.
 func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (isAdded bool, _ error) {
 	err := s.runWrite(ctx, "AddTrendSums", func(c *call) error {
 		isAdded = c.trendCursor == old
@@ -41,7 +38,6 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 	return zeroOnError(isAdded, err)
 }
 
-// ResetTrends implements store.Trends.
 func (s *Store) ResetTrends(ctx context.Context, old string) error {
 	return s.runWrite(ctx, "ResetTrends", func(c *call) error {
 		if c.trendCursor == old {
@@ -52,7 +48,6 @@ func (s *Store) ResetTrends(ctx context.Context, old string) error {
 	})
 }
 
-// TrendSums implements store.Trends.
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, _ error) {
 	groups, err := runRead(ctx, s, "TrendSums", func(db *Database) map[store.TrendKey]store.TrendFigures {
 		cursor = db.trendCursor
@@ -79,7 +74,6 @@ func (r *records) groupTrendSums(q store.TrendQuery) map[store.TrendKey]store.Tr
 	return groups
 }
 
-// PruneTrendSums implements store.Trends.
 func (s *Store) PruneTrendSums(ctx context.Context, width, before int64, limit int) error {
 	return s.runWrite(ctx, "PruneTrendSums", func(c *call) error {
 		for key := range c.trendSums {

@@ -94,7 +94,6 @@ func (q *auditSearch) addScopePatterns(patterns []string) {
 	q.addCondition(`scope <> '' AND (` + either + `)`)
 }
 
-// FindAudit implements store.Store.
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
 	q, order := newAuditSearch(f), `at DESC, seq DESC`
 	if f.BySeq() {
@@ -110,7 +109,6 @@ func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store
 	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, fmt.Sprintf(`SELECT %s FROM audit WHERE %s ORDER BY %s LIMIT %d`, lineColumns(), q.where, order, limit), q.args...)
 }
 
-// CountAudit implements store.Store.
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
 	q := newAuditSearch(f)
 	var n int
@@ -131,7 +129,6 @@ const (
 const auditWriters = `SELECT virtualtransaction FROM pg_locks WHERE locktype = 'relation' AND mode = 'RowExclusiveLock' AND granted
 	AND relation = 'audit'::regclass AND database = (SELECT oid FROM pg_database WHERE datname = current_database())`
 
-// AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanAuditLine, `SELECT `+lineColumns()+` FROM audit WHERE seq > $1 AND seq <= $2 ORDER BY seq LIMIT $3`, after, through, limit)
 }
@@ -166,12 +163,10 @@ func (s *Store) awaitAuditWriters(ctx context.Context) (bool, error) {
 	return err == nil && len(writers) == 0, err
 }
 
-// AuditHead implements store.Store.
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
 	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`))
 }
 
-// AuditLinks implements store.Store.
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > $1 ORDER BY number LIMIT $2`, after, limit)
 }
@@ -186,7 +181,6 @@ func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous
 	return tag.RowsAffected() == 1, translateError(err)
 }
 
-// PruneAuditLinks implements store.Store.
 func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int) (int, error) {
 	tag, err := s.pool.Exec(ctx, `DELETE FROM audit_link WHERE number = ANY(ARRAY(SELECT number FROM audit_link ORDER BY number LIMIT $2))
 		AND newest < $1 AND number < (SELECT max(number) FROM audit_link)
@@ -194,7 +188,6 @@ func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int
 	return int(tag.RowsAffected()), translateError(err)
 }
 
-// ReadWebhookCursor implements store.Webhooks.
 func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -249,18 +242,15 @@ func (s *Store) PutRefusals(ctx context.Context, records []refusal.Record) error
 	return translateError(s.pool.SendBatch(ctx, p).Close())
 }
 
-// Refusal implements store.Store.
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
 	return sqlread.FirstOrNil(queryRows(ctx, s.pool, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = $1`, id))
 }
 
-// TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE scope = $1 AND at >= $2 AND turned_away ORDER BY at DESC, id DESC LIMIT $3`,
 		sc.String(), since, limit)
 }
 
-// CountTurnedAway implements store.Store.
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
 	var scopes []scope.Scope
 	var times []time.Time
@@ -282,7 +272,6 @@ func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.
 	return out, translateError(err)
 }
 
-// PruneRefusals implements store.Store.
 func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit int) (bool, error) {
 	more := false
 	for _, table := range []string{`refusal`, `refusal_count`} {
@@ -297,7 +286,6 @@ func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit
 	return more, nil
 }
 
-// Lease implements store.Store.
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
 	return sqlread.FirstOrNil(queryRows(ctx, s.pool, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = $1`, id))
 }

@@ -23,7 +23,6 @@ const dataLossPage = 5000
 
 const updateDataLoss = `UPDATE authority SET data_loss_at = cut_at, data_loss = $2 WHERE cut_at = $1`
 
-// ReadDataLoss implements store.DataLosses.
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -35,7 +34,6 @@ func readDataLoss(row pgx.Row) (*lease.DataLoss, error) {
 	return d, translateError(err)
 }
 
-// UpdateDataLoss implements store.DataLosses.
 func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -118,7 +116,6 @@ func readDataLossRecords(r pgx.BatchResults) (store.Loaded, error) {
 	return l.Loaded, err
 }
 
-// PrepareSwitchover implements store.Store.
 func (s *Store) PrepareSwitchover(ctx context.Context, nonce string) error {
 	_, err := s.pool.Exec(ctx, `UPDATE authority SET switchover = $1, switchover_at = clock_timestamp()`, nonce)
 	return translateError(err)

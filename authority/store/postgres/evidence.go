@@ -42,7 +42,6 @@ func queueEvidenceWrites(p *pgx.Batch, es []lease.Evidence) {
 	}
 }
 
-// Report implements store.Store.
 func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect) error {
 	if len(effects) == 0 {
 		return nil
@@ -66,7 +65,6 @@ const confirmEffect = `WITH held AS (
 	FROM held ON CONFLICT (id) DO UPDATE SET reported_at = excluded.reported_at
 	WHERE effect.lease = excluded.lease AND effect.certainty = excluded.certainty`
 
-// Confirm implements store.Store.
 func (s *Store) Confirm(ctx context.Context, c store.Confirmation) (bool, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -85,13 +83,11 @@ const effectsOfScope = `SELECT ` + sqlread.EffectColumns + ` FROM (
 		UNION ALL (SELECT * FROM effect WHERE scope = $2 AND certainty >= 2 ORDER BY id DESC LIMIT $3)) e
 	ORDER BY (e.certainty < 2) DESC, e.id DESC LIMIT $3`
 
-// Effects implements store.Store.
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
 	id := sc.ID()
 	return queryRows(ctx, s.pool, sqlread.ScanEvidence, effectsOfScope, id[:], sc.String(), limit)
 }
 
-// Unsettled implements store.Store.
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
 	query, args := `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.unsettled ORDER BY l.id LIMIT $1`, []any{limit}
 	if !sc.IsZero() {

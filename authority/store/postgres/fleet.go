@@ -41,22 +41,18 @@ func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) 
 	return store.Node{}, fmt.Errorf("%w: several nodes named %s came at once", store.ErrConflict, v.Node)
 }
 
-// Named implements store.Fleet.
 func (s *Store) Named(ctx context.Context, name string) ([]store.Node, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE split_part(n.name, '@', 1) = $1 ORDER BY n.tenants`, name)
 }
 
-// Nodes implements store.Fleet.
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n ORDER BY split_part(n.name, '@', 1), n.tenants`)
 }
 
-// Refused implements store.Fleet.
 func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.state <> 'admitted' ORDER BY n.name`)
 }
 
-// NodeReported implements store.Fleet.
 func (s *Store) NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error {
 	_, err := s.pool.Exec(ctx, `UPDATE node SET reported_at = $4 WHERE name IN ($1, $2) AND tenants @> $3 AND tenants <@ $3`,
 		name, store.NodeKey(name, tenants), emptyIfNil(tenants), at)
@@ -86,7 +82,6 @@ func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	return nil
 }
 
-// PutJoinToken implements store.Fleet.
 func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	_, err := s.pool.Exec(ctx, `INSERT INTO join_token (hash, tenants, uses, uses_left, expires_at, made_by, made_at)
 		VALUES ($1, $2, $3, $3, $4, $5, clock_timestamp())`, t.Hash[:], t.Tenants, t.UsesLeft, t.ExpiresAt, t.MadeBy)
@@ -112,12 +107,10 @@ func (s *Store) LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int)
 	return done.RowsAffected() > 0, translateError(err)
 }
 
-// JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanToken, `SELECT `+sqlread.TokenColumns+` FROM join_token ORDER BY made_at DESC NULLS LAST, hash`)
 }
 
-// DropJoinToken implements store.Fleet.
 func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	done, err := s.pool.Exec(ctx, `DELETE FROM join_token WHERE hash = $1`, hash[:])
 	if err != nil {
@@ -129,7 +122,6 @@ func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	return nil
 }
 
-// Record implements store.Fleet.
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {
 	_, err := s.pool.Exec(ctx, `INSERT INTO audit (at, actor, action, scope, lease, node, epoch, reason)
 		VALUES (clock_timestamp(), $1, $2, $3, $4, $5, $6, $7)`, a.Actor, a.Action, a.Scope, a.Lease, a.Node, int64(a.Epoch), a.Reason)
@@ -213,14 +205,12 @@ const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM nod
 	AND (NOT n.one_job OR EXISTS (SELECT 1 FROM session s WHERE s.node = split_part(n.name, '@', 1) AND s.ended = ''
 	AND s.tenants @> n.tenants AND s.tenants <@ n.tenants))`
 
-// SaveResetHooks implements store.ResetHooks.
 func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error {
 	_, err := s.pool.Exec(ctx, `UPDATE node SET reset_hooks = $4 WHERE name IN ($1, $2) AND tenants @> $3 AND tenants <@ $3`,
 		d.Node, store.NodeKey(d.Node, d.Tenants), emptyIfNil(d.Tenants), sqlread.EncodeResetHooks(d.Hooks))
 	return translateError(err)
 }
 
-// ListResetHooks implements store.ResetHooks.
 func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanDeclaredHooks, declaredHooksQuery)
 }

@@ -12,7 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Survey implements store.Health.
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.inSnapshot(ctx, func(tx pgx.Tx) error {
@@ -73,13 +72,11 @@ func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[
 	*list, r.err = appendRows(*list, rows, err, scan)
 }
 
-// Epochs implements store.Health.
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanEpochs, `SELECT c.name, c.epoch, coalesce((SELECT l.epoch FROM lease l WHERE l.scope_id = c.id ORDER BY l.epoch DESC LIMIT 1), 0)
 		FROM scope c WHERE c.id > $1 ORDER BY c.id LIMIT $2`, after[:], limit)
 }
 
-// Replicas implements store.Health.
 func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replicas, error) {
 	var out store.Replicas
 	var err error

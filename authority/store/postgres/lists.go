@@ -59,27 +59,22 @@ func (s *Store) queryCount(ctx context.Context, q listsql.Query) (n int, err err
 	return n, translateError(err)
 }
 
-// Leases implements store.Store.
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
 	return readList(ctx, s, listDialect().Leases(sqlread.LeaseColumns, f), sqlread.ScanLease)
 }
 
-// CountLeases implements store.Store.
 func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, error) {
 	return s.queryCount(ctx, listDialect().CountLeases(f))
 }
 
-// Waiters implements store.Store.
 func (s *Store) Waiters(ctx context.Context, f store.WaiterFilter) ([]waitqueue.Waiter, error) {
 	return readList(ctx, s, listDialect().Waiters(f), sqlread.ScanWaiter)
 }
 
-// CountWaiters implements store.Store.
 func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, error) {
 	return s.queryCount(ctx, listDialect().CountWaiters(f))
 }
 
-// Promises implements store.Store.
 func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
 	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.pool, sqlread.ScanValue[string]))
 	if err != nil {
@@ -88,7 +83,6 @@ func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservat
 	return readList(ctx, s, queries.List(sqlread.ReservationColumns), sqlread.ScanReservation)
 }
 
-// CountPromises implements store.Store.
 func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
 	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.pool, sqlread.ScanValue[string]))
 	if err != nil {
@@ -97,27 +91,22 @@ func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, 
 	return s.queryCount(ctx, queries.Count())
 }
 
-// Keys implements store.Store.
 func (s *Store) Keys(ctx context.Context, f store.KeyFilter) ([]idempotency.Record, error) {
 	return readList(ctx, s, listDialect().Keys(`i.state, i.body`, f), scanKey)
 }
 
-// CountKeys implements store.Store.
 func (s *Store) CountKeys(ctx context.Context, f store.KeyFilter) (int, error) {
 	return s.queryCount(ctx, listDialect().CountKeys(f))
 }
 
-// CountClosed implements store.Store.
 func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error) {
 	return s.queryCount(ctx, listDialect().CountClosed(of))
 }
 
-// HeldBySession implements store.Store.
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
 	return sqlread.IndexCounts(newQueryRunner(ctx, s.pool, sqlread.ScanHeldCount)(listDialect().HeldBySession(of)))
 }
 
-// Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
 	return sqlread.IndexCounts(newQueryRunner(ctx, s.pool, sqlread.ScanPosition)(listDialect().Positions(requests)))
 }
@@ -125,7 +114,6 @@ func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQ
 const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM unnest($1::bytea[]) AS s(id),
 	LATERAL (SELECT * FROM lease WHERE scope_id = s.id ORDER BY epoch DESC LIMIT $2) l ORDER BY l.epoch DESC`
 
-// LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
 	found, err := queryRows(ctx, s.pool, sqlread.ScanLease, lastLeases, columnArray(scopes, func(sc scope.Scope) []byte { id := sc.ID(); return id[:] }), n)
 	out := make(map[scope.Scope][]lease.Lease, len(scopes))
@@ -135,13 +123,11 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 	return out, err
 }
 
-// OpenEffects implements store.Store.
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease = ANY(ARRAY(SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended')) ORDER BY e.id`)
 }
 
-// FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
 	rows, all := listDialect().Scopes(sqlread.RecordColumns, of, text, limit)
 	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
@@ -152,12 +138,10 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 	return found, total, err
 }
 
-// Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	return readList(ctx, s, listDialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
 }
 
-// EffectsUnder implements store.Store.
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = $1 ORDER BY e.certainty >= 2, e.id DESC LIMIT $2`, l.ID, limit)
 }
@@ -171,24 +155,20 @@ const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM res
 	UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
 		WHERE r.kind = 'freeze' AND r.tenant = ANY($2::text[]) AND r.state IN ('pending', 'active')`
 
-// SessionsByID implements store.Lookups.
 func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanSession, namedSessions, ids)
 }
 
-// RecordsOf implements store.RecordLookup.
 func (s *Store) RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error) {
 	ids, _ := scopeArrays(scopes)
 	return queryRows(ctx, s.pool, sqlread.ScanRecord, recordsOfScopes, ids)
 }
 
-// ReservationsOn implements store.Lookups.
 func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
 	ids, _ := scopeArrays(scopes)
 	return queryRows(ctx, s.pool, sqlread.ScanReservation, reservationsOnScopes, ids, store.TenantsOf(scopes))
 }
 
-// ScopesAfter implements store.ScopePages.
 func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {
 	rows, all := listDialect().ScopesAfter(sqlread.RecordColumns, of, after, limit)
 	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
@@ -203,17 +183,14 @@ const usageQuery = `SELECT id, false, session, split_part(scope, '/', 1) FROM le
 	UNION ALL
 	SELECT p.waiter, true, p.session, (SELECT split_part(name, '/', 1) FROM scope WHERE id = p.scope_id) FROM place p WHERE p.standing <> 'past'`
 
-// Usage implements store.Usages.
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanUse, usageQuery)
 }
 
-// Closed implements store.Store.
 func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
 	return s.ClosedAfter(ctx, nil, scope.ID{}, limit)
 }
 
-// ClosedAfter implements store.Store.
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.pool, sqlread.ScanRecord))
 }

@@ -133,7 +133,6 @@ func (s *Store) Close() error {
 	return errors.Join(s.self.saveMarker(), s.self.unlockMarker())
 }
 
-// AuthorityID implements store.Store.
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	var id string
 	err := s.pool.QueryRow(ctx, `SELECT id FROM authority`).Scan(&id)

@@ -273,7 +273,6 @@ func waiterArrays(l store.Loaded, ws []waitqueue.Waiter) []any {
 	}
 }
 
-// Ahead implements store.Store.
 func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error) {
 	const ahead = ` FROM place p WHERE p.scope_id = $1 AND p.standing <> 'past' AND p.standing = 'next' AND (p.order_at, p.waiter) < ($2, $3)
 		ORDER BY p.order_at DESC, p.waiter DESC LIMIT $4`
@@ -292,7 +291,6 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	return n, nearest, err
 }
 
-// Ring implements store.Store.
 func (s *Store) Ring(ctx context.Context) ([]waitqueue.Waiter, []lease.Lease, error) {
 	var waiters []waitqueue.Waiter
 	var held []lease.Lease

@@ -27,7 +27,6 @@ func (s *Store) inSnapshot(ctx context.Context, f func(pgx.Tx) error) error {
 const sessionRequestsQuery = `SELECT w.body FROM waiter w WHERE w.session = $2 AND w.id IN (
 	SELECT unnest($1::text[]) UNION SELECT p.waiter FROM place p WHERE p.session = $2 AND p.standing <> 'past') ORDER BY w.id`
 
-// Set implements store.Store.
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
 	mine := s.self.currentRow() // before the snapshot, which then has all of these commits
@@ -116,7 +115,6 @@ const dueScopesQuery = `
 	 WHERE s.ended <> '' OR s.expires_at <= now() OR s.expires_at > now() + greatest($2::interval, s.ttl)
 	) due ORDER BY random() LIMIT $3`
 
-// Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanScope, dueScopesQuery, grace, s.cfg.MaxTTL, limit)
 }
@@ -150,7 +148,6 @@ func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' ORDER BY s.node`)
 }
 
-// SessionsSince implements store.Store.
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
 	return queryRows(ctx, s.pool, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= $1 ORDER BY s.node`, at)
 }

@@ -205,7 +205,6 @@ func buildRegistrationWrites(inc store.Incarnation, d enlist.Decision, commits i
 	return w
 }
 
-// Renew implements store.Store.
 func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -224,7 +223,6 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 	return c.Standing, nil
 }
 
-// EndPause implements store.Store.
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -255,7 +253,6 @@ const markRegistration = `SELECT set_config('forgeyard.registers', 'on', true)`
 const rosterQuery = `SELECT ` + statusColumns + `, a.system_id, a.timeline, coalesce(i.id, ''), coalesce(i.membership, ''), coalesce(i.joins, 0),
 	coalesce(i.commits, 0), coalesce(i.renewed_at, 'epoch'), coalesce(i.check_in, '') FROM authority a LEFT JOIN incarnation i ON true ORDER BY i.id`
 
-// ReadRoster implements store.Recovery.
 func (s *Store) ReadRoster(ctx context.Context) (store.Roster, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -285,7 +282,6 @@ func collectRoster(rows pgx.Rows, err error, acknowledged int64) (store.Roster, 
 	return r, nil
 }
 
-// ChangeRoster implements store.Recovery.
 func (s *Store) ChangeRoster(ctx context.Context, change func(store.Roster) []store.ReplicaRow) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -323,7 +319,6 @@ func (s *Store) lockAndReadRoster(ctx context.Context, conn *pgxpool.Conn) (stor
 	return roster, cmp.Or(err, translateError(results.Close()))
 }
 
-// CountClockStep implements store.ClockSteps.
 func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -331,7 +326,6 @@ func (s *Store) CountClockStep(ctx context.Context) (count int64, err error) {
 	return count, translateError(err)
 }
 
-// ReadServedTime implements store.ServedTime.
 func (s *Store) ReadServedTime(ctx context.Context, limit int) (r store.ServedTimeRecords, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -342,7 +336,6 @@ func (s *Store) ReadServedTime(ctx context.Context, limit int) (r store.ServedTi
 	return r, err
 }
 
-// SaveServedTime implements store.ServedTime.
 func (s *Store) SaveServedTime(ctx context.Context, text string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

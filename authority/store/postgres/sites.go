@@ -18,7 +18,6 @@ const sitesQuery = `SELECT ` + statusColumns + `, a.cut_at, a.pausing, coalesce(
 	ARRAY(SELECT site FROM site_heard ORDER BY site), ARRAY(SELECT at FROM site_heard ORDER BY site),
 	$1 <> '' AND NOT EXISTS (SELECT 1 FROM incarnation WHERE id = $1 AND commits >= $2) FROM authority a`
 
-// ReadSites implements store.Store.
 func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -102,7 +101,6 @@ func (s *Store) lockSites(ctx context.Context, conn *pgxpool.Conn, mine replicaR
 	return found, cmp.Or(err, translateError(results.Close()))
 }
 
-// Attend implements store.Store.
 func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (store.Attendance, error) {
 	ctx, cancel := context.WithTimeout(ctx, domain.InFor)
 	defer cancel()
@@ -131,7 +129,6 @@ func (s *Store) Attend(ctx context.Context, replica string, m domain.Mark) (stor
 	return a, nil
 }
 
-// HeardFrom implements store.Store.
 func (s *Store) HeardFrom(ctx context.Context, site string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -154,7 +151,6 @@ const assignPositions = `WITH due AS (SELECT id FROM changed WHERE pending ORDER
 
 const changesAfter = sqlread.Changes + ` WHERE c.seq > 0 AND c.seq > $1 ORDER BY c.seq LIMIT $2`
 
-// ChangesAfter implements store.Replication.
 func (s *Store) ChangesAfter(ctx context.Context, after int64, limit int) (store.ChangePage, error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -179,7 +175,6 @@ func (s *Store) ChangesAfter(ctx context.Context, after int64, limit int) (store
 	return store.NewChangePage(found, limit, head, backlog), nil
 }
 
-// ReadCopies implements store.Replication.
 func (s *Store) ReadCopies(ctx context.Context) (version, text string, err error) {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
@@ -187,7 +182,6 @@ func (s *Store) ReadCopies(ctx context.Context) (version, text string, err error
 	return version, text, translateError(err)
 }
 
-// SaveCopies implements store.Replication.
 func (s *Store) SaveCopies(ctx context.Context, read, version, text string) error {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()

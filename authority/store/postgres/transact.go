@@ -34,13 +34,11 @@ const txSettingsFormat = `SELECT set_config('lock_timeout', '1s', true), set_con
 // errMissingScopes says that some scopes have no row yet.
 var errMissingScopes = errors.New("scopes to create")
 
-// Transact implements store.Store.
 func (s *Store) Transact(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) error {
 	_, err := s.TransactCounted(ctx, b, decide)
 	return err
 }
 
-// TransactCounted implements store.Recovery.
 func (s *Store) TransactCounted(ctx context.Context, b store.Batch, decide func(store.Loaded) (store.Changes, error)) (int64, error) {
 	if err := ctx.Err(); err != nil {
 		return 0, fmt.Errorf("%w: %w", store.ErrUnavailable, err)

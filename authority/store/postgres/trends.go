@@ -21,18 +21,15 @@ const addTrendSums = `WITH moved AS (
 		WHERE EXISTS (SELECT FROM moved)` + sqlread.OnTrendConflict + `)
 	SELECT EXISTS (SELECT FROM moved)`
 
-// LeasesEndedIn implements store.Trends.
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
 	return queryRows(ctx, s.pool, sqlread.NewTrendLeaseScanner(), `SELECT `+sqlread.TrendLeaseColumns+` FROM lease l
 		WHERE l.state = 'ended' AND l.ended_at >= $1 AND l.ended_at < $2 ORDER BY l.ended_at LIMIT $3`, from, until, limit)
 }
 
-// TrendCursor implements store.Trends.
 func (s *Store) TrendCursor(ctx context.Context) (string, error) {
 	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
 }
 
-// AddTrendSums implements store.Trends.
 func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (bool, error) {
 	return sqlread.FirstOrZero(queryRows(ctx, s.pool, sqlread.ScanValue[bool], addTrendSums, old, next,
 		columnArray(sums, func(s store.TrendSum) int64 { return s.Width }),
@@ -53,7 +50,6 @@ func (s *Store) ResetTrends(ctx context.Context, old string) error {
 	return translateError(err)
 }
 
-// TrendSums implements store.Trends.
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, err error) {
 	err = s.inSnapshot(ctx, func(tx pgx.Tx) error {
 		cursor, err = sqlread.FirstOrZero(queryRows(ctx, tx, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
@@ -66,7 +62,6 @@ func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store
 	return sums, cursor, err
 }
 
-// PruneTrendSums implements store.Trends.
 func (s *Store) PruneTrendSums(ctx context.Context, width, before int64, limit int) error {
 	_, err := s.pool.Exec(ctx, `DELETE FROM trend_sum WHERE ctid = ANY(ARRAY(SELECT ctid FROM trend_sum
 		WHERE width = $1 AND start < $2 ORDER BY start LIMIT $3 FOR UPDATE SKIP LOCKED))`, width, before, limit)

@@ -98,13 +98,11 @@ func buildAuditQuery(f store.AuditFilter, after *store.AuditKey, limit int) (str
 	return fmt.Sprintf(`SELECT %s%s ORDER BY %s LIMIT %d`, lineColumns, q.from, order, limit), q.args
 }
 
-// FindAudit implements store.Store.
 func (s *Store) FindAudit(ctx context.Context, f store.AuditFilter, after *store.AuditKey, limit int) ([]store.AuditLine, error) {
 	query, args := buildAuditQuery(f, after, limit)
 	return queryRows(ctx, s.read, sqlread.ScanAuditLine, query, args...)
 }
 
-// CountAudit implements store.Store.
 func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (int, error) {
 	q := newAuditSearch(f)
 	var n int
@@ -112,7 +110,6 @@ func (s *Store) CountAudit(ctx context.Context, f store.AuditFilter, most int) (
 	return n, translateError(err)
 }
 
-// AuditLines implements store.Store.
 func (s *Store) AuditLines(ctx context.Context, after, through int64, limit int) ([]store.AuditLine, error) {
 	return queryRows(ctx, s.read, sqlread.ScanAuditLine, `SELECT `+lineColumns+` FROM audit WHERE seq > ? AND seq <= ? ORDER BY seq LIMIT ?`, after, through, limit)
 }
@@ -122,17 +119,14 @@ func (s *Store) SettledAudit(ctx context.Context, after int64, limit int) ([]sto
 	return s.AuditLines(ctx, after, math.MaxInt64, limit)
 }
 
-// AuditHead implements store.Store.
 func (s *Store) AuditHead(ctx context.Context) (store.AuditLink, error) {
 	return sqlread.FirstOrZero(queryRows(ctx, s.read, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link ORDER BY number DESC LIMIT 1`))
 }
 
-// AuditLinks implements store.Store.
 func (s *Store) AuditLinks(ctx context.Context, after int64, limit int) ([]store.AuditLink, error) {
 	return queryRows(ctx, s.read, sqlread.ScanLink, `SELECT `+sqlread.LinkColumns+` FROM audit_link WHERE number > ? ORDER BY number LIMIT ?`, after, limit)
 }
 
-// AppendAuditLink implements store.Store.
 func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous []byte) (bool, error) {
 	n, err := s.execWrite(ctx, `INSERT INTO audit_link (`+sqlread.LinkColumns+`) SELECT ?1, ?2, ?3, ?4, ?5
 		WHERE coalesce((SELECT number = ?1 - 1 AND hash = coalesce(?6, x'') FROM audit_link ORDER BY number DESC LIMIT 1), ?7)
@@ -141,7 +135,6 @@ func (s *Store) AppendAuditLink(ctx context.Context, l store.AuditLink, previous
 	return n == 1, err
 }
 
-// PruneAuditLinks implements store.Store.
 func (s *Store) PruneAuditLinks(ctx context.Context, before time.Time, limit int) (int, error) {
 	return s.execWrite(ctx, `DELETE FROM audit_link WHERE number IN (SELECT number FROM audit_link ORDER BY number LIMIT ?2)
 		AND newest < ?1 AND number < (SELECT max(number) FROM audit_link)
@@ -164,7 +157,6 @@ func (s *Store) execWrite(ctx context.Context, query string, args ...any) (int, 
 	return int(n), nil
 }
 
-// ReadWebhookCursor implements store.Webhooks.
 func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.WebhookCursor, error) {
 	c := store.WebhookCursor{Name: name, Now: s.now()}
 	read := func() error {
@@ -180,7 +172,6 @@ func (s *Store) ReadWebhookCursor(ctx context.Context, name string) (store.Webho
 	return c, translateError(err)
 }
 
-// SwapWebhookCursor implements store.Webhooks.
 func (s *Store) SwapWebhookCursor(ctx context.Context, c store.WebhookCursor) (bool, error) {
 	n, err := s.execWrite(ctx, `UPDATE webhook_cursor SET version = version + 1, through = ?3, state = ?4 WHERE name = ?1 AND version = ?2
 		AND (through = ?3 OR EXISTS (SELECT 1 FROM audit WHERE seq = ?3 AND at = ?5))`, c.Name, c.Version, c.Through, c.State, toMicros(c.ThroughAt))
@@ -227,18 +218,15 @@ func putRefusal(ctx context.Context, tx writeTx, r refusal.Record, body string) 
 	return err
 }
 
-// Refusal implements store.Store.
 func (s *Store) Refusal(ctx context.Context, id string) (*refusal.Record, error) {
 	return sqlread.FirstOrNil(queryRows(ctx, s.read, sqlread.ScanRefusal, `SELECT body FROM refusal WHERE id = ?`, id))
 }
 
-// TurnedAway implements store.Store.
 func (s *Store) TurnedAway(ctx context.Context, sc scope.Scope, since time.Time, limit int) ([]refusal.Record, error) {
 	return queryRows(ctx, s.read, sqlread.ScanRefusal, `SELECT body FROM refusal INDEXED BY refusal_of_node WHERE scope = ? AND at >= ? AND turned_away
 		ORDER BY at DESC, id DESC LIMIT ?`, sc.String(), toMicros(since), limit)
 }
 
-// CountTurnedAway implements store.Store.
 func (s *Store) CountTurnedAway(ctx context.Context, since map[scope.Scope]time.Time) (map[scope.Scope]int, error) {
 	out := map[scope.Scope]int{}
 	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
@@ -280,7 +268,6 @@ func (s *Store) PruneRefusals(ctx context.Context, before time.Time, keep, limit
 	return more, nil
 }
 
-// Lease implements store.Store.
 func (s *Store) Lease(ctx context.Context, id string) (*lease.Lease, error) {
 	return sqlread.FirstOrNil(queryRows(ctx, s.read, sqlread.ScanLease, `SELECT `+sqlread.LeaseColumns+` FROM lease l WHERE l.id = ?`, id))
 }

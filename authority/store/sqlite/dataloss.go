@@ -9,7 +9,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// ReadDataLoss implements store.DataLosses.
 func (s *Store) ReadDataLoss(ctx context.Context) (*lease.DataLoss, error) {
 	return readDataLoss(ctx, s.read)
 }
@@ -19,7 +18,6 @@ func readDataLoss(ctx context.Context, q querier) (*lease.DataLoss, error) {
 	return d, translateError(err)
 }
 
-// UpdateDataLoss implements store.DataLosses.
 func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error { return updateDataLoss(ctx, tx, d) })
 }

@@ -42,7 +42,6 @@ func (s *Store) putEvidence(ctx context.Context, tx writeTx, evidence []lease.Ev
 	return nil
 }
 
-// Report implements store.Store.
 func (s *Store) Report(ctx context.Context, node string, effects []effect.Effect) error {
 	if len(effects) == 0 {
 		return nil
@@ -86,7 +85,6 @@ const effectsOfScope = `SELECT ` + sqlread.EffectColumns + ` FROM (
 		UNION ALL SELECT * FROM (SELECT * FROM effect WHERE scope = ?2 AND certainty >= 2 ORDER BY id DESC LIMIT ?3)) e
 	ORDER BY (e.certainty < 2) DESC, e.id DESC LIMIT ?3`
 
-// Effects implements store.Store.
 func (s *Store) Effects(ctx context.Context, sc scope.Scope, limit int) ([]lease.Evidence, error) {
 	id := sc.ID()
 	return queryRows(ctx, s.read, sqlread.ScanEvidence, effectsOfScope, id[:], sc.String(), limit)
@@ -97,7 +95,6 @@ const (
 	unsettledByID     = `SELECT ` + sqlread.LeaseColumns + ` FROM lease l WHERE l.scope_id = ? AND l.unsettled ORDER BY +l.id LIMIT ?`
 )
 
-// Unsettled implements store.Store.
 func (s *Store) Unsettled(ctx context.Context, sc scope.Scope, limit int) ([]lease.Lease, error) {
 	if sc.IsZero() {
 		return queryRows(ctx, s.read, sqlread.ScanLease, unsettledAnywhere, limit)
@@ -123,7 +120,6 @@ func loadUnsettled(ctx context.Context, tx querier, scopes []scope.Scope, l *sto
 	return nil
 }
 
-// MarkEndedLease implements store.LeaseMarks.
 func (s *Store) MarkEndedLease(ctx context.Context, before lease.Lease, marks lease.Marks, lines []lease.Audit) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		done, err := tx.ExecContext(ctx, `UPDATE lease SET marks = ? WHERE id = ? AND state = 'ended' AND marks = ?`,

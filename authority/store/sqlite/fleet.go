@@ -27,7 +27,6 @@ const seeNode = `INSERT INTO node AS n (name, tenants, state, reason, changed_by
 	state = CASE WHEN :enrolled AND state = 'removed' THEN 'admitted' ELSE state END,
 	admit_from = CASE WHEN :enrolled AND state = 'removed' THEN excluded.issued_at ELSE admit_from END`
 
-// SeeNode implements store.Fleet.
 func (s *Store) SeeNode(ctx context.Context, v store.Visit) (store.Node, error) {
 	var n store.Node
 	c := v.Certificate
@@ -50,22 +49,18 @@ func nodeKeyArgs(name string, tenants []string) []any {
 	return []any{sql.Named("name", name), sql.Named("key", store.NodeKey(name, tenants)), sql.Named("tenants", toJSON(store.Ordered(tenants)))}
 }
 
-// Named implements store.Fleet.
 func (s *Store) Named(ctx context.Context, name string) ([]store.Node, error) {
 	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.name = ?1 OR n.name > ?1 || '@' AND n.name < ?1 || 'A' ORDER BY n.tenants`, name)
 }
 
-// Nodes implements store.Fleet.
 func (s *Store) Nodes(ctx context.Context) ([]store.Node, error) {
 	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n ORDER BY substr(n.name, 1, instr(n.name || '@', '@') - 1), n.tenants`)
 }
 
-// Refused implements store.Fleet.
 func (s *Store) Refused(ctx context.Context) ([]store.Node, error) {
 	return queryRows(ctx, s.read, sqlread.ScanNode, `SELECT `+sqlread.NodeColumns+` FROM node n WHERE n.state <> 'admitted' ORDER BY n.name`)
 }
 
-// NodeReported implements store.Fleet.
 func (s *Store) NodeReported(ctx context.Context, name string, tenants []string, at time.Time) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE node SET reported_at = :at WHERE name IN (:name, :key) AND tenants = :tenants`,
@@ -74,7 +69,6 @@ func (s *Store) NodeReported(ctx context.Context, name string, tenants []string,
 	})
 }
 
-// ChangeNode implements store.Fleet.
 func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		query := `UPDATE node SET state = :to, changed_by = :by, reason = :reason, changed_at = max(:now, changed_at + 1),
@@ -95,7 +89,6 @@ func (s *Store) ChangeNode(ctx context.Context, c store.NodeChange) error {
 	})
 }
 
-// PutJoinToken implements store.Fleet.
 func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO join_token (hash, tenants, uses, uses_left, expires_at, made_by, made_at) VALUES (?, ?, ?, ?, ?, ?, ?)`,
@@ -104,7 +97,6 @@ func (s *Store) PutJoinToken(ctx context.Context, t store.JoinToken) error {
 	})
 }
 
-// SpendJoinToken implements store.Fleet.
 func (s *Store) SpendJoinToken(ctx context.Context, hash [32]byte) (store.JoinToken, error) {
 	var t store.JoinToken
 	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
@@ -133,12 +125,10 @@ func (s *Store) LimitJoinToken(ctx context.Context, hash [32]byte, usesLeft int)
 	return err == nil && rows > 0, err
 }
 
-// JoinTokens implements store.Fleet.
 func (s *Store) JoinTokens(ctx context.Context) ([]store.JoinToken, error) {
 	return queryRows(ctx, s.read, sqlread.ScanToken, `SELECT `+sqlread.TokenColumns+` FROM join_token ORDER BY made_at DESC, hash`)
 }
 
-// DropJoinToken implements store.Fleet.
 func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		done, err := tx.ExecContext(ctx, `DELETE FROM join_token WHERE hash = ?`, hash[:])
@@ -152,7 +142,6 @@ func (s *Store) DropJoinToken(ctx context.Context, hash [32]byte) error {
 	})
 }
 
-// Record implements store.Fleet.
 func (s *Store) Record(ctx context.Context, a lease.Audit) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error { return s.recordAuditLine(ctx, tx, a) })
 }
@@ -190,7 +179,6 @@ func (s *Store) PutNodeDecision(ctx context.Context, before, after store.Node, l
 	})
 }
 
-// ReportHealth implements store.Fleet.
 func (s *Store) ReportHealth(ctx context.Context, reports []store.HealthReport) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		for _, r := range reports {
@@ -214,7 +202,6 @@ const declaredHooksQuery = `SELECT ` + sqlread.DeclaredHooksColumns + ` FROM nod
 	(SELECT 1 FROM session s WHERE s.node = substr(n.name, 1, instr(n.name || '@', '@') - 1) AND s.ended = ''
 	AND n.tenants = (SELECT json_group_array(DISTINCT value ORDER BY value) FROM json_each(s.tenants))))`
 
-// SaveResetHooks implements store.ResetHooks.
 func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE node SET reset_hooks = :hooks WHERE name IN (:name, :key) AND tenants = :tenants`,
@@ -223,7 +210,6 @@ func (s *Store) SaveResetHooks(ctx context.Context, d store.DeclaredHooks) error
 	})
 }
 
-// ListResetHooks implements store.ResetHooks.
 func (s *Store) ListResetHooks(ctx context.Context) ([]store.DeclaredHooks, error) {
 	return queryRows(ctx, s.read, sqlread.ScanDeclaredHooks, declaredHooksQuery)
 }

@@ -33,7 +33,6 @@ const (
 		FROM scope c WHERE c.id > ? ORDER BY c.id LIMIT ?`
 )
 
-// Survey implements store.Health.
 func (s *Store) Survey(ctx context.Context, limit int) (store.Survey, error) {
 	var v store.Survey
 	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
@@ -71,7 +70,6 @@ func appendQueryRows[T any](r *snapshotReader, list *[]T, scan sqlread.ScanFunc[
 	*list, r.err = append(*list, found...), err
 }
 
-// Epochs implements store.Health.
 func (s *Store) Epochs(ctx context.Context, after scope.ID, limit int) ([]store.Epochs, error) {
 	return queryRows(ctx, s.read, sqlread.ScanEpochs, epochsOfScopes, after[:], limit)
 }
@@ -88,7 +86,6 @@ func (s *Store) Replicas(ctx context.Context, live time.Duration) (store.Replica
 	return out, err
 }
 
-// PutNote implements store.Health.
 func (s *Store) PutNote(ctx context.Context, incarnation, note string) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		if _, err := tx.ExecContext(ctx, `INSERT OR REPLACE INTO replica_note (incarnation, note) VALUES (?, ?)`, incarnation, note); err != nil {

@@ -50,27 +50,22 @@ func (s *Store) queryCount(ctx context.Context, q listsql.Query) (int, error) {
 	return n, translateError(err)
 }
 
-// Leases implements store.Store.
 func (s *Store) Leases(ctx context.Context, f store.LeaseFilter) ([]lease.Lease, error) {
 	return readList(ctx, s, listDialect().Leases(sqlread.LeaseColumns, f), sqlread.ScanLease)
 }
 
-// CountLeases implements store.Store.
 func (s *Store) CountLeases(ctx context.Context, f store.LeaseFilter) (int, error) {
 	return s.queryCount(ctx, listDialect().CountLeases(f))
 }
 
-// Waiters implements store.Store.
 func (s *Store) Waiters(ctx context.Context, f store.WaiterFilter) ([]waitqueue.Waiter, error) {
 	return readList(ctx, s, listDialect().Waiters(f), sqlread.ScanWaiter)
 }
 
-// CountWaiters implements store.Store.
 func (s *Store) CountWaiters(ctx context.Context, f store.WaiterFilter) (int, error) {
 	return s.queryCount(ctx, listDialect().CountWaiters(f))
 }
 
-// Promises implements store.Store.
 func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservation.Reservation, error) {
 	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.read, sqlread.ScanValue[string]))
 	if err != nil {
@@ -79,7 +74,6 @@ func (s *Store) Promises(ctx context.Context, f store.PromiseFilter) ([]reservat
 	return readList(ctx, s, queries.List(sqlread.ReservationColumns), sqlread.ScanReservation)
 }
 
-// CountPromises implements store.Store.
 func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, error) {
 	queries, err := listDialect().Promises(f, newQueryRunner(ctx, s.read, sqlread.ScanValue[string]))
 	if err != nil {
@@ -88,27 +82,22 @@ func (s *Store) CountPromises(ctx context.Context, f store.PromiseFilter) (int, 
 	return s.queryCount(ctx, queries.Count())
 }
 
-// Keys implements store.Store.
 func (s *Store) Keys(ctx context.Context, f store.KeyFilter) ([]idempotency.Record, error) {
 	return readList(ctx, s, listDialect().Keys(`i.body`, f), scanKey)
 }
 
-// CountKeys implements store.Store.
 func (s *Store) CountKeys(ctx context.Context, f store.KeyFilter) (int, error) {
 	return s.queryCount(ctx, listDialect().CountKeys(f))
 }
 
-// CountClosed implements store.Store.
 func (s *Store) CountClosed(ctx context.Context, of store.Selection) (int, error) {
 	return s.queryCount(ctx, listDialect().CountClosed(of))
 }
 
-// HeldBySession implements store.Store.
 func (s *Store) HeldBySession(ctx context.Context, of store.Selection) (map[string]int, error) {
 	return sqlread.IndexCounts(newQueryRunner(ctx, s.read, sqlread.ScanHeldCount)(listDialect().HeldBySession(of)))
 }
 
-// Positions implements store.Store.
 func (s *Store) Positions(ctx context.Context, requests []string) (map[store.InQueue]int, error) {
 	return sqlread.IndexCounts(newQueryRunner(ctx, s.read, sqlread.ScanPosition)(listDialect().Positions(requests)))
 }
@@ -119,7 +108,6 @@ const lastLeases = `SELECT ` + sqlread.LeaseColumns + ` FROM (SELECT DISTINCT un
 	CROSS JOIN lease l ON l.id IN (SELECT id FROM lease WHERE scope_id = wanted.id ORDER BY epoch DESC LIMIT ?2)
 	ORDER BY l.epoch DESC`
 
-// LastLeases implements store.Store.
 func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (map[scope.Scope][]lease.Lease, error) {
 	ids := make([]string, len(scopes))
 	for i, sc := range scopes {
@@ -134,13 +122,11 @@ func (s *Store) LastLeases(ctx context.Context, scopes []scope.Scope, n int) (ma
 	return out, err
 }
 
-// OpenEffects implements store.Store.
 func (s *Store) OpenEffects(ctx context.Context) ([]lease.Evidence, error) {
 	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.certainty < 2
 		AND e.lease IN (SELECT id FROM lease WHERE unsettled UNION ALL SELECT id FROM lease WHERE state <> 'ended') ORDER BY +e.id`)
 }
 
-// FindScopes implements store.Store.
 func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string, limit int) ([]lease.Record, int, error) {
 	rows, all := listDialect().Scopes(sqlread.RecordColumns, of, text, limit)
 	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
@@ -151,12 +137,10 @@ func (s *Store) FindScopes(ctx context.Context, of store.Selection, text string,
 	return found, total, err
 }
 
-// Ordinals implements store.Store.
 func (s *Store) Ordinals(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	return readList(ctx, s, listDialect().Ordinals(sqlread.RecordColumns, of, after, limit), sqlread.ScanRecord)
 }
 
-// EffectsUnder implements store.Store.
 func (s *Store) EffectsUnder(ctx context.Context, l lease.Lease, limit int) ([]lease.Evidence, error) {
 	return queryRows(ctx, s.read, sqlread.ScanEvidence, `SELECT `+sqlread.EffectColumns+` FROM effect e WHERE e.lease = ? ORDER BY e.certainty >= 2, e.id DESC LIMIT ?`, l.ID, limit)
 }
@@ -168,17 +152,14 @@ const reservationsOnScopes = `SELECT ` + sqlread.ReservationColumns + ` FROM res
 	UNION ALL SELECT ` + sqlread.ReservationColumns + ` FROM reservation r
 		WHERE r.kind = 'freeze' AND r.tenant IN (SELECT value FROM json_each(?)) AND r.state IN ('pending', 'active')`
 
-// SessionsByID implements store.Lookups.
 func (s *Store) SessionsByID(ctx context.Context, ids []string) ([]lease.Session, error) {
 	return queryRows(ctx, s.read, sqlread.ScanSession, namedSessions, toJSON(ids))
 }
 
-// RecordsOf implements store.RecordLookup.
 func (s *Store) RecordsOf(ctx context.Context, scopes []scope.Scope) ([]lease.Record, error) {
 	return queryRows(ctx, s.read, sqlread.ScanRecord, recordsOfScopes, toJSON(formatScopeIDs(scopes)))
 }
 
-// ReservationsOn implements store.Lookups.
 func (s *Store) ReservationsOn(ctx context.Context, scopes []scope.Scope) ([]reservation.Reservation, error) {
 	return queryRows(ctx, s.read, sqlread.ScanReservation, reservationsOnScopes, toJSON(formatScopeIDs(scopes)), toJSON(store.TenantsOf(scopes)))
 }
@@ -192,7 +173,6 @@ func formatScopeIDs(scopes []scope.Scope) []string {
 	return ids
 }
 
-// ScopesAfter implements store.ScopePages.
 func (s *Store) ScopesAfter(ctx context.Context, of store.Selection, after string, limit int) ([]lease.Record, int, error) {
 	rows, all := listDialect().ScopesAfter(sqlread.RecordColumns, of, after, limit)
 	found, err := readList(ctx, s, rows, sqlread.ScanRecord)
@@ -210,17 +190,14 @@ const usageQuery = `SELECT id, 0, session, substr(scope, 1, instr(scope, '/') - 
 	SELECT p.waiter, 1, p.session, (SELECT substr(name, 1, instr(name, '/') - 1) FROM scope WHERE id = p.scope_id)
 	FROM place p INDEXED BY place_of_session WHERE p.standing <> 'past'`
 
-// Usage implements store.Usages.
 func (s *Store) Usage(ctx context.Context) ([]store.Use, error) {
 	return queryRows(ctx, s.read, sqlread.ScanUse, usageQuery)
 }
 
-// Closed implements store.Store.
 func (s *Store) Closed(ctx context.Context, limit int) ([]lease.Record, error) {
 	return s.ClosedAfter(ctx, nil, scope.ID{}, limit)
 }
 
-// ClosedAfter implements store.Store.
 func (s *Store) ClosedAfter(ctx context.Context, of store.Selection, after scope.ID, limit int) ([]lease.Record, error) {
 	return listsql.Read(listDialect().ClosedAfter(sqlread.RecordColumns, of, after, limit), newQueryRunner(ctx, s.read, sqlread.ScanRecord))
 }

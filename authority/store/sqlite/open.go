@@ -178,7 +178,6 @@ func migrate(ctx context.Context, db *sql.DB) (int64, error) {
 	return newest, nil
 }
 
-// Close implements store.Store.
 func (s *Store) Close() error {
 	var errs []error
 	for _, db := range []*sql.DB{s.read, s.write} {
@@ -194,7 +193,6 @@ func (s *Store) Close() error {
 	return errors.Join(errs...)
 }
 
-// AuthorityID implements store.Store.
 func (s *Store) AuthorityID(ctx context.Context) (string, error) {
 	var id string
 	err := s.read.QueryRowContext(ctx, `SELECT id FROM authority`).Scan(&id)

@@ -181,7 +181,6 @@ func putWaiter(ctx context.Context, tx writeTx, w waitqueue.Waiter, known bool) 
 	return err
 }
 
-// Ahead implements store.Store.
 func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key, most, limit int) (int, []waitqueue.Waiter, error) {
 	const ahead = ` FROM place p WHERE p.scope_id = ? AND p.standing <> 'past' AND p.standing = 'next' AND (p.order_at, p.waiter) < (?, ?)
 		ORDER BY p.order_at DESC, p.waiter DESC LIMIT ?`
@@ -200,7 +199,6 @@ func (s *Store) Ahead(ctx context.Context, sc scope.Scope, before waitqueue.Key,
 	return n, nearest, err
 }
 
-// Ring implements store.Store.
 func (s *Store) Ring(ctx context.Context) (waiting []waitqueue.Waiter, held []lease.Lease, err error) {
 	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		waiting, held, err = queryDeadlockCandidates(ctx, tx)
@@ -209,7 +207,6 @@ func (s *Store) Ring(ctx context.Context) (waiting []waitqueue.Waiter, held []le
 	return waiting, held, err
 }
 
-// Rouse implements store.Store.
 func (s *Store) Rouse(ctx context.Context) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE scope SET due_at = ? WHERE id IN (SELECT p.scope_id FROM place p WHERE p.standing <> 'past')`, toMicros(store.AtOnce()))

@@ -22,7 +22,6 @@ func (s *Store) inSnapshot(ctx context.Context, f func(*sql.Tx) error) error {
 	return f(tx)
 }
 
-// Set implements store.Store.
 func (s *Store) Set(ctx context.Context, session string, known []string) (store.Set, error) {
 	var set store.Set
 	err := s.inSnapshot(ctx, func(tx *sql.Tx) error {
@@ -106,7 +105,6 @@ const dueScopesQuery = `
 	 WHERE s.ended <> '' OR s.expires_at <= :now OR s.expires_at > :now + max(:far, s.ttl)
 	) ORDER BY random() LIMIT :limit`
 
-// Due implements store.Store.
 func (s *Store) Due(ctx context.Context, grace time.Duration, limit int) ([]scope.Scope, error) {
 	return queryRows(ctx, s.read, sqlread.ScanScope, dueScopesQuery,
 		sql.Named("now", toMicros(s.now())), sql.Named("grace", grace.Microseconds()),
@@ -143,7 +141,6 @@ func (s *Store) Sessions(ctx context.Context) ([]lease.Session, error) {
 	return queryRows(ctx, s.read, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' ORDER BY s.node`)
 }
 
-// SessionsSince implements store.Store.
 func (s *Store) SessionsSince(ctx context.Context, at time.Time) ([]lease.Session, error) {
 	return queryRows(ctx, s.read, sqlread.ScanSession, `SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.ended = '' OR s.ended_at >= ? ORDER BY s.node`, toMicros(at))
 }

@@ -139,7 +139,6 @@ func (s *Store) writeStatus(ctx context.Context, tx writeTx, inc store.Incarnati
 	return translateError(err)
 }
 
-// Renew implements store.Store.
 func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var st store.Standing
 	var renewals int64
@@ -169,7 +168,6 @@ func (s *Store) Renew(ctx context.Context, inc store.Incarnation) (store.Standin
 	return st, err
 }
 
-// EndPause implements store.Store.
 func (s *Store) EndPause(ctx context.Context, g epoch.Generation) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE authority SET pausing = 0 WHERE generation = ?`, g)
@@ -224,7 +222,6 @@ func (s *Store) ReadServedTime(ctx context.Context, limit int) (r store.ServedTi
 	return r, err
 }
 
-// SaveServedTime implements store.ServedTime.
 func (s *Store) SaveServedTime(ctx context.Context, text string) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `UPDATE authority SET served_time = ?`, text)

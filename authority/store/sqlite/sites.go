@@ -15,7 +15,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// ReadSites implements store.Store.
 func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	var r store.SiteRecords
 	var incarnation, cutAt, longest int64
@@ -40,7 +39,6 @@ func (s *Store) ReadSites(ctx context.Context) (store.SiteRecords, error) {
 	return r, err
 }
 
-// SaveSites implements store.Store.
 func (s *Store) SaveSites(ctx context.Context, c store.SiteChange) error {
 	body, err := store.EncodeSites(c.State)
 	if err != nil {
@@ -81,7 +79,6 @@ func (s *Store) Attend(ctx context.Context, replica string, _ domain.Mark) (stor
 	return a, err
 }
 
-// HeardFrom implements store.Store.
 func (s *Store) HeardFrom(ctx context.Context, site string) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		_, err := tx.ExecContext(ctx, `INSERT INTO site_heard (site, at) VALUES (?, ?) ON CONFLICT (site) DO UPDATE SET at = excluded.at`, site, toMicros(s.now()))
@@ -96,7 +93,6 @@ const (
 	changesAfter = sqlread.Changes + ` WHERE c.seq > ? ORDER BY c.seq LIMIT ?`
 )
 
-// ChangesAfter implements store.Replication.
 func (s *Store) ChangesAfter(ctx context.Context, after int64, limit int) (page store.ChangePage, err error) {
 	err = s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		head, assigned, err := assignPendingPositions(ctx, tx, limit)
@@ -127,13 +123,11 @@ func assignPendingPositions(ctx context.Context, tx writeTx, limit int) (head, a
 	return head, assigned, err
 }
 
-// ReadCopies implements store.Replication.
 func (s *Store) ReadCopies(ctx context.Context) (version, text string, err error) {
 	err = s.read.QueryRowContext(ctx, `SELECT version, body FROM site_copies`).Scan(&version, &text)
 	return version, text, translateError(err)
 }
 
-// SaveCopies implements store.Replication.
 func (s *Store) SaveCopies(ctx context.Context, read, version, text string) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		err := tx.QueryRowContext(ctx, `UPDATE site_copies SET version = ?, body = ? WHERE version = ? RETURNING version`, version, text, read).Scan(&version)

@@ -17,18 +17,15 @@ const (
 	addTrendSum = sqlread.InsertTrendSums + `VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)` + sqlread.OnTrendConflict
 )
 
-// LeasesEndedIn implements store.Trends.
 func (s *Store) LeasesEndedIn(ctx context.Context, from, until time.Time, limit int) ([]lease.Lease, error) {
 	return queryRows(ctx, s.read, sqlread.NewTrendLeaseScanner(), `SELECT `+sqlread.TrendLeaseColumns+` FROM lease l INDEXED BY lease_tombstone
 		WHERE l.state = 'ended' AND l.ended_at >= ? AND l.ended_at < ? ORDER BY l.ended_at LIMIT ?`, toMicros(from), toMicros(until), limit)
 }
 
-// TrendCursor implements store.Trends.
 func (s *Store) TrendCursor(ctx context.Context) (string, error) {
 	return sqlread.FirstOrZero(queryRows(ctx, s.read, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
 }
 
-// AddTrendSums implements store.Trends.
 func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store.TrendSum) (isAdded bool, _ error) {
 	err := s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		isMoved, err := replaceTrendCursor(ctx, tx, old, next)
@@ -47,7 +44,6 @@ func (s *Store) AddTrendSums(ctx context.Context, old, next string, sums []store
 	return isAdded && err == nil, err
 }
 
-// ResetTrends implements store.Trends.
 func (s *Store) ResetTrends(ctx context.Context, old string) error {
 	return s.inWriteTx(ctx, func(ctx context.Context, tx writeTx) error {
 		isMoved, err := replaceTrendCursor(ctx, tx, old, "")
@@ -69,7 +65,6 @@ func replaceTrendCursor(ctx context.Context, tx writeTx, old, next string) (bool
 	return moved > 0, translateError(err)
 }
 
-// TrendSums implements store.Trends.
 func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store.TrendSum, cursor string, err error) {
 	err = s.inSnapshot(ctx, func(tx *sql.Tx) error {
 		cursor, err = sqlread.FirstOrZero(queryRows(ctx, tx, sqlread.ScanValue[string], sqlread.TrendCursorQuery))
@@ -82,7 +77,6 @@ func (s *Store) TrendSums(ctx context.Context, q store.TrendQuery) (sums []store
 	return sums, cursor, err
 }
 
-// PruneTrendSums implements store.Trends.
 func (s *Store) PruneTrendSums(ctx context.Context, width, before int64, limit int) error {
 	_, err := s.execWrite(ctx, `DELETE FROM trend_sum WHERE (width, start, scope) IN
 		(SELECT width, start, scope FROM trend_sum WHERE width = ? AND start < ? LIMIT ?)`, width, before, limit)
