@@ -129,7 +129,7 @@ fuzz: ## What reads other people's input gets random input, six targets at a tim
 	@GO="$(GO)" .ci/fuzz $(FUZZ)
 
 .PHONY: model model-core model-sites mutants
-model: model-core model-sites mutants ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds, every guard)
+model: model-core model-sites mutants ## The exhaustive search over the real core and rules, with its bounds; guards taken out one by one (LONG=1: larger bounds)
 model-core:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=30m -v ./e2e/model | grep -E 'states|^(ok|FAIL|panic)|--- FAIL'
 	$(if $(LONG),LONG=1 $(GO) test -count=1 -timeout=30m -v -run=TestI11_Exhaustive ./authority/internal/engine)

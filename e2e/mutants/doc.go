@@ -10,23 +10,22 @@
 //
 // Each mutant also has a story of e2e/sim that finds it, or a reason why none does
 // (findings_test.go). core_test.go has the switches of the node core.
-// Every simulation runs. Of the other tests, those for one guard of each file run, and all with LONG=1.
 //
 // sites_test.go has the rules of sites. Without each, a transcript or a search of e2e/sitemodel must
-// break a promise. All of them run in the short form.
+// break a promise.
 //
-// features_test.go has the guards where two features meet. All of them run in the short form.
+// features_test.go has the guards where two features meet.
 //
 // drawn_test.go has the guards that drawn histories alone must find. Seeds play until the first
 // violation, within a bound, so a change of the generator breaks no test here.
 //
 // recovery_test.go has the guards of admissions and recoveries. Most name the judge that must find them.
 //
-// grace_test.go has the guards of suspended holds. All of them run in the short form.
+// grace_test.go has the guards of suspended holds.
 //
-// jobs_test.go has the guards that keep jobs apart. All of them run in the short form.
+// jobs_test.go has the guards that keep jobs apart.
 //
-// checks_test.go has the guards of `forgeyard run --check`. All of them run in the short form.
+// checks_test.go has the guards of `forgeyard run --check`.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

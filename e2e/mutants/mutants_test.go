@@ -2,7 +2,6 @@ package mutants_test
 
 import (
 	"cmp"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -19,12 +18,8 @@ func TestEveryMutantIsKilled(t *testing.T) {
 	for _, tests := range []string{rules, epochs, reservations, ownership, gate, node, stories} {
 		t.Run("unchanged/"+tests, func(t *testing.T) { p.pass(t, tests) })
 	}
-	seen := map[string]bool{}
 	for _, m := range all() {
-		if os.Getenv("LONG") != "" || !seen[m.file] { // the short form has the first guard of each file
-			t.Run("test/"+m.guard, func(t *testing.T) { p.kill(t, m) })
-		}
-		seen[m.file] = true
+		t.Run("test/"+m.guard, func(t *testing.T) { p.kill(t, m) })
 	}
 	for _, m := range simulated() {
 		t.Run("simulation/"+m.guard, func(t *testing.T) { p.kill(t, m) })

@@ -78,33 +78,33 @@ func sharedServer(t testing.TB) *Server {
 }
 
 func (s *Server) createTemplate(migrate func(context.Context, string) error) error {
-	if err := s.exec("postgres", "CREATE DATABASE "+migratedTemplate); err != nil {
+	if err := s.execSQL("postgres", "CREATE DATABASE "+migratedTemplate); err != nil {
 		return err
 	}
 	if err := migrate(context.Background(), s.URL(migratedTemplate)); err != nil {
 		return err
 	}
 	// Two copies must not be the same authority.
-	return s.exec(migratedTemplate, "DELETE FROM authority")
+	return s.execSQL(migratedTemplate, "DELETE FROM authority")
 }
 
 // copyDatabase returns the URL of a copy that is dropped with the test.
 func (s *Server) copyDatabase(t testing.TB, original string) string {
 	t.Helper()
 	name := fmt.Sprintf("test_%x", rand.Uint64())
-	if err := s.exec("postgres", "CREATE DATABASE "+name+" TEMPLATE "+original); err != nil {
+	if err := s.execSQL("postgres", "CREATE DATABASE "+name+" TEMPLATE "+original); err != nil {
 		t.Fatalf("pgtest: create database: %v", err)
 	}
 	t.Cleanup(func() {
-		if err := s.exec("postgres", "DROP DATABASE "+name+" WITH (FORCE)"); err != nil {
+		if err := s.execSQL("postgres", "DROP DATABASE "+name+" WITH (FORCE)"); err != nil {
 			t.Logf("pgtest: drop database: %v", err)
 		}
 	})
 	return s.URL(name) + "&connect_timeout=60" // a stalled machine fails no connection
 }
 
-// exec runs one statement on a connection of its own.
-func (s *Server) exec(database, sql string) error {
+// execSQL runs one statement on a connection of its own.
+func (s *Server) execSQL(database, sql string) error {
 	ctx := context.Background()
 	conn, err := pgx.Connect(ctx, s.URL(database))
 	if err != nil {
