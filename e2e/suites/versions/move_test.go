@@ -95,7 +95,13 @@ func testMoveUnderARunningJob(t *testing.T, from release) {
 	files.setStore(t, map[string]any{"kind": "sqlite", "path": files.store})
 	require.ErrorContains(t, a.Resurrect(t.Context()), "was moved to Postgres")
 	s.installProgram("forgeyard-authority", s.old)
-	require.ErrorContains(t, a.Resurrect(t.Context()), "the file has 999999")
+	err = a.Resurrect(t.Context())
+	require.Error(t, err)
+	if from.version < "0.4" { // it knows no move, and takes the mark for a newer schema
+		require.ErrorContains(t, err, "the file has 999999")
+	} else {
+		require.Equal(t, 2, strings.Count(err.Error(), "was moved to Postgres"), "the log has both starts: %v", err)
+	}
 }
 
 func TestMove_ResumesAJobThatWasPausedBeyondItsTTL(t *testing.T) {

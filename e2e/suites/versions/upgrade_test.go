@@ -209,7 +209,7 @@ func TestTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T) {
 }
 
 func testTheEmbeddedStoreIsUpgradedAndRestored(t *testing.T, from release) {
-	s := installRelease(t, from, "").startJobs()
+	s := installedWithSession(t, from, "", cluster.LongSession()).startJobs() // the only replica is down while it migrates
 	a := s.replicas[0]
 	store, backup := filepath.Join(s.opts.Dir, "authority", "store"), filepath.Join(s.opts.Dir, "backup")
 	require.NoError(t, a.Stop())
