@@ -9,42 +9,66 @@ import (
 	"github.com/forgeyard/concurrency/shared/epoch"
 )
 
-// AcquireRequest asks for one scope. LeaseID is a fresh ULID; it becomes the
-// lease's identity when the request is granted.
+// AcquireRequest asks for one scope. It is never stored: the authority makes it from a waiter each time that
+// it tries to grant the scope. The zero value of each field from Units on asks for nothing special.
 type AcquireRequest struct {
+	// Session gets the lease. The policy of the scope must allow its ttl.
 	Session string
-	Nonce   string // the caller; ignored when a waiter is served
+	// Nonce proves that the caller is the process that has Session. Only Acquire reads it: a waiter was
+	// authenticated when it arrived.
+	Nonce string
+	// LeaseID is a fresh ULID, which becomes the id of the lease. The sidecar chooses it.
 	LeaseID string
-	Holder  Holder
-	Origin  Origin `json:",omitzero"`
+	// Holder and Origin are copied to the lease. Origin is only shown to users, and may be zero.
+	Holder Holder
+	Origin Origin `json:",omitzero"`
+	// Purpose must be set. Work needs an open scope, and Reconcile a blocked one. Clean needs a scope that
+	// waits for its reset, or an idle one for a health check. All but Work take the whole scope.
 	Purpose Purpose
 
-	Units  int  // how many units of a scope with a capacity; 0 means 1
-	Beside bool // the lease takes no unit, so its job runs in parallel with the holders of the scope
-	// Expected is the epoch that the caller has read. The request is refused when the scope
-	// was held again since. Optimistic scopes need it.
+	// Units is how many units of a scope with a capacity the lease takes. 0 means 1. More than the scope
+	// has are refused, because no wait can help.
+	Units int
+	// Beside says that a lease for Work takes no unit, whatever Units says. Its job then runs in parallel
+	// with the holders of the scope.
+	Beside bool
+	// Expected is the epoch that the caller has read. The request is refused if the scope was held again
+	// since. Nil: any epoch will do, which an optimistic scope does not accept for Work.
 	Expected *epoch.Epoch
 
-	Lineage      string
-	Ordinal      uint64 // 0: none
+	// Lineage names the operation that the request belongs to, over several holders. The request continues a
+	// keep that was made for it. Empty: none.
+	Lineage string
+	// Ordinal orders the runs of the scope: the request is refused if a higher one has succeeded. 0: none,
+	// which is never outdated.
+	Ordinal uint64
+	// Supersedable is copied to the lease: a newer request may ask its holder to stop. The caller has
+	// derived it from the policies and the operation.
 	Supersedable bool
-	Rollback     bool `json:",omitempty"` // its ordinal may be lower than one that has succeeded
+	// Rollback lets Ordinal be lower than one that has succeeded. Such a grant is audited.
+	Rollback bool `json:",omitempty"`
 
-	Reservation string // id of the reservation that the lease consumes; empty: none
-	Override    string // the reason to bypass freezes; empty: they apply
+	// Reservation is the id of the reservation that the grant consumes. Empty: none.
+	Reservation string
+	// Override is the reason to bypass freezes, for the audit log. It bypasses no drain. Empty: they apply.
+	Override string
 
-	// Live asks for a grant that needs no claim, where the policy allows one.
+	// Live asks for a grant that needs no claim. It gets one only for Work without a Reservation, and only
+	// if the scope opens again without an operator when the response is lost.
 	Live bool `json:",omitempty"`
 	// Covered says that the node has recorded the lease on its disk in advance. So it can later report
-	// which writes were sent under the lease, even if it never gets the response.
+	// which writes were sent under the lease, even if it never gets the response. It matters only with Live,
+	// and is false for a request that has waited in a queue.
 	Covered bool `json:",omitempty"`
-	// IfKept refuses the request unless the scope is kept for its lineage.
+	// IfKept refuses the request unless the scope is kept for Lineage. While a job of that lineage still
+	// holds the scope the request is busy instead, because the release may make a keep.
 	IfKept bool `json:",omitempty"`
-	// Finishing says that the handover of a domain to another site waits for the operation of this
-	// request. The handover therefore must not delay the request (S7).
+	// Finishing says that the request continues work that has begun: a handover to another site waits for
+	// its operation, or a scope was kept for it. A handover therefore must not delay it (S7). The authority
+	// sets it, never the caller.
 	Finishing bool `json:",omitempty"`
 	// GivenBackBy names who has given the scope back while the request waited. The scope is
-	// then not kept for the pipeline when this lease is released.
+	// then not kept for the pipeline when this lease is released. Empty: nobody has.
 	GivenBackBy string `json:",omitempty"`
 }
 

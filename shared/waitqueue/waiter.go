@@ -11,86 +11,126 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// Waiter is one request that waits for all of its scopes at once. What it asks for is fixed when it
-// is enqueued (FC-39). Its priority, its position and its state can change.
+// Waiter is one request that waits for all of its scopes at once. The authority builds it from the request
+// of a node and the policies of that moment, so a later change of a policy does not affect it (FC-39). It is
+// stored as JSON, and only if it has to wait. A field does not change in the queue unless its comment says so.
 type Waiter struct {
-	ID       string        `json:"id"` // ULID, chosen by its sidecar; breaks ties of the order key
-	Session  string        `json:"session"`
-	Node     string        `json:"node"`
-	Holder   lease.Holder  `json:"holder"`
-	Origin   lease.Origin  `json:"origin,omitzero"`
-	Purpose  lease.Purpose `json:"purpose"`
-	Lineage  string        `json:"lineage,omitempty"` // the operation that it belongs to, over several holders
-	Asks     []Ask         `json:"asks"`
-	Mode     lease.Mode    `json:"mode"`
-	Priority int           `json:"priority,omitempty"` // 0 to MaxPriority, higher goes first
-	Ordinal  uint64        `json:"ordinal,omitempty"`  // 0: none
-	// Supersedable: a newer request of the group may take its place.
+	// ID is a ULID that the sidecar chooses for each attempt. A request with a known id is not made twice.
+	// It also breaks ties in the order of a queue.
+	ID string `json:"id"`
+	// Session gets the leases. The waiter is granted only while that session is alive, and leaves when it ends.
+	Session string `json:"session"`
+	// Node is the name in the certificate of the sidecar that has asked.
+	Node string `json:"node"`
+	// Holder, Origin and Purpose are copied to each lease. Origin is only shown to users, and may be zero.
+	Holder  lease.Holder  `json:"holder"`
+	Origin  lease.Origin  `json:"origin,omitzero"`
+	Purpose lease.Purpose `json:"purpose"`
+	// Lineage names the operation that it belongs to, over several holders. Empty: none.
+	Lineage string `json:"lineage,omitempty"`
+	// Asks has at least one scope, and each only once. All are granted in one transaction, or none is.
+	Asks []Ask `json:"asks"`
+	// Mode is what the request does to others when it arrives. It comes from the request, or else from the
+	// policies. It is queue, whatever they say, for a request for devices, and for one that demands a keep or
+	// finds one when it arrives.
+	Mode lease.Mode `json:"mode"`
+	// Priority is 0 to MaxPriority, and a higher one goes first. An operator can change it. Use Prioritize,
+	// which also moves OrderAt.
+	Priority int `json:"priority,omitempty"`
+	// Ordinal orders the runs of a scope: the request is refused once a higher one has succeeded. 0: none.
+	Ordinal uint64 `json:"ordinal,omitempty"`
+	// Supersedable says that a newer request may take its place, in the queue and later as the holder. The
+	// policies of all its scopes allow that, and so does its operation.
 	Supersedable bool `json:"supersedable,omitempty"`
-	// Replaceable: its mode is latest, and its operation lets a newer request replace it while it waits.
+	// Replaceable says that it replaces older waiting requests when it arrives, and that a newer one may
+	// replace it while it waits. It is set in mode latest, if the operation allows that. Continue clears it.
 	Replaceable bool `json:"replaceable,omitempty"`
-	// Rollback: its ordinal may be lower than one that has succeeded.
+	// Rollback says that its operation is a rollback, so Ordinal may be lower than one that has succeeded.
 	Rollback bool `json:"rollback,omitempty"`
-	// Heir: its own operation holds the scope and will hand it on.
+	// Heir says that a holder with the same Lineage will hand a scope on to it. It is parked while such a
+	// holder has the scope, and is not refused as a deadlock with its own operation.
 	Heir bool `json:"heir,omitempty"`
-	// IfKept: it is refused unless each of its scopes is kept for its lineage.
+	// IfKept refuses it unless each of its scopes is kept for its lineage, or is still held by that.
 	IfKept bool `json:"if_kept,omitempty"`
-	// Continues: a scope was kept for it, so it goes before all others.
+	// Continues says that a scope was kept for it, so it goes before all waiters without this flag. Continue
+	// sets it, when the request arrives or when the keep is made. It stays set if the keep ends.
 	Continues bool `json:"continues,omitempty"`
-	// Finishing: a handover waits for its operation, so it goes before all but those that continue a keep.
+	// Finishing says that the handover of a domain waits for its operation, so it goes before all but those
+	// that continue a keep. The authority sets it, when the request arrives or later, and never clears it.
 	Finishing bool `json:"finishing,omitempty"`
-	// Live: its sidecar takes a grant that needs no claim.
+	// Live says that its sidecar accepts a grant that needs no claim. The policy decides whether it gets one.
 	Live bool `json:"live,omitempty"`
-	// Covered is lease.AcquireRequest.Covered. It is not stored, because only an immediate grant uses it.
+	// Covered is lease.AcquireRequest.Covered. It is cleared when the request joins a queue, and so is never
+	// stored: the node may be dead when its turn comes, and a live grant would then block the scope.
 	Covered bool `json:"-"`
-	// Devices are chosen by the authority; see AsksForDevices. Only such a request has the next four fields.
-	Devices    []DeviceAsk   `json:"devices,omitempty"`
-	Enclosed   bool          `json:"enclosed,omitempty"` // its sidecar knows the hold of a device around it
-	Nested     bool          `json:"nested,omitempty"`   // when it came, a holder may have been waiting for it
-	Confined   bool          `json:"confined,omitempty"`
+
+	// Devices has an entry for each device that the authority is to choose; see AsksForDevices. The grant
+	// fills in their scopes. Only such a request has the next four fields, which are set when it arrives.
+	Devices []DeviceAsk `json:"devices,omitempty"`
+	// Enclosed says that its job runs inside the hold of a device, as its sidecar knows.
+	Enclosed bool `json:"enclosed,omitempty"`
+	// Nested says that its operation had a lease whose holder may wait for it. It may then take a device that
+	// is set aside for an earlier waiter, which could otherwise wait for ever.
+	Nested bool `json:"nested,omitempty"`
+	// Confined says that its job has no network but the sidecar, which the policy of a device can require.
+	Confined bool `json:"confined,omitempty"`
+	// SessionTTL is the ttl of Session, which the policy of a device must allow. Zero: it is not checked yet.
 	SessionTTL time.Duration `json:"session_ttl,omitempty"`
 
+	// All times are by the clock of the store.
+
+	// EnqueuedAt is when the authority received this attempt. Enqueue sets it.
 	EnqueuedAt time.Time `json:"enqueued_at"`
-	// AskedAt is when its job first asked, if the request was sent again later; else zero.
+	// AskedAt is when its job first asked, by the wait that the sidecar reports. Zero: it reports none. It
+	// decides which of two requests without ordinals is older, and gives no position.
 	AskedAt time.Time `json:"asked_at,omitzero"`
-	// PlacedAt is the position that it has from its job's earlier wait, or from a request that it
-	// replaced; else zero.
+	// PlacedAt is before EnqueuedAt, if the request has a position from its job's earlier wait or from a
+	// request that it replaced. Otherwise it is zero. Read it with Placed.
 	PlacedAt time.Time `json:"placed_at,omitzero"`
-	// OrderAt is Placed minus priority*aging. Time does not change it, so
-	// that aging needs no re-sorting. Only Prioritize does.
-	OrderAt   time.Time `json:"order_at"`
+	// OrderAt is its position in all of its queues: the earlier goes first. It is Placed minus priority*aging,
+	// and much earlier with Continues or Finishing. Only Prioritize changes it, so aging needs no re-sorting.
+	OrderAt time.Time `json:"order_at"`
+	// WaitUntil is EnqueuedAt plus the wait of the request. After that it leaves with lease.WaitOver.
 	WaitUntil time.Time `json:"wait_until"`
 
+	// State is Waiting from Enqueue on. Serve or Leave changes it once, and that is final.
 	State State `json:"state"`
-	// Parked says why time and releases alone cannot satisfy the waiter; empty
-	// when they can.
+	// Parked says for users why time and releases alone cannot satisfy the waiter. It is empty if they can,
+	// and unless State is Waiting. A parked waiter keeps its position, and lets others pass. Parked, ParkedBy and
+	// ParkedFor change together, in Park and ParkClosed.
 	Parked string `json:"parked,omitempty"`
-	// ParkedBy is the scope that the waiter is parked for. Until something changes there,
-	// its other scopes need not know of the waiter.
+	// ParkedBy is the scope of Asks that it is parked for. Until something changes there, its other scopes
+	// need not know of the waiter.
 	ParkedBy scope.Scope `json:"parked_by,omitzero"`
-	// ParkedFor is the reason in Parked, for programs. It is empty for an heir, and
+	// ParkedFor is the reason in Parked, for programs. It is empty while an heir waits for its operation, and
 	// for a waiter that an older authority has parked.
 	ParkedFor lease.Reason `json:"parked_for,omitempty"`
 
-	Reason  lease.Reason `json:"reason,omitempty"` // why it has left without a grant
-	Detail  string       `json:"detail,omitempty"`
-	Site    string       `json:"site,omitempty"` // with lease.OtherSite: the one to ask
-	EndedAt time.Time    `json:"ended_at"`
+	// Reason and Detail say why it has left without a grant, for programs and for users. Leave sets them.
+	Reason lease.Reason `json:"reason,omitempty"`
+	Detail string       `json:"detail,omitempty"`
+	// Site is the site to ask instead, if Reason is lease.OtherSite.
+	Site string `json:"site,omitempty"`
+	// EndedAt is when it was granted or left. It is zero while it waits.
+	EndedAt time.Time `json:"ended_at"`
 }
 
-// Ask is a scope request: a number of units of one scope. Lease is the identity that the lease
-// gets when it is granted.
+// Ask is a scope request: a number of units of one scope. Only GivenBackBy changes in the queue.
 type Ask struct {
-	Scope    scope.Scope  `json:"scope"`
-	Units    int          `json:"units"` // 0: it takes none, and runs beside others
-	Lease    string       `json:"lease"`
-	Expected *epoch.Epoch `json:"expected,omitempty"`
-	// Reservation becomes the lease; Override is the reason to bypass freezes.
-	Reservation string `json:"reservation,omitempty"`
-	Override    string `json:"override,omitempty"`
-	// PassFor is how long requests for this scope alone may pass the waiter, if that is a set.
+	Scope scope.Scope `json:"scope"`
+	// Units is what the lease takes, after the policy was applied. 0: none, so it runs beside others.
+	Units int `json:"units"`
+	// Lease is the id that the lease will have. The sidecar chooses it, to recognize the grant in any set.
+	Lease string `json:"lease"`
+	// Expected, Reservation and Override become the fields of lease.AcquireRequest with these names.
+	Expected    *epoch.Epoch `json:"expected,omitempty"`
+	Reservation string       `json:"reservation,omitempty"`
+	Override    string       `json:"override,omitempty"`
+	// PassFor is how long after Placed requests for this scope alone may pass the waiter, if that is a set.
+	// It comes from the policy. Zero: none may.
 	PassFor time.Duration `json:"pass_for,omitempty"`
-	// GivenBackBy names who has given the scope back meanwhile. It is then not kept for the pipeline.
+	// GivenBackBy names who has given the scope back for its pipeline while the request waited. The scope is
+	// then not kept after this lease. Empty: nobody has.
 	GivenBackBy string `json:"given_back_by,omitempty"`
 }
 
