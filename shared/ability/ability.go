@@ -55,6 +55,9 @@ const (
 	// Checks: a request to reconcile names its job, and an outcome can be resolved as unknown. An older side
 	// would grant the scope although the job could not run.
 	Checks Name = "checks"
+	// RequestOptions: a request has the message with all later options. An older side would decide without
+	// them. A side with this ability refuses an option that it does not know, so an option needs no ability.
+	RequestOptions Name = "request-options"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -86,7 +89,12 @@ const (
 // List returns the abilities of this version, in the form in which they are announced.
 func List() []string {
 	var out []string
-	for _, n := range []Name{NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout, LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace} {
+	all := []Name{
+		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
+		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions,
+		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace,
+	}
+	for _, n := range all {
 		out = append(out, string(n))
 	}
 	return out
@@ -129,6 +137,9 @@ var neededAbilities = Fields{
 
 	protoPackagePrefix + "HoldRequest.check_for": Checks,
 	protoPackagePrefix + "Acquire.check_for":     Checks,
+
+	protoPackagePrefix + "HoldRequest.options": RequestOptions,
+	protoPackagePrefix + "Acquire.options":     RequestOptions,
 
 	protoPackagePrefix + "HoldRequest.any":      Devices,
 	protoPackagePrefix + "Acquire.any":          Devices,

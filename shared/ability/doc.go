@@ -13,6 +13,8 @@
 //     (TestARequestWithAFieldOfTheFutureIsRefused).
 //   - Each field of a request that is newer than the first release has a number from 1000 on, or
 //     an ability (TestEachNewFieldSaysWhatItMeansToAnOlderReceiver).
+//   - An option in RequestOptions is refused by every side that does not know it, unless it is ignorable
+//     (TestRequestOptions_AreNeverIgnoredInSilence).
 //
 // Not guaranteed: that new values of an old field are noticed. Add a field instead.
 package ability

@@ -70,6 +70,27 @@ type AcquireRequest struct {
 	// GivenBackBy names who has given the scope back while the request waited. The scope is
 	// then not kept for the pipeline when this lease is released. Empty: nobody has.
 	GivenBackBy string `json:",omitempty"`
+
+	// Options are as the job has sent them. Zero: it has sent none.
+	Options RequestOptions `json:",omitzero"`
+}
+
+// RequestOptions holds the options of a request that are newer than release 0.4. Each layer between the job
+// and the rules carries it as a whole, so a new option needs no code there.
+//
+// It must stay comparable. Its JSON is stored and hashed, so a field needs the tag omitempty, keeps its name,
+// and is added at the end. The zero value of a field must ask for what earlier releases did.
+type RequestOptions struct {
+	// Unknown has the ignorable options of a newer sender: their bytes on the wire, in hexadecimal. No rule
+	// reads it. It is carried because the next receiver may know them.
+	Unknown string `json:"unknown,omitempty"`
+}
+
+// Decisive returns o without the options that a receiver may ignore. Only the rest counts for whether two
+// requests ask for the same.
+func (o RequestOptions) Decisive() RequestOptions {
+	o.Unknown = ""
+	return o
 }
 
 // canSkipClaim reports whether the lease is live at its grant. Without a claim, the authority cannot tell

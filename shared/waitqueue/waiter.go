@@ -63,6 +63,8 @@ type Waiter struct {
 	// Covered is lease.AcquireRequest.Covered. It is cleared when the request joins a queue, and so is never
 	// stored: the node may be dead when its turn comes, and a live grant would then block the scope.
 	Covered bool `json:"-"`
+	// Options are as the job has sent them, and go to the rules with each Request. Zero: it has sent none.
+	Options lease.RequestOptions `json:"options,omitzero"`
 
 	// Devices has an entry for each device that the authority is to choose; see AsksForDevices. The grant
 	// fills in their scopes. Only such a request has the next four fields, which are set when it arrives.
@@ -184,7 +186,7 @@ func (w Waiter) Request(a Ask) lease.AcquireRequest {
 		Units: a.Units, Beside: a.Units == 0, Expected: a.Expected,
 		Lineage: w.Lineage, Ordinal: w.Ordinal, Supersedable: w.Supersedable, Rollback: w.Rollback,
 		Reservation: a.Reservation, Override: a.Override, Live: w.Live, Covered: w.Covered, IfKept: w.IfKept,
-		Finishing: w.Finishing || w.Continues, GivenBackBy: a.GivenBackBy,
+		Finishing: w.Finishing || w.Continues, GivenBackBy: a.GivenBackBy, Options: w.Options,
 	}
 }
 

@@ -17,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/ability"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/line"
 	"github.com/forgeyard/concurrency/shared/places"
@@ -113,12 +114,31 @@ func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*H
 	return h, err
 }
 
+// checkSidecarSupports refuses a request with a keep or with RequestOptions that the sidecar would ignore.
+// It removes ignorable options that the sidecar would refuse. Other requests cost no call.
+func (c *Client) checkSidecarSupports(ctx context.Context, r *pb.HoldRequest) error {
+	usesKeep := r.GetKeepFor() != nil || r.GetIfKept()
+	hasOptions := r.GetOptions() != nil || r.GetCheckFor().GetOptions() != nil
+	if !usesKeep && !hasOptions {
+		return nil
+	}
+	st, err := c.api.Status(ctx, &pb.StatusRequest{})
+	if err == nil {
+		ability.OmitIgnorableOptions(st.GetAbilities(), r)
+		err = ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), r)
+	}
+	if err != nil {
+		return cmp.Or(ctx.Err(), toClientError(err))
+	}
+	return nil
+}
+
 func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Hold, error) {
 	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined(), Job: jobFromEnv()}}
 	for _, opt := range opts {
 		opt(&o)
 	}
-	if err := c.checkSidecarSupportsKeep(ctx, o.request); err != nil {
+	if err := c.checkSidecarSupports(ctx, o.request); err != nil {
 		return nil, err
 	}
 	trace := tracing.Parent(ctx)

@@ -182,22 +182,6 @@ func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (b
 	return m.GetGivenBack(), nil
 }
 
-// checkSidecarSupportsKeep refuses a request for a keep that the sidecar would ignore. Other
-// requests cost no call.
-func (c *Client) checkSidecarSupportsKeep(ctx context.Context, r *pb.HoldRequest) error {
-	if r.GetKeepFor() == nil && !r.GetIfKept() {
-		return nil
-	}
-	st, err := c.api.Status(ctx, &pb.StatusRequest{})
-	if err == nil {
-		err = ability.Send(ability.Sidecar, st.GetAbilities(), ability.Needed(), r)
-	}
-	if err != nil {
-		return cmp.Or(ctx.Err(), toClientError(err))
-	}
-	return nil
-}
-
 // recordKeepResult reads from the last event of a release whether each scope is kept.
 func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) error {
 	if h.request.GetKeepFor() == nil || !r.GetSucceeded() || r.GetNoWait() || r.GetHandOnTo() != "" {

@@ -70,6 +70,8 @@ type Manner struct {
 	Override string       // why the request may bypass a freeze; empty: it may not
 	Origin   lease.Origin // shown to operators; a retry may have another one
 	Trace    string       // a W3C traceparent, which the node only passes on
+
+	Options lease.RequestOptions // all later options; add no field to Manner for one
 }
 
 // Binding is what a hold is bound to: a process, a stream or a time. With a stream, the process is

@@ -47,3 +47,10 @@ func TestHoldRecord_EqualsThatOfRelease04(t *testing.T) {
 	t.Parallel()
 	requireReleasedHoldRecord(t, withReleasedOptions)
 }
+
+func withIgnorableOption(r *node.Request) { r.Options.Unknown = "c03e01" }
+
+func TestHoldRecord_HasNoIgnorableOption(t *testing.T) {
+	t.Parallel()
+	requireReleasedHoldRecord(t, withReleasedOptions, withIgnorableOption)
+}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -87,6 +88,9 @@ func (r *Request) digest() string {
 	if r.usesKeep() { // any other request has the digest that an earlier release has stored
 		fmt.Fprintf(h, " keep %d %t", r.KeepFor, r.IfKept)
 	}
+	if options := r.Options.Decisive(); options != (lease.RequestOptions{}) {
+		fmt.Fprintf(h, " options %s", formatOptions(options))
+	}
 	for _, a := range r.scopeRequests() {
 		fmt.Fprintf(h, " %q %d %q", a.Scope.String(), max(a.Units, 1), a.Reservation)
 		if a.Expected != nil {
@@ -97,6 +101,12 @@ func (r *Request) digest() string {
 		}
 	}
 	return hex.EncodeToString(h.Sum(nil))
+}
+
+// formatOptions names only the options that are set, so its result stays the same when a release adds one.
+func formatOptions(o lease.RequestOptions) string {
+	text, _ := json.Marshal(o) // plain values always encode
+	return string(text)
 }
 
 // hasLineage reports whether r may belong to a lineage. One that is not named is the parent's.

@@ -108,6 +108,7 @@ var nestedCases = map[string][]nestedCase{
 		{outer: withConfinement, inner: withConfinement, want: shares},
 		{outer: withConfinement, want: rejected, says: "--confine"},
 	},
+	"Options":  {{inner: withIgnorableOption, want: shares}, {outer: withIgnorableOption, want: shares}},
 	"Patient":  {{inner: func(r *node.Request) { r.Patient = true }, busy: true, want: waits}},
 	"Override": {{inner: func(r *node.Request) { r.Override = "hotfix" }, want: shares}}, // no freeze stops a holder
 }

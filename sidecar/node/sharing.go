@@ -183,6 +183,8 @@ type LeaseOptions struct {
 	IfKept      bool            `json:"if_kept,omitempty"`
 	Confined    bool            `json:"confined,omitempty"`
 	Protected   bool            `json:"protected,omitempty"` // the authority has said that nothing can supersede it
+
+	Later lease.RequestOptions `json:"later,omitzero"` // only the decisive ones
 }
 
 func (h *hold) requestedOptions() LeaseOptions {
@@ -195,6 +197,7 @@ func (h *hold) requestedOptions() LeaseOptions {
 		KeepFor:     r.KeepFor,
 		IfKept:      r.IfKept,
 		Confined:    r.Confined,
+		Later:       r.Options.Decisive(),
 	}
 }
 
@@ -250,6 +253,8 @@ func checkSharedOptions(h, outer *hold) *optionConflict {
 		return reject("if_kept", true, "was acquired without it")
 	case want.KeepFor > 0 && !honoursKeep:
 		return reject("keep_for", want.KeepFor, "does not end with this request")
+	case want.Later != (lease.RequestOptions{}) && want.Later != has.Later:
+		return reject("options", formatOptions(want.Later), "was not acquired with these options")
 	}
 	return nil
 }

@@ -113,6 +113,7 @@ func parseOptions(r *pb.HoldRequest) (node.Manner, error) {
 		Lineage: r.GetLineage(), Operation: lease.Operation(r.GetOperation()), Heir: r.GetHeir(), Waited: r.GetWaited().AsDuration(),
 		KeepFor: r.GetKeepFor().AsDuration(), IfKept: r.GetIfKept(), Confined: r.GetConfined(), FormerRequest: r.GetFormerRequest(),
 		Override: r.GetOverrideFreeze(), Origin: lease.Origin{Link: r.GetLink(), By: r.GetBy()},
+		Options: wire.FromRequestOptions(r.GetOptions()),
 	}
 	if invalid, ok := errors.AsType[*lease.OriginError](out.Origin.Validate()); ok {
 		return out, &inputError{invalid.Field, "(not shown)", invalid.Problem}

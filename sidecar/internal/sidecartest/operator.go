@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // Operator sends the commands of an administrator, and fails the test if one is rejected. The
@@ -28,6 +29,16 @@ func (o Operator) ListLeases(s scope.Scope) (leases []lease.Lease) {
 		leases = append(leases, row.Lease)
 	}
 	return leases
+}
+
+// ListWaiters returns all waiting requests, as they are stored.
+func (o Operator) ListWaiters() (waiters []waitqueue.Waiter) {
+	list, err := o.Replica.People.Waiters(context.Background(), inmemory.Admin(o.Name), inmemory.WaiterQuery{})
+	require.NoError(o.T, err)
+	for _, row := range list.Rows {
+		waiters = append(waiters, row.Waiter)
+	}
+	return waiters
 }
 
 // ForceRelease revokes every lease of a scope.

@@ -14,7 +14,7 @@ import (
 
 // checkAuthoritySupports rejects a frame with a field that the connected authority would ignore,
 // and on which its decision depends. Frames that keep leases alive are always sent: an older
-// authority can do without their new fields.
+// authority can do without their new fields. It removes ignorable options that the authority would refuse.
 func (c *conn) checkAuthoritySupports(f *pb.UpFrame) error {
 	switch f.GetBody().(type) {
 	case *pb.UpFrame_Register, *pb.UpFrame_Heartbeat, *pb.UpFrame_FetchSet:
@@ -22,6 +22,9 @@ func (c *conn) checkAuthoritySupports(f *pb.UpFrame) error {
 	}
 	if len(c.needed) == 0 {
 		return nil
+	}
+	if request := f.GetCommand().GetAcquire(); request != nil {
+		ability.OmitIgnorableOptions(c.abilities, request)
 	}
 	return toUpgradeError(ability.Send(ability.Authority, c.abilities, c.needed, f))
 }

@@ -27,6 +27,8 @@ func (f *filler) fillValue(v reflect.Value) {
 		f.fillValue(reflect.ValueOf(&to.ID).Elem())
 		f.fillValue(reflect.ValueOf(&to.Scope).Elem())
 		f.fillValue(reflect.ValueOf(&to.Ordinal).Elem())
+	case *lease.RequestOptions: // package wire tests its other fields
+		to.Unknown = "c03e01" // field 1000
 	default:
 		f.fillByKind(v)
 	}

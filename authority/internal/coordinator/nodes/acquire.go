@@ -51,6 +51,9 @@ type Acquisition struct {
 	Override  string        // the reason for overriding freezes; empty: they apply
 	GivesUp   []GiveUp      // ended when, and only when, the request is granted
 
+	// Options has all later options; add no field to Acquisition for one. The decisive ones are part of the digest.
+	Options lease.RequestOptions
+
 	// Neither is part of the digest.
 	FormerRequest string // under which its job was queued before; empty: none
 	MissedTurn    bool   // its job has left a grant unclaimed, so it queues at the end
@@ -137,7 +140,7 @@ func (c *Coordinator) buildWaiter(caller Caller, r Acquisition) (waitqueue.Waite
 	w := waitqueue.Waiter{
 		ID: r.ID, Session: r.Session, Node: caller.Node, Holder: r.Holder, Origin: r.Origin, Purpose: r.Purpose,
 		Lineage: r.Lineage, Ordinal: r.Ordinal, Heir: r.Heir, Rollback: r.Operation.RollsBack(), IfKept: r.IfKept,
-		Live: r.Live, Covered: r.Covered,
+		Live: r.Live, Covered: r.Covered, Options: r.Options,
 	}
 	wanted := policy.Request{Operation: r.Operation, Mode: r.Mode, Priority: r.Priority, Wait: &r.Wait}
 	if len(r.Any) > 0 {
@@ -290,6 +293,9 @@ func (r Acquisition) digestFields(givesUp any) []any {
 	}
 	if len(r.Any) > 0 {
 		fields = append(fields, r.Any)
+	}
+	if options := r.Options.Decisive(); options != (lease.RequestOptions{}) {
+		fields = append(fields, options)
 	}
 	return fields
 }

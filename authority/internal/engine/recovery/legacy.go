@@ -31,18 +31,11 @@ func restoreLegacyMarks(l *lease.Lease) { l.Marks = l.CurrentMarks() }
 
 // mapLeases returns l with a changed copy of each lease. The log shares the originals.
 func (l Lost) mapLeases(change func(*lease.Lease)) Lost {
-	changeAll := func(leases []lease.Lease) []lease.Lease {
-		leases = slices.Clone(leases)
-		for i := range leases {
-			change(&leases[i])
-		}
-		return leases
-	}
-	l.Claims = changeAll(l.Claims)
+	l.Claims = mapCopies(l.Claims, change)
 	l.Commits = slices.Clone(l.Commits)
 	for i := range l.Commits {
 		changes := &l.Commits[i].Changes
-		changes.Leases = changeAll(changes.Leases)
+		changes.Leases = mapCopies(changes.Leases, change)
 	}
 	return l
 }

@@ -110,6 +110,7 @@ func TestCheckIn_HasOnlyTheFieldsOfRelease03(t *testing.T) {
 
 	fields := map[string]bool{}
 	addJSONFields(fields, "", reflect.TypeFor[checkIn]())
+	maps.DeleteFunc(fields, func(path string, _ bool) bool { return isLaterField(path) })
 	require.ElementsMatch(t, want, slices.Collect(maps.Keys(fields)))
 }
 

@@ -3,17 +3,45 @@ package recovery
 import (
 	"encoding/json"
 	"maps"
+	"slices"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
-// A replica of 0.3 rejects a check-in with marks, and nearly every ended lease has some for its history. It does
-// not read what follows the check-in. So a trailer follows, with up to two JSON values: the listings of
-// devices, and the history marks of each lease.
+// An older replica rejects a check-in with a field that it does not know, but does not read what follows the
+// check-in. So a trailer follows, with up to three JSON values: the listings of devices, the history marks of
+// each lease, and laterFields. A replica of 0.3 reads none of them, and one of 0.4 the first two.
 
-// detachTrailer returns l without listings and history marks, and a trailer with them.
+// detachTrailer returns l without the fields that older replicas reject, and a trailer with them.
 func (l Lost) detachTrailer() (_ Lost, trailer []byte) {
-	l, trailer = l.detachListings()
+	l, listings := l.detachListings()
+	l, histories := l.detachHistories()
+	l, later := l.detachLaterFields()
+	for _, value := range [][]byte{later, histories, listings} {
+		if len(value) == 0 && len(trailer) > 0 {
+			value = []byte("[]") // it keeps the later values in their places
+		}
+		trailer = slices.Concat(value, trailer)
+	}
+	return l, trailer
+}
+
+// attachTrailer reverses detachTrailer. The decoder has read the check-in.
+func (l Lost) attachTrailer(trailer *json.Decoder) (Lost, error) {
+	l, err := l.attachListings(trailer)
+	if err != nil {
+		return Lost{}, err
+	}
+	l, err = l.attachHistories(trailer)
+	if err != nil {
+		return Lost{}, err
+	}
+	return l.attachLaterFields(trailer)
+}
+
+// detachHistories returns l without history marks, and their JSON. That is empty if no lease has any.
+func (l Lost) detachHistories() (_ Lost, text []byte) {
 	var histories []lease.Marks
 	hasHistory := false
 	l = l.mapLeases(func(held *lease.Lease) {
@@ -22,21 +50,15 @@ func (l Lost) detachTrailer() (_ Lost, trailer []byte) {
 		histories = append(histories, history)
 		hasHistory = hasHistory || len(history) > 0
 	})
-	if !hasHistory {
-		return l, trailer
+	if hasHistory {
+		text, _ = json.Marshal(histories) // texts always encode
 	}
-	if len(trailer) == 0 {
-		trailer = []byte("[]") // no listings
-	}
-	text, _ := json.Marshal(histories) // texts always encode
-	return l, append(trailer, text...)
+	return l, text
 }
 
-// attachTrailer reverses detachTrailer. The decoder has read the check-in.
-func (l Lost) attachTrailer(trailer *json.Decoder) (Lost, error) {
-	l, err := l.attachListings(trailer)
-	if err != nil || !trailer.More() {
-		return l, err
+func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
+	if !trailer.More() {
+		return l, nil
 	}
 	var histories []lease.Marks
 	if err := trailer.Decode(&histories); err != nil {
@@ -53,4 +75,59 @@ func (l Lost) attachTrailer(trailer *json.Decoder) (Lost, error) {
 			held.Marks = marks
 		}
 	}), nil
+}
+
+// laterFields are the fields that are newer than release 0.4.
+type laterFields struct {
+	Options map[string]lease.RequestOptions `json:"options,omitempty"` // by the id of the waiter; they never change
+}
+
+// detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
+func (l Lost) detachLaterFields() (_ Lost, text []byte) {
+	later := laterFields{Options: map[string]lease.RequestOptions{}}
+	l = l.mapWaiters(func(w *waitqueue.Waiter) {
+		if w.Options != (lease.RequestOptions{}) {
+			later.Options[w.ID] = w.Options
+			w.Options = lease.RequestOptions{}
+		}
+	})
+	if len(later.Options) > 0 {
+		text, _ = json.Marshal(later) // plain values always encode
+	}
+	return l, text
+}
+
+// attachLaterFields ignores the fields of a later release, as this one does in a stored record.
+func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
+	if !trailer.More() {
+		return l, nil
+	}
+	var text json.RawMessage // the decoder itself would reject them
+	if err := trailer.Decode(&text); err != nil {
+		return Lost{}, err
+	}
+	var later laterFields
+	if err := json.Unmarshal(text, &later); err != nil {
+		return Lost{}, err
+	}
+	l = l.mapWaiters(func(w *waitqueue.Waiter) { w.Options = later.Options[w.ID] })
+	return l, nil
+}
+
+// mapWaiters returns l with a changed copy of each waiter. The log shares the originals.
+func (l Lost) mapWaiters(change func(*waitqueue.Waiter)) Lost {
+	l.Commits = slices.Clone(l.Commits)
+	for i := range l.Commits {
+		changes := &l.Commits[i].Changes
+		changes.Waiters = mapCopies(changes.Waiters, change)
+	}
+	return l
+}
+
+func mapCopies[T any](all []T, change func(*T)) []T {
+	all = slices.Clone(all)
+	for i := range all {
+		change(&all[i])
+	}
+	return all
 }

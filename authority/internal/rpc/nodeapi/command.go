@@ -312,12 +312,14 @@ func fromResolve(m *pb.Resolve) coordinator.Finding {
 
 func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
 	out := nodes.Acquisition{
-		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Holder: wire.FromHolder(m.GetHolder()), Purpose: lease.Purpose(m.GetPurpose()),
-		Wait: m.GetWait().AsDuration(), Waited: m.GetWaited().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
-		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(), Live: m.GetLive(),
-		Covered: m.GetCovered(),
-		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), Enclosed: m.GetEnclosed(), FormerRequest: m.GetFormerRequest(), MissedTurn: m.GetMissedTurn(),
-		Override: strings.TrimSpace(m.GetOverrideFreeze()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()}, Any: m.GetAny(),
+		Request: r, ID: cmp.Or(m.GetRequest(), m.GetLeaseId()), Any: m.GetAny(),
+		Holder: wire.FromHolder(m.GetHolder()), Origin: lease.Origin{Link: m.GetLink(), By: m.GetBy()}, Purpose: lease.Purpose(m.GetPurpose()),
+		Wait: m.GetWait().AsDuration(), Patient: m.GetPatient(), Mode: lease.Mode(m.GetMode()), Priority: int(m.GetPriority()),
+		Waited: m.GetWaited().AsDuration(), FormerRequest: m.GetFormerRequest(), MissedTurn: m.GetMissedTurn(),
+		Ordinal: m.GetOrdinal(), Lineage: m.GetLineage(), Operation: lease.Operation(m.GetOperation()), Heir: m.GetHeir(),
+		KeepFor: m.GetKeepFor().AsDuration(), IfKept: m.GetIfKept(), Confined: m.GetConfined(), Enclosed: m.GetEnclosed(),
+		Live: m.GetLive(), Covered: m.GetCovered(), Override: strings.TrimSpace(m.GetOverrideFreeze()),
+		Options: wire.FromRequestOptions(m.GetOptions()),
 		Asks: []nodes.Ask{{
 			Scope: m.GetScope(), Units: int(m.GetUnits()), Lease: m.GetLeaseId(), Expected: (*epoch.Epoch)(m.ExpectedVersion), Reservation: m.GetReservation(),
 		}},

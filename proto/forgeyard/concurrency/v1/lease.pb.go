@@ -135,6 +135,45 @@ func (x *Origin) GetBy() string {
 	return ""
 }
 
+// RequestOptions has the options of a request that are newer than release 0.4. There is none yet.
+// A receiver refuses an option that it does not know, unless its number is 1000 or higher. Such an
+// option changes no decision, and the receiver passes it on.
+type RequestOptions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RequestOptions) Reset() {
+	*x = RequestOptions{}
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RequestOptions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RequestOptions) ProtoMessage() {}
+
+func (x *RequestOptions) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RequestOptions.ProtoReflect.Descriptor instead.
+func (*RequestOptions) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{2}
+}
+
 // SetVersion orders the sets of leases of one session. Compare the generation first.
 type SetVersion struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -146,7 +185,7 @@ type SetVersion struct {
 
 func (x *SetVersion) Reset() {
 	*x = SetVersion{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -158,7 +197,7 @@ func (x *SetVersion) String() string {
 func (*SetVersion) ProtoMessage() {}
 
 func (x *SetVersion) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -171,7 +210,7 @@ func (x *SetVersion) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetVersion.ProtoReflect.Descriptor instead.
 func (*SetVersion) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{2}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{3}
 }
 
 func (x *SetVersion) GetGeneration() uint32 {
@@ -236,7 +275,7 @@ type Lease struct {
 
 func (x *Lease) Reset() {
 	*x = Lease{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -248,7 +287,7 @@ func (x *Lease) String() string {
 func (*Lease) ProtoMessage() {}
 
 func (x *Lease) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -261,7 +300,7 @@ func (x *Lease) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Lease.ProtoReflect.Descriptor instead.
 func (*Lease) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *Lease) GetId() string {
@@ -501,7 +540,7 @@ type Summary struct {
 
 func (x *Summary) Reset() {
 	*x = Summary{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -513,7 +552,7 @@ func (x *Summary) String() string {
 func (*Summary) ProtoMessage() {}
 
 func (x *Summary) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -526,7 +565,7 @@ func (x *Summary) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Summary.ProtoReflect.Descriptor instead.
 func (*Summary) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{4}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *Summary) GetScope() string {
@@ -635,7 +674,7 @@ type Answer struct {
 
 func (x *Answer) Reset() {
 	*x = Answer{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -647,7 +686,7 @@ func (x *Answer) String() string {
 func (*Answer) ProtoMessage() {}
 
 func (x *Answer) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -660,7 +699,7 @@ func (x *Answer) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Answer.ProtoReflect.Descriptor instead.
 func (*Answer) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{5}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *Answer) GetCode() string {
@@ -812,13 +851,16 @@ type Waiting struct {
 	Origin        *Origin              `protobuf:"bytes,30,opt,name=origin,proto3" json:"origin,omitempty"` // The page of the job and the person who started it, if the job has told them.
 	Any           []string             `protobuf:"bytes,31,rep,name=any,proto3" json:"any,omitempty"`       // Of a request for any device: the labels of each device.
 	Site          string               `protobuf:"bytes,1000,opt,name=site,proto3" json:"site,omitempty"`   // With the reason other-site: the name of the site to ask.
+	// Opaque. It names the block that has parked the request, and stays the same when only the text in
+	// parked changes. Only the node of the request gets it.
+	BlockId       *string `protobuf:"bytes,1001,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Waiting) Reset() {
 	*x = Waiting{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -830,7 +872,7 @@ func (x *Waiting) String() string {
 func (*Waiting) ProtoMessage() {}
 
 func (x *Waiting) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -843,7 +885,7 @@ func (x *Waiting) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Waiting.ProtoReflect.Descriptor instead.
 func (*Waiting) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{6}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *Waiting) GetRequest() string {
@@ -993,6 +1035,13 @@ func (x *Waiting) GetSite() string {
 	return ""
 }
 
+func (x *Waiting) GetBlockId() string {
+	if x != nil && x.BlockId != nil {
+		return *x.BlockId
+	}
+	return ""
+}
+
 // Ahead is a request that is served before another one.
 type Ahead struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -1009,7 +1058,7 @@ type Ahead struct {
 
 func (x *Ahead) Reset() {
 	*x = Ahead{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1021,7 +1070,7 @@ func (x *Ahead) String() string {
 func (*Ahead) ProtoMessage() {}
 
 func (x *Ahead) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1034,7 +1083,7 @@ func (x *Ahead) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Ahead.ProtoReflect.Descriptor instead.
 func (*Ahead) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{7}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *Ahead) GetRequest() string {
@@ -1098,7 +1147,7 @@ type Receipt struct {
 
 func (x *Receipt) Reset() {
 	*x = Receipt{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1110,7 +1159,7 @@ func (x *Receipt) String() string {
 func (*Receipt) ProtoMessage() {}
 
 func (x *Receipt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1123,7 +1172,7 @@ func (x *Receipt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Receipt.ProtoReflect.Descriptor instead.
 func (*Receipt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{8}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *Receipt) GetScope() string {
@@ -1165,13 +1214,16 @@ type Effect struct {
 	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	SettledAt      *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=settled_at,json=settledAt,proto3" json:"settled_at,omitempty"`
 	RequestDigest  []byte                 `protobuf:"bytes,15,opt,name=request_digest,json=requestDigest,proto3" json:"request_digest,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// With the state unknown: no-response, connection (a raw one did not end cleanly) or other. Absent
+	// if a release before 0.5 has recorded the effect.
+	UnknownCause  *string `protobuf:"bytes,1000,opt,name=unknown_cause,json=unknownCause,proto3,oneof" json:"unknown_cause,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Effect) Reset() {
 	*x = Effect{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1183,7 +1235,7 @@ func (x *Effect) String() string {
 func (*Effect) ProtoMessage() {}
 
 func (x *Effect) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1196,7 +1248,7 @@ func (x *Effect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Effect.ProtoReflect.Descriptor instead.
 func (*Effect) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *Effect) GetId() string {
@@ -1304,6 +1356,13 @@ func (x *Effect) GetRequestDigest() []byte {
 	return nil
 }
 
+func (x *Effect) GetUnknownCause() string {
+	if x != nil && x.UnknownCause != nil {
+		return *x.UnknownCause
+	}
+	return ""
+}
+
 // Resolution is the outcome that a person or controller has found for an effect.
 type Resolution struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
@@ -1318,7 +1377,7 @@ type Resolution struct {
 
 func (x *Resolution) Reset() {
 	*x = Resolution{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1330,7 +1389,7 @@ func (x *Resolution) String() string {
 func (*Resolution) ProtoMessage() {}
 
 func (x *Resolution) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1343,7 +1402,7 @@ func (x *Resolution) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Resolution.ProtoReflect.Descriptor instead.
 func (*Resolution) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *Resolution) GetEffect() string {
@@ -1385,7 +1444,7 @@ type Evidence struct {
 
 func (x *Evidence) Reset() {
 	*x = Evidence{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1397,7 +1456,7 @@ func (x *Evidence) String() string {
 func (*Evidence) ProtoMessage() {}
 
 func (x *Evidence) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1410,7 +1469,7 @@ func (x *Evidence) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Evidence.ProtoReflect.Descriptor instead.
 func (*Evidence) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *Evidence) GetScope() *ClosedState {
@@ -1481,7 +1540,7 @@ type ClosedState struct {
 
 func (x *ClosedState) Reset() {
 	*x = ClosedState{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1493,7 +1552,7 @@ func (x *ClosedState) String() string {
 func (*ClosedState) ProtoMessage() {}
 
 func (x *ClosedState) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1506,7 +1565,7 @@ func (x *ClosedState) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ClosedState.ProtoReflect.Descriptor instead.
 func (*ClosedState) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *ClosedState) GetScope() string {
@@ -1578,7 +1637,7 @@ type Closure struct {
 
 func (x *Closure) Reset() {
 	*x = Closure{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1649,7 @@ func (x *Closure) String() string {
 func (*Closure) ProtoMessage() {}
 
 func (x *Closure) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1662,7 @@ func (x *Closure) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Closure.ProtoReflect.Descriptor instead.
 func (*Closure) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *Closure) GetCause() string {
@@ -1697,7 +1756,7 @@ type ReportedEffect struct {
 
 func (x *ReportedEffect) Reset() {
 	*x = ReportedEffect{}
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1709,7 +1768,7 @@ func (x *ReportedEffect) String() string {
 func (*ReportedEffect) ProtoMessage() {}
 
 func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_lease_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1722,7 +1781,7 @@ func (x *ReportedEffect) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportedEffect.ProtoReflect.Descriptor instead.
 func (*ReportedEffect) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ReportedEffect) GetEffect() *Effect {
@@ -1770,7 +1829,8 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x02id\x18\x02 \x01(\tR\x02id\",\n" +
 	"\x06Origin\x12\x12\n" +
 	"\x04link\x18\x01 \x01(\tR\x04link\x12\x0e\n" +
-	"\x02by\x18\x02 \x01(\tR\x02by\"F\n" +
+	"\x02by\x18\x02 \x01(\tR\x02by\"\x10\n" +
+	"\x0eRequestOptions\"F\n" +
 	"\n" +
 	"SetVersion\x12\x1e\n" +
 	"\n" +
@@ -1855,7 +1915,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\vreservation\x18\x14 \x01(\v2%.forgeyard.concurrency.v1.ReservationR\vreservation\x125\n" +
 	"\x05taken\x18\x15 \x03(\v2\x1f.forgeyard.concurrency.v1.TakerR\x05taken\x12\x13\n" +
 	"\x04site\x18\xe8\a \x01(\tR\x04site\x126\n" +
-	"\bdelegate\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\bdelegate\"\xfc\x05\n" +
+	"\bdelegate\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\bdelegate\"\xaa\x06\n" +
 	"\aWaiting\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x12\x16\n" +
 	"\x06scopes\x18\x02 \x03(\tR\x06scopes\x12\x14\n" +
@@ -1878,7 +1938,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\x0eusual_duration\x18\x19 \x01(\v2\x19.google.protobuf.DurationR\rusualDuration\x128\n" +
 	"\x06origin\x18\x1e \x01(\v2 .forgeyard.concurrency.v1.OriginR\x06origin\x12\x10\n" +
 	"\x03any\x18\x1f \x03(\tR\x03any\x12\x13\n" +
-	"\x04site\x18\xe8\a \x01(\tR\x04site\"\x8b\x02\n" +
+	"\x04site\x18\xe8\a \x01(\tR\x04site\x12\x1f\n" +
+	"\bblock_id\x18\xe9\a \x01(\tH\x00R\ablockId\x88\x01\x01B\v\n" +
+	"\t_block_id\"\x8b\x02\n" +
 	"\x05Ahead\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x14\n" +
@@ -1890,7 +1952,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\aReceipt\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
-	"\x04seal\x18\x03 \x01(\fR\x04seal\"\xd7\x03\n" +
+	"\x04seal\x18\x03 \x01(\fR\x04seal\"\x94\x04\n" +
 	"\x06Effect\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x12\x14\n" +
@@ -1909,7 +1971,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"started_at\x18\r \x01(\v2\x1a.google.protobuf.TimestampR\tstartedAt\x129\n" +
 	"\n" +
 	"settled_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tsettledAt\x12%\n" +
-	"\x0erequest_digest\x18\x0f \x01(\fR\rrequestDigest\"R\n" +
+	"\x0erequest_digest\x18\x0f \x01(\fR\rrequestDigest\x12)\n" +
+	"\runknown_cause\x18\xe8\a \x01(\tH\x00R\funknownCause\x88\x01\x01B\x10\n" +
+	"\x0e_unknown_cause\"R\n" +
 	"\n" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
@@ -1969,81 +2033,82 @@ func file_forgeyard_concurrency_v1_lease_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_lease_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 17)
+var file_forgeyard_concurrency_v1_lease_proto_msgTypes = make([]protoimpl.MessageInfo, 18)
 var file_forgeyard_concurrency_v1_lease_proto_goTypes = []any{
 	(*Holder)(nil),                // 0: forgeyard.concurrency.v1.Holder
 	(*Origin)(nil),                // 1: forgeyard.concurrency.v1.Origin
-	(*SetVersion)(nil),            // 2: forgeyard.concurrency.v1.SetVersion
-	(*Lease)(nil),                 // 3: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),               // 4: forgeyard.concurrency.v1.Summary
-	(*Answer)(nil),                // 5: forgeyard.concurrency.v1.Answer
-	(*Waiting)(nil),               // 6: forgeyard.concurrency.v1.Waiting
-	(*Ahead)(nil),                 // 7: forgeyard.concurrency.v1.Ahead
-	(*Receipt)(nil),               // 8: forgeyard.concurrency.v1.Receipt
-	(*Effect)(nil),                // 9: forgeyard.concurrency.v1.Effect
-	(*Resolution)(nil),            // 10: forgeyard.concurrency.v1.Resolution
-	(*Evidence)(nil),              // 11: forgeyard.concurrency.v1.Evidence
-	(*ClosedState)(nil),           // 12: forgeyard.concurrency.v1.ClosedState
-	(*Closure)(nil),               // 13: forgeyard.concurrency.v1.Closure
-	(*ReportedEffect)(nil),        // 14: forgeyard.concurrency.v1.ReportedEffect
-	nil,                           // 15: forgeyard.concurrency.v1.Lease.LabelsEntry
-	nil,                           // 16: forgeyard.concurrency.v1.Lease.MarksEntry
-	(*timestamppb.Timestamp)(nil), // 17: google.protobuf.Timestamp
-	(*durationpb.Duration)(nil),   // 18: google.protobuf.Duration
-	(*Reservation)(nil),           // 19: forgeyard.concurrency.v1.Reservation
-	(*Taker)(nil),                 // 20: forgeyard.concurrency.v1.Taker
+	(*RequestOptions)(nil),        // 2: forgeyard.concurrency.v1.RequestOptions
+	(*SetVersion)(nil),            // 3: forgeyard.concurrency.v1.SetVersion
+	(*Lease)(nil),                 // 4: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),               // 5: forgeyard.concurrency.v1.Summary
+	(*Answer)(nil),                // 6: forgeyard.concurrency.v1.Answer
+	(*Waiting)(nil),               // 7: forgeyard.concurrency.v1.Waiting
+	(*Ahead)(nil),                 // 8: forgeyard.concurrency.v1.Ahead
+	(*Receipt)(nil),               // 9: forgeyard.concurrency.v1.Receipt
+	(*Effect)(nil),                // 10: forgeyard.concurrency.v1.Effect
+	(*Resolution)(nil),            // 11: forgeyard.concurrency.v1.Resolution
+	(*Evidence)(nil),              // 12: forgeyard.concurrency.v1.Evidence
+	(*ClosedState)(nil),           // 13: forgeyard.concurrency.v1.ClosedState
+	(*Closure)(nil),               // 14: forgeyard.concurrency.v1.Closure
+	(*ReportedEffect)(nil),        // 15: forgeyard.concurrency.v1.ReportedEffect
+	nil,                           // 16: forgeyard.concurrency.v1.Lease.LabelsEntry
+	nil,                           // 17: forgeyard.concurrency.v1.Lease.MarksEntry
+	(*timestamppb.Timestamp)(nil), // 18: google.protobuf.Timestamp
+	(*durationpb.Duration)(nil),   // 19: google.protobuf.Duration
+	(*Reservation)(nil),           // 20: forgeyard.concurrency.v1.Reservation
+	(*Taker)(nil),                 // 21: forgeyard.concurrency.v1.Taker
 }
 var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	0,  // 0: forgeyard.concurrency.v1.Lease.holder:type_name -> forgeyard.concurrency.v1.Holder
-	17, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
-	17, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
-	18, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
-	17, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
-	18, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
+	18, // 1: forgeyard.concurrency.v1.Lease.acquired_at:type_name -> google.protobuf.Timestamp
+	18, // 2: forgeyard.concurrency.v1.Lease.max_until:type_name -> google.protobuf.Timestamp
+	19, // 3: forgeyard.concurrency.v1.Lease.max_remaining:type_name -> google.protobuf.Duration
+	18, // 4: forgeyard.concurrency.v1.Lease.ended_at:type_name -> google.protobuf.Timestamp
+	19, // 5: forgeyard.concurrency.v1.Lease.supersede_remaining:type_name -> google.protobuf.Duration
 	0,  // 6: forgeyard.concurrency.v1.Lease.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
 	1,  // 7: forgeyard.concurrency.v1.Lease.origin:type_name -> forgeyard.concurrency.v1.Origin
-	17, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
-	15, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
-	16, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
+	18, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
+	16, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
+	17, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
 	0,  // 11: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	17, // 12: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	18, // 13: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	18, // 12: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	19, // 13: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
 	1,  // 14: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	17, // 15: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
-	3,  // 16: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
-	2,  // 17: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	4,  // 18: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	18, // 19: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	18, // 20: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
-	3,  // 21: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	19, // 22: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	20, // 23: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	18, // 24: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
-	17, // 25: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	18, // 26: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	18, // 15: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	4,  // 16: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 17: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	5,  // 18: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
+	19, // 19: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	19, // 20: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	4,  // 21: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
+	20, // 22: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	21, // 23: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	19, // 24: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
+	18, // 25: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	19, // 26: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
 	0,  // 27: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
-	7,  // 28: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	4,  // 29: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	18, // 30: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	8,  // 28: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	5,  // 29: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
+	19, // 30: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
 	1,  // 31: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
 	0,  // 32: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	17, // 33: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	18, // 33: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
 	1,  // 34: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	17, // 35: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	17, // 36: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	12, // 37: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	3,  // 38: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 39: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	14, // 40: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	13, // 41: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	17, // 42: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	3,  // 43: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 44: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	9,  // 45: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	9,  // 46: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	17, // 47: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	10, // 48: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	17, // 49: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	18, // 35: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	18, // 36: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	13, // 37: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 38: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 39: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	15, // 40: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	14, // 41: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	18, // 42: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 43: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 44: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 45: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	10, // 46: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	18, // 47: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 48: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	18, // 49: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
 	50, // [50:50] is the sub-list for method output_type
 	50, // [50:50] is the sub-list for method input_type
 	50, // [50:50] is the sub-list for extension type_name
@@ -2057,14 +2122,16 @@ func file_forgeyard_concurrency_v1_lease_proto_init() {
 		return
 	}
 	file_forgeyard_concurrency_v1_reservation_proto_init()
-	file_forgeyard_concurrency_v1_lease_proto_msgTypes[3].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_lease_proto_msgTypes[4].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_lease_proto_msgTypes[7].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_lease_proto_msgTypes[10].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_lease_proto_rawDesc), len(file_forgeyard_concurrency_v1_lease_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   17,
+			NumMessages:   18,
 			NumExtensions: 0,
 			NumServices:   0,
 		},

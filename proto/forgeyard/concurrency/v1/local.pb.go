@@ -147,7 +147,8 @@ type HoldRequest struct {
 	Any []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
 	// With the purpose reconcile: the request of the job for which the scope is checked. The scope is granted
 	// only if its evidence has may_check, and such blocks are the only obstacle of that request.
-	CheckFor *HoldRequest `protobuf:"bytes,50,opt,name=check_for,json=checkFor,proto3" json:"check_for,omitempty"`
+	CheckFor *HoldRequest    `protobuf:"bytes,50,opt,name=check_for,json=checkFor,proto3" json:"check_for,omitempty"`
+	Options  *RequestOptions `protobuf:"bytes,60,opt,name=options,proto3" json:"options,omitempty"` // leave it out unless it has an option: a sidecar before 0.5 refuses it
 	// Hold: the caller answers a grant, an event with a lease in the state acquiring, with
 	// Claim. Without that answer the grant goes back after the claim timeout, so that a
 	// process that stands still keeps no scope. An older sidecar takes the grant by itself.
@@ -381,6 +382,13 @@ func (x *HoldRequest) GetCheckFor() *HoldRequest {
 	return nil
 }
 
+func (x *HoldRequest) GetOptions() *RequestOptions {
+	if x != nil {
+		return x.Options
+	}
+	return nil
+}
+
 func (x *HoldRequest) GetClaims() bool {
 	if x != nil {
 		return x.Claims
@@ -580,8 +588,11 @@ type HoldEvent struct {
 	// With base URLs or addresses: the inode of the sidecar's network namespace, whose loopback they are on.
 	// The client libraries ask the sidecar to listen in theirs too, if that is another one.
 	NetworkNamespace uint64 `protobuf:"varint,1005,opt,name=network_namespace,json=networkNamespace,proto3" json:"network_namespace,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With parked: opaque. It names the block of the scope, and stays the same when only the text changes.
+	// Absent if the scope is not blocked, or the sidecar or the authority is older than 0.5.
+	BlockId       *string `protobuf:"bytes,1006,opt,name=block_id,json=blockId,proto3,oneof" json:"block_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *HoldEvent) Reset() {
@@ -976,6 +987,13 @@ func (x *HoldEvent) GetNetworkNamespace() uint64 {
 		return x.NetworkNamespace
 	}
 	return 0
+}
+
+func (x *HoldEvent) GetBlockId() string {
+	if x != nil && x.BlockId != nil {
+		return *x.BlockId
+	}
+	return ""
 }
 
 // LocalReleaseRequest gives a hold back; with the key of the first hold of a
@@ -2872,7 +2890,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
-	"\x13TakeOfflineResponse\"\xd1\b\n" +
+	"\x13TakeOfflineResponse\"\x95\t\n" +
 	"\vHoldRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12-\n" +
@@ -2900,7 +2918,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
 	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
 	"\x03any\x18* \x03(\tR\x03any\x12B\n" +
-	"\tcheck_for\x182 \x01(\v2%.forgeyard.concurrency.v1.HoldRequestR\bcheckFor\x12\x17\n" +
+	"\tcheck_for\x182 \x01(\v2%.forgeyard.concurrency.v1.HoldRequestR\bcheckFor\x12B\n" +
+	"\aoptions\x18< \x01(\v2(.forgeyard.concurrency.v1.RequestOptionsR\aoptions\x12\x17\n" +
 	"\x06claims\x18\xe8\a \x01(\bR\x06claims\x12\x13\n" +
 	"\x04link\x18\xe9\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xea\a \x01(\tR\x02by\x122\n" +
@@ -2915,7 +2934,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05units\x18\x02 \x01(\x05R\x05units\x12.\n" +
 	"\x10expected_version\x18\x03 \x01(\x04H\x00R\x0fexpectedVersion\x88\x01\x01\x12 \n" +
 	"\vreservation\x18\x04 \x01(\tR\vreservationB\x13\n" +
-	"\x11_expected_version\"\xd2\x11\n" +
+	"\x11_expected_version\"\x80\x12\n" +
 	"\tHoldEvent\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -2972,7 +2991,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x05hosts\x18\xeb\a \x03(\tR\x05hosts\x12 \n" +
 	"\vhosts_proxy\x18\xec\a \x01(\tR\n" +
 	"hostsProxy\x12,\n" +
-	"\x11network_namespace\x18\xed\a \x01(\x04R\x10networkNamespace\x1a;\n" +
+	"\x11network_namespace\x18\xed\a \x01(\x04R\x10networkNamespace\x12\x1f\n" +
+	"\bblock_id\x18\xee\a \x01(\tH\x01R\ablockId\x88\x01\x01\x1a;\n" +
 	"\rBaseUrlsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a<\n" +
@@ -2982,7 +3002,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
-	"\x10_fenced_requests\"\xfd\x01\n" +
+	"\x10_fenced_requestsB\v\n" +
+	"\t_block_id\"\xfd\x01\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -3197,15 +3218,16 @@ var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
 	nil,                           // 38: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
 	(*Holder)(nil),                // 39: forgeyard.concurrency.v1.Holder
 	(*durationpb.Duration)(nil),   // 40: google.protobuf.Duration
-	(*Summary)(nil),               // 41: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                 // 42: forgeyard.concurrency.v1.Ahead
-	(*timestamppb.Timestamp)(nil), // 43: google.protobuf.Timestamp
-	(*Effect)(nil),                // 44: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),        // 45: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),     // 46: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),              // 47: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),            // 48: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),           // 49: forgeyard.concurrency.v1.ClosedState
+	(*RequestOptions)(nil),        // 41: forgeyard.concurrency.v1.RequestOptions
+	(*Summary)(nil),               // 42: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                 // 43: forgeyard.concurrency.v1.Ahead
+	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
+	(*Effect)(nil),                // 45: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),        // 46: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),     // 47: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),              // 48: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),            // 49: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),           // 50: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	39, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
@@ -3214,84 +3236,85 @@ var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	3,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
 	40, // 4: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
 	2,  // 5: forgeyard.concurrency.v1.HoldRequest.check_for:type_name -> forgeyard.concurrency.v1.HoldRequest
-	40, // 6: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
-	40, // 7: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	40, // 8: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	41, // 9: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	36, // 10: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	40, // 11: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	39, // 12: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	40, // 13: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	37, // 14: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	42, // 15: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	40, // 16: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
-	4,  // 17: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	39, // 18: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	40, // 19: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
-	40, // 20: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	38, // 21: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
-	40, // 22: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
-	43, // 23: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
-	40, // 24: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	40, // 25: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	4,  // 26: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	44, // 27: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	44, // 28: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	44, // 29: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	45, // 30: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	46, // 31: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	45, // 32: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	46, // 33: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	45, // 34: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	46, // 35: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	47, // 36: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	48, // 37: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	49, // 38: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	2,  // 39: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	2,  // 40: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	5,  // 41: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	8,  // 42: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	15, // 43: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	17, // 44: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	18, // 45: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	20, // 46: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	22, // 47: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	24, // 48: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	26, // 49: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	28, // 50: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	30, // 51: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	32, // 52: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	34, // 53: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	6,  // 54: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	9,  // 55: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	13, // 56: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	11, // 57: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	0,  // 58: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
-	4,  // 59: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 60: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 61: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 62: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	16, // 63: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	4,  // 64: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	19, // 65: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	21, // 66: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	23, // 67: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	25, // 68: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	27, // 69: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	29, // 70: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	31, // 71: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	33, // 72: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	35, // 73: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	7,  // 74: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	10, // 75: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	14, // 76: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	12, // 77: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	1,  // 78: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
-	59, // [59:79] is the sub-list for method output_type
-	39, // [39:59] is the sub-list for method input_type
-	39, // [39:39] is the sub-list for extension type_name
-	39, // [39:39] is the sub-list for extension extendee
-	0,  // [0:39] is the sub-list for field type_name
+	41, // 6: forgeyard.concurrency.v1.HoldRequest.options:type_name -> forgeyard.concurrency.v1.RequestOptions
+	40, // 7: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
+	40, // 8: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	40, // 9: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	42, // 10: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	36, // 11: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	40, // 12: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	39, // 13: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	40, // 14: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	37, // 15: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	43, // 16: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	40, // 17: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	4,  // 18: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
+	39, // 19: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	40, // 20: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
+	40, // 21: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	38, // 22: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	40, // 23: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
+	44, // 24: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
+	40, // 25: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	40, // 26: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	4,  // 27: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	45, // 28: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	45, // 29: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	45, // 30: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	46, // 31: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	47, // 32: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	46, // 33: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	47, // 34: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	46, // 35: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	47, // 36: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	48, // 37: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	49, // 38: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	50, // 39: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	2,  // 40: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	2,  // 41: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	5,  // 42: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	8,  // 43: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	15, // 44: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	17, // 45: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	18, // 46: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	20, // 47: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	22, // 48: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	24, // 49: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	26, // 50: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	28, // 51: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	30, // 52: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	32, // 53: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	34, // 54: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	6,  // 55: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	9,  // 56: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	13, // 57: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	11, // 58: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	0,  // 59: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	4,  // 60: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 61: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 62: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	4,  // 63: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	16, // 64: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	4,  // 65: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	19, // 66: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	21, // 67: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	23, // 68: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	25, // 69: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	27, // 70: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	29, // 71: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	31, // 72: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	33, // 73: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	35, // 74: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	7,  // 75: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	10, // 76: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	14, // 77: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	12, // 78: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	1,  // 79: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	60, // [60:80] is the sub-list for method output_type
+	40, // [40:60] is the sub-list for method input_type
+	40, // [40:40] is the sub-list for extension type_name
+	40, // [40:40] is the sub-list for extension extendee
+	0,  // [0:40] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }

@@ -2252,11 +2252,12 @@ type Acquire struct {
 	IfKept         bool                 `protobuf:"varint,41,opt,name=if_kept,json=ifKept,proto3" json:"if_kept,omitempty"`                        // refused unless each scope is kept for the lineage
 	// For any device: the labels that it must have, for scope and for each of more. These all name the
 	// queue of the tenant's devices, and the leases name the devices.
-	Any      []string `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
-	CheckFor *Acquire `protobuf:"bytes,50,opt,name=check_for,json=checkFor,proto3" json:"check_for,omitempty"` // as in HoldRequest, without ids and holder. Such a request is answered at once
-	Link     string   `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                       // as in Origin
-	By       string   `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
-	Live     bool     `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
+	Any      []string        `protobuf:"bytes,42,rep,name=any,proto3" json:"any,omitempty"`
+	CheckFor *Acquire        `protobuf:"bytes,50,opt,name=check_for,json=checkFor,proto3" json:"check_for,omitempty"` // as in HoldRequest, without ids and holder. Such a request is answered at once
+	Options  *RequestOptions `protobuf:"bytes,60,opt,name=options,proto3" json:"options,omitempty"`                   // as in HoldRequest
+	Link     string          `protobuf:"bytes,1000,opt,name=link,proto3" json:"link,omitempty"`                       // as in Origin
+	By       string          `protobuf:"bytes,1001,opt,name=by,proto3" json:"by,omitempty"`
+	Live     bool            `protobuf:"varint,1002,opt,name=live,proto3" json:"live,omitempty"` // the grant may be live without a claim
 	// The time since its job first asked. It counts for the queue position. In mode latest, a request
 	// that is sent again replaces none that is newer.
 	Waited        *durationpb.Duration `protobuf:"bytes,1010,opt,name=waited,proto3" json:"waited,omitempty"`
@@ -2457,6 +2458,13 @@ func (x *Acquire) GetAny() []string {
 func (x *Acquire) GetCheckFor() *Acquire {
 	if x != nil {
 		return x.CheckFor
+	}
+	return nil
+}
+
+func (x *Acquire) GetOptions() *RequestOptions {
+	if x != nil {
+		return x.Options
 	}
 	return nil
 }
@@ -4348,7 +4356,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12\x18\n" +
 	"\areceipt\x18\x02 \x01(\fR\areceipt\x12\x18\n" +
 	"\aordinal\x18\x03 \x01(\x04R\aordinal\x12 \n" +
-	"\vreservation\x18\x04 \x01(\tR\vreservation\"\xd1\b\n" +
+	"\vreservation\x18\x04 \x01(\tR\vreservation\"\x95\t\n" +
 	"\aAcquire\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x128\n" +
 	"\x06holder\x18\x02 \x01(\v2 .forgeyard.concurrency.v1.HolderR\x06holder\x12\x18\n" +
@@ -4373,7 +4381,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\bkeep_for\x18( \x01(\v2\x19.google.protobuf.DurationR\akeepFor\x12\x17\n" +
 	"\aif_kept\x18) \x01(\bR\x06ifKept\x12\x10\n" +
 	"\x03any\x18* \x03(\tR\x03any\x12>\n" +
-	"\tcheck_for\x182 \x01(\v2!.forgeyard.concurrency.v1.AcquireR\bcheckFor\x12\x13\n" +
+	"\tcheck_for\x182 \x01(\v2!.forgeyard.concurrency.v1.AcquireR\bcheckFor\x12B\n" +
+	"\aoptions\x18< \x01(\v2(.forgeyard.concurrency.v1.RequestOptionsR\aoptions\x12\x13\n" +
 	"\x04link\x18\xe8\a \x01(\tR\x04link\x12\x0f\n" +
 	"\x02by\x18\xe9\a \x01(\tR\x02by\x12\x13\n" +
 	"\x04live\x18\xea\a \x01(\bR\x04live\x122\n" +
@@ -4593,9 +4602,10 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*Lease)(nil),                        // 62: forgeyard.concurrency.v1.Lease
 	(*Summary)(nil),                      // 63: forgeyard.concurrency.v1.Summary
 	(*Holder)(nil),                       // 64: forgeyard.concurrency.v1.Holder
-	(*Resolution)(nil),                   // 65: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),               // 66: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),                  // 67: forgeyard.concurrency.v1.ClosedState
+	(*RequestOptions)(nil),               // 65: forgeyard.concurrency.v1.RequestOptions
+	(*Resolution)(nil),                   // 66: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),               // 67: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),                  // 68: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	2,   // 0: forgeyard.concurrency.v1.ReportRejectedWritesRequest.leases:type_name -> forgeyard.concurrency.v1.RejectedWrites
@@ -4672,48 +4682,49 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	28,  // 71: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
 	48,  // 72: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
 	22,  // 73: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
-	48,  // 74: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	58,  // 75: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	51,  // 76: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	26,  // 77: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48,  // 78: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	26,  // 79: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 80: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	48,  // 81: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	26,  // 82: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	64,  // 83: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
-	48,  // 84: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
-	26,  // 85: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
-	29,  // 86: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
-	29,  // 87: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
-	26,  // 88: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	28,  // 89: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	26,  // 90: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	26,  // 91: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 92: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	26,  // 93: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	65,  // 94: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	26,  // 95: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 96: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	66,  // 97: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	44,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	45,  // 99: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	46,  // 100: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	67,  // 101: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	67,  // 102: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
-	7,   // 103: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	5,   // 104: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	3,   // 105: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	0,   // 106: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
-	8,   // 107: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	6,   // 108: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	4,   // 109: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	1,   // 110: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
-	107, // [107:111] is the sub-list for method output_type
-	103, // [103:107] is the sub-list for method input_type
-	103, // [103:103] is the sub-list for extension type_name
-	103, // [103:103] is the sub-list for extension extendee
-	0,   // [0:103] is the sub-list for field type_name
+	65,  // 74: forgeyard.concurrency.v1.Acquire.options:type_name -> forgeyard.concurrency.v1.RequestOptions
+	48,  // 75: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	58,  // 76: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 77: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	26,  // 78: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	48,  // 79: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	26,  // 80: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 81: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	48,  // 82: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	26,  // 83: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	64,  // 84: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
+	48,  // 85: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
+	26,  // 86: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
+	29,  // 87: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
+	29,  // 88: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
+	26,  // 89: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	28,  // 90: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	26,  // 91: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	26,  // 92: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 93: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	26,  // 94: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	66,  // 95: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	26,  // 96: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 97: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	67,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	44,  // 99: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	45,  // 100: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	46,  // 101: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	68,  // 102: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	68,  // 103: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
+	7,   // 104: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	5,   // 105: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	3,   // 106: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	0,   // 107: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	8,   // 108: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	6,   // 109: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	4,   // 110: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	1,   // 111: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	108, // [108:112] is the sub-list for method output_type
+	104, // [104:108] is the sub-list for method input_type
+	104, // [104:104] is the sub-list for extension type_name
+	104, // [104:104] is the sub-list for extension extendee
+	0,   // [0:104] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }

@@ -111,7 +111,7 @@ func toAcquire(c node.AcquireCommand) *pb.Acquire {
 		Reservation: first.Reservation, OverrideFreeze: c.Override, Link: c.Origin.Link, By: c.Origin.By,
 		Wait: optionalDuration(c.Wait), KeepFor: optionalDuration(c.KeepFor), IfKept: c.IfKept, Confined: c.Confined,
 		FormerRequest: c.FormerRequest, MissedTurn: c.MissedTurn, Any: c.Selectors(), Enclosed: c.Enclosed,
-		CheckFor: toCheckedJob(c.CheckFor),
+		CheckFor: toCheckedJob(c.CheckFor), Options: wire.ToRequestOptions(c.Options),
 	}
 	if c.Waited > 0 {
 		out.Waited = durationpb.New(c.Waited)

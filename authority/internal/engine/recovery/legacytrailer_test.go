@@ -1,0 +1,51 @@
+package recovery
+
+import (
+	"encoding/json"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+)
+
+// isLaterField reports whether detachLaterFields takes the field with this path out of a check-in.
+func isLaterField(path string) bool {
+	return strings.HasPrefix(path, "Commits.Changes.Waiters.options.")
+}
+
+// splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.
+func splitCheckIn(t *testing.T, l Lost) (checkInText string, values []string) {
+	detached, trailer := l.detachTrailer()
+	text, err := json.Marshal(checkIn{Lost: detached})
+	require.NoError(t, err)
+	in, err := decodeCheckIn(string(text) + string(trailer))
+	require.NoError(t, err)
+	require.Equal(t, l, in.Lost)
+	for d := json.NewDecoder(strings.NewReader(string(trailer))); d.More(); {
+		var value json.RawMessage
+		require.NoError(t, d.Decode(&value))
+		values = append(values, string(value))
+	}
+	return string(text), values
+}
+
+func TestCheckIn_HasOptionsOnlyWhereRelease04DoesNotRead(t *testing.T) {
+	t.Parallel()
+	waiters := []waitqueue.Waiter{{ID: "W1"}, {ID: "W2", Options: lease.RequestOptions{Unknown: "c03e01"}}}
+	text, trailer := splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters}}}})
+	require.NotContains(t, text, "options")
+	require.Equal(t, []string{"[]", "[]", `{"options":{"W2":{"unknown":"c03e01"}}}`}, trailer)
+
+	_, trailer = splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters[:1]}}}})
+	require.Empty(t, trailer)
+}
+
+func TestDecodeCheckIn_AcceptsTheOptionsOfALaterRelease(t *testing.T) {
+	t.Parallel()
+	_, err := decodeCheckIn(`{}[][]{"options":{"W1":{"later":true}},"later":1}`)
+	require.NoError(t, err)
+}
