@@ -134,7 +134,7 @@ func (n *queue) applyQueueStatus(r *request, s *Standing) {
 	case s.Parked == "" && isWaitingForDomain(r.sent[0].term.Place):
 		return // only a poll reports a wait for a domain, so a set must not clear it
 	default:
-		n.notifyParked(r, s.Parked, s.ParkedFor)
+		n.notifyParked(r, s.Place)
 	}
 }
 
@@ -146,12 +146,18 @@ func (r *request) waitsWhileParked(s *Standing) bool {
 	return waitqueue.ReopensAutomatically(s.parkReason())
 }
 
-// notifyParked tells a caller why time and releases alone will not end its wait.
-func (n *queue) notifyParked(r *request, text string, why lease.Reason) {
+// notifyParked tells a caller why time and releases alone will not end its wait. It reads only the fields of
+// now that say so, and keeps the queue position.
+func (n *queue) notifyParked(r *request, now ownership.Place) {
 	t := &r.sent[0].term
-	if t.Place != nil && t.Place.Parked != text {
+	if t.Place == nil {
+		return
+	}
+	if t.Place.Parked != now.Parked || t.Place.BlockID != now.BlockID {
 		p := *t.Place
-		p.Parked, p.ParkedFor = text, why
+		p.Parked = now.Parked
+		p.ParkedFor = now.ParkedFor
+		p.BlockID = now.BlockID
 		n.requests.notifyWaiting(r, t.Successor, t.Detail, &p)
 	}
 }
@@ -164,7 +170,7 @@ func (n *queue) notifyAuthorityDown() {
 	}
 	for _, r := range n.requests.listWaiting() {
 		if r.queueState != unqueued {
-			n.notifyParked(r, cmp.Or(n.session.siteWaitReason, authorityDownDetail), lease.NoReason)
+			n.notifyParked(r, ownership.Place{Parked: cmp.Or(n.session.siteWaitReason, authorityDownDetail)})
 			n.sets.fetchAfterHeartbeat()
 		}
 	}

@@ -75,6 +75,9 @@ type Place struct {
 	Parked   string  // why time and releases alone do not end the wait
 	// ParkedFor is the reason in Parked. It is empty when the authority does not send it.
 	ParkedFor lease.Reason
+	// BlockID is opaque. It names the block that has parked the request, and stays the same when only the
+	// text in Parked changes. It is empty if no block has, or the authority does not say.
+	BlockID string
 	// Usual is how long the holders of the scope that it waits for usually keep it. Zero is not known.
 	Usual time.Duration
 }

@@ -81,6 +81,9 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 func setQueuePosition(e *pb.HoldEvent, p ownership.Place) {
 	e.Request, e.Position, e.Parked = p.Request, int32(p.Position), p.Parked
 	e.ParkedReason = string(p.ParkedFor)
+	if p.BlockID != "" {
+		e.BlockId = new(p.BlockID)
+	}
 	if p.Usual > 0 {
 		e.UsualDuration = durationpb.New(p.Usual)
 	}

@@ -98,6 +98,7 @@ func fromWaiting(m *pb.Waiting) (node.Standing, error) {
 		State: waitqueue.State(m.GetState()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite(),
 		Place: ownership.Place{Request: m.GetRequest(), Position: int(m.GetPosition()), Parked: m.GetParked(), ParkedFor: lease.Reason(m.GetParkedReason())},
 	}
+	out.BlockID = m.GetBlockId()
 	out.Usual = m.GetUsualDuration().AsDuration()
 	for _, text := range m.GetScopes() {
 		s, err := scope.Parse(text)

@@ -3,7 +3,11 @@ package nodes
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"encoding/hex"
 	"fmt"
+	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -51,6 +55,43 @@ func (c *Coordinator) parkIfDomainBarred(ctx context.Context, w waitqueue.Waiter
 		w.ParkedFor = barred.Reason
 	}
 	return w
+}
+
+// IdentifyBlocks returns an id for the block that has parked each waiter, by the id of the waiter. A job that
+// runs a check asks for another one when that id changes. A block that cannot be read has no id, so that
+// it does not keep a set from its sidecar.
+func (c *Coordinator) IdentifyBlocks(ctx context.Context, waiters ...waitqueue.Waiter) map[string]string {
+	byScope := map[scope.Scope]string{}
+	byWaiter := map[string]string{}
+	for _, w := range waiters {
+		if w.ParkedFor != lease.ScopeBlocked && w.ParkedFor != lease.HistoryCut {
+			continue
+		}
+		if byScope[w.ParkedBy] == "" {
+			unsettled, err := c.cfg.Store.Unsettled(ctx, w.ParkedBy, coordinator.MaxRows)
+			if err != nil {
+				return byWaiter
+			}
+			byScope[w.ParkedBy] = hashBlock(w.ParkedBy, unsettled)
+		}
+		byWaiter[w.ID] = byScope[w.ParkedBy]
+	}
+	return byWaiter
+}
+
+// hashBlock covers what can let a check pass that has failed before: the leases that block the scope, and
+// whether their nodes have reported. It leaves out the leases of checks, and the epoch that they raise,
+// so that a failed check does not cause the next one.
+func hashBlock(s scope.Scope, unsettled []lease.Lease) string {
+	parts := []string{s.String()}
+	for _, l := range unsettled {
+		if l.Purpose != lease.Reconcile {
+			parts = append(parts, fmt.Sprint(l.ID, " ", l.Accounted))
+		}
+	}
+	slices.Sort(parts)
+	sum := sha256.Sum256([]byte(strings.Join(parts, "\n")))
+	return hex.EncodeToString(sum[:8])
 }
 
 // findQueuePosition finds the queue that keeps w waiting for longest.

@@ -216,8 +216,9 @@ func (s *stream) handleFetchSet(ctx context.Context, f *pb.FetchSet) *pb.DownFra
 	for _, e := range set.Ended {
 		out.Ended = append(out.Ended, &pb.Ended{Lease: wire.ToLease(e.Lease, time.Time{}), Successor: wire.ToSummary(e.SuccessorSummary())})
 	}
+	blocks := s.service.Coordinator.IdentifyBlocks(ctx, set.Waiters...)
 	for _, w := range set.Waiters {
-		out.Waiting = append(out.Waiting, rpc.ToWaiting(coordinator.Place{Waiter: w}, set.Now))
+		out.Waiting = append(out.Waiting, toWaiting(coordinator.Place{Waiter: w}, blocks, set.Now))
 	}
 	for _, l := range set.Owed {
 		out.Owed = append(out.Owed, wire.ToLease(l, time.Time{}))
@@ -259,7 +260,17 @@ func (s *stream) handleWaitingQuery(ctx context.Context, q *pb.WaitingQuery) *pb
 	if err != nil {
 		return &pb.DownFrame{Body: toFault(err)}
 	}
-	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: rpc.ToWaiting(p, s.service.Coordinator.StoreNow())}}
+	blocks := s.service.Coordinator.IdentifyBlocks(ctx, p.Waiter)
+	return &pb.DownFrame{Body: &pb.DownFrame_Waiting{Waiting: toWaiting(p, blocks, s.service.Coordinator.StoreNow())}}
+}
+
+// toWaiting converts a request for its own node. blocks is the result of IdentifyBlocks.
+func toWaiting(p coordinator.Place, blocks map[string]string, now time.Time) *pb.Waiting {
+	out := rpc.ToWaiting(p, now)
+	if id, isBlocked := blocks[p.Waiter.ID]; isBlocked {
+		out.BlockId = new(id)
+	}
+	return out
 }
 
 // Protocol versions that this build speaks. Since version 2 it compares the site of a registration.

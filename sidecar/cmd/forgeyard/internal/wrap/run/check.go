@@ -36,10 +36,10 @@ type checker struct {
 	request scopeRequest     // of the job, with its whole wait
 	began   boottime.Instant // of that wait
 
-	parked     string // why the request of the job is parked
-	askAgain   bool   // the job has met another block since the pending request was sent
-	passedLate bool   // a check has passed after the end of the wait
-	waitsFor   string // the obstacle of the check that was printed last
+	place      ownership.Place // of the job's request, in its last event
+	askAgain   bool            // the job has met another block since the pending request was sent
+	passedLate bool            // a check has passed after the end of the wait
+	waitsFor   string          // the obstacle of the check that was printed last
 
 	// Of the pending request; nil if there is none.
 	cancel context.CancelFunc
@@ -100,11 +100,10 @@ func (c *checker) checkAll(ctx context.Context, signals <-chan os.Signal) error 
 	return nil
 }
 
-// handleJobEvent asks for a check whenever the request of the job is parked by another block, or the
-// reason of the block has changed.
+// handleJobEvent asks for a check whenever the request of the job is parked by another block.
 func (c *checker) handleJobEvent(ctx context.Context, e client.Event) {
-	isNew := e.Place.Parked != c.parked
-	c.parked = e.Place.Parked
+	isNew := isParkedAnew(c.place, e.Place)
+	c.place = e.Place
 	switch {
 	case c.job == nil || !isNew || !c.isWorthChecking(e.Place.ParkedFor):
 	case c.result != nil:
@@ -112,6 +111,17 @@ func (c *checker) handleJobEvent(ctx context.Context, e client.Event) {
 	default:
 		c.sendRequest(ctx, 0)
 	}
+}
+
+// isParkedAnew reports whether a request is parked for another reason than before, or by another block.
+func isParkedAnew(before, now ownership.Place) bool {
+	switch {
+	case before.ParkedFor != now.ParkedFor:
+		return true
+	case before.BlockID == "" || now.BlockID == "":
+		return hasLegacyBlockChanged(before, now)
+	}
+	return before.BlockID != now.BlockID
 }
 
 // isWorthChecking reports whether a job that is parked for this reason asks for a check. A job that is not

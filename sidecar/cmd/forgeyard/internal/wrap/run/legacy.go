@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // acquireLegacyCheck asks a sidecar or an authority of 0.3 or earlier, which knows nothing of the job. It
@@ -30,6 +31,10 @@ func acquireLegacyCheck(ctx context.Context, c *client.Client, s scope.Scope, op
 	}
 	return nil, err
 }
+
+// hasLegacyBlockChanged tells two blocks apart by their texts, because a sidecar or an authority before 0.5
+// sends no id. It also reports true if only the text of one block has changed.
+func hasLegacyBlockChanged(before, now ownership.Place) bool { return before.Parked != now.Parked }
 
 // toLegacyOutcomes replaces the outcome unknown, which 0.3 does not have. It fails if that would free a key.
 func toLegacyOutcomes(found []lease.Resolution, evidence *pb.Evidence) ([]lease.Resolution, error) {

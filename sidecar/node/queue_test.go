@@ -1,0 +1,23 @@
+package node_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/waitqueue"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+func TestQueue_TellsACallerOfAnotherBlockWithTheSameText(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	key := b.queueRequest()
+	for _, id := range []string{"1", "2"} {
+		place := ownership.Place{Request: b.currentTerm(key).Place.Request, Parked: "a restore", ParkedFor: lease.HistoryCut, BlockID: id}
+		b.deliverPosition(node.Standing{Place: place, State: waitqueue.Waiting})
+		require.Equal(t, id, b.notices[key].Place.BlockID)
+	}
+}
