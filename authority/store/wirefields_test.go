@@ -8,6 +8,7 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/nodehealth"
 	"github.com/forgeyard/concurrency/shared/reservation"
@@ -60,7 +61,8 @@ func TestWire_CarriesEveryField(t *testing.T) {
 	checkWire(t, "lease", func(l lease.Lease) *pb.Lease { return wire.ToLease(l, now) }, wire.FromLease, prepareLeaseForWire, leaseNotSent)
 	checkWire(t, "scope", wire.ToClosed, wire.FromClosed, nil,
 		withReason("the message only says why a scope is closed", "ForgottenAt", "Ordinal", "OrdinalEpoch", "Lowering", "Listing", "Queued", "DueAt"))
-	checkWire(t, "effect", wire.ToReported, wire.FromReported, nil, journalOnly)
+	prepareEffect := func(e *lease.Evidence) { e.Effect.State = effect.Unknown } // no other one has a cause
+	checkWire(t, "effect", wire.ToReported, wire.FromReported, prepareEffect, journalOnly)
 	checkWire(t, "use", wire.ToUse, wire.FromUse, nil, nil)
 	checkWire(t, "idempotency key", wire.ToKeyAnswer, wire.FromKeyAnswer, nil,
 		reasons{"Record.Session": "only the authority checks who owns an attempt"})

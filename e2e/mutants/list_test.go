@@ -134,7 +134,7 @@ func all() []mutant {
 		{"a loss is not applied while a command works (FC-90)", "sidecar/node/quiescence.go", "if before.Before(v) {", "if false {", keeper + " -run=FC90"},
 		{"a killed run keeps its scope until its supervisors have ended (FC-104)", "sidecar/node/quiescence.go", "h.activity == stopped && len(h.request.workers) > 0", "false", keeper + " -run=FC104"},
 		{"I4: no effect begins without its intent", "sidecar/internal/egress/effects.go", "x.Intents.Begin(ctx, e, permit); refused != nil {", "x.Intents.Begin(ctx, e, permit); false {", egress},
-		{"I7: the outcome stands before the key is free", "sidecar/internal/egress/effects.go", "state, reason = x.Journal.Settle(e.ID, state, reason, status)\n\tl.free()", "l.free()\n\tstate, reason = x.Journal.Settle(e.ID, state, reason, status)", egress},
+		{"I7: the outcome stands before the key is free", "sidecar/internal/egress/effects.go", "state, reason = l.settle(state, reason, status)\n\tl.free()", "l.free()\n\tstate, reason = l.settle(state, reason, status)", egress},
 		{"an effect that was not begun frees its key", "sidecar/internal/egress/effects.go", "free()\n\t\tpermit.Done()", "permit.Done()", egress},
 		{"an effect that was not begun lets its hold go", "sidecar/internal/egress/effects.go", "free()\n\t\tpermit.Done()", "free()", egress},
 		{"a refused repeat lets its hold go", "sidecar/internal/egress/effects.go", "if free == nil {\n\t\tpermit.Done()", "if free == nil {", egress},

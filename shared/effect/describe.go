@@ -11,9 +11,6 @@ import (
 // ConnectOperation is the first word of the operation of a raw connection.
 const ConnectOperation = "connect"
 
-// noResponsePrefix begins the reason of a write that was sent and got no response.
-const noResponsePrefix = "no response: "
-
 // maxNameRunes bounds each name in a description, which is stored with its scope.
 const maxNameRunes = 100
 
@@ -28,9 +25,9 @@ func (e Effect) DescribeUnknown() string {
 		return "the command `" + operation + "` was killed, so its outcome is unknown"
 	case e.Open():
 		return write + " has no reported outcome"
-	case e.isConnection():
+	case e.hasCause(CauseConnection):
 		return "the connection to " + provider + strings.TrimPrefix(operation, ConnectOperation) + " did not end cleanly, so its work may still be running"
-	case e.isUnanswered():
+	case e.hasCause(CauseNoResponse):
 		return write + " got no response, so it may have been applied"
 	case e.Status == 0:
 		return write + " ended with an unknown outcome"
@@ -49,19 +46,17 @@ func (e Effect) DescribePrevention() string {
 		return "If the next job need not wait for that work, set `done: [202]` on the route"
 	case e.Status == http.StatusFound:
 		return "If this redirect means success, set `done: [302]` on the route"
-	case e.isUnanswered(), e.Status >= http.StatusInternalServerError:
+	case e.hasCause(CauseNoResponse), e.Status >= http.StatusInternalServerError:
 		return "The sidecar can resolve such a write itself if its route has a `probe`, and a `retry_safety` other than manual-only"
 	}
 	return ""
 }
 
-func (e Effect) isConnection() bool {
-	verb, _, _ := strings.Cut(e.Operation, " ")
-	return verb == ConnectOperation && e.Status == 0 && !e.isUnanswered()
-}
-
-func (e Effect) isUnanswered() bool {
-	return e.Status == 0 && strings.HasPrefix(e.Reason, noResponsePrefix)
+func (e Effect) hasCause(cause UnknownCause) bool {
+	if e.UnknownCause == "" {
+		return e.guessLegacyCause() == cause
+	}
+	return e.UnknownCause == cause
 }
 
 // formatName returns a short name that is safe to print. It drops a query, which can hold a secret,

@@ -64,7 +64,20 @@ type Effect struct {
 	// Incomplete marks an open upload of which a part leaves nothing. Its last byte is sent only after the mark
 	// was removed on disk, so it has failed if the sidecar ends first.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// UnknownCause counts only while State is Unknown. It is set from the start of each attempt, because a
+	// restart can end the effect at any time. Empty: not recorded, as by releases before 0.5.
+	UnknownCause UnknownCause `json:"unknown_cause,omitempty"`
 }
+
+// UnknownCause says for programs why the outcome of an effect is unknown. Effect.Reason says it for users.
+type UnknownCause string
+
+// The causes. A later release may add some: treat them as CauseOther.
+const (
+	CauseNoResponse UnknownCause = "no-response" // the only attempt of a write was sent, and got no response
+	CauseConnection UnknownCause = "connection"  // a raw connection did not end cleanly
+	CauseOther      UnknownCause = "other"
+)
 
 // CommandProvider is the provider of the effect that stands for the killed command of a job.
 const CommandProvider = "command"

@@ -24,3 +24,11 @@ func TestAnEffectWithAnyBytesCanBeSent(t *testing.T) {
 	require.True(t, strings.HasSuffix(m.GetOperation(), "ä..."))
 	require.Equal(t, "no answer", m.GetReason())
 }
+
+func TestToEffect_SendsTheCauseOnlyOfAnUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	e := effect.Effect{State: effect.Unknown, UnknownCause: effect.CauseConnection}
+	require.Equal(t, "connection", wire.ToEffect(e, "node-a").GetUnknownCause())
+	e.State = effect.Succeeded
+	require.Nil(t, wire.ToEffect(e, "node-a").UnknownCause)
+}

@@ -125,7 +125,7 @@ func FromEffect(m *pb.Effect) (effect.Effect, error) {
 		ID: m.GetId(), Lease: m.GetLease(), Scope: s, Epoch: epoch.Epoch(m.GetEpoch()), Provider: m.GetProvider(),
 		Operation: m.GetOperation(), Safety: effect.Safety(m.GetRetrySafety()), Key: m.GetIdempotencyKey(),
 		State: effect.State(m.GetState()), Reason: m.GetReason(), Status: int(m.GetStatus()),
-		StartedAt: FromTime(m.GetStartedAt()), SettledAt: FromTime(m.GetSettledAt()),
+		StartedAt: FromTime(m.GetStartedAt()), SettledAt: FromTime(m.GetSettledAt()), UnknownCause: effect.UnknownCause(m.GetUnknownCause()),
 	}
 	copy(e.Digest[:], m.GetRequestDigest())
 	return e, nil

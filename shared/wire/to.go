@@ -129,12 +129,16 @@ func ToAnswer(a lease.Answer, replayed bool, now time.Time) *pb.Answer {
 // providers wrote into it is sanitized: a message with other bytes could not be
 // sent at all.
 func ToEffect(e effect.Effect, node string) *pb.Effect {
-	return &pb.Effect{
+	out := &pb.Effect{
 		Id: e.ID, Lease: e.Lease, Scope: e.Scope.String(), Epoch: uint64(e.Epoch), Node: node,
 		Provider: sanitizeText(e.Provider), Operation: sanitizeText(e.Operation), RetrySafety: string(e.Safety), IdempotencyKey: sanitizeText(e.Key),
 		State: string(e.State), Reason: sanitizeText(e.Reason), Status: int32(e.Status),
 		StartedAt: ToTime(e.StartedAt), SettledAt: ToTime(e.SettledAt), RequestDigest: e.Digest[:],
 	}
+	if e.State == effect.Unknown && e.UnknownCause != "" {
+		out.UnknownCause = new(sanitizeText(string(e.UnknownCause)))
+	}
+	return out
 }
 
 // maxTextLength bounds a text that is not ours, in bytes.

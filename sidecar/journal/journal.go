@@ -142,6 +142,15 @@ func (j *Journal) MarkComplete(ctx context.Context, id string) error {
 // reason of the effect. It never waits for the disk: the outcome is written with the next commit,
 // or by AppendOutcomes.
 func (j *Journal) Settle(id string, state effect.State, reason string, status int) (effect.State, string) {
+	return j.settle(id, state, reason, status, false)
+}
+
+// SettleUnanswered is Settle for an attempt that was sent and got no response, so that its outcome is unknown.
+func (j *Journal) SettleUnanswered(id, reason string) (effect.State, string) {
+	return j.settle(id, effect.Unknown, reason, 0, true)
+}
+
+func (j *Journal) settle(id string, state effect.State, reason string, status int, isUnanswered bool) (effect.State, string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e, ok := j.index.get(id)
@@ -154,6 +163,9 @@ func (j *Journal) Settle(id string, state effect.State, reason string, status in
 	e.State, e.Reason = e.Outcome(state, reason)
 	e.Status, e.SettledAt = status, j.cfg.Clock.Now()
 	e.Incomplete = false
+	if isUnanswered && e.Repeats == 0 { // an earlier attempt may have had a response
+		e.UnknownCause = effect.CauseNoResponse
+	}
 	_ = j.enqueueLocked(&write{effect: e}) // after a failed commit the effect is Unknown at the next start
 	return e.State, e.Reason
 }

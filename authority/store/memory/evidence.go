@@ -27,6 +27,7 @@ func (db *Database) putEvidence(e lease.Evidence) {
 		return
 	}
 	row.Effect.State, row.Effect.Reason, row.Effect.Status, row.Effect.SettledAt = said.State, said.Reason, said.Status, said.SettledAt
+	row.Effect.UnknownCause = said.UnknownCause
 	row.ReportedAt, row.Observation = db.now(), e.Observation
 	db.effects.put(row)
 }

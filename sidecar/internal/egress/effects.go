@@ -39,6 +39,8 @@ type RunningEffect struct {
 
 	Summarized bool // End has left it unknown, and the journal lists it only in a summary
 
+	isUnanswered bool // see MarkUnanswered
+
 	effects Effects
 	free    func() // its key
 	span    tracing.Span
@@ -88,6 +90,7 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 		}
 		return nil, prior, refused
 	}
+	e.UnknownCause = cmp.Or(e.UnknownCause, effect.CauseOther)
 	if refused = x.Intents.Begin(ctx, e, permit); refused != nil {
 		free()
 		permit.Done()
@@ -106,6 +109,9 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 // Call it at most once, before End.
 func (l *RunningEffect) MarkUnsent() { l.Permit.AddSentWrites(-1) }
 
+// MarkUnanswered notes that the effect was sent and got no response. Call it before End.
+func (l *RunningEffect) MarkUnanswered() { l.isUnanswered = true }
+
 // MarkComplete must succeed before the last byte of an Incomplete effect is sent. It waits for the disk.
 func (l *RunningEffect) MarkComplete() error {
 	ctx, cancel := context.WithTimeout(context.Background(), beginTimeout)
@@ -121,7 +127,7 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	if l.First != nil && state != effect.Succeeded { // the provider does nothing twice, so nothing is unknown
 		state, reason = effect.Failed, "effect "+l.First.ID+" stands; its repeat: "+reason
 	}
-	state, reason = x.Journal.Settle(e.ID, state, reason, status)
+	state, reason = l.settle(state, reason, status)
 	l.free()
 	if state == effect.Unknown && !l.IsOutcomeNeeded() {
 		l.Summarized = x.Journal.Summarize(e.ID)
@@ -140,6 +146,13 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 		}, more...)...)
 	}
 	return state
+}
+
+func (l *RunningEffect) settle(state effect.State, reason string, status int) (effect.State, string) {
+	if state == effect.Unknown && l.isUnanswered {
+		return l.effects.Journal.SettleUnanswered(l.Effect.ID, reason)
+	}
+	return l.effects.Journal.Settle(l.Effect.ID, state, reason, status)
 }
 
 // IsOutcomeNeeded reports whether a decision depends on the outcome: about the next holder of the scope, or

@@ -34,6 +34,10 @@ func (r *record) Settle(_ string, state effect.State, reason string, _ int) (eff
 	return state, reason
 }
 
+func (r *record) SettleUnanswered(id, reason string) (effect.State, string) {
+	return r.Settle(id, effect.Unknown, reason, 0)
+}
+
 func (r *record) Refuse(_ effect.Effect, code string) { r.refused = append(r.refused, code) }
 
 func (r *record) Summarize(string) bool { return false }

@@ -22,6 +22,7 @@ type Journal interface {
 	Begin(ctx context.Context, e effect.Effect) error
 	MarkComplete(ctx context.Context, id string) error
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
+	SettleUnanswered(id, reason string) (effect.State, string)
 	Refuse(e effect.Effect, code string)
 	// Summarize may replace an unknown effect that no decision needs, and reports whether it did.
 	Summarize(id string) bool

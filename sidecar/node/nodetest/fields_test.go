@@ -5,6 +5,7 @@ import (
 	"reflect"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
@@ -27,6 +28,9 @@ func (f *filler) fillValue(v reflect.Value) {
 		f.fillValue(reflect.ValueOf(&to.ID).Elem())
 		f.fillValue(reflect.ValueOf(&to.Scope).Elem())
 		f.fillValue(reflect.ValueOf(&to.Ordinal).Elem())
+	case *effect.Effect:
+		f.fillByKind(v)
+		to.State = effect.Unknown // no other one has a cause
 	case *lease.RequestOptions: // package wire tests its other fields
 		to.Unknown = "c03e01" // field 1000
 	default:

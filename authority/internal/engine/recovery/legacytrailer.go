@@ -5,6 +5,7 @@ import (
 	"maps"
 	"slices"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -80,18 +81,25 @@ func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
 // laterFields are the fields that are newer than release 0.4.
 type laterFields struct {
 	Options map[string]lease.RequestOptions `json:"options,omitempty"` // by the id of the waiter; they never change
+	Causes  map[string]effect.UnknownCause  `json:"causes,omitempty"`  // by the id of the effect, for its state Unknown
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
 func (l Lost) detachLaterFields() (_ Lost, text []byte) {
-	later := laterFields{Options: map[string]lease.RequestOptions{}}
+	later := laterFields{Options: map[string]lease.RequestOptions{}, Causes: map[string]effect.UnknownCause{}}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
 			later.Options[w.ID] = w.Options
 			w.Options = lease.RequestOptions{}
 		}
 	})
-	if len(later.Options) > 0 {
+	l = l.mapEvidence(func(e *lease.Evidence) {
+		if e.Effect.State == effect.Unknown && e.Effect.UnknownCause != "" {
+			later.Causes[e.Effect.ID] = e.Effect.UnknownCause
+		}
+		e.Effect.UnknownCause = ""
+	})
+	if len(later.Options) > 0 || len(later.Causes) > 0 {
 		text, _ = json.Marshal(later) // plain values always encode
 	}
 	return l, text
@@ -111,6 +119,7 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 		return Lost{}, err
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) { w.Options = later.Options[w.ID] })
+	l = l.mapEvidence(func(e *lease.Evidence) { e.Effect.UnknownCause = later.Causes[e.Effect.ID] })
 	return l, nil
 }
 
@@ -120,6 +129,17 @@ func (l Lost) mapWaiters(change func(*waitqueue.Waiter)) Lost {
 	for i := range l.Commits {
 		changes := &l.Commits[i].Changes
 		changes.Waiters = mapCopies(changes.Waiters, change)
+	}
+	return l
+}
+
+// mapEvidence is mapWaiters for effects.
+func (l Lost) mapEvidence(change func(*lease.Evidence)) Lost {
+	l.Effects = mapCopies(l.Effects, change)
+	l.Commits = slices.Clone(l.Commits)
+	for i := range l.Commits {
+		changes := &l.Commits[i].Changes
+		changes.Evidence = mapCopies(changes.Evidence, change)
 	}
 	return l
 }

@@ -8,13 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
 
 // isLaterField reports whether detachLaterFields takes the field with this path out of a check-in.
 func isLaterField(path string) bool {
-	return strings.HasPrefix(path, "Commits.Changes.Waiters.options.")
+	return strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || strings.HasSuffix(path, ".effect.unknown_cause")
 }
 
 // splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.
@@ -42,6 +43,19 @@ func TestCheckIn_HasOptionsOnlyWhereRelease04DoesNotRead(t *testing.T) {
 
 	_, trailer = splitCheckIn(t, Lost{Commits: []Commit{{Changes: store.Changes{Waiters: waiters[:1]}}}})
 	require.Empty(t, trailer)
+}
+
+func TestCheckIn_HasCausesOnlyWhereRelease04DoesNotRead(t *testing.T) {
+	t.Parallel()
+	unknown := func(id string, cause effect.UnknownCause) []lease.Evidence {
+		return []lease.Evidence{{Effect: effect.Effect{ID: id, State: effect.Unknown, UnknownCause: cause}}}
+	}
+	text, trailer := splitCheckIn(t, Lost{
+		Commits: []Commit{{Changes: store.Changes{Evidence: unknown("E1", effect.CauseNoResponse)}}},
+		Effects: unknown("E2", effect.CauseConnection),
+	})
+	require.NotContains(t, text, "unknown_cause")
+	require.Equal(t, []string{"[]", "[]", `{"causes":{"E1":"no-response","E2":"connection"}}`}, trailer)
 }
 
 func TestDecodeCheckIn_AcceptsTheOptionsOfALaterRelease(t *testing.T) {

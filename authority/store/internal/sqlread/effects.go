@@ -1,6 +1,7 @@
 package sqlread
 
 import (
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -14,6 +15,9 @@ type EffectRow struct {
 	digest      []byte
 	certainty   int
 	observation lease.Observation // zero: there is none
+	// outcome is that of the observation. Until there is one it is the effect's UnknownCause, which then no
+	// longer counts. Releases before 0.5 read the column only beside observed_at.
+	outcome string
 }
 
 // Effects returns the table effect. A store writes the epoch of the lease, and its own time as reported_at.
@@ -39,7 +43,7 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 		{"started_at", Fixed, func(r *EffectRow) any { return &r.Effect.StartedAt }},
 		{"settled_at", Updated, func(r *EffectRow) any { return &r.Effect.SettledAt }},
 		{"reported_at", Updated, func(r *EffectRow) any { return &r.ReportedAt }},
-		{"outcome", Updated, func(r *EffectRow) any { return (*string)(&r.observation.Outcome) }},
+		{"outcome", Updated, func(r *EffectRow) any { return &r.outcome }},
 		{"seen", Updated, func(r *EffectRow) any { return &r.observation.Seen }},
 		{"observed_by", Updated, func(r *EffectRow) any { return &r.observation.By }},
 		{"observed_at", Updated, func(r *EffectRow) any { return &r.observation.At }},
@@ -51,10 +55,11 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 func effectToRow(e *lease.Evidence) EffectRow {
 	row := EffectRow{
 		Evidence: *e, scope: e.Effect.Scope.String(), epoch: int64(e.Effect.Epoch),
-		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State),
+		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State), outcome: string(e.Effect.UnknownCause),
 	}
 	if e.Observation != nil {
 		row.observation = *e.Observation
+		row.outcome = string(e.Observation.Outcome)
 	}
 	return row
 }
@@ -62,7 +67,10 @@ func effectToRow(e *lease.Evidence) EffectRow {
 func effectFromRow(r *EffectRow) (_ lease.Evidence, err error) {
 	copy(r.Effect.Digest[:], r.digest)
 	r.Effect.Epoch = epoch.Epoch(r.epoch)
-	if !r.observation.At.IsZero() {
+	if r.observation.At.IsZero() {
+		r.Effect.UnknownCause = effect.UnknownCause(r.outcome)
+	} else {
+		r.observation.Outcome = effect.State(r.outcome)
 		r.Observation = new(r.observation)
 	}
 	r.Effect.Scope, err = scope.Parse(r.scope)

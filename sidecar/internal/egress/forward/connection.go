@@ -118,7 +118,10 @@ func (w destination) newConnectEffect() effect.Effect {
 	if w.isByAnyHost { // the provider does not tell an operator which host to check
 		operation += fmt.Sprintf(" %.200s", w.address)
 	}
-	return effect.Effect{Provider: w.provider, Operation: operation, Safety: effect.ManualOnly, Stream: true, Digest: sha256.Sum256([]byte(w.address))}
+	return effect.Effect{
+		Provider: w.provider, Operation: operation, Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(w.address)),
+		Stream: true, UnknownCause: effect.CauseConnection,
+	}
 }
 
 // passToHandler passes a connection of the holder's user to the Take function of the provider.

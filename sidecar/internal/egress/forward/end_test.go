@@ -57,6 +57,7 @@ func TestFC102_NothingIsDeliveredAfterTheCut(t *testing.T) {
 	require.ErrorIs(t, err, syscall.ECONNRESET, "reset, not closed in order")
 	require.Less(t, rest, int64(len(image)-64<<10))
 	require.Equal(t, effect.Unknown, b.only().State)
+	require.Equal(t, effect.CauseConnection, b.only().UnknownCause)
 }
 
 // TestI5_FC21_TheDeadlineCutsWithoutTheKeeper: nobody publishes or cuts.

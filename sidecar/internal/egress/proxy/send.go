@@ -138,6 +138,9 @@ func (s *mutation) recordOutcome() {
 	if s.attempt.Sent == effect.NotSent {
 		s.life.MarkUnsent()
 	}
+	if s.attempt.Sent == effect.Partly {
+		s.life.MarkUnanswered()
+	}
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
 	s.settleEarlierAttempts()
 	s.wantsProbe = s.state == effect.Unknown && s.shouldProbe()
