@@ -53,6 +53,7 @@ func broken() map[string][]string {
 		"prose": {
 			"prose.go:14: strings.HasPrefix", "prose.go:15: strings.Contains", "prose.go:16: busy.MatchString", "prose.go:17: compares",
 			"prose.go:19: compares", "prose.go:20: strconv.Atoi", "prose.go:21: switches",
+			"prose.go:31: compares two texts", "prose.go:32: compares two texts",
 		},
 		"shared-folders": {"shared/common: is in a new folder"},
 		"citations": {
@@ -76,7 +77,7 @@ func TestEachRuleFindsWhatBreaksIt(t *testing.T) {
 			for _, place := range want[rule.Name] {
 				require.Contains(t, found, place)
 			}
-			for _, innocent := range []string{"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13", "prose.go:24", "prose.go:25", "legacy.go"} {
+			for _, innocent := range []string{"errFine", "table can", "shared/scope", "Short", "cited.go:12", "cited.go:13", "prose.go:24", "prose.go:25", "prose.go:33", "legacy.go"} {
 				require.NotContains(t, found, innocent)
 			}
 		})

@@ -13,6 +13,9 @@ import (
 // proseName matches the names of fields, methods and variables that hold a text for users.
 var proseName = regexp.MustCompile(`^(Error|Parked|GetParked|parked|Seen|msg)$|([dD]etail|[rR]eason|[mM]essage|[wW]hy|[cC]ause)$`)
 
+// typedName matches those of these names that stand for a typed word when two of them are compared.
+var typedName = regexp.MustCompile(`^NoReason$|[cC]ause$`)
+
 // textMatcher matches the functions that search or parse a text. Those that only trim or replace
 // decide nothing.
 var textMatcher = regexp.MustCompile(`^(strings|bytes)\.(Has|Contains$|Cut|Index$|LastIndex$|Split|EqualFold|Count)|^fmt\.Sscan|^strconv\.(Atoi|Parse)|\.(Match|Find\w*)String`)
@@ -25,9 +28,23 @@ func allowedProseReaders() map[string]string {
 		"sidecar/internal/uplink/uplink.go explainDialFailure":                         "crypto/tls has no exported type for this alert; it only adds advice",
 		"sidecar/internal/egress/proxy/protocol/graphqlresponse.go matchesAny":         "some GraphQL servers name the kind of an error only in its message",
 		"sidecar/cmd/forgeyard/internal/show/escape.go FormatError":                    "it finds the joined errors in their wrapper's text, to escape each; it knows no wording",
-		"shared/effect/describe.go isUnanswered":                                       "a reported effect has no field for a lost response; it only chooses words for users",
 		"sidecar/internal/egress/proxy/grpc.go replayGRPCOutcome":                      "a stored effect has no field for a gRPC status; the outcome itself is typed",
 		"authority/internal/coordinator/operator/jointoken.go checkTokenRevokedBefore": "an audit line has no field for a token; the whole text is compared",
+	}
+}
+
+// allowedTextComparisons may compare two texts, and match none in another way. A key is as in allowedProseReaders.
+func allowedTextComparisons() map[string]string {
+	const isCopied = "it only stores, sends or prints the text again when that has changed"
+	return map[string]string{
+		"authority/internal/coordinator/quota/admit.go Settle":                     "both are of the type lease.Reason",
+		"authority/internal/dashboard/audit.go isContinuedBy":                      "it only shows equal lines as one row",
+		"authority/internal/engine/decide/grant.go storeParking":                   isCopied,
+		"shared/lease/blockreason.go updateBlockReason":                            isCopied,
+		"sidecar/cmd/forgeyard/internal/wrap/run/progress.go printReasonIfChanged": isCopied,
+		"sidecar/node/queue.go notifyParked":                                       isCopied,
+		"sidecar/node/requests.go notifyUnanswered":                                isCopied,
+		"sidecar/node/session.go setSiteWaitReason":                                isCopied,
 	}
 }
 
@@ -52,11 +69,14 @@ func checkNoProseMatching(t *Tree) []string {
 func (t *Tree) findProseMatching(f *File, sentences map[string]bool) []string {
 	var out []string
 	for _, decl := range f.Syntax.Decls {
-		fn, ok := decl.(*ast.FuncDecl)
-		if ok && allowedProseReaders()[f.Path+" "+fn.Name.Name] != "" {
+		key := f.Path
+		if fn, ok := decl.(*ast.FuncDecl); ok {
+			key += " " + fn.Name.Name
+		}
+		if allowedProseReaders()[key] != "" {
 			continue
 		}
-		finder := proseFinder{sentences: sentences, variables: map[string]bool{}}
+		finder := proseFinder{sentences: sentences, variables: map[string]bool{}, mayCompareTexts: allowedTextComparisons()[key] != ""}
 		ast.Inspect(decl, func(n ast.Node) bool {
 			if how := finder.inspectNode(n); how != "" {
 				out = append(out, fmt.Sprintf("%s: %s", t.formatPosition(f, n), how))
@@ -89,6 +109,8 @@ func findSentenceConstants(p *Package) map[string]bool {
 type proseFinder struct {
 	sentences map[string]bool // constants of the package
 	variables map[string]bool // that a text for users was assigned to
+
+	mayCompareTexts bool // it is one of allowedTextComparisons
 }
 
 // inspectNode says how a node matches a text for users, or returns "".
@@ -109,6 +131,9 @@ func (p proseFinder) inspectNode(n ast.Node) string {
 		if isComparison && (p.comparesWithSentence(n.X, n.Y) || p.comparesWithSentence(n.Y, n.X)) {
 			return "compares a text for users with a sentence"
 		}
+		if isComparison && !p.mayCompareTexts && p.areBothTexts(n.X, n.Y) {
+			return "compares two texts for users"
+		}
 	case *ast.SwitchStmt:
 		for _, clause := range n.Body.List {
 			if p.comparesWithSentence(n.Tag, clause.(*ast.CaseClause).List...) {
@@ -117,6 +142,22 @@ func (p proseFinder) inspectNode(n ast.Node) string {
 		}
 	}
 	return ""
+}
+
+// areBothTexts reports whether a and b are texts for users, and neither is a typed word.
+func (p proseFinder) areBothTexts(a, b ast.Expr) bool {
+	isText := func(e ast.Expr) bool { return p.isProse(e) && !isTypedWord(e) }
+	return isText(a) && isText(b)
+}
+
+func isTypedWord(e ast.Expr) bool {
+	switch e := e.(type) {
+	case *ast.Ident:
+		return typedName.MatchString(e.Name)
+	case *ast.SelectorExpr:
+		return typedName.MatchString(e.Sel.Name)
+	}
+	return false
 }
 
 func (p proseFinder) comparesWithSentence(text ast.Expr, others ...ast.Expr) bool {

@@ -24,3 +24,11 @@ func decide(a answer, err error, busy *regexp.Regexp) {
 	_ = a.Reason == "busy" || a.Detail == "" || strings.HasPrefix(a.Scope, "acme/")
 	_ = strings.TrimSuffix(a.Detail, ".")
 }
+
+type place struct{ Parked, parked, Reason, Cause string }
+
+func compare(a, b place, NoReason string) {
+	_ = a.Parked != b.parked
+	_ = a.Reason == b.Reason
+	_ = a.Reason == NoReason || a.Cause == b.Cause
+}
