@@ -1,7 +1,6 @@
 package policy
 
 import (
-	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -62,33 +61,16 @@ func areRulesEquivalent(a, b Rule) bool {
 	return a.Match == b.Match && x.Policy == y.Policy && maps.Equal(x.From, y.From)
 }
 
+// diffPolicies returns the differences in the alphabetical order of their keys.
 func diffPolicies(ours, theirs lease.Policy) (out []Difference) {
-	a, b := valuesByConfigKey(ours), valuesByConfigKey(theirs)
-	for _, key := range slices.Sorted(maps.Keys(a)) {
-		if a[key] != b[key] {
-			out = append(out, Difference{Key: key, Ours: fmt.Sprint(a[key]), Theirs: fmt.Sprint(b[key])})
+	theirValues := listKeyValues(theirs)
+	for i, our := range listKeyValues(ours) {
+		if their := theirValues[i]; our.text != their.text {
+			out = append(out, Difference{Key: our.key, Ours: our.text, Theirs: their.text})
 		}
 	}
+	slices.SortFunc(out, func(a, b Difference) int { return strings.Compare(a.Key, b.Key) })
 	return out
-}
-
-// valuesByConfigKey returns the values of a policy under the keys of a rule.
-func valuesByConfigKey(p lease.Policy) map[string]any {
-	confirm, reservations := Confirm("not set"), Soft
-	if p.ConfirmEach {
-		confirm = PerEffect
-	}
-	if p.HardReservations {
-		reservations = Hard
-	}
-	return map[string]any{
-		"requirement": p.Requirement, "capacity": p.Capacity, "min_ttl": p.MinTTL, "max_ttl": p.MaxTTL, "lock_delay": p.LockDelay,
-		"claim_timeout": p.ClaimTimeout, "max_hold": p.MaxHold, "max_keep": p.MaxKeep, "on_unclean_end": p.OnUncleanEnd, "confirm": confirm,
-		"mode": p.Mode, "supersedable": p.Supersedable, "supersede_timeout": p.SupersedeTimeout, "supersede_cleanup": p.SupersedeCleanup, "queue_limit": p.QueueLimit,
-		"wait_timeout": p.WaitTimeout, "max_priority": p.MaxPriority, "pass_for": p.PassFor, "confine": confineValue(p), "check": checkValue(p), "delegate": p.Delegate,
-		"reservations": reservations, "overbook": p.Overbook, "max_reservation": p.MaxReservation,
-		"force_release_people": max(p.ForceReleasePeople, 1), "second_person_within": p.SecondPersonTime(),
-	}
 }
 
 // maxPairs bounds the examples for pairs of rules.

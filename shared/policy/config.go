@@ -3,6 +3,7 @@ package policy
 import (
 	"errors"
 	"fmt"
+	"strconv"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/lease"
@@ -85,7 +86,10 @@ func (c Config) Find(s scope.Scope) Found {
 // ApplyRules is Find for a caller that knows which rules match its scope. It takes their positions in Rules,
 // in ascending order.
 func (c Config) ApplyRules(k scope.Kind, positions []int) Found {
-	f := Found{Policy: Default(k), Source: defaultSourceLabel(k), From: map[string]string{}}
+	f := Found{Policy: Default(k), From: map[string]string{}}
+	if len(positions) == 0 {
+		f.Source = defaultSourceLabel(k)
+	}
 	for _, i := range positions {
 		f.Source = RulePath(i)
 		c.Rules[i].applyTo(&f)
@@ -98,7 +102,7 @@ func (c Config) ApplyRules(k scope.Kind, positions []int) Found {
 }
 
 // RulePath is the configuration path of a rule.
-func RulePath(i int) string { return fmt.Sprintf("policy.rules[%d]", i) }
+func RulePath(i int) string { return "policy.rules[" + strconv.Itoa(i) + "]" }
 
 // Problems lists everything that is wrong.
 func (c Config) Problems() []Problem {

@@ -81,65 +81,10 @@ const (
 	Soft Reservations = "soft" // leases may run into it
 )
 
-// applyTo overrides what was found so far with the rule. The source of f is the rule.
-func (r Rule) applyTo(f *Found) {
-	p := &f.Policy
-	setIfNonZero(f, "min_ttl", &p.MinTTL, r.MinTTL)
-	setIfNonZero(f, "max_ttl", &p.MaxTTL, r.MaxTTL)
-	setIfNonZero(f, "lock_delay", &p.LockDelay, r.LockDelay)
-	setIfNonZero(f, "claim_timeout", &p.ClaimTimeout, r.ClaimTimeout)
-	setIfNonZero(f, "max_hold", &p.MaxHold, r.MaxHold)
-	setIfNonZero(f, "max_keep", &p.MaxKeep, r.MaxKeep)
-	setIfNonZero(f, "on_unclean_end", &p.OnUncleanEnd, r.OnUncleanEnd)
-	setIfNonZero(f, "confirm", &p.ConfirmEach, r.Confirm == PerEffect)
-	setIfNonZero(f, "mode", &p.Mode, r.Mode)
-	setIfNonNil(f, "supersedable", &p.Supersedable, r.Supersedable)
-	setIfNonZero(f, "supersede_timeout", &p.SupersedeTimeout, r.SupersedeTimeout)
-	setIfNonNil(f, "supersede_cleanup", &p.SupersedeCleanup, r.SupersedeCleanup)
-	setIfNonZero(f, "queue_limit", &p.QueueLimit, r.QueueLimit)
-	setIfNonZero(f, "wait_timeout", &p.WaitTimeout, r.WaitTimeout)
-	setIfNonNil(f, "max_priority", &p.MaxPriority, r.MaxPriority)
-	setIfNonNil(f, "pass_for", &p.PassFor, r.PassFor)
-	setIfNonNil(f, "delegate", &p.Delegate, r.Delegate)
-	setIfNonNil(f, "overbook", &p.Overbook, r.Overbook)
-	setIfNonZero(f, "max_reservation", &p.MaxReservation, r.MaxReservation)
-	setIfNonZero(f, "force_release_people", &p.ForceReleasePeople, r.ForceReleasePeople)
-	setIfNonZero(f, "second_person_within", &p.SecondPersonWithin, r.SecondPersonWithin)
-	if r.Confine != "" {
-		setIfNonNil(f, "confine", &p.ConfinedOnly, new(r.Confine == ConfineRequired))
-	}
-	if r.Check != "" {
-		setIfNonNil(f, "check", &p.AllowCheck, new(r.Check == CheckAllowed))
-	}
-	if r.Reservations != "" {
-		hard := r.Reservations == Hard
-		setIfNonNil(f, "reservations", &p.HardReservations, &hard)
-	}
-	if need := r.effectiveRequirement(); need != "" {
-		setIfNonZero(f, "requirement", &p.Requirement, need)
-		p.Capacity = r.effectiveCapacity()
-	}
-}
-
-// setIfNonZero sets a value that was given, and notes where it comes from.
-func setIfNonZero[T comparable](f *Found, key string, to *T, v T) {
-	var empty T
-	if v != empty {
-		setIfNonNil(f, key, to, &v)
-	}
-}
-
-// setIfNonNil is lay for values whose zero means something.
-func setIfNonNil[T any](f *Found, key string, to, v *T) {
-	if v != nil {
-		*to, f.From[key] = *v, f.Source
-	}
-}
-
-func (r Rule) effectiveCapacity() int { return cmp.Or(r.Capacity, r.MaxParallel) }
+func (r *Rule) effectiveCapacity() int { return cmp.Or(r.Capacity, r.MaxParallel) }
 
 // effectiveRequirement is what the rule says, or what its capacity implies.
-func (r Rule) effectiveRequirement() lease.Requirement {
+func (r *Rule) effectiveRequirement() lease.Requirement {
 	if r.Requirement == "" && r.effectiveCapacity() != 0 {
 		return lease.Capacity
 	}

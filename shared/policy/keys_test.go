@@ -1,0 +1,89 @@
+package policy_test
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/scope"
+)
+
+// setUnusualValue gives a field of a rule a value that no default has.
+func setUnusualValue(field reflect.Value) {
+	switch to := field.Addr().Interface().(type) {
+	case *policy.Confirm:
+		*to = policy.PerEffect
+	case *policy.Confine:
+		*to = policy.ConfineRequired
+	case *policy.Check:
+		*to = policy.CheckAllowed
+	case *policy.Reservations:
+		*to = policy.Hard
+	case *bool:
+		*to = true
+	default:
+		setUnusualValueByKind(field)
+	}
+}
+
+func setUnusualValueByKind(field reflect.Value) {
+	switch field.Kind() {
+	case reflect.Pointer:
+		field.Set(reflect.New(field.Type().Elem()))
+		setUnusualValue(field.Elem())
+	case reflect.String:
+		field.SetString("unusual")
+	default:
+		field.SetInt(7)
+	}
+}
+
+func TestKeys_TableHasEveryKeyOfRule(t *testing.T) {
+	t.Parallel()
+	everyScope := func(scope.Scope) bool { return true }
+	for field := range reflect.TypeFor[policy.Rule]().Fields() {
+		key := field.Tag.Get("config")
+		if key == "match" || key == "why" {
+			continue
+		}
+		rule := policy.Rule{Match: "acme/environment:prod"}
+		setUnusualValue(reflect.ValueOf(&rule).Elem().FieldByIndex(field.Index))
+
+		var changed []string
+		for _, d := range policy.Compare([]policy.Rule{rule}, nil, rule.Match, everyScope) {
+			changed = append(changed, d.Key)
+		}
+		want := []string{key}
+		if key == "capacity" || key == "max_parallel" {
+			key, want = "requirement", []string{"capacity", "requirement"}
+		}
+		require.Equal(t, want, changed, "Rule.%s needs a row in visitKeys", field.Name)
+		found := policy.Config{Rules: []policy.Rule{rule}}.ApplyRules(scope.Environment, []int{0})
+		require.Equal(t, policy.RulePath(0), found.From[key], field.Name)
+	}
+}
+
+func twoRules() policy.Config {
+	return policy.Config{Rules: []policy.Rule{
+		{MaxHold: time.Hour, Check: policy.CheckAllowed},
+		{Capacity: 3, Mode: lease.ModeLatest, MaxPriority: new(9)},
+	}}
+}
+
+// A lookup runs for each request. It allocates the map of origins, and their texts.
+func TestApplyRules_AllocatesNothingForAKey(t *testing.T) {
+	c := twoRules()
+	require.LessOrEqual(t, testing.AllocsPerRun(100, func() { c.ApplyRules(scope.Environment, []int{0, 1}) }), 4.0)
+}
+
+func BenchmarkApplyRules(b *testing.B) {
+	c := twoRules()
+	b.ReportAllocs()
+	for b.Loop() {
+		c.ApplyRules(scope.Environment, []int{0, 1})
+	}
+}
