@@ -21,11 +21,21 @@ type OperationRule struct {
 // Operation is how an operation of a tenant treats its keys; later rules override
 // earlier ones.
 func (c Config) Operation(tenant, operation string) idempotency.Policy {
-	p := idempotency.DefaultPolicy()
-	for _, r := range c.Operations {
+	var matching []int
+	for i, r := range c.Operations {
 		if scope.Match(r.Match, tenant+"/"+operation) {
-			p = r.applyTo(p)
+			matching = append(matching, i)
 		}
+	}
+	return c.ApplyOperations(matching)
+}
+
+// ApplyOperations is Operation for a caller that knows which rules match. It takes their positions in
+// Operations, in ascending order.
+func (c Config) ApplyOperations(positions []int) idempotency.Policy {
+	p := idempotency.DefaultPolicy()
+	for _, i := range positions {
+		p = c.Operations[i].applyTo(p)
 	}
 	return p
 }

@@ -40,11 +40,7 @@ func (x *policyIndex) findPolicy(s scope.Scope) policy.Found {
 }
 
 func (x *policyIndex) findOperationPolicy(tenant, operation string) idempotency.Policy {
-	var matching policy.Config
-	for _, i := range x.operations.Find(tenant + "/" + operation) {
-		matching.Operations = append(matching.Operations, x.config.Operations[i])
-	}
-	return matching.Operation(tenant, operation)
+	return x.config.ApplyOperations(x.operations.Find(tenant + "/" + operation))
 }
 
 // checkListed reads the whole list only for a rejection, which suggests an entry, or for a pattern that no entry covers.
