@@ -7,8 +7,6 @@ import (
 	"strings"
 
 	"github.com/go-viper/mapstructure/v2"
-	"github.com/knadh/koanf/providers/confmap"
-	"github.com/knadh/koanf/v2"
 	"github.com/spf13/pflag"
 
 	"github.com/forgeyard/concurrency/shared/textfile"
@@ -32,19 +30,10 @@ type Sources struct {
 // Load applies the sources to target, a pointer to a struct that holds the
 // defaults.
 func Load(target any, src Sources) error {
-	k, file := koanf.New("."), &source{name: src.Path}
-	if src.Path != "" {
-		text, err := textfile.Read(src.Path)
-		if err != nil {
-			return fmt.Errorf("read configuration: %w", err)
-		}
-		raw, err := file.parseYAML(text, reflect.TypeOf(target).Elem())
-		if err == nil {
-			err = k.Load(confmap.Provider(raw, ""), nil)
-		}
-		if err != nil {
-			return fmt.Errorf("read configuration %s: %w", src.Path, err)
-		}
+	file := &source{name: src.Path}
+	values, err := file.readValues(reflect.TypeOf(target).Elem())
+	if err != nil {
+		return err
 	}
 	known := leafTypesByPath(reflect.TypeOf(target).Elem(), "")
 	fromEnv, err := valuesFromEnv(known, src)
@@ -52,17 +41,73 @@ func Load(target any, src Sources) error {
 		return err
 	}
 	for _, layer := range []map[string]any{fromEnv, valuesFromFlags(known, src.Flags)} {
-		if err := k.Load(confmap.Provider(layer, "."), nil); err != nil {
-			return fmt.Errorf("read configuration: %w", err)
-		}
-		for path := range layer {
+		for path, value := range layer {
+			setByPath(values, path, value)
 			delete(file.fields, path) // the value is no longer that of the file
 		}
 	}
 	if src.Ineffective != nil {
 		file.findIneffective(src)
 	}
-	return file.decodeInto(target, k.Raw())
+	return file.decodeInto(target, values)
+}
+
+// readValues returns the values of the file for a target of type t. Without a file the map is empty.
+func (s *source) readValues(t reflect.Type) (map[string]any, error) {
+	values := map[string]any{}
+	if s.name == "" {
+		return values, nil
+	}
+	text, err := textfile.Read(s.name)
+	if err != nil {
+		return nil, fmt.Errorf("read configuration: %w", err)
+	}
+	raw, err := s.parseYAML(text, t)
+	if err != nil {
+		return nil, fmt.Errorf("read configuration %s: %w", s.name, err)
+	}
+	for key, value := range raw {
+		values[key] = withTextKeys(value)
+	}
+	return values, nil
+}
+
+// withTextKeys returns a value of YAML in which the keys of all sections are texts. YAML gives a section
+// another type if one of its keys reads as a number or a truth value.
+func withTextKeys(value any) any {
+	switch value := value.(type) {
+	case map[any]any:
+		section := make(map[string]any, len(value))
+		for key, below := range value {
+			section[fmt.Sprint(key)] = withTextKeys(below)
+		}
+		return section
+	case map[string]any:
+		for key, below := range value {
+			value[key] = withTextKeys(below)
+		}
+	case []any:
+		for i, element := range value {
+			value[i] = withTextKeys(element)
+		}
+	}
+	return value
+}
+
+// setByPath sets the value at a path such as session.ttl. It keeps the other keys of each section on the way,
+// and replaces what is no section.
+func setByPath(section map[string]any, path string, value any) {
+	key, rest, isNested := strings.Cut(path, ".")
+	if !isNested {
+		section[key] = value
+		return
+	}
+	below, isSection := section[key].(map[string]any)
+	if !isSection {
+		below = map[string]any{}
+		section[key] = below
+	}
+	setByPath(below, rest, value)
 }
 
 // Parse reads a YAML text over target, a pointer to a struct, by the rules of
