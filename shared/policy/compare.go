@@ -84,8 +84,10 @@ func exampleScopes(rules []Rule, pattern string) []scope.Scope {
 		texts = append(texts, parts...)
 		for i, a := range parts {
 			for _, b := range parts[:i] {
-				if pairs < maxPairs && strings.Contains(a, "*") && strings.Contains(b, "*") && scope.Overlap(a, b) {
-					texts, pairs = append(texts, patternMatchingBoth(a, b)), pairs+1
+				areBothPatterns := strings.Contains(a, "*") && strings.Contains(b, "*")
+				if pairs < maxPairs && areBothPatterns && scope.Overlap(a, b) {
+					texts = append(texts, patternMatchingBoth(a, b))
+					pairs++
 				}
 			}
 		}

@@ -125,7 +125,8 @@ func (r Rule) checkDelegation(out *problemList) {
 	out.addUnless(r.OnUncleanEnd == lease.FreeAfter,
 		"delegate", "%s: needs on_unclean_end: %s beside it, because a node that dies with an idle delegation must not block the scope", d, lease.FreeAfter)
 	need := r.effectiveRequirement()
-	out.addUnless((need == "" || need == lease.Exclusive) && r.Mode != lease.ModeAllowParallel && !strings.Contains(r.Match, "/device:"),
+	isExclusive := (need == "" || need == lease.Exclusive) && r.Mode != lease.ModeAllowParallel
+	out.addUnless(isExclusive && !strings.Contains(r.Match, "/device:"),
 		"delegate", "%s: is only for exclusive scopes that are no devices; remove it", d)
 	out.addUnless(r.MaxHold == 0 && r.Confine != ConfineRequired,
 		"delegate", "%s: cannot be used with max_hold or confine: required, which the authority applies to each grant; remove one of them", d)

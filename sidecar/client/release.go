@@ -184,7 +184,8 @@ func (c *Client) GiveBack(ctx context.Context, s scope.Scope, lineage string) (b
 
 // recordKeepResult reads from the last event of a release whether each scope is kept.
 func (h *Hold) recordKeepResult(r *pb.LocalReleaseRequest, last *pb.HoldEvent) error {
-	if h.request.GetKeepFor() == nil || !r.GetSucceeded() || r.GetNoWait() || r.GetHandOnTo() != "" {
+	asksForKeep := h.request.GetKeepFor() != nil && r.GetSucceeded() && r.GetHandOnTo() == ""
+	if !asksForKeep || r.GetNoWait() {
 		return nil
 	}
 	var first time.Time

@@ -199,7 +199,9 @@ func (j *Journal) enqueue(w *write) error {
 
 func (j *Journal) enqueueLocked(w *write) error {
 	earlier, known := j.index.get(w.effect.ID)
-	if w.done != nil && (known && earlier.State != effect.Unknown || !known && w.effect.Repeats > 0) {
+	isRunningOrSettled := known && earlier.State != effect.Unknown
+	isRetryOfSettled := !known && w.effect.Repeats > 0 // a settled effect leaves the index
+	if w.done != nil && (isRunningOrSettled || isRetryOfSettled) {
 		return ErrSettled
 	}
 	if j.closing {

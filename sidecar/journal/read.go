@@ -78,7 +78,13 @@ type Filter struct {
 }
 
 func (f Filter) matches(e effect.Effect) bool {
-	return (f.Scope == "" || e.Scope.String() == f.Scope) && (f.State == "" || e.State == f.State) && (!f.Left || !isSettled(e.State))
+	switch {
+	case f.Scope != "" && e.Scope.String() != f.Scope:
+		return false
+	case f.State != "" && e.State != f.State:
+		return false
+	}
+	return !f.Left || !isSettled(e.State)
 }
 
 // jsonFragments returns the byte strings that the JSON of every matching effect contains.

@@ -93,7 +93,8 @@ func listSetKeys(r any) (keys []string) {
 		if key == "capacity" || key == "max_parallel" {
 			key = "requirement" // each of the three replaces the others
 		}
-		if key != "match" && key != "why" && !value.IsZero() && !slices.Contains(keys, key) {
+		isPolicyKey := key != "match" && key != "why"
+		if isPolicyKey && !value.IsZero() && !slices.Contains(keys, key) {
 			keys = append(keys, key)
 		}
 	}
