@@ -191,7 +191,6 @@ var neededAbilities = Fields{
 // Side is one of the programs that serve requests.
 type Side string
 
-// The sides.
 const (
 	Authority Side = "authority"
 	Sidecar   Side = "sidecar"
@@ -203,7 +202,6 @@ type OutdatedError struct {
 	Unknown string // what it does not know
 }
 
-// Error implements error.
 func (e *OutdatedError) Error() string {
 	return fmt.Sprintf("this %s is too old: it does not know %s; upgrade the %s", e.Side, e.Unknown, e.Side)
 }

@@ -49,7 +49,6 @@ type checkedStream struct {
 	here Side
 }
 
-// RecvMsg implements grpc.ServerStream.
 func (c *checkedStream) RecvMsg(m any) error {
 	if err := c.ServerStream.RecvMsg(m); err != nil {
 		return err

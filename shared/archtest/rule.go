@@ -7,7 +7,6 @@ type Rule struct {
 	Check func(*Tree) []string // one text for each place that breaks it
 }
 
-// Rules lists all of them.
 func Rules() []Rule {
 	return []Rule{
 		{"layers", "shared is what both sides agree on; authority and sidecar meet on the wire only", checkLayerImports},

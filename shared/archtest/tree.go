@@ -31,7 +31,6 @@ type Package struct {
 	Files       []*File
 }
 
-// File is one source file.
 type File struct {
 	Path      string // inside the module
 	Test      bool

@@ -63,7 +63,6 @@ func replaceIndentTabs(text []byte) ([]byte, error) {
 	return chosen, nil // what is wrong with it is not its syntax
 }
 
-// decodeAllDocuments returns the values of all documents.
 func decodeAllDocuments(text []byte) (documents []any, valid bool) {
 	for d := yaml.NewDecoder(bytes.NewReader(text)); ; {
 		var document yaml.Node

@@ -52,10 +52,8 @@ func joinProblems(errs []error) error {
 	return new(joinedProblems(errs)) // a slice would make == on errors panic
 }
 
-// Unwrap returns all problems.
 func (j *joinedProblems) Unwrap() []error { return *j }
 
-// Error implements error.
 func (j *joinedProblems) Error() string {
 	var lines []string
 	for _, err := range (*j)[:min(len(*j), maxShownProblems)] {

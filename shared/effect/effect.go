@@ -7,7 +7,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// State is the state of an effect.
 type State string
 
 // The states of DESIGN 3.

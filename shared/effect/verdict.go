@@ -6,7 +6,6 @@ import "cmp"
 // over the general meaning of the status.
 type Verdict string
 
-// The verdicts.
 const (
 	VerdictDone     Verdict = "done"
 	VerdictNotBegun Verdict = "not-begun" // the provider did not execute the request, so its key is free
@@ -14,7 +13,6 @@ const (
 	VerdictUnknown  Verdict = "unknown"
 )
 
-// Verdicts lists every verdict.
 func Verdicts() []Verdict {
 	return []Verdict{VerdictDone, VerdictNotBegun, VerdictFailed, VerdictUnknown}
 }

@@ -37,7 +37,6 @@ const (
 // Reason refines Rejected and Lost in a word that programs can match.
 type Reason string
 
-// The reasons.
 const (
 	NoReason         Reason = ""
 	SessionUnknown   Reason = "session-unknown"

@@ -61,7 +61,6 @@ type InvalidError struct {
 	Allowed string
 }
 
-// Error implements error.
 func (e *InvalidError) Error() string {
 	return fmt.Sprintf("%s %.200q: %s", e.Field, e.Value, e.Allowed)
 }

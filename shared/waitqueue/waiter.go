@@ -136,7 +136,6 @@ type Ask struct {
 	GivenBackBy string `json:"given_back_by,omitempty"`
 }
 
-// State is the state of a waiter.
 type State string
 
 // The states of a waiter. Only Waiting is not final.

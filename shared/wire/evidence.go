@@ -10,14 +10,12 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
-// ToClosed converts.
 func ToClosed(r lease.Record) *pb.ClosedState {
 	return &pb.ClosedState{
 		Scope: r.Scope.String(), State: string(r.State), Epoch: uint64(r.Epoch), Reason: r.Reason, Forgotten: r.Forgotten,
 	}
 }
 
-// ToReported converts.
 func ToReported(e lease.Evidence) *pb.ReportedEffect {
 	out := &pb.ReportedEffect{Effect: ToEffect(e.Effect, e.Node), ReportedAt: ToTime(e.ReportedAt)}
 	if o := e.Observation; o != nil {
@@ -36,7 +34,6 @@ func FromResolutions(all []*pb.Resolution) []lease.Resolution {
 	return out
 }
 
-// FromClosed converts.
 func FromClosed(m *pb.ClosedState) (lease.Record, error) {
 	s, err := scope.Parse(m.GetScope())
 	if err != nil {
@@ -47,7 +44,6 @@ func FromClosed(m *pb.ClosedState) (lease.Record, error) {
 	}, nil
 }
 
-// FromReported converts.
 func FromReported(m *pb.ReportedEffect) (lease.Evidence, error) {
 	e, err := FromEffect(m.GetEffect())
 	if err != nil {
@@ -62,7 +58,6 @@ func FromReported(m *pb.ReportedEffect) (lease.Evidence, error) {
 	return out, nil
 }
 
-// ToResolutions converts.
 func ToResolutions(all []lease.Resolution) []*pb.Resolution {
 	var out []*pb.Resolution
 	for _, r := range all {
@@ -80,7 +75,6 @@ func ToEffects(all []effect.Effect, node string) []*pb.Effect {
 	return out
 }
 
-// FromEffects converts.
 func FromEffects(all []*pb.Effect) ([]effect.Effect, error) {
 	var out []effect.Effect
 	for _, m := range all {

@@ -19,7 +19,6 @@ func FromVersion(v *pb.SetVersion) lease.SetVersion {
 	return lease.SetVersion{Generation: epoch.Generation(v.GetGeneration()), Version: v.GetVersion()}
 }
 
-// FromHolder converts.
 func FromHolder(h *pb.Holder) lease.Holder {
 	return lease.Holder{Kind: lease.HolderKind(h.GetKind()), ID: h.GetId()}
 }
@@ -115,7 +114,6 @@ func FromAnswer(m *pb.Answer) (lease.Answer, error) {
 	return a, nil
 }
 
-// FromEffect converts.
 func FromEffect(m *pb.Effect) (effect.Effect, error) {
 	s, err := scope.Parse(m.GetScope())
 	if err != nil {

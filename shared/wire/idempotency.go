@@ -8,17 +8,14 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// ToKey converts.
 func ToKey(n idempotency.Name) *pb.IdempotencyKey {
 	return &pb.IdempotencyKey{Tenant: n.Tenant, Operation: n.Operation, Subject: n.Subject, Key: n.Key}
 }
 
-// ToKeyAnswer converts.
 func ToKeyAnswer(a idempotency.Answer) *pb.IdempotencyAnswer {
 	return &pb.IdempotencyAnswer{Code: string(a.Code), Reason: string(a.Reason), Detail: a.Detail, Site: a.Site, Record: ToKeyRecord(a.Record)}
 }
 
-// FromKeyAnswer converts.
 func FromKeyAnswer(m *pb.IdempotencyAnswer) (idempotency.Answer, error) {
 	a := idempotency.Answer{Code: idempotency.Code(m.GetCode()), Reason: lease.Reason(m.GetReason()), Detail: m.GetDetail(), Site: m.GetSite()}
 	if m.GetRecord() == nil {

@@ -44,7 +44,6 @@ func FromHealthReport(m *pb.HealthReport) nodehealth.Report {
 	return out
 }
 
-// ToNodeHealth converts.
 func ToNodeHealth(s nodehealth.Status) *pb.NodeHealth {
 	out := &pb.NodeHealth{Condition: string(s.Condition), Place: s.Place, Host: s.Host, Address: s.Address, ClockAhead: optionalDurationToProto(s.ClockAhead)}
 	if s.Condition != nodehealth.Stopped {

@@ -18,7 +18,6 @@ func ToReservation(r *reservation.Reservation) *pb.Reservation {
 	}
 }
 
-// ToTakers converts.
 func ToTakers(takers []reservation.Taker) []*pb.Taker {
 	var out []*pb.Taker
 	for _, t := range takers {

@@ -15,12 +15,10 @@ import (
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
-// ToVersion converts.
 func ToVersion(v lease.SetVersion) *pb.SetVersion {
 	return &pb.SetVersion{Generation: uint32(v.Generation), Version: v.Version}
 }
 
-// ToHolder converts.
 func ToHolder(h lease.Holder) *pb.Holder { return &pb.Holder{Kind: string(h.Kind), Id: h.ID} }
 
 // ToSuperseding returns the holder that SupersededBy names; nil without one.

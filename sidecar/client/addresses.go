@@ -58,7 +58,6 @@ type fencedTransport struct {
 // errReplayed guards against net/http sending a body twice.
 var errReplayed = errors.New("client: request body was read twice")
 
-// RoundTrip implements http.RoundTripper.
 func (t *fencedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	if err := t.hold.ctx.Err(); err != nil {
 		return nil, fmt.Errorf("hold on %s has ended: %w", t.hold.scope, context.Cause(t.hold.ctx))

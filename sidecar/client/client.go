@@ -190,7 +190,6 @@ func toCallError(ctx context.Context, err error) error {
 // timeoutError is an ErrUnreachable that also matches context.DeadlineExceeded.
 type timeoutError struct{ error }
 
-// Unwrap implements errors.
 func (e *timeoutError) Unwrap() []error { return []error{e.error, context.DeadlineExceeded} }
 
 // toClientError converts a gRPC or connection error to the errors of this package.

@@ -45,7 +45,6 @@ type BusyError struct {
 	Cause   string // as in RefusedError. A scope that has a holder can be frozen too, for example
 }
 
-// Error implements error.
 func (e *BusyError) Error() string {
 	h := e.Holder
 	if h.Holder.Kind == lease.HolderPipeline {
@@ -78,7 +77,6 @@ type RefusedError struct {
 	Cause string
 }
 
-// Error implements error.
 func (e *RefusedError) Error() string {
 	text := e.Detail
 	if !e.detailNamesReason() {
@@ -100,7 +98,6 @@ type SupersededError struct {
 	MayCleanUp bool
 }
 
-// Error implements error.
 func (e *SupersededError) Error() string {
 	if e.MayCleanUp {
 		return plaintext.Visible(fmt.Sprintf("%s is superseded by %s: clean up, and release the scope", e.Scope, lease.HolderOf(e.By)))
@@ -119,7 +116,6 @@ type LostError struct {
 	Cause     string         // a value of lease.EndReason if the authority has ended the lease: force-released, max-hold, ...
 }
 
-// Error implements error.
 func (e *LostError) Error() string {
 	text := fmt.Sprintf("%s with epoch %d was lost: %s", e.Scope, e.Epoch, e.Reason)
 	if e.Reason == string(ownership.Moved) { // the detail is "to site west"
@@ -141,7 +137,6 @@ type RunningError struct {
 	Since   time.Time
 }
 
-// Error implements error.
 func (e *RunningError) Error() string {
 	return plaintext.Visible(fmt.Sprintf("%s: node %s has been executing it since %s (attempt %s)", e.Key, e.Node, e.Since.Format("15:04:05 MST"), e.Attempt))
 }
@@ -152,7 +147,6 @@ type ConflictError struct {
 	Detail string
 }
 
-// Error implements error.
 func (e *ConflictError) Error() string {
 	return plaintext.Visible(fmt.Sprintf("%s: %s", e.Key, e.Detail))
 }
@@ -166,7 +160,6 @@ type UnknownError struct {
 	Why     string
 }
 
-// Error implements error.
 func (e *UnknownError) Error() string {
 	return plaintext.Visible(fmt.Sprintf("%s: the outcome of attempt %s on node %s is unknown (%s); check the service before you retry, then use `forgeyard idempotency resolve %s`",
 		e.Key, e.Attempt, e.Node, e.Why, e.Attempt))
@@ -176,17 +169,14 @@ func (e *UnknownError) Error() string {
 // to Once returns it, and every retry of the request then gets the same error.
 type FailedError struct{ Ref string }
 
-// Error implements error.
 func (e *FailedError) Error() string { return plaintext.Visible("it failed: " + e.Ref) }
 
 // NothingDoneError is returned by the function given to Once when it has changed
 // nothing. A retry may then execute the request.
 type NothingDoneError struct{ Cause error }
 
-// Error implements error.
 func (e *NothingDoneError) Error() string { return "nothing was done: " + e.Cause.Error() }
 
-// Unwrap implements errors.
 func (e *NothingDoneError) Unwrap() error { return e.Cause }
 
 // OtherSiteError is returned for a scope or an idempotency key that belongs to another site than
@@ -196,10 +186,8 @@ type OtherSiteError struct {
 	Refusal *RefusedError
 }
 
-// Error implements error.
 func (e *OtherSiteError) Error() string { return plaintext.Visible(e.Refusal.Detail) }
 
-// Unwrap implements errors.
 func (e *OtherSiteError) Unwrap() error { return e.Refusal }
 
 // withSite returns the refusal, as an *OtherSiteError if it has come with the name of a site.

@@ -285,7 +285,6 @@ func (p Part) lastEvent() *pb.HoldEvent {
 	return nil
 }
 
-// Scope returns the scope.
 func (p Part) Scope() scope.Scope { return p.scope }
 
 // Token returns the fencing token. Send it with every write that does not go through the

@@ -24,10 +24,8 @@ var ErrFull = errors.New("journal: the disk is full; no effect is admitted until
 // by now or another attempt runs.
 var ErrSettled = errors.New("journal: the outcome of the effect is known already")
 
-// ErrClosed says that the journal was closed.
 var ErrClosed = errors.New("journal: closed")
 
-// Config is what a Journal needs.
 type Config struct {
 	Path       string // of the store; the log has the suffix ".wal"
 	Clock      clock.Clock

@@ -51,7 +51,6 @@ func (j *Journal) Find(scope, provider, key string) (effect.Effect, bool) {
 	return j.failOnReadError(j.store.findByKey(k))
 }
 
-// Get returns one effect.
 func (j *Journal) Get(id string) (effect.Effect, bool) {
 	j.mu.Lock()
 	e, ok := j.index.get(id)

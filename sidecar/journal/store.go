@@ -176,7 +176,6 @@ func pruneBucket(tx *bbolt.Tx, order string, n *uint64, keep int, before time.Ti
 	return dropped, nil
 }
 
-// readEffect reads one effect.
 func readEffect(tx *bbolt.Tx, id []byte) (e effect.Effect, ok bool, err error) {
 	text := tx.Bucket([]byte(bucketEffects)).Get(id)
 	if text == nil {

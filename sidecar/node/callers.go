@@ -165,7 +165,6 @@ type CommandIDError struct {
 	Scope     string // the first one of that request
 }
 
-// Error implements error.
 func (e *CommandIDError) Error() string {
 	return "command_id " + e.CommandID + ": names another request already, for " + e.Scope + "; use a new ULID"
 }

@@ -126,7 +126,6 @@ type MalformedError struct {
 	Reason ownership.Reason // for programs; empty: ownership.Refused
 }
 
-// Error implements error.
 func (e *MalformedError) Error() string { return "authority: " + e.Detail }
 
 func (r *Reply) isMalformed() bool {

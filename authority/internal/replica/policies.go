@@ -34,10 +34,8 @@ func (p *Policies) storeConfig(c policy.Config) {
 	p.current.Store(newPolicyIndex(c))
 }
 
-// HasDelegated implements coordinator.Policies.
 func (p *Policies) HasDelegated() bool { return p.hasDelegated.Load() }
 
-// Find implements coordinator.Policies.
 func (p *Policies) Find(s scope.Scope) policy.Found {
 	f := p.current.Load().findPolicy(s)
 	if f.Policy.LockDelay < p.timing.LockDelay {
@@ -49,7 +47,6 @@ func (p *Policies) Find(s scope.Scope) policy.Found {
 	return f
 }
 
-// Operation implements coordinator.Policies.
 func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
 	return p.current.Load().findOperationPolicy(tenant, operation)
 }
@@ -57,12 +54,10 @@ func (p *Policies) Operation(tenant, operation string) idempotency.Policy {
 // Rules implements coordinator.Policies. The caller must not change them.
 func (p *Policies) Rules() []policy.Rule { return p.current.Load().config.Rules }
 
-// CheckListed implements coordinator.Policies.
 func (p *Policies) CheckListed(pattern string, mayShow func(entry string) bool) error {
 	return p.current.Load().checkListed(pattern, mayShow)
 }
 
-// LongestDelay implements coordinator.Policies.
 func (p *Policies) LongestDelay() time.Duration {
 	longest := p.timing.LockDelay
 	for _, r := range p.Rules() {

@@ -63,7 +63,6 @@ func (m *machine) sleep(ctx context.Context, d time.Duration) bool {
 	}
 }
 
-// timer implements clock.Timer.
 type timer struct {
 	m     *machine
 	c     chan time.Time

@@ -85,7 +85,6 @@ func fetchAbilities(ctx context.Context, conn grpc.ClientConnInterface) ([]strin
 	return st.GetAbilities(), err
 }
 
-// Close closes the connection.
 func (a *Authority) Close() error { return a.conn.Close() }
 
 // NodeAlive reports whether a node of this name has a live session. It asks the authority.
@@ -107,10 +106,8 @@ func (c config) checkRequiredFields(file string) error {
 // bearer adds the token to each call; only over TLS.
 type bearer string
 
-// GetRequestMetadata implements credentials.PerRPCCredentials.
 func (b bearer) GetRequestMetadata(context.Context, ...string) (map[string]string, error) {
 	return map[string]string{"authorization": "Bearer " + string(b)}, nil
 }
 
-// RequireTransportSecurity implements credentials.PerRPCCredentials.
 func (bearer) RequireTransportSecurity() bool { return true }

@@ -113,7 +113,6 @@ type FailedError struct {
 	Left []error // what could not be undone, and ends by itself
 }
 
-// Error implements error.
 func (e *FailedError) Error() string {
 	text := fmt.Sprintf("%s: %s", e.Step, e.Err)
 	for _, left := range e.Left {

@@ -25,7 +25,6 @@ type Declared interface {
 	Abandon(id string)
 }
 
-// BeginEffect implements pb.LocalServiceServer.
 func (v *service) BeginEffect(ctx context.Context, r *pb.BeginEffectRequest) (*pb.BeginEffectResponse, error) {
 	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {

@@ -25,7 +25,6 @@ import (
 // inputError names the field, the value and what is allowed.
 type inputError struct{ field, value, allowed string }
 
-// Error implements error.
 func (e *inputError) Error() string { return fmt.Sprintf("%s %q: %s", e.field, e.value, e.allowed) }
 
 // refusedError carries the last event of a request that was not granted.

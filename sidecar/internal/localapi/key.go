@@ -51,7 +51,6 @@ func parseKeyAndDigest(m keyRequest) (idempotency.Name, idempotency.Digest, erro
 	return name, digest, err
 }
 
-// BeginKey implements pb.LocalServiceServer.
 func (v *service) BeginKey(ctx context.Context, r *pb.BeginKeyRequest) (*pb.BeginKeyResponse, error) {
 	a, err := v.traceKeyCall(ctx, tracing.IdempotencyCheck, r, func(ctx context.Context) (idempotency.Answer, error) { return v.beginKey(ctx, r) })
 	if err != nil {
@@ -149,7 +148,6 @@ func (s *Server) awaitHoldEnd(secret string) error {
 	return cmp.Or(err, s.root.Err())
 }
 
-// CompleteKey implements pb.LocalServiceServer.
 func (v *service) CompleteKey(ctx context.Context, r *pb.CompleteKeyRequest) (*pb.CompleteKeyResponse, error) {
 	a, err := v.traceKeyCall(ctx, tracing.IdempotencyRecord, r, func(ctx context.Context) (idempotency.Answer, error) { return v.completeKey(ctx, r) })
 	if err != nil {
@@ -181,7 +179,6 @@ func (v *service) completeKey(ctx context.Context, r *pb.CompleteKeyRequest) (id
 // notAttemptOwnerError says who may complete an attempt.
 type notAttemptOwnerError struct{ attempt, whose string }
 
-// Error implements error.
 func (e *notAttemptOwnerError) Error() string {
 	return "attempt " + e.attempt + " is completed by " + e.whose
 }
@@ -198,7 +195,6 @@ func checkMayComplete(p Peer, b once.Bound, holdKey string) error {
 	return nil
 }
 
-// InspectKey implements pb.LocalServiceServer.
 func (v *service) InspectKey(ctx context.Context, r *pb.InspectKeyRequest) (*pb.InspectKeyResponse, error) {
 	name, digest, err := parseKeyAndDigest(r)
 	if err != nil {

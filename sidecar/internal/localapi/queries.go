@@ -26,7 +26,6 @@ type requestService struct {
 	running chan struct{} // one query at a time, because heartbeats share its stream to the authority
 }
 
-// Explain implements pb.RequestServiceServer.
 func (v requestService) Explain(ctx context.Context, r *pb.ExplainRequest) (*pb.ExplainResponse, error) {
 	if _, err := peerFromContext(ctx); err != nil {
 		return nil, toStatus(err)

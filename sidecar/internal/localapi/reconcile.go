@@ -26,7 +26,6 @@ const (
 	authorityTimeout    = 5 * time.Second // for any response of the authority
 )
 
-// Evidence implements pb.LocalServiceServer.
 func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.EvidenceResponse, error) {
 	if _, err := peerFromContext(ctx); err != nil {
 		return nil, toStatus(err)
@@ -90,12 +89,10 @@ type unresolvedError struct {
 	answer lease.Answer
 }
 
-// Error implements error.
 func (e *unresolvedError) Error() string {
 	return fmt.Sprintf("%s was not resolved: %s: %s", e.scope, e.answer.Reason, e.answer.Detail)
 }
 
-// WatchBlocked implements pb.LocalServiceServer.
 func (v *service) WatchBlocked(r *pb.WatchBlockedRequest, stream grpc.ServerStreamingServer[pb.WatchBlockedResponse]) error {
 	return toStatus(v.watchBlocked(stream.Context(), r.GetKinds(), stream.Send))
 }

@@ -31,7 +31,6 @@ func withUncancellableRelease(calls http.Handler) http.Handler {
 // listener accepts connections that are read to their end.
 type listener struct{ net.Listener }
 
-// Accept implements net.Listener.
 func (l listener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
 	if unix, ok := conn.(*net.UnixConn); ok {
@@ -44,7 +43,6 @@ func (l listener) Accept() (net.Conn, error) {
 // close it at the first failed write, before the last request is read.
 type epipeIgnoringConn struct{ *net.UnixConn }
 
-// Write implements net.Conn.
 func (c epipeIgnoringConn) Write(text []byte) (int, error) {
 	n, err := c.UnixConn.Write(text)
 	if errors.Is(err, syscall.EPIPE) {

@@ -257,7 +257,6 @@ func (v *service) parseSelector(text string) (a node.Ask, err error) {
 	return a, err
 }
 
-// TakeOffline implements pb.HeldDeviceServiceServer.
 func (v *service) TakeOffline(ctx context.Context, r *pb.TakeOfflineRequest) (*pb.TakeOfflineResponse, error) {
 	reason := strings.TrimSpace(r.GetReason())
 	if reason == "" {
@@ -290,7 +289,6 @@ func checkKeep(m node.Manner) error {
 	return nil
 }
 
-// GiveBack implements pb.HoldServiceServer.
 func (v *service) GiveBack(ctx context.Context, r *pb.GiveBackRequest) (*pb.GiveBackResponse, error) {
 	s, err := scope.Parse(r.GetScope())
 	if err != nil {

@@ -83,7 +83,6 @@ type Effects interface {
 	AppendOutcomes()
 }
 
-// Config is what a Server needs.
 type Config struct {
 	Node      string
 	Software  string
@@ -135,7 +134,6 @@ type Server struct {
 	namespace uint64 // of the network of this process
 }
 
-// New returns a Server.
 func New(cfg Config) *Server { return &Server{cfg: cfg, namespace: jobnet.Namespace()} }
 
 // Listen makes the socket with mode 0600. A stale socket is

@@ -203,7 +203,6 @@ func (v *service) findCallerHold(ctx context.Context, text string) (ownership.Ke
 	return key, held, err
 }
 
-// Release implements pb.LocalServiceServer.
 func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.HoldEvent, error) {
 	if id := r.GetHandOnTo(); id != "" {
 		if _, err := ulid.ParseStrict(id); err != nil {
@@ -235,7 +234,6 @@ func (v *service) Release(ctx context.Context, r *pb.LocalReleaseRequest) (*pb.H
 	return v.noticeToEvent(n), nil
 }
 
-// Claim implements pb.HoldServiceServer.
 func (v *service) Claim(ctx context.Context, r *pb.LocalClaimRequest) (*pb.LocalClaimResponse, error) {
 	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err == nil {
@@ -247,7 +245,6 @@ func (v *service) Claim(ctx context.Context, r *pb.LocalClaimRequest) (*pb.Local
 	return &pb.LocalClaimResponse{}, nil
 }
 
-// Settle implements pb.LocalServiceServer.
 func (v *service) Settle(ctx context.Context, r *pb.LocalSettleRequest) (*pb.HoldEvent, error) {
 	key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {
@@ -260,7 +257,6 @@ func (v *service) Settle(ctx context.Context, r *pb.LocalSettleRequest) (*pb.Hol
 	return v.noticeToEvent(n), nil
 }
 
-// Status implements pb.LocalServiceServer.
 func (v *service) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusResponse, error) {
 	peer, err := peerFromContext(ctx)
 	if err != nil {
@@ -273,7 +269,6 @@ func (v *service) Status(ctx context.Context, _ *pb.StatusRequest) (*pb.StatusRe
 	return v.buildStatus(peer, held), nil
 }
 
-// Watch implements pb.LocalServiceServer.
 func (v *service) Watch(r *pb.WatchRequest, stream grpc.ServerStreamingServer[pb.HoldEvent]) error {
 	return toStatus(v.streamHoldEvents(stream.Context(), r, stream.Send))
 }
@@ -298,7 +293,6 @@ func (v *service) streamHoldEvents(ctx context.Context, r *pb.WatchRequest, send
 	return ctx.Err()
 }
 
-// Effects implements pb.LocalServiceServer.
 func (v *service) Effects(ctx context.Context, r *pb.EffectsRequest) (*pb.EffectsResponse, error) {
 	if _, err := peerFromContext(ctx); err != nil {
 		return nil, toStatus(err)
@@ -341,7 +335,6 @@ func checkEffectsRequest(r *pb.EffectsRequest) (int, error) {
 	return limit, nil
 }
 
-// Detach implements pb.HoldServiceServer.
 func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachResponse, error) {
 	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
 	if err != nil {

@@ -155,7 +155,6 @@ type observedTLS struct {
 	untrusted atomic.Pointer[tls.CertificateVerificationError]
 }
 
-// ClientHandshake implements credentials.TransportCredentials.
 func (o *observedTLS) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
 	conn, info, err := o.TransportCredentials.ClientHandshake(ctx, authority, raw)
 	if untrusted, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
@@ -170,10 +169,8 @@ type callError struct {
 	cause error
 }
 
-// Error implements error.
 func (e *callError) Error() string { return e.text }
 
-// Unwrap returns the status.
 func (e *callError) Unwrap() error { return e.cause }
 
 // connectionCause finds the cause in gRPC's text about a connection that was never ready.

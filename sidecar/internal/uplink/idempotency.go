@@ -17,13 +17,11 @@ import (
 
 var _ once.Authority = (*Uplink)(nil)
 
-// Connected implements once.Authority.
 func (u *Uplink) Connected(ctx context.Context) error {
 	_, err := u.awaitConn(ctx, true)
 	return err
 }
 
-// Raised implements once.Authority.
 func (u *Uplink) Raised(ctx context.Context, above epoch.Generation) (epoch.Generation, error) {
 	for {
 		u.mu.Lock()
@@ -50,14 +48,12 @@ func (u *Uplink) recordGeneration(v *pb.SetVersion) {
 	}
 }
 
-// BeginKey implements once.Authority.
 func (u *Uplink) BeginKey(ctx context.Context, r idempotency.BeginRequest) (idempotency.Answer, error) {
 	return u.sendKeyRequestWithRetry(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Begin{Begin: &pb.BeginAttempt{Attempt: r.Attempt, Running: r.Running, RetryFailed: r.RetryFailed, Lineage: r.Lineage}}
 	})
 }
 
-// CompleteKey implements once.Authority.
 func (u *Uplink) CompleteKey(ctx context.Context, r idempotency.CompleteRequest) (idempotency.Answer, error) {
 	return u.sendKeyRequestWithRetry(ctx, r.Caller, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Complete{Complete: &pb.CompleteAttempt{
@@ -66,7 +62,6 @@ func (u *Uplink) CompleteKey(ctx context.Context, r idempotency.CompleteRequest)
 	})
 }
 
-// InspectKey implements once.Authority.
 func (u *Uplink) InspectKey(ctx context.Context, r idempotency.Caller) (idempotency.Answer, error) {
 	return u.sendKeyRequestWithRetry(ctx, r, func(m *pb.IdempotencyRequest) {
 		m.Action = &pb.IdempotencyRequest_Inspect{Inspect: &pb.InspectAttempt{}}

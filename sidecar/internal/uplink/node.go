@@ -52,13 +52,11 @@ func serveNodeService(t *tunnel.Tunnel, cfg Config) (stop func()) {
 	return srv.Stop
 }
 
-// Nudge implements pb.NodeServiceServer.
 func (s *nodeServer) Nudge(_ context.Context, r *pb.NudgeRequest) (*pb.NudgeResponse, error) {
 	s.cfg.Registrar.Nudged(wire.FromVersion(r.GetVersion()))
 	return &pb.NudgeResponse{}, nil
 }
 
-// Wake implements pb.NodeServiceServer.
 func (s *nodeServer) Wake(context.Context, *pb.WakeRequest) (*pb.WakeResponse, error) {
 	if s.cfg.Woken != nil {
 		s.cfg.Woken()
@@ -66,7 +64,6 @@ func (s *nodeServer) Wake(context.Context, *pb.WakeRequest) (*pb.WakeResponse, e
 	return &pb.WakeResponse{}, nil
 }
 
-// Inspect implements pb.NodeServiceServer.
 func (s *nodeServer) Inspect(_ context.Context, r *pb.InspectRequest) (*pb.InspectResponse, error) {
 	limit := int(r.GetEffectLimit())
 	if limit <= 0 {

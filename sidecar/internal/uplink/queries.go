@@ -34,7 +34,6 @@ func (u *Uplink) sendQuery(ctx context.Context, f *pb.UpFrame) (*pb.DownFrame, e
 	return down, nil
 }
 
-// Confirm implements keeper.Link.
 func (u *Uplink) Confirm(ctx context.Context, c node.Confirmation) (lease.Answer, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Confirm{Confirm: &pb.Confirm{
 		Session: c.Session, Nonce: c.Nonce, Lease: codec.ToRef(c.Lease), Effect: wire.ToEffect(c.Effect, u.cfg.Node),

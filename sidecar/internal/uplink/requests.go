@@ -104,7 +104,6 @@ func (u *Uplink) sendRegistration(ctx context.Context, c *conn, msg *pb.Register
 	return a, nil
 }
 
-// Heartbeat implements keeper.Link.
 func (u *Uplink) Heartbeat(ctx context.Context, b node.Beat) (node.BeatAnswer, error) {
 	c, err := u.awaitConn(ctx, false)
 	if err != nil {

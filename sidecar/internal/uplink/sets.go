@@ -14,7 +14,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// FetchSet implements keeper.Link.
 func (u *Uplink) FetchSet(ctx context.Context, session, nonce string, known, requests []string) (node.Set, error) {
 	c, err := u.awaitConn(ctx, false)
 	if err != nil {
@@ -81,7 +80,6 @@ func fromSet(m *pb.LeaseSet) (node.Set, error) {
 	return set, nil
 }
 
-// Waiting implements keeper.Link.
 func (u *Uplink) Waiting(ctx context.Context, request string) (node.Standing, error) {
 	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_Waiting{Waiting: &pb.WaitingQuery{Request: request}}})
 	if err != nil {

@@ -105,10 +105,8 @@ type overloadError struct {
 	retryAfter time.Duration
 }
 
-// Error implements error.
 func (e *overloadError) Error() string { return e.cause.Error() }
 
-// Unwrap implements errors.
 func (e *overloadError) Unwrap() error { return e.cause }
 
 // maxRetryAfter bounds the delay that a replica may ask for.

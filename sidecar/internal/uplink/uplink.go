@@ -65,7 +65,6 @@ type ResetHook struct {
 	Heals bool   // it retries a failed reset, and checks idle devices
 }
 
-// Config is what an Uplink needs.
 type Config struct {
 	Addresses  []string // host:port of the authority's node listener, at least one
 	Credential Credential
@@ -197,7 +196,6 @@ func plainReason(err error) string {
 // registrationRefusedError says that the authority has rejected this node, or told it to wait.
 type registrationRefusedError struct{ answer lease.Answer }
 
-// Error implements error.
 func (e *registrationRefusedError) Error() string {
 	return fmt.Sprintf("register: %s (%s): %s", e.answer.Code, e.answer.Reason, e.answer.Detail)
 }

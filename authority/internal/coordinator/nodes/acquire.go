@@ -81,7 +81,6 @@ func (c *Coordinator) Acquire(ctx context.Context, caller Caller, r Acquisition)
 	return c.Run(ctx, c.PlanAcquire(caller, r))
 }
 
-// PlanAcquire prepares Acquire.
 func (c *Coordinator) PlanAcquire(caller Caller, r Acquisition) Plan {
 	if r.Purpose == "" {
 		r.Purpose = lease.Work

@@ -141,7 +141,6 @@ func toCancel(c node.CancelCommand) *pb.Cancel {
 	return out
 }
 
-// ToRef converts the name of a lease.
 func ToRef(r node.LeaseRef) *pb.LeaseRef {
 	return &pb.LeaseRef{Scope: r.Scope.String(), Lease: r.Lease, Epoch: r.Epoch}
 }

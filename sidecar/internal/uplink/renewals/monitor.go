@@ -16,7 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Config is what a Monitor needs.
 type Config struct {
 	Place, Host string
 	Budget      lease.Budget

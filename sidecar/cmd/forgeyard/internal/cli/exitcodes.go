@@ -50,7 +50,6 @@ func ExitTable() string {
 	return strings.Join(lines, "\n")
 }
 
-// CodeOf is the exit code of an error.
 func CodeOf(err error) int {
 	var exit *ExitError
 	if errors.As(err, &exit) {
@@ -66,5 +65,4 @@ type ExitError struct {
 	Die  func() // if set, it may end the process by a signal after the text is printed
 }
 
-// Error implements error.
 func (e *ExitError) Error() string { return e.Text }

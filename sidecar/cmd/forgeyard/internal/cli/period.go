@@ -19,7 +19,6 @@ type Period struct {
 
 var _ pflag.Value = (*Period)(nil)
 
-// Set implements pflag.Value.
 func (s *Period) Set(text string) error {
 	d, err := moment.Duration(text)
 	if err != nil {
@@ -32,7 +31,6 @@ func (s *Period) Set(text string) error {
 	return nil
 }
 
-// String implements pflag.Value.
 func (s *Period) String() string {
 	if !s.Given {
 		return ""
@@ -40,5 +38,4 @@ func (s *Period) String() string {
 	return s.Time.String()
 }
 
-// Type implements pflag.Value.
 func (s *Period) Type() string { return "duration" }

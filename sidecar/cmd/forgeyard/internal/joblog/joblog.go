@@ -61,7 +61,6 @@ func (l Log) Begin(title string, now time.Time) *Group {
 	return g
 }
 
-// End ends the group.
 func (g *Group) End(now time.Time) {
 	if g.log.system == github {
 		fmt.Fprintln(g.log.out, "::endgroup::")

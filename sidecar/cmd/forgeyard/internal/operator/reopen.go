@@ -25,7 +25,6 @@ import (
 // maxScopesPerReopen is how many scopes the authority takes in one request.
 const maxScopesPerReopen = 1000
 
-// reopenRun is one run of `reopen`.
 type reopenRun struct {
 	seen, epoch, closedBefore  string
 	effects, outcomes, without []string

@@ -59,7 +59,6 @@ type retryingConn struct {
 	app *cli.App
 }
 
-// Invoke implements grpc.ClientConnInterface.
 func (p retryingConn) Invoke(ctx context.Context, method string, request, answer any, opts ...grpc.CallOption) error {
 	for try := 1; ; try++ {
 		err := p.ClientConnInterface.Invoke(ctx, method, request, answer, opts...)

@@ -55,7 +55,6 @@ type triedError struct {
 	tried string // for the end of the message
 }
 
-// Unwrap implements errors.
 func (e *triedError) Unwrap() error { return e.error }
 
 // Do calls send until a sidecar decides the request, and returns its last error. If send returns an

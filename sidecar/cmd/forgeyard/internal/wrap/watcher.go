@@ -329,7 +329,6 @@ type UnconfirmedError struct {
 	scope, epoch, Reason, what, detail string
 }
 
-// Error implements error.
 func (e *UnconfirmedError) Error() string {
 	return fmt.Sprintf("%s with epoch %s %s (%s): the command got TERM before the hard deadline, and has ended", e.scope, e.epoch, e.what, e.detail)
 }

@@ -124,7 +124,6 @@ func (c *pipelineConfig) listNeededJobs(job string, stage func(string) int) (nee
 	return needed, firstOpenStage
 }
 
-// stagePositions returns the position of each stage.
 func (c *pipelineConfig) stagePositions() map[string]int {
 	names := c.resolveValue("stages").Texts()
 	if len(names) == 0 {

@@ -161,7 +161,6 @@ func (r *reader) addRegionLock(at plan.Place, l plan.Lock, in region) {
 	r.plan.AddSpan(s, []plan.Member{{Repeats: true}})
 }
 
-// readDisableConcurrentBuilds reads disableConcurrentBuilds.
 func (r *reader) readDisableConcurrentBuilds(c call) {
 	at, job := c.name.at, plan.Variable("JOB_NAME")
 	w := plan.Want{Name: plan.Name{Type: "job", Parts: []plan.Value{job}}, At: at, Setting: "disableConcurrentBuilds"}

@@ -11,7 +11,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/convert/plan"
 )
 
-// readLockStep reads the step `lock`.
 func (r *reader) readLockStep(c call, in region) error {
 	at, arguments := c.name.at, parseNamedArguments(c.arguments, "resource")
 	wants, err := r.readLockScopes(at, arguments)

@@ -20,7 +20,6 @@ const (
 	Jenkins   System = "jenkins"
 )
 
-// Systems lists all of them.
 func Systems() []System { return []System{GitHub, GitLab, Buildkite, Azure, Jenkins} }
 
 // scopeKind is the kind of the system's scopes. Names of workflow groups ignore case, as GitHub does.

@@ -203,7 +203,6 @@ type checkError struct {
 	temporary bool // the check has not started, and a retry may help
 }
 
-// Error implements error.
 func (e *checkError) Error() string {
 	return fmt.Sprintf("--check has not reopened %s: %s", e.scope, e.why)
 }

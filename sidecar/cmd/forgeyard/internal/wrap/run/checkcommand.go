@@ -103,7 +103,6 @@ func openCheckFiles(evidence *pb.Evidence, to io.Writer) (files []*os.File, clos
 // ignoreWriteErrors keeps a closed log from ending the check.
 type ignoreWriteErrors struct{ to io.Writer }
 
-// Write implements io.Writer.
 func (w ignoreWriteErrors) Write(p []byte) (int, error) {
 	_, _ = w.to.Write(p)
 	return len(p), nil
@@ -136,7 +135,6 @@ func newCheckOutput(evidence *pb.Evidence) *checkOutput {
 	return o
 }
 
-// Write implements io.Writer.
 func (o *checkOutput) Write(p []byte) (int, error) {
 	o.text = appendToTail(o.text, p)
 	for part := range bytes.Lines(p) {

@@ -160,7 +160,6 @@ func (p *waitProgress) formatHeldDuration() string {
 	return text
 }
 
-// describeWaitReason returns the reason for which a request waits.
 func describeWaitReason(e client.Event, a scopeRequest) string {
 	switch {
 	case e.Place.ParkedFor == lease.ScopeBlocked && len(a.scopes) == 1:

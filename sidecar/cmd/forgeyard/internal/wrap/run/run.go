@@ -105,7 +105,6 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 	return r, nil
 }
 
-// acquireRunRelease acquires the scope, runs the command, and releases the scope.
 func (r *scopeRun) acquireRunRelease(ctx context.Context) error {
 	signals := make(chan os.Signal, 8)
 	signal.Notify(signals, supervise.Signals()...)
