@@ -177,6 +177,7 @@ func sleeper(t *testing.T) *exec.Cmd {
 func TestFC12_HoldTakenInAContainerEndsWithItsProcess(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("needs root to make a namespace for processes")
 	}
 	s := sidecartest.Start(t, slow())
@@ -194,6 +195,7 @@ func TestFC12_HoldTakenInAContainerEndsWithItsProcess(t *testing.T) {
 func TestFC12_AProcessOutsideOfTheContainerIsRefused(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("needs root to make a namespace for processes")
 	}
 	s := sidecartest.Start(t, slow())

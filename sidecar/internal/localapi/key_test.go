@@ -114,6 +114,7 @@ func TestFC66_AnAttemptEndsUnknownWithItsProcess(t *testing.T) {
 func TestFC66_AnAttemptThatWasBegunInAContainerEndsWithItsProcess(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
 		t.Skip("needs root to make a namespace for processes")
 	}
 	s := sidecartest.Start(t, slow())
