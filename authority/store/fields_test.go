@@ -217,7 +217,6 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 		prepare: func(first, second *lease.Evidence) {
 			was, is := &first.Effect, &second.Effect
 			was.State, is.State = effect.Unknown, effect.Reconciled
-			first.Observation, is.UnknownCause = nil, "" // an effect has a cause until it is observed
 			is.ID, is.Lease = was.ID, was.Lease
 			is.Scope, is.Epoch = was.Scope, was.Epoch
 			second.Node = first.Node

@@ -1,7 +1,6 @@
 package sqlread
 
 import (
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -15,9 +14,6 @@ type EffectRow struct {
 	digest      []byte
 	certainty   int
 	observation lease.Observation // zero: there is none
-	// outcome is that of the observation. Until there is one it is the effect's UnknownCause, which then no
-	// longer counts. Releases before 0.5 read the column only beside observed_at.
-	outcome string
 }
 
 // Effects returns the table effect. A store writes the epoch of the lease, and its own time as reported_at.
@@ -43,10 +39,11 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 		{"started_at", Fixed, func(r *EffectRow) any { return &r.Effect.StartedAt }},
 		{"settled_at", Updated, func(r *EffectRow) any { return &r.Effect.SettledAt }},
 		{"reported_at", Updated, func(r *EffectRow) any { return &r.ReportedAt }},
-		{"outcome", Updated, func(r *EffectRow) any { return &r.outcome }},
+		{"outcome", Updated, func(r *EffectRow) any { return (*string)(&r.observation.Outcome) }},
 		{"seen", Updated, func(r *EffectRow) any { return &r.observation.Seen }},
 		{"observed_by", Updated, func(r *EffectRow) any { return &r.observation.By }},
 		{"observed_at", Updated, func(r *EffectRow) any { return &r.observation.At }},
+		{"unknown_cause", Updated, func(r *EffectRow) any { return (*string)(&r.Effect.UnknownCause) }},
 	},
 	ToRow:   effectToRow,
 	fromRow: effectFromRow,
@@ -55,11 +52,10 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 func effectToRow(e *lease.Evidence) EffectRow {
 	row := EffectRow{
 		Evidence: *e, scope: e.Effect.Scope.String(), epoch: int64(e.Effect.Epoch),
-		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State), outcome: string(e.Effect.UnknownCause),
+		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State),
 	}
 	if e.Observation != nil {
 		row.observation = *e.Observation
-		row.outcome = string(e.Observation.Outcome)
 	}
 	return row
 }
@@ -67,10 +63,7 @@ func effectToRow(e *lease.Evidence) EffectRow {
 func effectFromRow(r *EffectRow) (_ lease.Evidence, err error) {
 	copy(r.Effect.Digest[:], r.digest)
 	r.Effect.Epoch = epoch.Epoch(r.epoch)
-	if r.observation.At.IsZero() {
-		r.Effect.UnknownCause = effect.UnknownCause(r.outcome)
-	} else {
-		r.observation.Outcome = effect.State(r.outcome)
+	if !r.observation.At.IsZero() {
 		r.Observation = new(r.observation)
 	}
 	r.Effect.Scope, err = scope.Parse(r.scope)
@@ -79,7 +72,7 @@ func effectFromRow(r *EffectRow) (_ lease.Evidence, err error) {
 
 // EffectColumns are the columns that ScanEvidence reads, of the table effect named e.
 const EffectColumns = `e.id, e.lease, e.scope, e.node, e.epoch, e.provider, e.operation, e.safety, e.key, e.digest, e.state,
-	e.reason, e.status, e.started_at, e.settled_at, e.reported_at, e.outcome, e.seen, e.observed_by, e.observed_at`
+	e.reason, e.status, e.started_at, e.settled_at, e.reported_at, e.outcome, e.seen, e.observed_by, e.observed_at, e.unknown_cause`
 
 // ScanEvidence reads EffectColumns.
 func ScanEvidence(r Row) (lease.Evidence, error) { return effectTable.scan(r) }
