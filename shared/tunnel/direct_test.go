@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc/status"
 	"google.golang.org/protobuf/types/known/wrapperspb"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
@@ -109,6 +110,7 @@ func TestADirectStreamRejectsALargeMessageAndEndsWithItsTunnel(t *testing.T) {
 
 func TestADirectStreamEndsAlthoughItsPeerDoesNotRead(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	_, client, server := connectDirect(t, tunnel.Options{HandshakeTimeout: time.Minute, WriteTimeout: 6 * time.Second})
 	sent := make(chan error)
 	go func() { sent <- client.Send(wrapperspb.Bytes(make([]byte, directLimit))) }()

@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
@@ -63,6 +64,7 @@ func TestAHalfClosedPeerEndsTheTunnel(t *testing.T) {
 // although its own context would wait for ever.
 func TestFC20_ACallOnABlackHoleEndsWithTheTunnel(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	hole := make(chan struct{})
 	pair := tunneltest.Connect(t, tunneltest.NewPKI(t), node, quick, func(addr string) string { return relay(t, addr, hole) })
 	serveHealth(t, pair.Accepted)

@@ -12,6 +12,7 @@ import (
 	"google.golang.org/grpc/health"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/tunnel"
 	"github.com/forgeyard/concurrency/shared/tunnel/tunneltest"
@@ -61,6 +62,7 @@ func TestCloseOfOneEndEndsTheOther(t *testing.T) {
 
 func TestAPeerThatStopsAnsweringIsNoticed(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	hole := make(chan struct{})
 	pair := tunneltest.Connect(t, tunneltest.NewPKI(t), node, quick, func(addr string) string { return relay(t, addr, hole) })
 	close(hole) // from here on bytes vanish, nothing is refused (FC-20)

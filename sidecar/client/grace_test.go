@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
@@ -59,6 +60,7 @@ func TestGrace_OutlastsARestartOfTheSidecarInTheOutage(t *testing.T) {
 // The sidecar may die just after its response. The context must end at the hard deadline all the same.
 func TestWork_ReturnsOnlyWhenTheGraceIsCancelled(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	o := slow()
 	o.Grace = time.Hour
 	s := sidecartest.Start(t, o)

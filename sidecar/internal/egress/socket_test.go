@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
@@ -29,6 +30,7 @@ func backoff(t *testing.T, c *net.TCPConn) uint8 {
 // A provider is busy for longer than a lease lasts, and then takes the upload.
 func TestAProviderMayPauseForLongerThanALease(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	small := net.ListenConfig{Control: func(_, _ string, c syscall.RawConn) error {
 		return c.Control(func(fd uintptr) { _ = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_RCVBUF, 8<<10) })
 	}}

@@ -189,3 +189,17 @@ func (t *timer) Stop() {
 // StartStopwatch returns a function that says for how long this process has run since. A bound on that
 // holds on a machine that freezes too.
 func StartStopwatch(t T) (elapsed func() time.Duration) { return startClock(t).Mono }
+
+// PatientClock is the clock of the machine, for a test in which no timeout is meant to pass. It adds Stall
+// to each timer, except to the short ones of polls.
+func PatientClock() clock.Clock { return patientClock{clock.System()} }
+
+type patientClock struct{ clock.Clock }
+
+func (c patientClock) NewTimer(d time.Duration) clock.Timer {
+	const shortestTimeout = 200 * time.Millisecond
+	if d >= shortestTimeout {
+		d += Stall
+	}
+	return c.Clock.NewTimer(d)
+}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/internal/sites/transport"
 	"github.com/forgeyard/concurrency/shared/domain"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -71,6 +72,7 @@ func TestAskSaysWhatIsWrongWithAResponse(t *testing.T) {
 
 func TestAskGivesUpOnASiteThatIsSilent(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	west := link(t, 2)
 	east := serve(t, func(http.ResponseWriter, *http.Request) { <-t.Context().Done() })
 	_, err := west.Ask(t.Context(), east, newMessage(west))

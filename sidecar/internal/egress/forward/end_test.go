@@ -64,7 +64,7 @@ func TestFC102_NothingIsDeliveredAfterTheCut(t *testing.T) {
 func TestI5_FC21_TheDeadlineCutsWithoutTheKeeper(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)
-	b := setup(t, url, nil)
+	b := setupWithTimeouts(t, url)
 	deadline := clock.System().Boot().Add(5 * time.Second) // the call must begin before
 	b.publish(func(x *ownership.Term) { x.UncertainAt, x.Deadline = deadline, deadline })
 	c := b.dial()
@@ -121,7 +121,7 @@ func TestAReleaseEndsAnOpenConnectionInOrder(t *testing.T) {
 func TestFC81_AConsoleThatDoesNotEndIsCutSoonAfterTheRelease(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)
-	b := setup(t, url, nil)
+	b := setupWithTimeouts(t, url)
 	c := b.dial()
 	write(t, c, "top\n")
 	d := <-conns
@@ -158,7 +158,7 @@ func TestUncertainEndsNoConnection(t *testing.T) {
 func TestServeReturnsWhenEveryConnectionHasItsOutcome(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)
-	b := setup(t, url, nil)
+	b := setupWithTimeouts(t, url)
 	c := b.dial()
 	write(t, c, "x")
 	d := <-conns
@@ -183,7 +183,7 @@ func TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			url, conns := device(t)
-			b := setup(t, url, nil)
+			b := setupWithTimeouts(t, url)
 			c := b.dial()
 			write(t, c, "COMMIT;")
 			d := <-conns

@@ -12,9 +12,9 @@ import (
 )
 
 // startSession returns both ends of a connection on which one request has got its response.
-func startSession(t *testing.T) (b *bench, caller, provider *net.TCPConn) {
+func startSession(t *testing.T, setup func(*testing.T, string) *bench) (b *bench, caller, provider *net.TCPConn) {
 	url, conns := device(t)
-	b = setup(t, url, nil)
+	b = setup(t, url)
 	caller = b.dial()
 	write(t, caller, "deploy")
 	provider = <-conns
@@ -31,7 +31,7 @@ func reset(t *testing.T, c *net.TCPConn) {
 
 func TestOutcome_AResetAfterTheGoodbyeIsDone(t *testing.T) {
 	t.Parallel()
-	b, caller, provider := startSession(t)
+	b, caller, provider := startSession(t, setupPatient)
 	write(t, caller, "QUIT")
 	require.NoError(t, caller.Close())
 	read(t, provider, 1)
@@ -41,7 +41,7 @@ func TestOutcome_AResetAfterTheGoodbyeIsDone(t *testing.T) {
 
 func TestOutcome_AResetWhileTheJobWaitsIsUnknown(t *testing.T) {
 	t.Parallel()
-	b, caller, provider := startSession(t)
+	b, caller, provider := startSession(t, setupWithTimeouts)
 	write(t, caller, "COMMIT")
 	read(t, provider, 6)
 	reset(t, provider)
@@ -54,7 +54,7 @@ func TestOutcome_AResetWhileTheJobWaitsIsUnknown(t *testing.T) {
 func TestOutcome_ASlowCloseOfTheProviderIsDoneOnlyIfTheJobHasClosed(t *testing.T) {
 	t.Parallel()
 	for hasClosed, want := range map[bool]effect.State{true: effect.Succeeded, false: effect.Unknown} {
-		b, caller, provider := startSession(t)
+		b, caller, provider := startSession(t, setupWithTimeouts)
 		if hasClosed {
 			require.NoError(t, caller.Close())
 			_, err := io.ReadAll(provider)
@@ -67,7 +67,7 @@ func TestOutcome_ASlowCloseOfTheProviderIsDoneOnlyIfTheJobHasClosed(t *testing.T
 
 func TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown(t *testing.T) {
 	t.Parallel()
-	b, _, provider := startSession(t)
+	b, _, provider := startSession(t, setupPatient)
 	go func() { // as sshd does
 		_, _ = io.ReadAll(provider)
 		provider.Close()
@@ -79,7 +79,7 @@ func TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown(t *testing.T) {
 func TestOutcome_ACancelRequestOfPostgresNeedsNoResponse(t *testing.T) {
 	t.Parallel()
 	url, conns := device(t)
-	b := setup(t, url, nil)
+	b := setupWithTimeouts(t, url)
 	caller := b.dial()
 	write(t, caller, "\x00\x00\x00\x10\x04\xd2\x16\x2epid.key.")
 	provider := <-conns

@@ -16,10 +16,12 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -30,6 +32,7 @@ const patience = time.Minute
 
 // bench is one forwarder with a real gate, a real journal and one hold.
 type bench struct {
+	clock   clock.Clock // of the forwarder
 	t       *testing.T
 	dir     string
 	gate    *gate.Gate
@@ -51,7 +54,7 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	dir, err := os.MkdirTemp("", "fy-forward-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	b := &bench{t: t, dir: dir, gate: gate.New(clock.System())}
+	b := &bench{t: t, dir: dir, gate: gate.New(clock.System()), clock: sidecartest.PatientClock()}
 	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zaptest.NewLogger(t), Commit: commit, FlushEvery: time.Hour})
 	require.NoError(t, err)
 	t.Cleanup(func() { b.journal.Close() })
@@ -68,13 +71,26 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	return b
 }
 
+func setupPatient(t *testing.T, url string) *bench { return setup(t, url, nil) }
+
+// setupWithTimeouts is setup for a test that waits for a timeout of the forwarder.
+func setupWithTimeouts(t *testing.T, url string) *bench {
+	t.Helper()
+	exectest.SkipIfShort(t)
+	b := setup(t, url, nil)
+	b.stop()
+	b.clock = clock.System()
+	b.start(forward.Provider{Name: "console", URL: url})
+	return b
+}
+
 // start runs a forwarder, as a process would.
 func (b *bench) start(p forward.Provider) {
 	var err error
 	b.stale = stale.NewCounter()
 	b.forward, err = forward.New(forward.Config{
 		Stale: b.stale,
-		Node:  "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: clock.System(),
+		Node:  "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: b.clock,
 		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
 	})
 	require.NoError(b.t, err)

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -17,6 +18,7 @@ func requireConfirmation(t *ownership.Term) { t.Confirm = true }
 
 func TestI4_NothingLeavesThatTheAuthorityDidNotConfirm(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	for name, answer := range map[string]func(context.Context) error{
 		"refused":    func(context.Context) error { return errors.New("the lease is not live") },
 		"unanswered": func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() },

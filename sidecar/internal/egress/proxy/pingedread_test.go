@@ -18,6 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
@@ -141,6 +142,7 @@ var quickPings = proxy.SilenceLimits{PingAfter: 50 * time.Millisecond, PingTimeo
 
 func TestPings_EndTheReadsOfASilentConnection(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	for _, way := range []string{"controller", "intercepted"} {
 		t.Run(way, func(t *testing.T) {
 			b, server := setupAPIServer(t, "h2", quickPings)

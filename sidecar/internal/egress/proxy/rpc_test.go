@@ -21,6 +21,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -234,6 +235,7 @@ func TestI7_OneExecutionOfAGRPCKey(t *testing.T) {
 // TestAConversationWithAKeyIsRefused, and not waited for until its end.
 func TestAConversationWithAKeyIsRefused(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	up := startGRPCProvider(t)
 	b := setup(t, up.addr, options{})
 	both, err := b.dialGRPC(true).FullDuplexCall(metadata.AppendToOutgoingContext(t.Context(), "idempotency-key", "deploy-7"))

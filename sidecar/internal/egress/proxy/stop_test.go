@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -60,6 +61,7 @@ func TestFC64_ServeReturnsWhenEveryEffectHasItsOutcome(t *testing.T) {
 // kernel holds bytes that the provider has not taken.
 func TestI5_FC21_TheDeadlineCutsWithoutTheKeeper(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	accepted := make(chan *net.TCPConn, 1)
 	up := startTCPProvider(t, func(_ int64, c *net.TCPConn) { accepted <- c })
 	b := setup(t, up.addr, options{})

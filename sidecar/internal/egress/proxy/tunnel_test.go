@@ -117,7 +117,9 @@ func TestTrap14_ALossCutsATunnel(t *testing.T) {
 func TestAReleaseEndsATunnelInOrder(t *testing.T) {
 	t.Parallel()
 	up, gone := startExecProvider(t)
-	b := setup(t, up.addr, optionsWithTunnelRoute())
+	o := optionsWithTunnelRoute()
+	o.clock = sidecartest.PatientClock()
+	b := setup(t, up.addr, o)
 	_, in := b.openTunnel()
 	b.publishHold(func(x *ownership.Term) { x.State = ownership.Releasing })
 	b.gate.HangUp(b.hold.Term.Key)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
@@ -108,6 +109,7 @@ func TestFC56_DamagedFileIsSetAsideAndTheReceiptsAreKept(t *testing.T) {
 // damage.
 func TestALockedFileIsNotSetAside(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	dir := t.TempDir()
 	fill(t, dir)
 	backup, err := os.Open(filepath.Join(dir, "cache.db"))

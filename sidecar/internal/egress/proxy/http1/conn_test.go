@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 )
 
@@ -112,6 +113,7 @@ func TestOnlyASilentConnectionIsIdle(t *testing.T) {
 
 func TestEarlyResponse_EndsAnUploadThatTheServerDoesNotRead(t *testing.T) {
 	t.Parallel()
+	exectest.SkipIfShort(t)
 	const size = 32 << 20
 	for _, status := range []string{"200 OK", "413 Content Too Large"} {
 		t.Run(status, func(t *testing.T) {
