@@ -82,7 +82,7 @@ func TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives(t *testing.T) {
 	url, conns := device(t)
 	answer, image := strings.Repeat("no ", 20<<10), strings.Repeat("x", 32<<20)
 	for range 20 {
-		b := setup(t, url, nil)
+		b := setupWithTimeouts(t, url)
 		c := b.dial()
 		written := make(chan error, 1)
 		go func() {
