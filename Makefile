@@ -36,7 +36,7 @@ UNIT     = $$($(GO) list $(PKG) | grep -v '/e2e\(/\|$$\)')
 # So have the real clients, the searches and the simulator.
 E2E      = $$($(GO) list $(if $(filter ./...,$(PKG)),./e2e/...,$(PKG)) | grep -v '/e2e/\(suites/clients\|model\|sitemodel\|mutants\|sim\|sim/.*\)$$')
 # A history runs one step at a time, so the simulator needs no race detector.
-SIM      = $(if $(filter ./... ./e2e/...,$(PKG)),./e2e/sim/...)
+SIM      = $(if $(filter ./... ./e2e/...,$(PKG)),./e2e/sim/...,$(filter ./e2e/sim ./e2e/sim/%,$(PKG)))
 DRIVER  := e2e/suites/dashboard/browser
 PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata
 
