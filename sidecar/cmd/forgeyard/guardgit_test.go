@@ -22,6 +22,7 @@ type repository struct{ dir string }
 // guarded makes one; after is what its hook does once the push was admitted.
 func guarded(t *testing.T, after string) repository {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	r := repository{filepath.Join(t.TempDir(), "shop.git")}
 	r.git(t, ".", "init", "-q", "--bare", "-b", "main", r.dir)
 	r.git(t, r.dir, "config", "receive.advertisePushOptions", "true")

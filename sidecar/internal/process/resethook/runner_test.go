@@ -176,7 +176,9 @@ func TestHooksAreChecked(t *testing.T) {
 	t.Parallel()
 	require.ErrorContains(t, resethook.Hook{}.Validate(), "command: must name the program")
 	require.ErrorContains(t, resethook.Hook{Command: []string{"/no/such/hook"}}.Validate(), `command "/no/such/hook"`)
-	require.ErrorContains(t, resethook.Hook{Command: []string{"true"}}.Validate(), "timeout 0s: must be above 0")
-	often := resethook.Hook{Command: []string{"true"}, Timeout: time.Minute, Every: time.Second}
+	self, err := os.Executable()
+	require.NoError(t, err)
+	require.ErrorContains(t, resethook.Hook{Command: []string{self}}.Validate(), "timeout 0s: must be above 0")
+	often := resethook.Hook{Command: []string{self}, Timeout: time.Minute, Every: time.Second}
 	require.ErrorContains(t, often.Validate(), "every 1s: must be at least 10s")
 }
