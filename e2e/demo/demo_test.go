@@ -29,7 +29,6 @@ func runDemo(t *testing.T, bin string, args ...string) (string, error) {
 // programUnder puts a prefix before the command line.
 func programUnder(t *testing.T, prefix []string, bin string, args ...string) (string, error) {
 	t.Helper()
-	exectest.SkipIfShort(t)
 	line := slices.Concat(prefix, []string{filepath.Join(bin, "demo"), "-bin", bin}, args)
 	cmd := exec.CommandContext(t.Context(), line[0], line[1:]...)
 	tmp := shortdir.New(t)
@@ -45,6 +44,7 @@ func programUnder(t *testing.T, prefix []string, bin string, args ...string) (st
 
 func buildPrograms(t *testing.T) string {
 	t.Helper()
+	exectest.SkipIfShort(t)
 	bin, err := cluster.Programs(t.TempDir())
 	require.NoError(t, err)
 	return bin
@@ -89,7 +89,6 @@ func TestTheStoryUsesTheBaseURLWithoutUserNamespaces(t *testing.T) {
 
 func TestUpLeavesAStackThatAnswersAndDownEndsIt(t *testing.T) {
 	t.Parallel()
-	exectest.SkipIfShort(t)
 	bin, dir := buildPrograms(t), filepath.Join(shortdir.New(t), "run")
 	out, err := runDemo(t, bin, "-dir", dir, "up")
 	require.NoError(t, err, out)
