@@ -4,7 +4,7 @@
 // Store has all of their methods. A type that embeds it, to count or to break one call, keeps every
 // other method. So no wrapper can switch a rule off by accident.
 //
-// To add a feature, add its method to Common, to the three stores, and as a fallback to legacy.go.
+// docs/internals/stores.md has the steps to add a method.
 //
 // # Guarantees
 //
