@@ -22,7 +22,7 @@
 //   - While the saga waits, scopes are reserved but not held
 //     (TestI8_NothingIsHeldWhileAScopeIsBusy).
 //   - Sagas over the same scopes do not deadlock, because all of them reserve by the
-//     name of the site, then by ScopeID
+//     name of the site, then by the id of the scope
 //     (TestFC35_SagasOverTheSameScopesNeverDeadlock).
 //   - A lost response leaves no reservation behind
 //     (TestALostAnswerLeavesNoPromise).

@@ -8,7 +8,7 @@
 //   - RoundTrip writes a request once, and never retries (sidecar/internal/egress/proxy:
 //     TestFC63_OneReceiptPerEffect).
 //   - A response counts that arrives while a large request is still being written. The connection is
-//     then closed at the end of the response (TestAnEarlyAnswerEndsTheUpload).
+//     then closed at the end of the response (TestEarlyResponse_EndsAnUploadThatTheServerDoesNotRead).
 //   - Idle refuses a connection that the server has closed, or on which it has sent anything after
 //     its response. Such bytes never pass for the next response (TestOnlyASilentConnectionIsIdle).
 //   - The end of the context of a request closes its connection, also in the body of the response
