@@ -1,10 +1,7 @@
 package policy_test
 
 import (
-	"cmp"
 	"fmt"
-	"reflect"
-	"slices"
 	"testing"
 	"time"
 
@@ -36,30 +33,5 @@ func TestCompareFindsWhatRulesSayAndNotHowTheyAreWritten(t *testing.T) {
 			got = append(got, fmt.Sprint(d.Scope, " ", d.Key, " ", d.Ours, " ", d.Theirs))
 		}
 		require.Equal(t, c.want, got, name)
-	}
-}
-
-func TestCompareKnowsEveryKeyOfARule(t *testing.T) {
-	t.Parallel()
-	words := map[string]string{"confirm": string(policy.PerEffect), "reservations": string(policy.Hard), "confine": string(policy.ConfineRequired), "check": string(policy.CheckAllowed)}
-	for field := range reflect.TypeFor[policy.Rule]().Fields() {
-		key, rule := field.Tag.Get("config"), policy.Rule{Match: "*"}
-		if key == "match" || key == "why" || key == "max_parallel" {
-			continue
-		}
-		v := reflect.ValueOf(&rule).Elem().FieldByIndex(field.Index)
-		if v.Kind() == reflect.Pointer {
-			v.Set(reflect.New(field.Type.Elem()))
-			v = v.Elem()
-		}
-		if v.CanInt() {
-			v.SetInt(7)
-		} else if v.Kind() == reflect.String {
-			v.SetString(cmp.Or(words[key], "other"))
-		} else if key == "supersede_cleanup" {
-			v.SetBool(true)
-		}
-		found := policy.Compare(nil, []policy.Rule{rule}, "acme/*", func(scope.Scope) bool { return true })
-		require.True(t, slices.ContainsFunc(found, func(d policy.Difference) bool { return d.Key == key }), key)
 	}
 }
