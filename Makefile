@@ -94,16 +94,18 @@ down: bin/demo ## End the stack of `make up` and remove its files
 CONTRACT   := TestConformance_OnPostgres
 DEPLOYMENT := TestThreeCommands
 IS_WHOLE    = $(filter ./...,$(PKG))
+CHECK_PKG   = $(GO) list $(PKG) >/dev/null
 RUN_TESTS   = CGO_ENABLED=$(if $(RACE),1,0) GO="$(GO)" TEST_FLAGS="$(RACE) -timeout=30m $(1)" .ci/test
 
 .PHONY: test
 test: $(if $(IS_WHOLE),build) ## The quick tests: all rules, stories, a few seeds, both stores, one deployment (RACE=-race, PKG=./shared/..., CI_FRESH=1)
-	@$(if $(IS_WHOLE),deploy/deps install quick)
+	@$(if $(IS_WHOLE),deploy/deps install quick,$(CHECK_PKG))
 	@$(call RUN_TESTS) --short $(UNIT) $(if $(RACE),,$(SIM))
 	@$(if $(IS_WHOLE),FORGEYARD_BIN=$(BIN) $(call RUN_TESTS,-run=^($(CONTRACT)|$(DEPLOYMENT))$$) ./authority/store/postgres ./e2e/suites/firststeps)
 
 .PHONY: test-system
 test-system: ## The tests that `make test` skips: processes, Postgres, real deadlines, 260 seeds (RACE=-race, PKG=./sidecar/..., CI_FRESH=1)
+	@$(if $(IS_WHOLE),,$(CHECK_PKG))
 	@deploy/deps install test
 	@EXCEPT=$(if $(IS_WHOLE),$(CONTRACT)) $(call RUN_TESTS) --system $(UNIT) $(if $(RACE),,$(SIM))
 
@@ -135,7 +137,7 @@ model-core:
 	$(if $(LONG),LONG=1 $(GO) test -count=1 -timeout=30m -v -run=TestI11_Exhaustive ./authority/internal/engine)
 model-sites:
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/sitemodel | grep -E 'states|=> |^(ok|FAIL|panic)|--- FAIL'
-mutants:
+mutants: ## Take out each guard, and see that a test fails
 	LONG=$(LONG) $(GO) test -count=1 -timeout=90m -v ./e2e/mutants | grep -E 'without|^(ok|FAIL|panic)|--- FAIL|survived'
 
 .PHONY: mutant-texts
