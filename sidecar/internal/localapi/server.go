@@ -320,13 +320,13 @@ func (c *connections) onConnState(conn net.Conn, state http.ConnState) {
 }
 
 // abandonStreamHold ends a hold whose stream has ended. It may be lost already without the caller having read
-// that. For a caller that no search can see, only the end of its connection then ends the wait for its work.
+// that: a run counts the deadline on its own clock. The end of the caller's connection then ends the wait for
+// its work. For a run that no search can see, nothing else does.
 func (s *Server) abandonStreamHold(ctx context.Context, peer Peer, key ownership.Key) {
 	s.cfg.Keeper.Abandon(key)
-	if peer.StartTime != 0 {
-		return
-	}
-	if held, err := s.cfg.Keeper.Held(s.root, key); err == nil && held.Binding.Pausable {
+	held, err := s.cfg.Keeper.Held(s.root, key)
+	isHiddenRun := peer.StartTime == 0 && held.Binding.Pausable
+	if err == nil && (held.Term.State == ownership.Lost || isHiddenRun) {
 		s.reportWorkStoppedOnClose(ctx, key)
 	}
 }
