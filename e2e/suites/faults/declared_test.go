@@ -1,9 +1,9 @@
 package faults_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"strings"
@@ -19,18 +19,22 @@ func callDeclared(ctx context.Context, c *cell) string {
 	cmd := exec.CommandContext(ctx, c.forgeyard, "effect", "--socket", c.sidecar.Socket, "--provider", c.id(), "--operation", "plan", "--key", "deploy-42",
 		"--failed", nothingSent, "--", "curl", "--silent", "--fail", "--data-binary", requestText(), "http://"+c.provider.address+"/plans")
 	cmd.Env = append(os.Environ(), "FORGEYARD_HOLD_KEY="+c.hold.GetHoldKey())
-	var stderr bytes.Buffer
-	cmd.Stderr = &stderr
-	err := cmd.Run()
+	stderr, err := cmd.StderrPipe()
+	if err == nil {
+		err = cmd.Start()
+	}
+	if err != nil {
+		return err.Error()
+	}
+	defer context.AfterFunc(ctx, func() { stderr.Close() })() // curl outlives a caller that is killed
+	log, _ := io.ReadAll(stderr)
+	_ = cmd.Wait() // the exit code counts
 	if ctx.Err() != nil {
 		return "(gone)"
 	}
-	if cmd.ProcessState == nil {
-		return err.Error()
-	}
 	said := fmt.Sprint("exit ", cmd.ProcessState.ExitCode())
 	for _, why := range []string{"effect-unknown", "no such hold", "was not started", "was lost"} {
-		if strings.Contains(stderr.String(), why) {
+		if strings.Contains(string(log), why) {
 			return said + " " + why
 		}
 	}

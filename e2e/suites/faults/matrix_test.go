@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	"sync"
 	"testing"
 	"text/tabwriter"
 	"time"
@@ -87,13 +88,16 @@ func (c *cell) run(t *testing.T) {
 	c.hold = acquireScope(t, c.sidecar, c.id())
 	ctx, leave := context.WithCancel(t.Context())
 	defer leave()
-	told := make(chan string, 1)
-	go func() { told <- c.form.call(ctx, c) }()
+	var calling sync.WaitGroup
+	calling.Go(func() { c.told = c.form.call(ctx, c) })
 	if c.fault.event != nothing {
 		<-c.provider.read
-		c.triggerEvent(t, leave)
+		c.triggerEvent(t, func() {
+			leave()
+			calling.Wait() // or the response could still reach the caller
+		})
 	}
-	c.told = <-told
+	calling.Wait()
 	c.effect = c.waitForOutcome(t)
 	c.receipts = c.provider.receipts.Load()
 	c.checkAccounting(t)
