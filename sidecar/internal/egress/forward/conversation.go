@@ -1,8 +1,6 @@
 package forward
 
 import (
-	"bytes"
-	"encoding/binary"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -16,29 +14,30 @@ const (
 	giveUpAfter = 500 * time.Millisecond
 )
 
-// The records of TLS (RFC 8446 sections 5.1, 5.2 and 6).
+// These begin a message, and have the same length.
 const (
-	tlsHeaderBytes      = 5
-	tlsChangeCipherSpec = 20
-	tlsAlert            = 21
-	tlsApplicationData  = 23
-	tlsMajorVersion     = 3
-	tlsHiddenAlertBytes = 19 // TLS 1.3 sends an alert as data: two bytes, its type and a tag
+	sshGreeting = "SSH-2.0-"
+	// postgresCancelRequest is the only message of a connection that cancels a statement: its length, and the
+	// code 80877102. The server closes the connection without a response.
+	postgresCancelRequest = "\x00\x00\x00\x10\x04\xd2\x16\x2e"
 )
 
-// postgresCancelRequest begins the only message of a connection that cancels a statement: its length, and
-// the code 80877102. The server closes the connection without a response.
-const postgresCancelRequest = "\x00\x00\x00\x10\x04\xd2\x16\x2e"
+// postgresCancelBytes is the length of that message.
+const postgresCancelBytes = 16
 
 // conversation is what the sizes and times of messages tell about a byte stream. It reads no content
-// but the greeting of ssh, the cancel request of Postgres and the headers of TLS records.
+// but the greeting of ssh, the cancel request of Postgres and the headers of TLS records. How TCP splits the
+// data into reads changes nothing.
 type conversation struct {
-	isSSH       bool // its server acknowledges a command at once, so no request is ever seen waiting
-	isOneWay    bool // all that the caller has sent is a message that never has a response
-	hasResponse bool // the provider has sent something
-	sentAlert   bool // the caller's last message was the alert with which TLS closes
+	isSSH          bool // its server acknowledges a command at once, so no request is ever seen waiting
+	isOneWay       bool // all that the caller has sent is a message that never has a response
+	hasResponse    bool // the provider has sent something
+	sent, received recordScanner
 
 	// Since the provider's last message:
+	start      string           // the first bytes that the caller has sent
+	sentBytes  int              // all of them
+	plainBytes int              // those outside TLS records, since the caller was silent for giveUpAfter
 	lastSentAt boottime.Instant // zero: the caller has sent nothing
 	hasRequest bool             // the caller has sent more than control messages
 	hasWaited  bool             // and then it has been silent for giveUpAfter
@@ -46,40 +45,52 @@ type conversation struct {
 
 // noteSent takes data of the caller.
 func (c *conversation) noteSent(data []byte, now boottime.Instant) {
-	c.isSSH = c.isSSH || bytes.HasPrefix(data, []byte("SSH-2.0-"))
-	isFirst := !c.hasResponse && !c.isAwaitingResponse()
-	c.isOneWay = isFirst && bytes.HasPrefix(data, []byte(postgresCancelRequest))
-	records, isTLS := scanTLSRecords(data)
-	largest := len(data)
-	if isTLS {
-		largest = records.largest
+	c.received.endTurn()
+	c.noteProtocol(data)
+	if c.isSilentUntil(now) {
+		c.plainBytes = 0
 	}
-	isControl := c.hasResponse && (c.isSSH || largest <= maxControlBytes)
-	if isControl {
+	largestRecord, plainBytes := c.sent.scan(data)
+	c.plainBytes += plainBytes
+	isShort := max(largestRecord, c.plainBytes) <= maxControlBytes
+	if c.hasResponse && (c.isSSH || isShort) {
 		c.noteSilenceUntil(now)
 	} else {
 		c.hasRequest, c.hasWaited = true, false
 	}
 	c.lastSentAt = now
-	c.sentAlert = isTLS && records.endsWithAlert
+}
+
+func (c *conversation) noteProtocol(sent []byte) {
+	missing := len(sshGreeting) - len(c.start)
+	c.start += string(sent[:min(missing, len(sent))])
+	c.sentBytes += len(sent)
+	c.isSSH = c.isSSH || c.start == sshGreeting
+	c.isOneWay = !c.hasResponse && c.start == postgresCancelRequest && c.sentBytes <= postgresCancelBytes
 }
 
 // noteReceived takes data of the provider. The closing messages of TLS are no response.
 func (c *conversation) noteReceived(data []byte, hasCallerClosed bool) {
-	records, isTLS := scanTLSRecords(data)
-	isCallerLeaving := hasCallerClosed || c.sentAlert
-	if isTLS && isCallerLeaving && records.largest <= maxControlBytes {
+	largestRecord, plainBytes := c.received.scan(data)
+	isCallerLeaving := hasCallerClosed || c.sent.endsWithAlert
+	if isCallerLeaving && plainBytes == 0 && largestRecord <= maxControlBytes {
 		return
 	}
+	c.sent.endTurn()
 	c.hasResponse = true
+	c.start, c.sentBytes, c.plainBytes = "", 0, 0
 	c.lastSentAt, c.hasRequest, c.hasWaited = 0, false, false
 }
 
 // noteSilenceUntil takes a moment at which the caller has sent a control message, or has closed.
 func (c *conversation) noteSilenceUntil(now boottime.Instant) {
-	if c.isAwaitingResponse() && now.Sub(c.lastSentAt) >= giveUpAfter {
+	if c.isSilentUntil(now) {
 		c.hasWaited = true
 	}
+}
+
+func (c *conversation) isSilentUntil(now boottime.Instant) bool {
+	return c.isAwaitingResponse() && now.Sub(c.lastSentAt) >= giveUpAfter
 }
 
 func (c *conversation) isAwaitingResponse() bool { return c.lastSentAt != 0 }
@@ -104,24 +115,4 @@ func (c *conversation) hasGivenUp(end providerEnd) bool {
 	case providerStillOpen:
 	}
 	return c.hasRequest || c.hasWaited
-}
-
-// tlsRecords describes data that consists of whole TLS records.
-type tlsRecords struct {
-	largest       int // payload
-	endsWithAlert bool
-}
-
-func scanTLSRecords(data []byte) (records tlsRecords, ok bool) {
-	for len(data) >= tlsHeaderBytes {
-		kind, size := data[0], int(binary.BigEndian.Uint16(data[3:]))
-		isRecord := tlsChangeCipherSpec <= kind && kind <= tlsApplicationData && data[1] == tlsMajorVersion
-		if !isRecord || len(data) < tlsHeaderBytes+size {
-			return tlsRecords{}, false
-		}
-		records.largest = max(records.largest, size)
-		records.endsWithAlert = kind == tlsAlert || size == tlsHiddenAlertBytes
-		data = data[tlsHeaderBytes+size:]
-	}
-	return records, len(data) == 0
 }

@@ -2,6 +2,8 @@ package forward
 
 import (
 	"encoding/binary"
+	"math"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -42,6 +44,8 @@ func TestConversation_HasGivenUp(t *testing.T) {
 		"the end of ssh":              {steps: []any{sent("SSH-2.0-x\r\n"), received("SSH-2.0-y\r\n"), request}},
 		"acknowledgements, then idle": {steps: []any{hello, welcome, sent(records(30, 30, 30, 30)), time.Minute}, stillOpen: true},
 		"a short statement that runs": {steps: []any{request, received("ok"), sent("COMMIT"), time.Second}, stillOpen: true},
+		"a request in short pieces":   {steps: []any{request, received("ok"), request[:70], request[:70], time.Second}, closed: true, reset: true, stillOpen: true},
+		"TLS after a plain request":   {steps: []any{sent("STARTTLS"), received("S"), hello, welcome, sent(records(30, 30, 30, 30))}},
 		"an upload":                   {steps: []any{request, time.Minute, request}, reset: true, stillOpen: true},
 		"no response at all":          {steps: []any{sent("reboot"), time.Second}, closed: true, reset: true, stillOpen: true},
 		"a timeout under TLS": {
@@ -66,4 +70,32 @@ func TestConversation_HasGivenUp(t *testing.T) {
 		require.Equal(t, c.reset, conversation.hasGivenUp(providerReset), "%s, reset", name)
 		require.Equal(t, c.stillOpen, conversation.hasGivenUp(providerStillOpen), "%s, still open", name)
 	}
+}
+
+// FuzzConversation plays two rounds of messages, once whole and once in pieces.
+func FuzzConversation(f *testing.F) {
+	long, alert := strings.Repeat("x", 200), records(tlsHiddenAlertBytes)
+	f.Add("hello", "welcome", long, "", uint8(1), false)
+	f.Add(records(500), records(900), records(300, 34)+alert, alert, uint8(3), false)
+	f.Add("SSH-2.0-x\r\n", "SSH-2.0-y\r\n", long, "ok", uint8(2), true)
+	f.Add(postgresCancelRequest+"12345678", "", "", "", uint8(5), true)
+	f.Fuzz(func(t *testing.T, first, response, second, last string, size uint8, hasCallerClosed bool) {
+		play := func(size int) (states [][]bool) {
+			var c conversation
+			now := boottime.Instant(1)
+			for i, message := range []string{first, response, second, last} {
+				for piece := range slices.Chunk([]byte(message), size) {
+					if i%2 == 0 {
+						c.noteSent(piece, now)
+					} else {
+						c.noteReceived(piece, hasCallerClosed && i == 3)
+					}
+				}
+				states = append(states, []bool{c.isSSH, c.isOneWay, c.hasResponse, c.hasRequest, c.hasWaited, c.isAwaitingResponse()})
+				now = now.Add(time.Second)
+			}
+			return states
+		}
+		require.Equal(t, play(math.MaxInt32), play(int(size)+1))
+	})
 }
