@@ -89,3 +89,18 @@ func TestParseURL_RejectsWhatCannotWork(t *testing.T) {
 		require.NotContains(t, err.Error(), "secret")
 	}
 }
+
+func FuzzParseURL(f *testing.F) {
+	for _, text := range []string{"proxy:3128", "http://ci:p%40ss@[::1]:8080/", "https://proxy", "proxy:0"} {
+		f.Add(text)
+	}
+	f.Fuzz(func(t *testing.T, text string) {
+		u, err := httptunnel.ParseURL("ci:s3cret@" + text)
+		if err != nil {
+			require.NotContains(t, err.Error(), "s3cret")
+			return
+		}
+		require.Equal(t, "http", u.Scheme)
+		require.NotEmpty(t, u.Hostname())
+	})
+}

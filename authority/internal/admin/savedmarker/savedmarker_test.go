@@ -1,6 +1,8 @@
 package savedmarker
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 	"time"
 
@@ -24,4 +26,22 @@ func TestDescribeDoubt_TrustsOnlyARecentOriginal(t *testing.T) {
 	} {
 		require.Regexp(t, tc.want, tc.file.describeDoubt(tc.written, tc.now), name)
 	}
+}
+
+func FuzzRead(f *testing.F) {
+	for _, text := range []string{`{"authority":"a1","generation":3,"at":"2026-06-01T12:00:00Z"}`, `{"authority":"a1","written_at":7}`, "{", ""} {
+		f.Add(text)
+	}
+	path := filepath.Join(f.TempDir(), "marker")
+	require.NoError(f, os.WriteFile(path+RestrictionsSuffix, nil, 0o600))
+	f.Fuzz(func(t *testing.T, text string) {
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		marker, err := Read(path)
+		if err != nil {
+			require.Zero(t, marker, "no part of a damaged marker counts")
+		}
+		if marker.At.IsZero() && marker.WrittenAt.IsZero() {
+			require.Error(t, CheckCurrent(path, time.Time{}))
+		}
+	})
 }

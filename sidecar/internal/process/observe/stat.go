@@ -41,6 +41,10 @@ func readStatIn(dir string, id int) (Stat, error) {
 	if err != nil {
 		return Stat{}, fmt.Errorf("process %d: %w", id, err)
 	}
+	return parseStat(text, dir, id)
+}
+
+func parseStat(text []byte, dir string, id int) (Stat, error) {
 	from, to := bytes.IndexByte(text, '('), bytes.LastIndexByte(text, ')') // the name may contain both
 	fields := strings.Fields(string(text[to+1:]))
 	if from < 0 || to < from || len(fields) <= startTimeField {

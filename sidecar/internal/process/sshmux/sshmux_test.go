@@ -187,3 +187,17 @@ func TestQueryControlPath_WaitsForNoDaemonOfMatchExec(t *testing.T) {
 
 	require.NoError(t, os.WriteFile(fifo, nil, 0o600)) // ends the daemon
 }
+
+func FuzzFindEndOfOptions(f *testing.F) {
+	for _, line := range []string{"-p 22 web1 -t uptime -p", "-vo ControlMaster=auto -- web1", "-l", "- -"} {
+		f.Add(line)
+	}
+	f.Fuzz(func(t *testing.T, line string) {
+		args := strings.Split(line, " ")
+		end := findEndOfOptions(args)
+		if end < len(args) { // else the last option may lack its value
+			require.Equal(t, end+2, findEndOfOptions(slices.Insert(args, end, "-S", "path")), "an option there is an option")
+		}
+		require.LessOrEqual(t, end, len(args))
+	})
+}
