@@ -6,6 +6,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -18,6 +19,8 @@ const (
 	ansibleVariable  = "ANSIBLE_SSH_CONTROL_PATH_DIR"
 	// checkedLink leads to the ssh that WrapClients has found to be that of OpenSSH.
 	checkedLink = ".openssh"
+	// usersFolder has a folder for each other user as whom a job of root runs ssh.
+	usersFolder = "u"
 )
 
 // Folder is the path of the folder with the control sockets of one run. The empty one is none.
@@ -90,7 +93,7 @@ func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 		return env, nil
 	}
 	installed := slices.DeleteFunc(listClients(), func(name string) bool { return findProgram(folders, name) == "" })
-	if err := os.Mkdir(string(f), 0o700); err != nil {
+	if err := f.create(); err != nil {
 		return nil, err
 	}
 	if err := os.Symlink(ssh, filepath.Join(string(f), checkedLink)); err != nil {
@@ -104,6 +107,41 @@ func (f Folder) WrapClients(env []string, program string) ([]string, error) {
 	env = slices.Clone(env)
 	env[i] = "PATH=" + string(f) + ":" + path
 	return env, nil
+}
+
+// create lets all users follow the links of a job of root, because that can go on as another user. None of
+// them can add a program to the folder, which is on PATH.
+func (f Folder) create() error {
+	if os.Geteuid() != 0 {
+		return makeFolder(string(f), 0o700)
+	}
+	if err := makeFolder(string(f), 0o711); err != nil {
+		return err
+	}
+	return makeFolder(filepath.Join(string(f), usersFolder), os.ModeSticky|0o733)
+}
+
+// makeFolder gives it the mode, whatever the umask is.
+func makeFolder(path string, mode os.FileMode) error {
+	if err := os.Mkdir(path, 0o700); err != nil {
+		return err
+	}
+	return os.Chmod(path, mode)
+}
+
+// findSocketFolder returns a folder that only this user can write to, or "".
+func (f Folder) findSocketFolder() string {
+	users := filepath.Join(string(f), usersFolder)
+	if os.Geteuid() == 0 || !isWritable(users) {
+		return string(f)
+	}
+	own := filepath.Join(users, strconv.FormatInt(int64(os.Geteuid()), 36))
+	_ = makeFolder(own, 0o700) // it may exist
+	var info unix.Stat_t
+	if unix.Lstat(own, &info) != nil || int(info.Uid) != os.Geteuid() {
+		return ""
+	}
+	return own
 }
 
 // Remove deletes the folder. Call it when all processes of the run have ended.

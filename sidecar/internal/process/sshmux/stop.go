@@ -25,12 +25,12 @@ const stopTimeout = time.Second
 // processes of the run, so failures are not reported.
 func (f Folder) StopMasters() {
 	for _, dir := range f.listFolders() {
-		entries, _ := os.ReadDir(dir)
-		for _, entry := range entries {
-			if entry.Type() == os.ModeSocket {
-				_ = stopMaster(filepath.Join(dir, entry.Name()))
+		_ = filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+			if err == nil && entry.Type() == os.ModeSocket {
+				_ = stopMaster(path)
 			}
-		}
+			return nil
+		})
 	}
 }
 

@@ -84,14 +84,17 @@ func isOpenSSH(path string) bool {
 // replaceControlPath returns the arguments of ssh with a control path in the folder, if they lead to one.
 func (f Folder) replaceControlPath(ssh string, args []string) []string {
 	path := queryControlPath(ssh, args)
-	if path == "" || filepath.Dir(path) == string(f) {
+	if path == "" || strings.HasPrefix(path, string(f)+"/") {
 		return args
 	}
 	if absolute, err := filepath.Abs(path); err == nil {
 		path = absolute
 	}
-	digest := sha256.Sum256([]byte(path))
-	own := fmt.Sprintf("%s/%x", f, digest[:10])
+	own := "none" // ssh then shares no connection
+	if folder := f.findSocketFolder(); folder != "" {
+		digest := sha256.Sum256([]byte(path))
+		own = fmt.Sprintf("%s/%x", folder, digest[:8])
+	}
 	return slices.Insert(slices.Clone(args), findEndOfOptions(args), "-S", own) // the last -S overrides all else
 }
 
