@@ -101,6 +101,7 @@ func (s *Sidecar) buildComponents() error {
 		Tracer:      s.traces.Tracer(),
 		MaxPause:    s.cfg.maxPause(),
 		CheckTarget: s.former.CheckProvider,
+		IsOwnPort:   s.isOwnPort,
 		Named:       s.buildNamedProviders(to.http, read),
 		Stale:       s.staleWrites,
 	})
@@ -141,6 +142,7 @@ func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provi
 		for _, own := range p.Names() {
 			to := newConnectProvider(p, own)
 			to.Take = s.proxy.InterceptHandler(p.Name, ca.TLS(own.Hostname()))
+			to.Dial = s.proxy.Predialer(p.Name)
 			out = append(out, to)
 		}
 	}
@@ -291,6 +293,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Tracer:        s.traces.Tracer(),
 		Explain:       up.Explain,
 		ListenForJob:  s.listenForJob,
+		ServeJob:      s.serveJob,
 		CountAdmitted: s.gate.CountAdmitted,
 		Term:          s.gate.Term,
 		AwaitVerdict:  s.gate.AwaitVerdict,

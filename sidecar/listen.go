@@ -6,15 +6,21 @@ import (
 	"fmt"
 	"io/fs"
 	"net"
+	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
+	"strconv"
 	"time"
 
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -31,9 +37,11 @@ func (s *Sidecar) openListeners() (l listeners, err error) {
 		return l, err
 	}
 	if s.cfg.Ops.Listen != "" {
-		if l.ops, err = net.Listen("tcp", s.cfg.Ops.Listen); err != nil {
+		ops, err := net.Listen("tcp", s.cfg.Ops.Listen)
+		if err != nil {
 			return l, fmt.Errorf("listen for operators: %w", err)
 		}
+		l.ops = s.jobListeners.Wrap(ops.(*net.TCPListener)) // so that isOwnPort finds it
 	}
 	return l, nil
 }
@@ -65,6 +73,36 @@ func (s *Sidecar) listenForJob(key ownership.Key, offer joblisten.Offer) error {
 		withdraw()
 	}
 	return nil
+}
+
+// serveJob waits after a restart as the listeners for providers do.
+func (s *Sidecar) serveJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest) {
+	s.awaitReady()
+	s.forward.ServeJob(run, uid, r)
+}
+
+// The ports that an authority has unless its configuration says otherwise. A sidecar is not told the second.
+const (
+	defaultNodesPort = "7400"
+	defaultOpsPort   = "7402"
+)
+
+// isOwnPort reports whether this sidecar or its authority listens on an address of this machine.
+func (s *Sidecar) isOwnPort(ctx context.Context, at netip.AddrPort) bool {
+	for _, address := range []netip.Addr{at.Addr(), netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
+		if s.jobListeners.Has(netip.AddrPortFrom(address, at.Port())) {
+			return true
+		}
+	}
+	a, dialled := s.cfg.Authority, strconv.Itoa(int(at.Port()))
+	for _, address := range slices.Concat(a.Addresses, uplink.ListOperatorAddresses(a.PeopleAddress, a.Addresses)) {
+		host, port, _ := net.SplitHostPort(address) // one that is not set has no port
+		isItsPort := port == dialled || port == defaultNodesPort && dialled == defaultOpsPort
+		if isItsPort && forward.MayBeThisMachine(ctx, host) {
+			return true
+		}
+	}
+	return false
 }
 
 // previousProxyAddress is the address that the process before this one announced; empty

@@ -256,7 +256,7 @@ func (s *Sidecar) buildNamedProviders(providers []proxy.Provider, intercepted []
 		for _, own := range p.Names() {
 			to := forward.Provider{Name: p.Name, Scopes: p.Scopes, URL: forward.ConnectURL(proxy.HostAndPort(own)), HTTPProxy: p.HTTPProxy}
 			if own.Scheme == "http" {
-				to.Take = s.proxy.PlainHostHandler(p.Name)
+				to.Take, to.Dial = s.proxy.PlainHostHandler(p.Name), s.proxy.Predialer(p.Name)
 			} else {
 				to.SkippedCheck = s.cfg.findCheckThatNeedsRequests(p, own)
 			}

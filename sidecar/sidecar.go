@@ -50,6 +50,7 @@ type Sidecar struct {
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck
 	sockets       *hotrestart.Sockets // for calls to providers
+	awaitReady    func()              // blocks after a restart until the holds are confirmed
 	jobListeners  *joblisten.Listeners
 	proxy         *proxy.Proxy
 	forward       *forward.Forwarder
@@ -100,9 +101,9 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	if s.once, err = s.newAttemptTracker(up); err != nil {
 		return err
 	}
-	awaitReady := sync.OnceFunc(func() { s.awaitHoldsConfirmed(ctx) })
+	s.awaitReady = sync.OnceFunc(func() { s.awaitHoldsConfirmed(ctx) })
 	isStopping := func() bool { return ctx.Err() != nil }
-	s.sockets.Inherit(s.hotRestartSocketPath(), awaitReady, isStopping)
+	s.sockets.Inherit(s.hotRestartSocketPath(), s.awaitReady, isStopping)
 	l, err := s.openListeners()
 	if err != nil {
 		return err

@@ -78,6 +78,7 @@ const (
 	inDrawnGuards = "drawn_test.go has its story and its seeds"
 	noSignIn      = "no simulated operator signs in"
 	noRetries     = "no simulated job retries a call of its sidecar by a command id"
+	noNetwork     = "no simulated job has a network"
 )
 
 // unsimulated says why no simulation finds a mutant. The tests in its own line do.
@@ -187,9 +188,14 @@ func unsimulated() []struct{ guard, why string } {
 		{"I7: only a release is confirmed as one", noRetries},
 		{"no child of a reused pid is killed (FC-104)", "no simulated pid is used twice"},
 		{"I11: an outcome is in the log before its response", "the journal is a model"},
-		{"I4: a policy refuses work that is not confined", "no simulated job has a network"},
-		{"I4: a confined job reaches only the addresses of holds", "no simulated job has a network"},
-		{"the relay of a confined job turns no reset into a clean end", "no simulated job has a network"},
-		{"a release waits for what a confined job has sent", "no simulated job has a network"},
+		{"I4: a policy refuses work that is not confined", noNetwork},
+		{"I4: a confined job reaches only the addresses of holds", noNetwork},
+		{"the relay of a confined job turns no reset into a clean end", noNetwork},
+		{"a release waits for what a confined job has sent", noNetwork},
+		{"I4: a confined job uses only the holds of its user", noNetwork},
+		{"I4: a pattern leads to no port of Forgeyard", noNetwork},
+		{"I4: a foreign name does not lead to the job's machine", noNetwork},
+		{"I4: a connection that may be a write is fenced", noNetwork},
+		{"I4: a confined job updates no DNS zone without a fence", noNetwork},
 	}
 }

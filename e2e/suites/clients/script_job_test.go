@@ -35,9 +35,11 @@ func (m *machine) startJob(scope, command string, flags ...string) *scriptJob {
 	m.t.Helper()
 	dir, err := os.MkdirTemp(m.dir, "job-")
 	require.NoError(m.t, err)
-	args := append([]string{"run", "--scope", scope, "--wait", waitTimeout.String()}, flags...)
+	require.NoError(m.t, os.Chown(dir, int(m.uid), int(m.uid)))
+	id := strconv.Itoa(int(m.uid))
+	args := append([]string{"--reuid", id, "--regid", id, "--clear-groups", "forgeyard", "run", "--scope", scope, "--wait", waitTimeout.String()}, flags...)
 	run, err := cluster.Start(cluster.Command{
-		Name: "run", Path: "forgeyard", Dir: dir,
+		Name: "run", Path: "setpriv", Dir: dir,
 		Args:    append(args, "--", "sh", "-c", `echo $$ >"$JOB/pid"; `+command),
 		Prepare: func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = m.work, append([]string{"JOB=" + dir}, m.env...) },
 	})

@@ -1,10 +1,12 @@
 package clients_test
 
 import (
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"testing"
 	"time"
 
@@ -19,7 +21,7 @@ import (
 )
 
 const (
-	// serverNetwork is the namespace of the servers. They cannot be on loopback, which `connect://*` keeps closed.
+	// serverNetwork is the namespace of the servers.
 	serverNetwork = "/run/netns/servers"
 	serverAddress = "203.0.113.2"
 )
@@ -50,6 +52,7 @@ type machine struct {
 	*site
 	api    *gateway
 	states *stateBackend
+	uid    uint32 // of the jobs, and their group
 }
 
 // enterMachine runs the test again in namespaces of its own. It returns nil in the outer process.
@@ -86,6 +89,37 @@ func (m *machine) forSubtest(t *testing.T) *machine {
 	s, other := *m.site, *m
 	s.t, other.site = t, &s
 	return &other
+}
+
+// addUser gives the user ci the id $uid, and a copy of the team's files. It lets that user pass the folders above
+// the checkout, which has some of the tools.
+const addUser = `cp -a . /srv/ci
+chown -R "$uid:$uid" /srv/ci
+echo "ci:x:$uid:$uid::/srv/ci:/bin/sh" >>/etc/passwd
+folder=
+for name in $(echo "$checkout" | tr / ' '); do
+	folder=$folder/$name
+	[ -z "$(find "$folder/" -maxdepth 0 -perm -o+x)" ] || continue
+	mkdir -p "/run/opened$folder/.changes" "/run/opened$folder/.work"
+	mount -t overlay overlay -o "lowerdir=$folder,upperdir=/run/opened$folder/.changes,workdir=/run/opened$folder/.work" "$folder"
+done`
+
+// forOrdinaryUser returns the same machine with jobs that do not run as root.
+func (m *machine) forOrdinaryUser(t *testing.T) *machine {
+	checkout, err := filepath.Abs("../../..")
+	require.NoError(t, err)
+	user := m.forSubtest(t)
+	user.uid = 4711
+	user.runShell(fmt.Sprintf("uid=%d checkout=%s\n%s", user.uid, checkout, addUser))
+	user.work = "/srv/ci"
+	user.env = append(slices.Clip(user.env), "HOME="+user.work)
+	return user
+}
+
+// openSocket lets the user of the jobs use a sidecar of root.
+func (m *machine) openSocket(socket string) {
+	exectest.Open(m.t, filepath.Dir(socket), 0o755)
+	require.NoError(m.t, os.Chown(socket, int(m.uid), int(m.uid)))
 }
 
 // waitUntil polls for a state that gives no signal.

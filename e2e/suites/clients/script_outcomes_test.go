@@ -46,6 +46,7 @@ func (f *fleet) startNode(m *machine, name string, session cluster.Session) *clu
 	})
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { sidecar.Kill() })
+	m.openSocket(sidecar.Socket)
 	m.runShell("cat " + ca + " >>.kube/ca.pem")
 	return sidecar
 }
@@ -57,7 +58,8 @@ func TestUneditedScriptsAreFenced(t *testing.T) {
 		return
 	}
 	f := m.startFleet()
-	m.setenv("FORGEYARD_SOCKET=" + f.startNode(m, "runner-1", patient).Socket)
+	socket := f.startNode(m, "runner-1", patient).Socket
+	m.setenv("FORGEYARD_SOCKET=" + socket)
 	tools := scriptTools()
 	table := newOutcomeTable(tools)
 	defer func() { t.Log("\n" + table.String()) }()
@@ -77,13 +79,21 @@ func TestUneditedScriptsAreFenced(t *testing.T) {
 	tryEach("success", trySuccess)
 	tryEach("failure", tryFailure)
 	tryEach("cancel", tryCancel)
+	freezeConfined := func(m *machine, name string) frozenRound {
+		round := m.freezeNode(f, name, "--confine")
+		m.t.Logf("stale writes with --confine: %d of %d", round.staleJobs, len(tools))
+		require.Zero(m.t, round.staleJobs)
+		require.Zero(m.t, round.staleRequests)
+		require.False(m.t, round.staleSession)
+		return round
+	}
 	t.Run("frozen node with --confine", func(t *testing.T) {
-		round := m.forSubtest(t).freezeNode(f, "confined", "--confine")
-		table.addColumn("frozen node, `--confine`", round.cells)
-		t.Logf("stale writes with --confine: %d of %d", round.staleJobs, len(tools))
-		require.Zero(t, round.staleJobs)
-		require.Zero(t, round.staleRequests)
-		require.False(t, round.staleSession)
+		table.addColumn("frozen node, `--confine`", freezeConfined(m.forSubtest(t), "confined").cells)
+	})
+	t.Run("frozen node with --confine, as an ordinary user", func(t *testing.T) {
+		user := m.forOrdinaryUser(t)
+		user.openSocket(socket)
+		freezeConfined(user, "user")
 	})
 	t.Run("frozen node with run alone", func(t *testing.T) {
 		round := m.forSubtest(t).freezeNode(f, "unconfined")

@@ -155,7 +155,7 @@ func TestConfineReachesProvidersUnderTheirRealNames(t *testing.T) {
 			require.ElementsMatch(t, []string{"plans", "first", "second", "db", "ipv6", "tls"}, m.listSucceededProviders())
 
 			reasons := []string{
-				`would skip the limit to the path "/v1". Set ` + "`intercept: true`", `blocked a lookup of "unlisted.test"`,
+				`would skip the limit to the path "/v1". Set ` + "`intercept: true`",
 				`url: "connect://192.0.2.12:8080"`, "blocked a connection to plans.shop.test:81",
 			}
 			for _, reason := range reasons {
@@ -163,7 +163,7 @@ func TestConfineReachesProvidersUnderTheirRealNames(t *testing.T) {
 			}
 			require.Equal(t, len(reasons), strings.Count(log, "\n"), log)
 
-			_, log = m.run("forgeyard run -v --confine --scope acme/custom:any -- sh -c 'curl -sS example.com:8080 192.0.2.12:8080 plans.shop.test:8080; ! curl -s db:5432'")
+			_, log = m.run("forgeyard run -v --confine --scope acme/custom:any -- sh -c 'curl -s 192.0.2.10:5432; curl -sS example.com:8080 192.0.2.12:8080 plans.shop.test:8080'")
 			require.Contains(t, log, "reached example.com:8080: provider all, each connection is fenced\n")
 			require.Contains(t, log, "reached 192.0.2.12:8080: provider all, each connection is fenced\n")
 			require.Contains(t, log, "reached plans.shop.test:8080: provider plans, each request is fenced\n")

@@ -24,7 +24,7 @@ in the directory of the authority, so deleting that directory resets both.
 
 On a terminal, it logs only warnings and errors, unless you give --log.level.`
 
-const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can be repeated. all='connect://*' fences every host of a confined job, on the usual ports"
+const providerFlagHelp = "service whose requests are fenced, as `NAME=URL`; can be repeated. all='connect://*' fences every connection of a confined job"
 
 func newDevCommand(environ []string) *cobra.Command {
 	var o sidecar.DevOptions

@@ -22,6 +22,8 @@ func runProcess(args []string) (code int, err error) {
 	switch {
 	case len(args) > 0 && args[0] == runsupervisor.InnerCommand:
 		return runsupervisor.RunInner(args[1:], os.Environ())
+	case len(args) > 0 && args[0] == runsupervisor.ConfinedCommand:
+		return runsupervisor.RunConfined(args[1:], os.Environ())
 	case len(args) == 2 && args[0] == runsupervisor.WatchCommand:
 		if err := runsupervisor.RunWatcher(args[1]); err != nil {
 			return 1, err

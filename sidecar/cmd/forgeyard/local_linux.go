@@ -19,6 +19,7 @@ func localCommands(a *cli.App) []*cobra.Command {
 	return []*cobra.Command{
 		local.NewCommand(a), wrap.WithExitReporting(a, run.NewCommand(a)), wrap.WithExitReporting(a, effect.NewCommand(a)), wrap.WithExitReporting(a, once.NewCommand(a)),
 		wrap.WithExitReporting(a, run.NewAcquireCommand(a)), wrap.WithExitReporting(a, release.NewCommand(a)),
-		giveback.NewCommand(a), offline.NewCommand(a), wrap.NewSuperviseCommand(a), wrap.NewWatchCommand(a),
+		giveback.NewCommand(a), offline.NewCommand(a),
+		wrap.NewSuperviseCommand(a), wrap.NewSuperviseConfinedCommand(a), wrap.NewWatchCommand(a),
 	}
 }

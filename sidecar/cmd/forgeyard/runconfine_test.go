@@ -78,6 +78,14 @@ func (p *program) output() string {
 	return strings.Join(lines, "\n")
 }
 
+// dropGroupNotice removes the first line of a log if that is about the further group of the ordinary user.
+func dropGroupNotice(log string) string {
+	if first, rest, _ := strings.Cut(log, "\n"); strings.Contains(first, "hides the groups 4712:") {
+		return rest
+	}
+	return log
+}
+
 // startWeb starts a server that responds with the path, and returns its address.
 func startWeb(t *testing.T, network, address string) string {
 	l, err := net.Listen(network, address)
@@ -109,7 +117,7 @@ func TestConfineRelaysEachKindOfAddress(t *testing.T) {
 		}
 		p := r.startScript(sidecartest.Start(t, opts), `$run `+prod+` --scope acme/migration:shop --confine bash -ec "$1"`, job)
 		require.Equal(t, want, p.output())
-		require.Empty(t, p.stderr())
+		require.Empty(t, dropGroupNotice(p.stderr()))
 	})
 }
 

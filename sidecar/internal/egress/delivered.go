@@ -79,8 +79,8 @@ func HasPeerClosed(c syscall.Conn) bool {
 	return err == nil && events&unix.POLLRDHUP != 0
 }
 
-// hasUnreadData reports whether the kernel has data of a connection that this process has not read.
-func hasUnreadData(c any) bool {
+// HasUnreadData reports whether the kernel has data of a connection that this process has not read.
+func HasUnreadData(c any) bool {
 	socket, ok := c.(syscall.Conn)
 	if !ok {
 		return false

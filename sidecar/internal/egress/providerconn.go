@@ -86,7 +86,7 @@ func (a *providerConn) isCloseDecided(timer clock.Timer) bool {
 		case <-a.ctx.Done():
 			return true
 		}
-		if a.callerSentLast.Load() || hasUnreadData(a.caller) {
+		if a.callerSentLast.Load() || HasUnreadData(a.caller) {
 			return false
 		}
 	}

@@ -9,6 +9,9 @@
 // 101 it sends a Request in JSON with two descriptors: an unbound TCP socket, and one for sock_diag(7).
 // The sidecar responds with "ok" or with the reason, and closes the connection.
 //
+// The run of a confined job sends "POST /connect" in the same way, once for each connection. A Stream then
+// carries the messages of connect.go, and the job's socket. Package forward is the sidecar's side.
+//
 // # Guarantees
 //
 //   - A job in a container reaches the base URLs and addresses of its holds

@@ -111,6 +111,8 @@ type Config struct {
 	// ListenForJob listens on a socket of a job in another network namespace, as long as its hold is known.
 	// It may be nil.
 	ListenForJob func(ownership.Key, joblisten.Offer) error
+	// ServeJob serves a connection that a confined job of the user uid has begun. It may be nil.
+	ServeJob func(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest)
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
@@ -357,7 +359,11 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
-			svc.handleListen(w, r, callers)
+			svc.upgrade(w, r, jobnet.Protocol, callers, svc.serveListen)
+			return
+		}
+		if r.URL.Path == jobnet.ConnectPath && s.cfg.ServeJob != nil {
+			svc.upgrade(w, r, jobnet.ConnectProtocol, callers, svc.serveConnect)
 			return
 		}
 		if r.URL.Path != line.Path {

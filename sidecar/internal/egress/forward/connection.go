@@ -53,7 +53,6 @@ type connection struct {
 	f      *Forwarder
 	dest   destination
 	permit gate.Permit
-	caller socketConn
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
 
@@ -64,130 +63,109 @@ type connection struct {
 	lingered atomic.Bool // the caller had closed it before the release, and the provider has not
 
 	mu       sync.Mutex
+	caller   socketConn // of a confined job, nil before it is accepted
 	provider socketConn // nil before the dial has ended
 }
 
-// serveConn checks the user, admits the connection, records the intent, dials, copies both
-// directions and records the outcome.
-func (f *Forwarder) serveConn(caller socketConn, w destination) {
-	if len(w.targets) > 0 && !w.isConnect { // else the request has been read
-		asked, to, refused := w.readConnectRequest(caller.(tcpConn), f.cfg.Clock.Now().Add(headTimeout+f.cfg.MaxPause))
-		if caller, w = asked, to; refused != nil {
-			f.recordAndReject(caller, w, refused)
-			return
-		}
-	}
-	if w.take != nil {
-		f.passToHandler(caller, w)
-		return
-	}
-	if w.isReadOnly {
-		f.forwardReadOnly(caller, w)
-		return
-	}
-	defer caller.Close()
-	enableResetOnClose(caller)
-	permit, refused := f.checkUserAndAdmit(caller, w)
+// forwardFenced admits the connection, records the intent, dials, copies both directions and records the
+// outcome.
+func (f *Forwarder) forwardFenced(from caller, w destination) {
+	permit, refused := f.cfg.Gate.Admit(w.hold.Key)
 	if refused != nil {
-		f.recordAndReject(caller, w, refused)
+		f.recordAndReject(from, w, refused)
 		return
 	}
 	life, _, refused := f.effects.Begin(permit, w.newConnectEffect(), egress.RetryPolicy{})
 	if refused != nil {
-		w.rejectCaller(caller, refused)
+		from.reject(w, refused, nil)
 		return
 	}
-	defer life.Done()
-	c := &connection{f: f, dest: w, permit: permit, caller: caller}
-	dialed, err := c.dialAndForward()
+	c := &connection{f: f, dest: w, permit: permit, caller: from.socket()}
+	isAccepted, err := c.dialAndForward(from)
 	state, reason := c.classifyOutcome(err)
 	if c.written == 0 {
 		life.MarkUnsent()
 	}
 	life.End(state, reason, 0, zap.Int64("sent_bytes", c.written))
 	life.AppendOutcome()
-	if !dialed {
-		w.rejectCaller(caller, w.dialRefusal(err))
+	defer life.Done()
+	if !isAccepted {
+		from.reject(w, c.explainFailedDial(err), err)
 		return
 	}
-	_ = cleanCloseConn{caller}.CloseWrite() // it may have ended, or was cut
+	_ = cleanCloseConn{c.caller}.CloseWrite() // it may have ended, or was cut
+	c.caller.Close()
+}
+
+// explainFailedDial names the end of the hold if that has cut the dial.
+func (c *connection) explainFailedDial(err error) *gate.Refusal {
+	wasCut := errors.Is(err, net.ErrClosed) || errors.Is(err, context.Canceled)
+	if refused := c.permit.Check(); wasCut && refused != nil {
+		return refused
+	}
+	return c.dest.dialRefusal(err)
 }
 
 func (w destination) newConnectEffect() effect.Effect {
 	operation := effect.ConnectOperation
-	if w.isByAnyHost { // the provider does not tell an operator which host to check
+	if w.provider.isAnyHost() { // the provider does not tell an operator which host to check
 		operation += fmt.Sprintf(" %.200s", w.address)
 	}
 	return effect.Effect{
-		Provider: w.provider, Operation: operation, Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(w.address)),
+		Provider: w.provider.Name, Operation: operation, Safety: effect.ManualOnly, Digest: sha256.Sum256([]byte(w.address)),
 		Stream: true, UnknownCause: effect.CauseConnection,
 	}
 }
 
-// passToHandler passes a connection of the holder's user to the Take function of the provider.
-func (f *Forwarder) passToHandler(caller socketConn, w destination) {
-	refused := w.checkCallerUser(caller)
-	switch {
-	case refused == nil:
-		w.acknowledgeConnect(caller)
-		w.take(w.key, caller)
-	case !w.isConnect && isClosedUnused(caller): // no request is lost, so there is nothing to record
-		caller.Close()
-	default:
-		f.recordAndReject(caller, w, refused)
-	}
-}
-
-// isClosedUnused reports whether a caller has closed its connection without sending anything. Port checks
-// do that, and so do HTTP clients with a spare connection. The kernel no longer knows their user.
-func isClosedUnused(caller socketConn) bool {
-	isAtEnd, _ := egress.PeekSocket(caller) // false after an error
-	return isAtEnd
-}
-
-// checkUserAndAdmit admits only the holder's user, and only while the hold is owned.
-func (f *Forwarder) checkUserAndAdmit(caller socketConn, w destination) (gate.Permit, *gate.Refusal) {
-	if refused := w.checkCallerUser(caller); refused != nil {
-		return gate.Permit{}, refused
-	}
-	return f.cfg.Gate.Admit(w.key)
-}
-
-// checkCallerUser rejects all but the holder's user and root.
-func (w destination) checkCallerUser(caller socketConn) *gate.Refusal {
-	uid, err := egress.CallerUID(caller)
-	if err != nil {
-		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
-	}
-	if !egress.IsHolderOrRoot(uid, w.uid) {
-		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "the caller is another user than the holder"}
-	}
-	return nil
-}
-
-// recordAndReject records the refusal first, because a reset does not tell the caller the reason.
-func (f *Forwarder) recordAndReject(caller socketConn, w destination, why *gate.Refusal) {
-	if why.Term.Scope.IsZero() {
-		why.Term = f.cfg.Gate.Term(w.key)
-	}
-	f.effects.Refuse(w.newConnectEffect(), why)
-	w.rejectCaller(caller, why)
-}
-
 // dialAndForward returns when both halves have ended, with nil if they ended cleanly.
-func (c *connection) dialAndForward() (dialed bool, _ error) {
+func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
 	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Watchdog: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
-	defer c.f.cfg.Gate.OnRelease(c.dest.key, c.closeAtRelease)()
+	defer c.f.cfg.Gate.OnRelease(c.dest.hold.Key, c.closeAtRelease)()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
 		return false, err
 	}
 	defer c.provider.Close()
-	c.dest.acknowledgeConnect(c.caller)
+	if err := c.acceptCaller(from); err != nil {
+		disableResetOnClose(c.provider) // nothing was sent
+		return false, err
+	}
 	return true, c.copyUntilDelivered()
+}
+
+func (c *connection) acceptCaller(from caller) error {
+	accepted, err := from.accept(c.ctx, c.dest, c.provider)
+	if err != nil || c.loadCaller() != nil {
+		return err
+	}
+	enableResetOnClose(accepted)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.ctx.Err() != nil { // cut meanwhile
+		return net.ErrClosed
+	}
+	c.caller = accepted
+	return nil
+}
+
+func (c *connection) loadCaller() socketConn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.caller
+}
+
+// cancelIfNotAccepted ends a connection of a confined job that has sent nothing yet. Otherwise it returns the
+// caller's side.
+func (c *connection) cancelIfNotAccepted() socketConn {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.caller == nil {
+		c.cancel()
+	}
+	return c.caller
 }
 
 // dialProvider connects once. It makes the third check of the permit, as close to the kernel as
@@ -221,13 +199,19 @@ func (c *connection) resetBothSides() {
 	if c.provider != nil {
 		c.provider.Close()
 	}
-	egress.ResetConn(c.caller)
+	if c.caller != nil {
+		egress.ResetConn(c.caller)
+	}
 }
 
 // closeAtRelease gives the provider a moment to end its half.
 func (c *connection) closeAtRelease() {
-	wasClosedByJob := c.observer.isEndedByJob() || egress.HasPeerClosed(c.caller)
-	egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, func() {
+	caller := c.cancelIfNotAccepted()
+	if caller == nil {
+		return
+	}
+	wasClosedByJob := c.observer.isEndedByJob() || egress.HasPeerClosed(caller)
+	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, func() {
 		c.lingered.Store(wasClosedByJob)
 		c.resetBothSides()
 	})
@@ -235,8 +219,12 @@ func (c *connection) closeAtRelease() {
 
 // closeAtStop ends a connection that its job may still use.
 func (c *connection) closeAtStop() {
+	caller := c.cancelIfNotAccepted()
+	if caller == nil {
+		return
+	}
 	c.stopped.Store(!c.observer.hasCallerClosed())
-	egress.HangUp(c.ctx, c.f.cfg.Clock, c.caller, c.resetBothSides)
+	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, c.resetBothSides)
 }
 
 func (c *connection) copyUntilDelivered() error {

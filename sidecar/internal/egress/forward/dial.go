@@ -2,6 +2,7 @@ package forward
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
@@ -9,6 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/vishvananda/netlink"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
@@ -19,10 +23,18 @@ const dialTimeout = 10 * time.Second
 // socketControl is called for each new socket, before it connects.
 type socketControl = func(network, address string, raw syscall.RawConn) error
 
-// dial connects to the provider, directly or through its HTTP proxy.
+// dial connects to the provider.
 func (w destination) dial(ctx context.Context, control socketControl) (socketConn, error) {
+	if w.job != nil {
+		return w.dialForJob(ctx, control)
+	}
+	return w.dialFromSidecar(ctx, w.address, control)
+}
+
+// dialFromSidecar connects directly, or through the HTTP proxy of the provider.
+func (w destination) dialFromSidecar(ctx context.Context, address string, control socketControl) (socketConn, error) {
 	d := net.Dialer{Timeout: dialTimeout, FallbackDelay: -1, Control: control}
-	if w.httpProxy == nil {
+	if w.provider.HTTPProxy == nil {
 		d.Control = func(network, address string, raw syscall.RawConn) error {
 			if err := w.checkDialedAddress(address); err != nil {
 				return err
@@ -32,7 +44,7 @@ func (w destination) dial(ctx context.Context, control socketControl) (socketCon
 	} else if err := w.checkProxiedAddress(); err != nil {
 		return nil, err
 	}
-	c, err := httptunnel.Through(w.httpProxy, d.DialContext)(ctx, w.network, w.address)
+	c, err := httptunnel.Through(w.provider.HTTPProxy, d.DialContext)(ctx, w.network, address)
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +57,7 @@ func (w destination) checkProxiedAddress() error {
 	if host == "localhost" || strings.HasSuffix(host, ".localhost") { // RFC 6761, section 6.3
 		host = "127.0.0.1"
 	}
-	if _, err := netip.ParseAddr(host); err != nil {
+	if !isAddress(host) {
 		return nil
 	}
 	return w.checkDialedAddress(net.JoinHostPort(host, port))
@@ -54,47 +66,90 @@ func (w destination) checkProxiedAddress() error {
 // checkDialedAddress returns a *gate.Refusal. The target of a CONNECT request is allowed, but the owner of
 // its name decides what that resolves to.
 func (w destination) checkDialedAddress(address string) error {
-	if len(w.targets) == 0 || w.anyAddress {
+	if !w.provider.isForConnect() {
 		return nil
 	}
-	if err := w.checkResolvedAddress(address); err != nil {
+	to, err := netip.ParseAddrPort(address)
+	if err == nil {
+		err = w.checkResolvedAddress(to.Addr().Unmap().WithZone(""))
+	}
+	if err != nil {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
 	}
 	return nil
 }
 
-// checkResolvedAddress rejects addresses that no name may resolve to: this machine, its neighbours on the
-// link, and the metadata services of clouds.
-func (w destination) checkResolvedAddress(address string) error {
-	to, err := netip.ParseAddrPort(address)
-	if err != nil {
+// checkResolvedAddress rejects what checkReachable rejects, and this machine.
+func (w destination) checkResolvedAddress(ip netip.Addr) error {
+	if err := w.checkReachable(ip); err != nil || w.provider.allows(ip) {
 		return err
 	}
-	ip := to.Addr().Unmap().WithZone("")
-	if host, _, _ := net.SplitHostPort(w.address); host == ip.String() && !w.isByPattern {
-		return nil // the configuration names it
+	isOwn, err := isOfThisMachine(ip)
+	if isOwn {
+		return w.rejectAddress(ip, "which is this machine. "+w.adviseListing())
 	}
-	if len(w.networks) > 0 {
-		if slices.ContainsFunc(w.networks, func(n netip.Prefix) bool { return n.Contains(ip) }) {
-			return nil
-		}
-		return fmt.Errorf("%s leads to %s, which is outside its networks", w.address, ip)
-	}
-	metadata := netip.MustParseAddr("fd00:ec2::254")
-	if ip.IsLoopback() || ip.IsLinkLocalUnicast() || ip.IsMulticast() || ip.IsUnspecified() || ip == metadata {
-		return fmt.Errorf("%s leads to %s, which cannot be the address of a provider", w.address, ip)
-	}
-	own, err := net.InterfaceAddrs()
-	if err != nil {
-		return fmt.Errorf("list the addresses of this machine: %w", err)
-	}
-	if slices.ContainsFunc(own, func(a net.Addr) bool { return hasIP(a, ip) }) {
-		return fmt.Errorf("%s leads to %s, which is this machine", w.address, ip)
+	return err
+}
+
+// checkReachable rejects addresses outside the networks of the provider. Without networks it rejects those of
+// the link, and the metadata services of clouds.
+func (w destination) checkReachable(ip netip.Addr) error {
+	isMetadata := ip == netip.MustParseAddr("fd00:ec2::254")
+	isOfNoHost := ip.IsMulticast() || ip.IsUnspecified()
+	switch {
+	case w.provider.allows(ip):
+		return nil
+	case len(w.provider.Networks) > 0:
+		return w.rejectAddress(ip, fmt.Sprintf("which is not in `networks` of provider %s. To allow it, add its range there", w.provider.Name))
+	case isOfNoHost:
+		return w.rejectAddress(ip, "which cannot be the address of a provider")
+	case ip.IsLinkLocalUnicast() || isMetadata:
+		return w.rejectAddress(ip, "which is link-local or a metadata service. "+w.adviseListing())
 	}
 	return nil
 }
 
-func hasIP(a net.Addr, ip netip.Addr) bool {
-	prefix, err := netip.ParsePrefix(a.String())
-	return err == nil && prefix.Addr().Unmap() == ip
+func (w destination) rejectAddress(ip netip.Addr, why string) error {
+	return fmt.Errorf("%s leads to %s, %s", w.address, ip, why)
+}
+
+func (w destination) adviseListing() string {
+	return "To allow that, add a provider with the URL tcp://" + w.address
+}
+
+// lists reports whether the configuration names the address, or a host that may have any.
+func (p Provider) lists(ip netip.Addr) bool {
+	host, _ := p.splitTarget()
+	return p.anyAddress || host == ip.String()
+}
+
+// allows reports whether the configuration lists the address, or a network that has it.
+func (p Provider) allows(ip netip.Addr) bool {
+	return p.lists(ip) || slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Contains(ip) })
+}
+
+// isOfThisMachine asks the kernel for the route to an address, which costs the same with any number of
+// interfaces.
+func isOfThisMachine(ip netip.Addr) (bool, error) {
+	if ip.IsLoopback() {
+		return true, nil
+	}
+	routes, err := netlink.RouteGet(ip.AsSlice())
+	hasNoRoute := slices.ContainsFunc([]error{unix.ENETUNREACH, unix.EHOSTUNREACH, unix.EACCES, unix.EINVAL, unix.EOPNOTSUPP},
+		func(code error) bool { return errors.Is(err, code) })
+	if err != nil && !hasNoRoute {
+		return false, fmt.Errorf("find the route to %s: %w", ip, err)
+	}
+	return len(routes) > 0 && routes[0].Type == unix.RTN_LOCAL, nil
+}
+
+// MayBeThisMachine is false if a host has only addresses of other machines.
+func MayBeThisMachine(ctx context.Context, host string) bool {
+	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	addresses, err := lookUpHost(ctx, host)
+	return err != nil || slices.ContainsFunc(addresses, func(ip netip.Addr) bool {
+		isOwn, err := isOfThisMachine(ip)
+		return isOwn || err != nil
+	})
 }

@@ -44,7 +44,9 @@
 // reading. The name is compared with the configuration, and the address that it resolves
 // to is checked when it is dialled (TestTrap19_OnlyAllowedTargetsAreDialled).
 //
-// A confined job reaches every provider under its real name, by ServeNamed. A connection to one that is
+// A confined job reaches every provider under its real name, by ServeJob. The sidecar dials before the job's
+// connect returns, and then has the job's own socket (TestServeJob_CutsTheJobsOwnSocketAtALoss). Only such a job
+// reaches its own machine through a pattern (TestRead_GivesAJobItsOwnMachine). A connection to a provider that is
 // ReadOnly is no effect (TestAReadOnlyProviderLeavesNoEffect).
 //
 // If a provider has a Take, connections of the holder's user go there instead. Package

@@ -20,17 +20,13 @@ type ConnectTarget struct {
 
 // FindConnectTarget finds host:port among the providers that a scope may use.
 func (f *Forwarder) FindConnectTarget(s scope.Scope, target string) (ConnectTarget, *gate.Refusal) {
-	w := destination{provider: ProxyName, network: "tcp", isConnect: true}
-	for _, p := range f.cfg.Providers {
-		if p.isForConnect() && p.Scopes.Admit(s) {
-			w.targets = append(w.targets, p)
-		}
-	}
+	w := newConnectDestination(f.forConnect)
+	w.hold.Scope, w.isConnect = s, true
 	if refused := w.selectTarget(target); refused != nil {
 		return ConnectTarget{}, refused
 	}
 	host, _, _ := net.SplitHostPort(w.address) // selectTarget has joined it
-	return ConnectTarget{Provider: w.provider, Host: host, Intercepted: w.take != nil, dest: w}, nil
+	return ConnectTarget{Provider: w.provider.Name, Host: host, Intercepted: w.provider.Take != nil, dest: w}, nil
 }
 
 // RecordConnectRefusal logs and counts a connection that the caller of FindConnectTarget has rejected.
@@ -41,6 +37,6 @@ func (f *Forwarder) RecordConnectRefusal(to ConnectTarget, why *gate.Refusal) {
 // ServeConnect responds to the CONNECT request, and forwards the connection as one effect of the hold.
 // It reads from read, closes the connection in the end, and does not block.
 func (f *Forwarder) ServeConnect(to ConnectTarget, key ownership.Key, caller *net.TCPConn, read *bufio.Reader) {
-	to.dest.key, to.dest.uid = key, f.cfg.Gate.Term(key).UID
+	to.dest.hold.Key, to.dest.hold.UID = key, f.cfg.Gate.Term(key).UID
 	f.serveInBackground(bufferedConn{tcpConn: caller, read: read}, to.dest)
 }

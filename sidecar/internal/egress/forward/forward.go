@@ -7,7 +7,6 @@ import (
 	"maps"
 	"net"
 	"net/netip"
-	"net/url"
 	"os"
 	"slices"
 	"sync"
@@ -17,7 +16,6 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -52,16 +50,20 @@ type Config struct {
 	Listen func(network, address string) (net.Listener, error) // nil: net.Listen
 	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
 	CheckTarget func(t ownership.Term, provider string) error
+	// IsOwnPort reports whether a sidecar or an authority listens on an address of this machine. It may be nil.
+	IsOwnPort func(ctx context.Context, at netip.AddrPort) bool
 }
 
 // Forwarder gives each hold listeners of its own. Use New, then Serve.
 type Forwarder struct {
-	cfg     Config
-	named   []Provider // see orderNamed
-	effects egress.Effects
-	running sync.WaitGroup
-	ending  context.Context // connections are asked to end
-	end     context.CancelFunc
+	cfg        Config
+	forConnect *providerTable // the connect:// providers
+	named      *providerTable // all that have an address on the network
+	addresses  *addressBook   // of the names in named
+	effects    egress.Effects
+	running    sync.WaitGroup
+	ending     context.Context // connections are asked to end
+	end        context.CancelFunc
 
 	mu        sync.Mutex
 	listeners map[ownership.Key]holdListeners
@@ -83,14 +85,15 @@ func New(cfg Config) (*Forwarder, error) {
 			errs = append(errs, fmt.Errorf("providers[%d].%w", i, err))
 		}
 	}
-	cfg.Providers = expandAnyHost(cfg.Providers)
-	slices.SortStableFunc(cfg.Providers, comparePrecision)
 	f := &Forwarder{
-		cfg: cfg, named: orderNamed(cfg.Providers, cfg.Named), listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
+		cfg: cfg, listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer), Stale: cfg.Stale,
 		},
 	}
+	f.forConnect = newProviderTable(slices.DeleteFunc(slices.Clone(cfg.Providers), func(p Provider) bool { return !p.isForConnect() }))
+	f.named = newProviderTable(listNamed(cfg))
+	f.addresses = newAddressBook(f.named, cfg.Clock)
 	if cfg.Listen == nil {
 		f.cfg.Listen = net.Listen
 	}
@@ -99,6 +102,16 @@ func New(cfg Config) (*Forwarder, error) {
 		errs = append(errs, os.RemoveAll(cfg.Dir), os.MkdirAll(cfg.Dir, 0o700))
 	}
 	return f, errors.Join(errs...)
+}
+
+// listNamed returns the providers that a confined job reaches under their real names.
+func listNamed(cfg Config) []Provider {
+	named := slices.DeleteFunc(slices.Clone(cfg.Providers), func(p Provider) bool { return p.Take != nil })
+	for _, p := range cfg.Named {
+		p.anyAddress, p.isOfHTTP = true, true
+		named = append(named, p)
+	}
+	return named
 }
 
 // Serve runs until ctx ends; then it asks the connections to end, cuts
@@ -186,13 +199,13 @@ func (d holdListeners) close() {
 // requests have one listener together.
 func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 	d := holdListeners{addresses: map[string]string{}}
-	proxy := destination{provider: ProxyName, network: "tcp"}
+	var forConnect []Provider
 	for _, p := range f.cfg.Providers {
 		if !p.Scopes.Admit(t.Scope) {
 			continue
 		}
 		if p.isForConnect() {
-			proxy.targets = append(proxy.targets, p)
+			forConnect = append(forConnect, p)
 			continue
 		}
 		network, address, err := p.dialAddress(t)
@@ -203,30 +216,29 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 			f.logListenFailure(t, p.Name, err)
 			continue
 		}
-		f.addListener(&d, t, destination{provider: p.Name, network: network, address: address, take: p.Take, isReadOnly: p.ReadOnly, httpProxy: p.HTTPProxy})
+		f.addListener(&d, t, destination{provider: p, network: network, address: address})
 	}
-	if slices.ContainsFunc(proxy.targets, Provider.isAnyHost) { // it must not lead past the checks of the others
-		proxy.targets, proxy.others = f.listNamed(t)
-	}
-	if len(proxy.targets) > 0 {
-		f.addListener(&d, t, proxy)
+	if slices.ContainsFunc(forConnect, Provider.isAnyHost) { // it must not lead past the checks of the others
+		f.addListener(&d, t, newConnectDestination(f.named))
+	} else if len(forConnect) > 0 {
+		f.addListener(&d, t, newConnectDestination(f.forConnect))
 	}
 	return d
 }
 
 func (f *Forwarder) addListener(d *holdListeners, t ownership.Term, w destination) {
-	l, err := f.listenOnDerivedAddress(w.network, t.Key, w.provider)
+	l, err := f.listenOnDerivedAddress(w.network, t.Key, w.provider.Name)
 	if err != nil {
-		f.logListenFailure(t, w.provider, err)
+		f.logListenFailure(t, w.provider.Name, err)
 		return
 	}
-	if w.take != nil || len(w.targets) > 0 {
+	if w.provider.Take != nil || w.targets != nil {
 		d.http = append(d.http, l)
 	} else {
 		d.raw = append(d.raw, l)
 	}
-	d.addresses[w.provider] = l.Addr().String()
-	w.key, w.scope, w.uid = t.Key, t.Scope, t.UID
+	d.addresses[w.provider.Name] = l.Addr().String()
+	w.hold = t
 	go f.acceptLoop(l, w)
 }
 
@@ -234,25 +246,21 @@ func (f *Forwarder) logListenFailure(t ownership.Term, provider string, err erro
 	f.cfg.Log.Error("no way to a provider", zap.Stringer("scope", t.Scope), zap.String("node", f.cfg.Node), zap.String("provider", provider), zap.Error(err))
 }
 
-// destination is the target of one listener's connections, and the user that may use it.
+// destination is where a connection goes, and under which hold.
 type destination struct {
-	key              ownership.Key
-	scope            scope.Scope
-	uid              uint32
-	provider         string
+	hold             ownership.Term // only what never changes counts: key, scope, user and labels
+	provider         Provider
 	network, address string
-	take             func(ownership.Key, net.Conn) // handles connections in place of a dial
-	httpProxy        *url.URL
 
-	targets     []Provider // each caller says which one, by CONNECT; sorted by comparePrecision
-	others      []Provider // of other scopes; no pattern leads to their hosts
-	networks    []netip.Prefix
-	anyAddress  bool // see Provider
-	isNamed     bool // the caller is the run of a confined job
-	isReadOnly  bool
-	isByPattern bool // the configuration does not name this very host
-	isByAnyHost bool // that pattern is anyHostURL
-	isConnect   bool // the caller waits for an HTTP response
+	targets   *providerTable // each caller says which one, by CONNECT; nil for the listener of one provider
+	isConnect bool           // the caller waits for an HTTP response
+	isNamed   bool           // that caller is a run of release 0.4
+	job       *jobRoute      // nil unless the caller is a confined job
+}
+
+// newConnectDestination is for a caller that has yet to name its provider.
+func newConnectDestination(targets *providerTable) destination {
+	return destination{provider: Provider{Name: ProxyName}, network: "tcp", targets: targets}
 }
 
 // acceptPause is between two attempts when this process has no descriptor left.
@@ -267,7 +275,7 @@ func (f *Forwarder) acceptLoop(l net.Listener, w destination) {
 		case errors.Is(err, net.ErrClosed):
 			return
 		default:
-			f.cfg.Log.Error("accept", zap.String("node", f.cfg.Node), zap.String("provider", w.provider), zap.Error(err))
+			f.cfg.Log.Error("accept", zap.String("node", f.cfg.Node), zap.String("provider", w.provider.Name), zap.Error(err))
 			<-f.cfg.Clock.NewTimer(acceptPause).C()
 		}
 	}
@@ -275,11 +283,17 @@ func (f *Forwarder) acceptLoop(l net.Listener, w destination) {
 
 // serveInBackground resets the connection if the sidecar is stopping.
 func (f *Forwarder) serveInBackground(c socketConn, w destination) {
+	if !f.start(func() { f.serveConn(c, w) }) {
+		egress.ResetConn(c)
+	}
+}
+
+// start runs a function that Serve waits for. It returns false if the sidecar is stopping.
+func (f *Forwarder) start(serve func()) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.stopping {
-		egress.ResetConn(c)
-		return
+	if !f.stopping {
+		f.running.Go(serve)
 	}
-	f.running.Go(func() { f.serveConn(c, w) })
+	return !f.stopping
 }

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"net/netip"
@@ -25,6 +26,9 @@ type Provider struct {
 	// Take handles the connections of a hold in place of an upstream at URL. It admits each request
 	// on them itself.
 	Take func(key ownership.Key, c net.Conn)
+	// Dial connects to the upstream of one with a Take, before a confined job learns that it is connected. It
+	// may be nil.
+	Dial func(ctx context.Context) error
 	// Socket makes the address of one with a Take a unix socket.
 	Socket bool
 	// ReadOnly says that jobs only read there, so a connection is no effect.
@@ -35,6 +39,7 @@ type Provider struct {
 	SkippedCheck string
 
 	anyAddress bool // the configuration has named one host, so it may resolve to any address
+	isOfHTTP   bool // it is one of Config.Named
 }
 
 // Schemes are how the URL of a Provider starts.

@@ -8,32 +8,32 @@ import (
 
 // forwardReadOnly carries a connection to a provider that jobs only read. It is no effect, and passes also
 // while the hold is uncertain. It ends with the hold.
-func (f *Forwarder) forwardReadOnly(caller socketConn, w destination) {
-	defer caller.Close()
-	enableResetOnClose(caller)
-	refused := w.checkCallerUser(caller)
-	if refused == nil {
-		_, refused = f.cfg.Gate.AdmitRead(w.key)
-	}
-	if refused != nil {
-		f.recordAndReject(caller, w, refused)
+func (f *Forwarder) forwardReadOnly(from caller, w destination) {
+	if _, refused := f.cfg.Gate.AdmitRead(w.hold.Key); refused != nil {
+		f.recordAndReject(from, w, refused)
 		return
 	}
 	ctx, cancel := context.WithCancel(f.ending)
 	defer cancel()
-	defer f.cfg.Gate.OnCut(w.key, cancel)()
+	defer f.cfg.Gate.OnCut(w.hold.Key, cancel)()
 	up, err := w.dial(ctx, func(string, string, syscall.RawConn) error { return nil })
 	if err != nil {
-		w.rejectCaller(caller, w.dialRefusal(err))
+		from.reject(w, w.dialRefusal(err), err)
 		return
 	}
 	defer up.Close()
+	c, err := from.accept(ctx, w, up)
+	if err != nil {
+		from.reject(w, w.dialRefusal(err), err)
+		return
+	}
+	defer c.Close()
+	enableResetOnClose(c)
 	context.AfterFunc(ctx, func() {
 		up.Close()
-		caller.Close()
+		c.Close()
 	})
-	w.acknowledgeConnect(caller)
-	copyBothWays(cleanCloseConn{caller}, up, cancel)
+	copyBothWays(cleanCloseConn{c}, up, cancel)
 }
 
 // copyBothWays returns when both halves have ended. It calls cut if the provider breaks the connection.

@@ -3,7 +3,6 @@ package forward
 import (
 	"errors"
 	"fmt"
-	"math"
 	"net"
 	"net/netip"
 	"regexp"
@@ -14,41 +13,44 @@ import (
 // connectScheme begins the URL of a provider that CONNECT requests go to.
 const connectScheme = "connect://"
 
-// anyHostURL stands for every host, on the usual ports.
+// anyHostURL stands for every host and port.
 const anyHostURL = connectScheme + "*"
 
-// expandAnyHost replaces a provider with anyHostURL by one for each usual port: those of ssh, HTTP, rsync,
-// git, the API of Kubernetes, and the common databases.
-func expandAnyHost(providers []Provider) []Provider {
-	var out []Provider
-	for _, p := range providers {
-		if p.URL != anyHostURL {
-			out = append(out, p)
-			continue
-		}
-		for _, port := range []int{22, 80, 443, 873, 1433, 3306, 5432, 6379, 6443, 8080, 8443, 9418, 27017} {
-			p.URL = fmt.Sprintf("%s:%d", anyHostURL, port)
-			out = append(out, p)
-		}
+// ConnectURL returns the URL of a provider for CONNECT requests to host:port, in its canonical form.
+func ConnectURL(address string) string {
+	if host, port, err := parseConnectTarget(address); err == nil {
+		address = net.JoinHostPort(host, strconv.Itoa(port))
 	}
-	return out
+	return connectScheme + address
 }
 
-// comparePrecision puts names before patterns, and those before every host.
-func comparePrecision(a, b Provider) int {
-	rank := func(p Provider) int {
-		switch {
-		case p.isAnyHost():
-			return 2
-		case p.isPattern():
-			return 1
-		}
-		return 0
+// target returns a connect:// URL without its scheme.
+func (p Provider) target() string { return strings.TrimPrefix(p.URL, connectScheme) }
+
+// splitTarget returns "*" and 0 for anyHostURL.
+func (p Provider) splitTarget() (host string, port int) {
+	host, digits, err := net.SplitHostPort(p.target())
+	if err != nil {
+		return p.target(), 0
 	}
-	return rank(a) - rank(b)
+	port, _ = strconv.Atoi(digits) // Validate has checked it
+	return host, port
 }
 
-func (p Provider) isAnyHost() bool { return strings.HasPrefix(p.URL, anyHostURL+":") }
+func (p Provider) isAnyHost() bool {
+	return p.URL == anyHostURL || strings.HasPrefix(p.URL, anyHostURL+":")
+}
+
+// isHostName reports whether a name is in the form that parseConnectTarget returns.
+func isHostName(name string) bool {
+	host, _, err := parseConnectTarget(name + ":1")
+	return err == nil && host == name && !isAddress(host)
+}
+
+func isAddress(host string) bool {
+	_, err := netip.ParseAddr(host)
+	return err == nil
+}
 
 func (p Provider) isPattern() bool { return strings.HasPrefix(p.URL, anyHostURL) }
 
@@ -85,33 +87,6 @@ func parseConnectTarget(authority string) (host string, port int, err error) {
 
 // isForConnect reports whether the provider is for CONNECT requests.
 func (p Provider) isForConnect() bool { return strings.HasPrefix(p.URL, connectScheme) }
-
-// matchesConnectTarget reports whether CONNECT requests to a canonical target are this provider's.
-func (p Provider) matchesConnectTarget(host string, port int) bool {
-	want, text, err := net.SplitHostPort(strings.TrimPrefix(p.URL, connectScheme))
-	if err != nil || text != strconv.Itoa(port) {
-		return false
-	}
-	if suffix, any := strings.CutPrefix(want, "*"); any {
-		return strings.HasSuffix(host, suffix) && len(host) > len(suffix)
-	}
-	return host == want
-}
-
-// findNarrowest returns the provider that names a target most closely, and a number that grows with that.
-// It is 0 if none matches.
-func findNarrowest(providers []Provider, host string, port int) (narrowest Provider, closeness int) {
-	for _, p := range providers {
-		length := len(p.URL) // of a pattern: the longer one is the narrower one
-		if !p.isPattern() {
-			length = math.MaxInt
-		}
-		if length > closeness && p.matchesConnectTarget(host, port) {
-			narrowest, closeness = p, length
-		}
-	}
-	return narrowest, closeness
-}
 
 // checkTarget demands a canonical URL: connect://host:port, connect://*.domain:port, connect://*:port or anyHostURL.
 func (p Provider) checkTarget() error {

@@ -34,6 +34,9 @@ func (all *Listeners) Wrap(own *net.TCPListener) net.Listener {
 	return l
 }
 
+// Has reports whether the sidecar listens on an address.
+func (all *Listeners) Has(at netip.AddrPort) bool { return all.find(at) != nil }
+
 func (all *Listeners) find(at netip.AddrPort) *listener {
 	all.mu.Lock()
 	defer all.mu.Unlock()

@@ -93,8 +93,7 @@ func (l *listener) withdraw(key socketKey, s *jobSocket) {
 }
 
 func openJobSocket(o Offer) (*jobSocket, error) {
-	isTCP := isSocketOf(o.TCP, unix.AF_INET, unix.IPPROTO_TCP) || isSocketOf(o.TCP, unix.AF_INET6, unix.IPPROTO_TCP)
-	if !isTCP || !isSocketOf(o.Diag, unix.AF_NETLINK, unix.NETLINK_SOCK_DIAG) {
+	if !jobnet.IsTCPSocket(o.TCP) || !jobnet.IsSocketOf(o.Diag, unix.AF_NETLINK, unix.NETLINK_SOCK_DIAG) {
 		return nil, ErrWrongSocket
 	}
 	tcp, err := listenOn(o.TCP, o.Address)
@@ -115,15 +114,6 @@ func openJobSocket(o Offer) (*jobSocket, error) {
 	}
 	s.innerUID = owner.UID
 	return s, nil
-}
-
-func isSocketOf(fd, family, protocol int) bool {
-	gotFamily, familyErr := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_DOMAIN)
-	gotProtocol, protocolErr := unix.GetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_PROTOCOL)
-	if familyErr != nil || protocolErr != nil {
-		return false
-	}
-	return gotFamily == family && gotProtocol == protocol
 }
 
 func listenOn(fd int, at netip.AddrPort) (*net.TCPListener, error) {

@@ -35,6 +35,8 @@ type upstream struct {
 	readTimeout time.Duration // until the response to a read begins
 
 	dialer, readDialer dialer
+	predial            DialFunc
+	unused             unusedConns // that predial has made
 	idle               pool
 	used               transportSet // those that may have idle connections of their own
 
@@ -54,8 +56,11 @@ func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
 		readTimeout: cfg.CallLimit,
 		idle:        pool{clock: cfg.Clock},
 	}
-	u.dialer = dialer{connect: u.replaceIdleOnDial(httptunnel.Through(p.HTTPProxy, forWrites)), tls: secure}
-	u.readDialer = dialer{connect: u.replaceIdleOnDial(httptunnel.Through(p.HTTPProxy, forReads)), tls: secure}
+	u.predial = httptunnel.Through(p.HTTPProxy, forReads)
+	forWrites = u.unused.preferUnused(httptunnel.Through(p.HTTPProxy, forWrites), 0)
+	forReads = u.unused.preferUnused(u.predial, -1)
+	u.dialer = dialer{connect: u.replaceIdleOnDial(forWrites), tls: secure}
+	u.readDialer = dialer{connect: u.replaceIdleOnDial(forReads), tls: secure}
 	return u
 }
 

@@ -12,7 +12,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // longAgo is a deadline that has passed.
@@ -66,7 +66,7 @@ func (s *socket) write(b []byte) error {
 		return err
 	}
 	if raw.Write(func(fd uintptr) bool { err = send(int(fd)); return !errors.Is(err, unix.EAGAIN) }) != nil {
-		return control.WithFD(s, send)
+		return jobnet.WithFD(s, send)
 	}
 	return err
 }
@@ -89,7 +89,7 @@ func (s *socket) isIdleSince(steps int64) bool {
 
 // countQueued returns the bytes in the receive or send queue. A closed socket has none.
 func (s *socket) countQueued(queue uint) (bytes int) {
-	_ = control.WithFD(s, func(fd int) (err error) {
+	_ = jobnet.WithFD(s, func(fd int) (err error) {
 		bytes, err = unix.IoctlGetInt(fd, queue)
 		return err
 	})

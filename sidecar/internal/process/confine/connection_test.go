@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 func TestIsIdleSince_NotWhileTheSidecarLacksData(t *testing.T) {
@@ -33,6 +33,6 @@ func TestIsIdleSince_NotWhileTheSidecarLacksData(t *testing.T) {
 		}
 		return err
 	}
-	require.ErrorIs(t, control.WithFD(sidecar, fill), unix.EAGAIN)
+	require.ErrorIs(t, jobnet.WithFD(sidecar, fill), unix.EAGAIN)
 	require.False(t, job.isIdleSince(0))
 }

@@ -1,19 +1,23 @@
 // Package confine gives a command a network namespace in which only the sidecar is reachable.
 //
-// The first process in the namespace calls Enter. It opens a listener for each address of the sidecar,
-// passes the listeners to the Network outside, drops its capabilities and becomes the supervisor of the
-// command. The Network relays each connection to the same address of the machine. Later holds add their
-// addresses through package control. Unix sockets with a path need no relay.
+// The first process in the namespace calls Enter. It sets the namespace up, passes its sockets to the Network
+// outside, and becomes the supervisor of the command. The job then has three ways out:
 //
-// The job also reaches providers under their real names. Its name server gives each such name a placeholder
-// address, and its default route leads to listeners in a second namespace, the gateway. The relay turns the
-// address that the job has dialled back into the name, and asks the sidecar for that with CONNECT.
+//   - The addresses of its holds are listeners in the namespace. The Network relays each connection to the same
+//     address of the machine. Later holds add their addresses through package control.
+//   - Any other connection waits, because a filter drops its SYN. The Network sees the SYN and asks the sidecar,
+//     which dials. Then the Network refuses the connection, or completes it and passes the sidecar its socket.
+//   - Lookups go to the name servers of the machine. The Network notes which names lead to an address.
+//
+// Unix sockets with a path need none of this. docs/internals/details/runs.md has the steps and the limits.
 //
 // Tests whose names begin with TestConfine start the whole command forgeyard, and are in its package.
 //
 // # Guarantees
 //
-//   - A connection to any other address fails, and the job's log names it once
+//   - A script gets the same results as it does unconfined, or the script guide says otherwise (e2e/suites/confine).
+//   - No write passes as a lookup (TestResolver_PassesOnLookupsAndNoUpdate).
+//   - A connection that has no provider fails, and the job's log names it once
 //     (TestConfineBlocksAndExplainsEverythingElse, TestEachDestinationIsExplainedOnceAndTheLogIsBounded).
 //   - Providers are reachable by their names from DNS and from the hosts file, and take no port from the
 //     job (e2e/suites/scenario: TestConfineReachesProvidersUnderTheirRealNames).

@@ -7,67 +7,76 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
 	"os"
 	"runtime"
-	"strconv"
-	"strings"
+	"slices"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 )
 
-// The requests of Enter, beside the addresses and services that it offers.
+// setupRequest is the first word of a request of Enter. The addresses that it offers have none.
+type setupRequest string
+
+// These come with a descriptor.
 const (
-	controlRequest = "control"   // with the listener of package control
-	packetsRequest = "packets"   // with the socket of openCapture
-	blindRequest   = "blind: "   // and why there is no such socket
-	unnamedRequest = "unnamed: " // and why providers are not reachable under their names
-	sshRequest     = "ssh: "     // and what could not be mounted for it
-	failedRequest  = "failed: "  // and why the command will not start
-	readyRequest   = "ready"
+	controlRequest        setupRequest = "control"         // the listener of package control
+	packetsRequest        setupRequest = "packets"         // of openCapture
+	rawIPv4Request        setupRequest = "raw-ipv4"        // of openRawSocket
+	rawIPv6Request        setupRequest = "raw-ipv6"        // the same
+	jobSocketsRequest     setupRequest = "job-sockets"     // to the supervisor, for sockets of the job's namespace
+	gatewaySocketsRequest setupRequest = "gateway-sockets" // the same for the gateway
+	nameServerRequest     setupRequest = "name-server"     // a UDP socket for queries
+	resolvedRequest       setupRequest = "resolved"        // the listener that stands for systemd-resolved
+	programsRequest       setupRequest = "programs"        // of watchPrograms; without a descriptor that has failed
 )
 
-// argumentPrefix begins the argument for Enter: a descriptor, addresses and services, with commas between them.
-const argumentPrefix = "confine="
+// These come with a text.
+const (
+	noGatewayRequest setupRequest = "no-gateway" // why providers are not reachable under their names
+	noticeRequest    setupRequest = "notice"     // for the job's log
+	failedRequest    setupRequest = "failed"     // why the command will not start
+	readyRequest     setupRequest = "ready"      // the last one; its text is empty
+)
 
 // ErrReported says that the process outside knows why the command does not start, or is gone.
 var ErrReported = errors.New("confine: the command was not started")
 
-// IsArgument reports whether a process was started with this argument in order to call Enter.
-func IsArgument(arg string) bool { return strings.HasPrefix(arg, argumentPrefix) }
+// runConn is the connection of Enter to the run.
+type runConn struct{ control.Conn }
 
-func formatArgument(fd int, addresses []netip.AddrPort, services []service) string {
-	arg := argumentPrefix + strconv.Itoa(fd)
-	for _, at := range addresses {
-		arg += "," + at.String()
-	}
-	for _, s := range services {
-		arg += "," + s.String()
-	}
-	return arg
+func (c runConn) tell(request setupRequest, text string) error {
+	return c.Request(string(request)+" "+text, nil)
 }
 
-// Enter sets up the namespace of this process, and then replaces the process by the program at path. It
-// returns only if it fails.
-func Enter(ctx context.Context, arg, path string, args, env []string) error {
-	words := strings.Split(strings.TrimPrefix(arg, argumentPrefix), ",")
-	fd, err := strconv.ParseUint(words[0], 10, 31)
-	if err != nil {
-		return fmt.Errorf("descriptor in %q: %w", arg, err)
-	}
-	c, err := openSocket[*net.UnixConn](int(fd))
+// pass gives the run a copy of a socket, and closes it.
+func (c runConn) pass(request setupRequest, socket jobnet.Socket) error {
+	defer socket.Close()
+	return c.Request(string(request), socket)
+}
+
+// Enter sets up the namespace of this process, and then replaces the process by the supervisor at path. inner
+// are its arguments after runsupervisor.InnerCommand. It returns only if it fails.
+func Enter(ctx context.Context, arg, path string, inner, env []string) error {
+	p, err := parsePlan(arg)
 	if err != nil {
 		return err
 	}
-	outside := control.Conn{UnixConn: c}
-	runtime.LockOSThread() // mounts, capabilities and the death signal are those of the thread that calls execve
-	if err = setUpNamespace(ctx, outside, control.ParseAddresses(words[1:]), parseServices(words[1:])); err == nil {
-		err = execWithoutCapabilities(path, args, env)
+	c, err := openSocket[*net.UnixConn](p.FD)
+	if err != nil {
+		return err
 	}
-	_ = outside.Send(failedRequest+err.Error(), nil) // the other end may be closed
+	run := runConn{control.Conn{UnixConn: c}}
+	runtime.LockOSThread() // mounts, capabilities and the death signal are those of the thread that calls execve
+	gateway, err := setUpNamespace(ctx, run, p)
+	if err == nil {
+		err = execSupervisor(path, inner, env, gateway)
+	}
+	_ = run.Send(string(failedRequest)+" "+err.Error(), nil) // the other end may be closed
 	return ErrReported
 }
 
@@ -87,50 +96,41 @@ func openSocket[C net.Conn](fd int) (socket C, _ error) {
 	return socket, nil
 }
 
-func setUpNamespace(ctx context.Context, outside control.Conn, addresses []netip.AddrPort, services []service) error {
+// setUpNamespace returns nil for a job without a gateway. It fails only if the job cannot be confined, or
+// cannot reach the sidecar. The log tells of all else.
+func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) {
 	if err := enableLoopback(); err != nil { // AppArmor allows the namespace, and denies its capabilities
-		return explainRefusal(fmt.Errorf("enable loopback: %w", err), true, readSetting)
+		return nil, explainRefusal(fmt.Errorf("enable loopback: %w", err), machine{needsUserNamespace: true, read: readSetting})
 	}
+	if p.IsCheck {
+		return nil, run.tell(readyRequest, "")
+	}
+	writeSysctls(p.Sysctls)
 	l, err := control.Listen()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer l.Close()
-	if err := outside.Request(controlRequest, l); err != nil {
-		return err
+	if err := run.pass(controlRequest, l); err != nil {
+		return nil, err
 	}
-	hasGateway, err := offerGateway(ctx, outside, services)
+	// After a failure of the run, the last request fails too.
+	g, err := setUpGateway(run, p)
 	if err != nil {
-		return err
+		_ = run.tell(noGatewayRequest, err.Error())
 	}
-	if err := offerCapture(outside, hasGateway); err != nil {
-		return err
+	for _, at := range p.Sidecar {
+		_ = run.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
-	for _, at := range addresses {
-		_ = outside.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
-	}
-	if err := mountForSSH(); err != nil {
-		_ = outside.Request(sshRequest+err.Error(), nil) // the next request fails too
-	}
-	if err := offerLoopbackServices(ctx, outside, services); err != nil {
-		return err
-	}
-	return outside.Request(readyRequest, nil)
-}
-
-// offerCapture fails only if the other end does: a job is confined without explanations too.
-func offerCapture(outside control.Conn, hasGateway bool) error {
-	packets, err := openCapture()
-	if err != nil {
-		return outside.Request(blindRequest+err.Error(), nil)
-	}
-	defer packets.Close()
-	if !hasGateway { // without a route the kernel sends no packet that could be captured
-		if err := routeAllToLoopback(); err != nil {
-			return outside.Request(blindRequest+err.Error(), nil)
+	mounts := newMounter()
+	for _, err := range []error{mounts.mountForSSH(), mounts.mountForResolvers(run)} {
+		if err != nil {
+			_ = run.tell(noticeRequest, err.Error())
 		}
 	}
-	return outside.Request(packetsRequest, packets)
+	if p.WatchesPrograms {
+		mounts.offerProgramWatch(run)
+	}
+	return g, run.tell(readyRequest, "")
 }
 
 func enableLoopback() error {
@@ -147,9 +147,17 @@ func enableLoopback() error {
 	return unix.IoctlIfreq(fd, unix.SIOCSIFFLAGS, lo)
 }
 
-func execWithoutCapabilities(path string, args, env []string) error {
-	if err := dropCapabilities(); err != nil {
-		return fmt.Errorf("drop capabilities: %w", err)
+// execSupervisor leaves the capabilities to a supervisor that has to enter the gateway. That drops them for
+// the command.
+func execSupervisor(path string, inner, env []string, g *gateway) (err error) {
+	args := slices.Concat([]string{runsupervisor.ProcessName, runsupervisor.InnerCommand}, inner)
+	if g == nil {
+		err = runsupervisor.DropCapabilities()
+	} else {
+		args, err = g.prepareSupervisor(inner)
+	}
+	if err != nil {
+		return err
 	}
 	if err := unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(unix.SIGTERM), 0, 0, 0); err != nil { // as supervise.Inner needs it
 		return fmt.Errorf("set death signal: %w", err)

@@ -3,16 +3,16 @@
 package confine
 
 import (
+	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"os"
-	"strconv"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 // maxExplained is how many destinations of each kind the log names.
@@ -23,44 +23,84 @@ func adviseProvider(target string) string {
 	return fmt.Sprintf("with --confine only the sidecar is reachable, and through it the providers of the run's scopes. To fence this one, add `{name: NAME, url: %q}` to the sidecar's providers", "connect://"+target)
 }
 
-// explainer writes to the job's log why a destination cannot be reached, once for each.
+// explainer writes to the job's log where the job finds something else than it would unconfined. It says so
+// once for each destination.
 type explainer struct {
-	say      func(format string, args ...any)
-	resolver resolverConfig
-	describe func(netip.Addr) string // an address as the job knows it
+	say   func(format string, args ...any)
+	names *nameBook
 
 	mu   sync.Mutex
-	seen map[string]map[string]bool // by kind, so that a job that polls its own ports hides no other attempt
+	seen map[string]map[string]bool // by kind, so that many of one kind hide no other
 }
 
-func newExplainer(say func(string, ...any), resolvConf string) *explainer {
-	return &explainer{say: say, resolver: parseResolverConfig(resolvConf), describe: netip.Addr.String, seen: map[string]map[string]bool{}}
+func newExplainer(say func(string, ...any), names *nameBook) *explainer {
+	return &explainer{say: say, names: names, seen: map[string]map[string]bool{}}
 }
 
-func (e *explainer) explainAttempt(a attempt) {
-	target := net.JoinHostPort(e.describe(a.to.Addr()), strconv.Itoa(int(a.to.Port())))
-	what, advice := "a connection to "+target, adviseProvider(target)
-	if a.udp {
-		what, advice = "a UDP packet to "+target, "with --confine only the sidecar is reachable, and it carries no UDP"
-	}
-	switch {
-	case a.name != "":
-		e.explainLookup(a.name)
-	case a.to.Addr().IsLoopback():
-		e.sayOnce("refused loopback ports", what, "nothing in the job has accepted "+what+". If that is a service of this machine: "+advice)
-	default:
-		e.sayOnce("blocked addresses", what, "blocked "+what+": "+advice)
-	}
-}
-
-func (e *explainer) explainLookup(name string) {
-	e.sayOnce("blocked lookups", e.resolver.trimSearchDomain(name), fmt.Sprintf("blocked a lookup of %q: %s", name, adviseProvider(name+":PORT")))
-}
-
-// explainConnection is for a connection that has reached the port of a provider, at another host.
-func (e *explainer) explainConnection(target string) {
+// explainUnlisted says nothing about a port of the machine that is closed there too. The job may be waiting for
+// a server of its own.
+func (e *explainer) explainUnlisted(a attempt, target string) {
 	what := "a connection to " + target
-	e.sayOnce("blocked addresses", what, "blocked "+what+": "+adviseProvider(target))
+	if !a.isOnLoopback {
+		e.sayOnce("blocked addresses", target, "blocked "+what+": "+adviseProvider(target))
+	} else if !jobnet.IsUnused(a.to) {
+		e.sayOnce("refused loopback ports", target, "nothing in the job has accepted "+what+". If that is a service of this machine: "+adviseProvider(target))
+	}
+}
+
+func (e *explainer) explainRefusal(target, reason string) {
+	e.sayOnce("refused providers", target+reason, "the sidecar has refused a connection to "+target+": "+reason)
+}
+
+// explainDelay is for a SYN that stays held.
+func (e *explainer) explainDelay(target string, cause error) {
+	advice := "The sidecar may be restarting"
+	if errors.Is(cause, unix.EMFILE) {
+		advice = "The run needs a descriptor for each connection of the job, so raise `ulimit -Hn`"
+	}
+	e.sayOnce("delayed connections", target, fmt.Sprintf("a connection to %s has not reached the sidecar, and waits as after a lost packet: %v. %s", target, cause, advice))
+}
+
+func (e *explainer) explainDatagram(to netip.AddrPort) {
+	isClosedOnMachine := to.Addr().IsLoopback() && isUnusedForUDP(to)
+	if isClosedOnMachine {
+		return
+	}
+	target := e.names.describe(to)
+	advice := "Use TCP"
+	if to.Port() == dnsPort {
+		advice = "A name server on this machine must be in resolv.conf when the run starts"
+	}
+	e.sayOnce("blocked UDP addresses", target, "blocked a UDP packet to "+target+": with --confine only the sidecar is reachable, and it carries no UDP. "+advice)
+}
+
+func isUnusedForUDP(at netip.AddrPort) bool {
+	c, err := net.ListenUDP("udp", net.UDPAddrFromAddrPort(at))
+	if err == nil {
+		c.Close()
+	}
+	return err == nil
+}
+
+func (e *explainer) explainPing(to netip.Addr) {
+	host := e.names.describeHost(to)
+	e.sayOnce("blocked pings", host, "blocked a ping to "+host+": with --confine no other host responds to it, whether it is up or not. Check a port instead: nc -z HOST PORT")
+}
+
+func (e *explainer) explainDNSWrite(server netip.AddrPort, isResolver bool) {
+	advice := "Send it over TCP, which the sidecar fences: nsupdate -v"
+	if isResolver {
+		advice = "Send it over TCP, to an address of that server that resolv.conf does not have: nsupdate -v"
+	}
+	e.sayOnce("blocked updates of DNS", server.String(), fmt.Sprintf("blocked an update of DNS at %s: --confine passes only lookups without a fence. %s", server.Addr(), advice))
+}
+
+func (e *explainer) explainPlaceholder(host string, address netip.Addr) {
+	e.sayOnce("placeholders", host, fmt.Sprintf("only the HTTP proxy of the sidecar can resolve %q. In this job it has the address %s, which means nothing elsewhere", host, address))
+}
+
+func (e *explainer) explainLookupWithoutProxy(host string) {
+	e.sayOnce("names that were not found", host, fmt.Sprintf("%q was not found. --confine has removed the variables for an HTTP proxy. If the name needs that proxy, set `proxy` of its provider", host))
 }
 
 func (e *explainer) sayOnce(kind, destination, text string) {
@@ -76,27 +116,5 @@ func (e *explainer) sayOnce(kind, destination, text string) {
 	if seen[destination] = true; len(seen) > maxExplained {
 		text = fmt.Sprintf("more than %d %s; the others are not shown", maxExplained, kind)
 	}
-	e.say("%s", text)
-}
-
-// explainPackets reads the socket of openCapture until its deadline, and then what is still queued.
-func (e *explainer) explainPackets(packets *os.File) {
-	packet := make([]byte, maxCaptured)
-	explain := func(n int) {
-		if a, blocked := parseBlockedAttempt(packet[:n]); blocked {
-			e.explainAttempt(a)
-		}
-	}
-	for n, err := packets.Read(packet); err == nil; n, err = packets.Read(packet) {
-		explain(n)
-	}
-	_ = control.WithFD(packets, func(fd int) error { // it ends with EAGAIN
-		for {
-			n, err := unix.Read(fd, packet)
-			if err != nil {
-				return err
-			}
-			explain(n)
-		}
-	})
+	e.say("%s", plaintext.Visible(text)) // the owner of a zone chooses its names
 }

@@ -12,106 +12,187 @@ import (
 
 	"github.com/vishvananda/netlink"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 )
 
 // The gateway is a second network namespace that stands for all other machines. The job's default route
-// leads there, and every address is local there. So the listeners for providers take no port from the job.
+// leads there, and every address is local there. So the connections to providers take no port from the job.
 
-// The ends of the veth pair (veth(4)).
-const (
-	jobInterface     = "forgeyard"
-	gatewayInterface = "job"
-)
+// loopbackIndex is the index of lo in every network namespace.
+const loopbackIndex = 1
 
-// jobAddresses are the job's own: one of the range for benchmarks (RFC 2544), and a unique local one.
-func jobAddresses() []netip.Addr {
-	return []netip.Addr{netip.MustParseAddr("198.19.255.254"), netip.MustParseAddr("fd66:6f72:6765::2")}
+// gatewayInterface is the gateway's end of the veth pair (veth(4)).
+const gatewayInterface = "job"
+
+// gateway has the descriptors that the supervisor inherits.
+type gateway struct {
+	namespace          int
+	forJob, forGateway int // its ends of the connections on which the run asks for sockets
 }
 
-// inNewGateway makes the gateway, and calls listen in it. It lasts as long as a socket that listen opens.
-func inNewGateway(listen func() error) error {
-	job, err := os.Open("/proc/thread-self/ns/net")
+// setUpGateway runs in the namespace of the job. The steps after which the run has to serve come last.
+func setUpGateway(run runConn, p plan) (*gateway, error) {
+	g := &gateway{}
+	if err := g.create(run, p); err != nil {
+		return nil, err
+	}
+	link, err := configureJobInterface(p.Interface)
+	if err != nil {
+		return nil, err
+	}
+	for _, server := range p.NameServers {
+		if p.Interface.isLocal(server) {
+			_ = offerNameServer(run, server) // its family may be disabled, and then it is not used
+		}
+	}
+	if err := offerRawSockets(run); err != nil {
+		return nil, err
+	}
+	if g.forJob, err = offerSocketPair(run, jobSocketsRequest); err != nil {
+		return nil, err
+	}
+	if g.forGateway, err = offerSocketPair(run, gatewaySocketsRequest); err != nil {
+		return nil, err
+	}
+	packets, err := openCapture(link.Attrs().Index)
+	if err != nil {
+		return nil, err
+	}
+	if err := attachFilter(loopbackIndex, loopbackFilter()); err != nil {
+		packets.Close()
+		return nil, err
+	}
+	return g, run.pass(packetsRequest, packets)
+}
+
+// create makes the namespace and the veth pair.
+func (g *gateway) create(run runConn, p plan) error {
+	job, err := openOwnNamespace()
 	if err != nil {
 		return err
 	}
-	defer job.Close()
+	defer unix.Close(job)
 	done := make(chan error)
 	go func() {
-		runtime.LockOSThread() // for good: the thread is in the gateway, and ends with this goroutine
-		err := enterGateway(job)
-		if err == nil {
-			err = listen()
-		}
-		done <- err
+		runtime.LockOSThread() // for good: the thread enters the gateway, and ends with this goroutine
+		done <- g.enterAndConfigure(run, job, p.Interface)
 	}()
-	if err := <-done; err != nil {
-		return err
-	}
-	return configureInterface(jobInterface, routeAllToGateway)
+	return <-done
 }
 
-func enterGateway(job *os.File) error {
+func openOwnNamespace() (int, error) {
+	fd, err := unix.Open("/proc/thread-self/ns/net", unix.O_RDONLY|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return 0, fmt.Errorf("open the network namespace in /proc: %w", err)
+	}
+	return fd, nil
+}
+
+func (g *gateway) enterAndConfigure(run runConn, job int, machine jobInterface) (err error) {
 	if err := unix.Unshare(unix.CLONE_NEWNET); err != nil {
 		return fmt.Errorf("make a second network namespace: %w", err)
+	}
+	if g.namespace, err = openOwnNamespace(); err != nil {
+		return err
 	}
 	// Without ARP, the kernel sends each packet to the hardware address of its own interface.
 	mac := net.HardwareAddr{2, 0, 0, 0, 0, 1}
 	pair := netlink.NewVeth(netlink.NewLinkAttrs())
 	pair.Name, pair.HardwareAddr = gatewayInterface, mac
-	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = jobInterface, mac, netlink.NsFd(job.Fd())
+	pair.PeerName, pair.PeerHardwareAddr, pair.PeerNamespace = machine.Name, mac, netlink.NsFd(job)
 	if err := netlink.LinkAdd(pair); err != nil {
 		return fmt.Errorf("add a veth pair (the kernel needs the module veth): %w", err)
 	}
-	if err := errors.Join(enableLoopback(), routeAllToLoopback()); err != nil {
+	if err := attachFilter(pair.Index, gatewayFilter()); err != nil {
 		return err
 	}
-	return configureInterface(gatewayInterface, routeBackToJob)
+	if err := errors.Join(enableLoopback(), enableWithoutARP(pair), addGatewayRoutes(pair.Index, machine)); err != nil {
+		return fmt.Errorf("configure the gateway: %w", err)
+	}
+	_ = offerNameServer(run, netip.IPv6Unspecified()) // IPv6 may be disabled
+	return offerNameServer(run, netip.IPv4Unspecified())
 }
 
-// configureInterface enables an interface, and calls configure for each address of the job.
-func configureInterface(name string, configure func(netlink.Link, netip.Addr) error) error {
-	link, err := netlink.LinkByName(name)
-	if err == nil {
-		err = errors.Join(netlink.LinkSetARPOff(link), netlink.LinkSetUp(link))
+func enableWithoutARP(link netlink.Link) error {
+	return errors.Join(netlink.LinkSetARPOff(link), netlink.LinkSetUp(link))
+}
+
+// addGatewayRoutes makes every address local but those of the job. All routes are in the local table, because
+// that is searched first.
+func addGatewayRoutes(toJob int, machine jobInterface) error {
+	var errs []error
+	add := func(address netip.Addr, route netlink.Route) {
+		route.Table = unix.RT_TABLE_LOCAL
+		errs = append(errs, ignoreIfIPv6(address, netlink.RouteAdd(&route)))
 	}
-	for _, address := range jobAddresses() {
-		if err != nil {
-			break
-		}
-		if failed := configure(link, address); address.Is4() { // IPv6 may be disabled
-			err = failed
-		}
+	for _, route := range machine.Routes {
+		add(route.Source, netlink.Route{LinkIndex: loopbackIndex, Dst: toIPNet(route.Source, 0), Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST})
 	}
+	for _, own := range machine.Addresses {
+		add(own.Addr(), netlink.Route{LinkIndex: toJob, Dst: toIPNet(own.Addr(), own.Addr().BitLen()), Scope: netlink.SCOPE_LINK})
+	}
+	return errors.Join(errs...)
+}
+
+// ignoreIfIPv6 returns nil for that family, because a new namespace may have it disabled.
+func ignoreIfIPv6(address netip.Addr, err error) error {
+	if address.Is6() {
+		return nil
+	}
+	return err
+}
+
+func configureJobInterface(machine jobInterface) (netlink.Link, error) {
+	link, err := netlink.LinkByName(machine.Name)
 	if err != nil {
-		return fmt.Errorf("configure interface %s: %w", name, err)
+		return nil, fmt.Errorf("find interface %s: %w", machine.Name, err)
 	}
-	return nil
+	errs := []error{enableWithoutARP(link)}
+	for _, own := range machine.Addresses {
+		address := &net.IPNet{IP: own.Addr().AsSlice(), Mask: net.CIDRMask(own.Bits(), own.Addr().BitLen())}
+		errs = append(errs, ignoreIfIPv6(own.Addr(), netlink.AddrAdd(link, &netlink.Addr{IPNet: address, Flags: unix.IFA_F_NODAD})))
+	}
+	for _, route := range machine.Routes {
+		errs = append(errs, ignoreIfIPv6(route.Source, addDefaultRoute(link, route)))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return nil, fmt.Errorf("configure interface %s: %w", machine.Name, err)
+	}
+	return netlink.LinkByIndex(link.Attrs().Index) // until it is read, the kernel may show it as down
 }
 
-// routeBackToJob uses the local table, because that has the route for all other addresses.
-func routeBackToJob(link netlink.Link, job netip.Addr) error {
-	return netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: toIPNet(job, job.BitLen()), Table: unix.RT_TABLE_LOCAL, Scope: netlink.SCOPE_LINK})
-}
-
-func routeAllToGateway(link netlink.Link, job netip.Addr) error {
-	if err := netlink.AddrAdd(link, &netlink.Addr{IPNet: toIPNet(job, job.BitLen()), Flags: unix.IFA_F_NODAD}); err != nil {
-		return err
+// addDefaultRoute names the machine's router only for scripts that read the routes. No packet depends on it.
+func addDefaultRoute(link netlink.Link, of defaultRoute) error {
+	direct := netlink.Route{LinkIndex: link.Attrs().Index, Dst: toIPNet(of.Source, 0), Src: of.Source.AsSlice()}
+	viaRouter := direct
+	viaRouter.Gw, viaRouter.Flags = of.Gateway.AsSlice(), unix.RTNH_F_ONLINK
+	if of.Gateway.IsValid() && netlink.RouteAdd(&viaRouter) == nil {
+		return nil
 	}
-	return netlink.RouteAdd(&netlink.Route{LinkIndex: link.Attrs().Index, Dst: toIPNet(job, 0), Scope: netlink.SCOPE_LINK})
-}
-
-// routeAllToLoopback does what `ip route add local default dev lo` does.
-func routeAllToLoopback() error {
-	for _, family := range jobAddresses() {
-		all := &netlink.Route{LinkIndex: loopbackIndex, Dst: toIPNet(family, 0), Table: unix.RT_TABLE_LOCAL, Type: unix.RTN_LOCAL, Scope: netlink.SCOPE_HOST}
-		if err := netlink.RouteAdd(all); err != nil && family.Is4() { // IPv6 may be disabled
-			return fmt.Errorf("add route: %w", err)
-		}
-	}
-	return nil
+	return netlink.RouteAdd(&direct)
 }
 
 func toIPNet(address netip.Addr, bits int) *net.IPNet {
 	first := netip.PrefixFrom(address, bits).Masked().Addr()
 	return &net.IPNet{IP: first.AsSlice(), Mask: net.CIDRMask(bits, address.BitLen())}
+}
+
+// offerSocketPair returns the end that the run does not get.
+func offerSocketPair(run runConn, request setupRequest) (int, error) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0, fmt.Errorf("make socket pair: %w", err)
+	}
+	return fds[0], run.pass(request, os.NewFile(uintptr(fds[1]), "socket"))
+}
+
+// prepareSupervisor keeps the descriptors open over execve, and returns the command line that names them.
+func (g *gateway) prepareSupervisor(inner []string) ([]string, error) {
+	for _, fd := range []int{g.forJob, g.forGateway, g.namespace} {
+		if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETFD, 0); err != nil {
+			return nil, fmt.Errorf("keep descriptor %d open: %w", fd, err)
+		}
+	}
+	return runsupervisor.ConfinedArguments(uintptr(g.forJob), uintptr(g.forGateway), uintptr(g.namespace), inner), nil
 }

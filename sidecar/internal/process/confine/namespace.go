@@ -24,7 +24,7 @@ func addNamespaces(attr *syscall.SysProcAttr) {
 	attr.GidMappings = []syscall.SysProcIDMap{{ContainerID: gid, HostID: gid, Size: 1}}
 	switch {
 	case uid != 0: // execve would take all capabilities away
-		attr.AmbientCaps = []uintptr{unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_NET_BIND_SERVICE, unix.CAP_SYS_ADMIN}
+		attr.AmbientCaps = listNeededCapabilities()
 	case hasCapabilities(unix.CAP_SETUID, unix.CAP_SETGID): // root of a container keeps the files of all users
 		attr.UidMappings, attr.GidMappings = mapIDsToThemselves(readSetting("/proc/self/uid_map")), mapIDsToThemselves(readSetting("/proc/self/gid_map"))
 		attr.GidMappingsEnableSetgroups = readSetting("/proc/self/setgroups") == "allow"
@@ -32,7 +32,11 @@ func addNamespaces(attr *syscall.SysProcAttr) {
 }
 
 func needsUserNamespace() bool {
-	return os.Geteuid() != 0 || !hasCapabilities(unix.CAP_SYS_ADMIN, unix.CAP_NET_ADMIN)
+	return os.Geteuid() != 0 || !hasCapabilities(listNeededCapabilities()...)
+}
+
+func listNeededCapabilities() []uintptr {
+	return []uintptr{unix.CAP_NET_ADMIN, unix.CAP_NET_RAW, unix.CAP_NET_BIND_SERVICE, unix.CAP_SYS_ADMIN}
 }
 
 // mapIDsToThemselves maps each id that a uid_map or gid_map has in this namespace.
@@ -47,7 +51,7 @@ func mapIDsToThemselves(own string) []syscall.SysProcIDMap {
 	return out
 }
 
-func hasCapabilities(wanted ...int) bool {
+func hasCapabilities(wanted ...uintptr) bool {
 	var sets [2]unix.CapUserData
 	if unix.Capget(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &sets[0]) != nil {
 		return false
@@ -58,16 +62,6 @@ func hasCapabilities(wanted ...int) bool {
 		}
 	}
 	return true
-}
-
-// dropCapabilities takes from this thread what addNamespaces has given to an ordinary user. The ambient
-// set is emptied with the others (capabilities(7)).
-func dropCapabilities() error {
-	if os.Geteuid() == 0 {
-		return nil
-	}
-	var none [2]unix.CapUserData
-	return unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0])
 }
 
 // readSetting returns the text of a file of /proc, or "" if this kernel has no such file.

@@ -10,76 +10,141 @@ import (
 	"net/netip"
 	"os"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
 type Config struct {
-	Addresses []netip.AddrPort // of the holds of the run
-	Holds     []Hold           // the same holds, in the order of their scopes
+	Socket    string           // of the sidecar that has the holds
+	Holds     []Hold           // of the run, in the order of their scopes
+	Addresses []netip.AddrPort // of the same holds
 	Inherited []netip.AddrPort // that the environment names; relayed if one of Sidecars has them
 	// Sidecars each list the addresses of this user's holds.
 	Sidecars []func(context.Context) ([]netip.AddrPort, error)
-	Clock    clock.Clock
-	Say      func(format string, args ...any) // writes to the job's log
+	// HasRemovedProxy says that the job would use an HTTP proxy if it were not confined.
+	HasRemovedProxy bool
+	Clock           clock.Clock
+	Say             func(format string, args ...any) // writes to the job's log
+}
+
+// Hold is how the job reaches the providers of one scope under their real names.
+type Hold struct {
+	Hosts []string // host:port, *.domain:port or *:port
+	Proxy string   // the address of the sidecar that takes CONNECT requests for them
+	Key   string   // secret
 }
 
 // Network is the side of a namespace that stays outside. Start a process with Argument and AddNamespaces,
 // then call Serve. When the job has ended call Drain, and after the release Close.
 type Network struct {
-	relay   *relay
-	setup   control.Conn
-	childFD int // the other end of setup; each process that is started inherits it
+	cfg       Config
+	plan      plan
+	namespace uint64 // of this process
+	setup     control.Conn
+
+	names      *nameBook
+	explainer  *explainer
+	handshaker *handshaker
+	resolver   *resolver
+	watcher    *watcher
+	relay      *relay
 
 	ctx              context.Context // ends with the job
 	endJob, endRelay context.CancelFunc
 	running          sync.WaitGroup
+
+	mu      sync.Mutex
+	reached map[string]string // by host:port, how its connections are fenced
 }
 
 func New(cfg Config) (*Network, error) {
+	n, err := newNetwork(cfg)
+	if err != nil {
+		return nil, err
+	}
+	n.plan.Sidecar = slices.Concat(cfg.Addresses, cfg.Inherited)
+	n.plan.Interface, n.plan.NameServers = describeMachine(), n.resolver.servers
+	n.plan.Sysctls = readSysctls()
+	for _, server := range n.resolver.linkLocalServers {
+		cfg.Say("--confine cannot reach the name server %s, which is link-local. Put another address first in /etc/resolv.conf", server)
+	}
+	if !losesIdentity() {
+		return n, nil
+	}
+	if groups := listFurtherGroups(); len(groups) > 0 {
+		cfg.Say("%s", describeLostIdentity(groups))
+	} else {
+		n.plan.WatchesPrograms = true
+	}
+	return n, nil
+}
+
+// newNetwork leaves the plan empty but for its descriptor, which each process that is started inherits.
+func newNetwork(cfg Config) (*Network, error) {
 	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_SEQPACKET, 0)
 	if err != nil {
 		return nil, fmt.Errorf("make socket pair: %w", err)
 	}
-	n := &Network{childFD: fds[1], relay: newRelay(cfg)}
+	n := &Network{cfg: cfg, plan: plan{FD: fds[1]}, namespace: jobnet.Namespace(), reached: map[string]string{}}
 	if n.setup.UnixConn, err = openSocket[*net.UnixConn](fds[0]); err != nil {
-		unix.Close(n.childFD)
+		unix.Close(n.plan.FD)
 		return nil, err
 	}
 	n.ctx, n.endJob = context.WithCancel(context.Background())
-	n.relay.ctx, n.endRelay = context.WithCancel(context.Background())
 	context.AfterFunc(n.ctx, func() { n.setup.Close() })
+	n.assemble()
 	return n, nil
 }
 
-// Argument returns what the first process in the namespace has to pass to Enter.
-func (n *Network) Argument() string {
-	return formatArgument(n.childFD, slices.Concat(n.relay.cfg.Addresses, n.relay.cfg.Inherited), n.relay.hosts.listServices(n.relay.explainer.resolver.servers))
+func (n *Network) assemble() {
+	resolvConf := parseResolverConfig(readSetting("/etc/resolv.conf"))
+	n.names = newNameBook(resolvConf)
+	n.explainer = newExplainer(n.cfg.Say, n.names)
+	n.handshaker = &handshaker{}
+	n.resolver = &resolver{
+		resolverConfig: resolvConf, ctx: n.ctx, clock: n.cfg.Clock, running: &n.running, queries: make(chan struct{}, maxQueries),
+		names: n.names, explainer: n.explainer, handshaker: n.handshaker,
+		askSidecar: n.askForAddresses, isListed: n.isListed, hasRemovedProxy: n.cfg.HasRemovedProxy,
+	}
+	n.watcher = &watcher{serve: n.serveAttempt, refuse: n.handshaker.refuse, explainer: n.explainer, jobEnded: n.ctx, open: map[flow]uint32{}}
+	var untilClose context.Context
+	untilClose, n.endRelay = context.WithCancel(context.Background())
+	n.relay = newRelay(untilClose, n.cfg, n.explainer)
 }
+
+// isListed reports whether a provider has this very name, at any port.
+func (n *Network) isListed(host string) bool {
+	_, isExact := n.findHold(host, "")
+	return isExact
+}
+
+// Argument returns what the first process in the namespace has to pass to Enter.
+func (n *Network) Argument() string { return n.plan.formatArgument() }
 
 // AddNamespaces makes that process start in a new namespace.
 func (n *Network) AddNamespaces(attr *syscall.SysProcAttr) { addNamespaces(attr) }
 
-// Check sets up a namespace and gives it up again, before anything depends on it. The program at path must
+// Check makes a namespace and gives it up again, before anything depends on it. The program at path must
 // call Enter with the argument that is added to args. The error says why there is none.
 func Check(path string, args, env []string) error {
-	n, err := New(Config{Clock: clock.System(), Say: func(string, ...any) {}})
+	n, err := newNetwork(Config{Clock: clock.System(), Say: func(string, ...any) {}})
 	if err != nil {
 		return err
 	}
 	defer n.Close()
+	n.plan.IsCheck = true
 	attr := &os.ProcAttr{Env: env, Files: []*os.File{os.Stdin, os.Stdout, os.Stderr}, Sys: &syscall.SysProcAttr{}}
 	addNamespaces(attr.Sys)
 	child, err := os.StartProcess(path, append(slices.Clip(args), n.Argument()), attr)
-	unix.Close(n.childFD)
+	unix.Close(n.plan.FD)
 	if failed, ok := errors.AsType[*os.PathError](err); ok {
-		return explainRefusal(failed.Err, needsUserNamespace(), readSetting)
+		return explainRefusal(failed.Err, readMachine())
 	} else if err != nil {
 		return err
 	}
@@ -91,7 +156,7 @@ func Check(path string, args, env []string) error {
 
 // Serve lets the command start, and relays its connections in the background.
 func (n *Network) Serve() {
-	unix.Close(n.childFD)
+	unix.Close(n.plan.FD)
 	n.running.Go(func() {
 		err := n.awaitReady()
 		if err == nil && n.setup.Send(control.Accepted, nil) == nil {
@@ -99,137 +164,53 @@ func (n *Network) Serve() {
 		}
 		n.setup.Close()
 		if err != nil && !errors.Is(err, errSetupEnded) {
-			n.relay.cfg.Say("--confine: %v; the command was not started", err)
+			n.cfg.Say("--confine: %v; the command was not started", err)
 		}
 	})
 }
 
-var errSetupEnded = errors.New("the process that sets up the network namespace has ended")
-
-// awaitReady serves the requests of Enter. It leaves the last one without a response.
-func (n *Network) awaitReady() error {
-	for {
-		text, file, err := n.setup.Receive()
-		if err != nil {
-			return errSetupEnded
-		}
-		if why, failed := strings.CutPrefix(text, failedRequest); failed {
-			return errors.New(why)
-		}
-		if text == readyRequest {
-			return n.relay.checkListeners()
-		}
-		respond(n.setup, n.handleSetupRequest(text, file))
-	}
-}
-
-func respond(c control.Conn, err error) {
-	response := control.Accepted
-	if err != nil {
-		response = err.Error()
-	}
-	_ = c.Send(response, nil) // the next Receive fails too
-}
-
-func (n *Network) handleSetupRequest(text string, file *os.File) error {
-	if s, isService := parseService(text); isService && file != nil {
-		return n.relay.addService(s, file)
-	}
-	switch why, blind := strings.CutPrefix(text, blindRequest); {
-	case strings.HasPrefix(text, unnamedRequest):
-		n.relay.cfg.Say("--confine cannot reach providers under their real names, only by the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %s", text[len(unnamedRequest):])
-	case strings.HasPrefix(text, sshRequest):
-		n.relay.cfg.Say("--confine: %s", text[len(sshRequest):])
-	case blind:
-		n.relay.cfg.Say("--confine blocks connections, but cannot explain them on this machine: %s", why)
-	case text == packetsRequest && file != nil:
-		context.AfterFunc(n.ctx, func() { _ = file.SetReadDeadline(longAgo()) }) // it may be closed
-		n.running.Go(func() {
-			defer file.Close()
-			n.relay.explainer.explainPackets(file)
-		})
-	case text == controlRequest:
-		defer file.Close()
-		l, err := net.FileListener(file)
-		if err != nil {
-			return err
-		}
-		context.AfterFunc(n.ctx, func() { l.Close() })
-		n.running.Go(func() { n.serveControl(l) })
-	default:
-		return n.handleOffer(text, file)
-	}
-	return nil
-}
-
-// handleOffer closes the file unless it has become a listener of the relay.
-func (n *Network) handleOffer(text string, file *os.File) error {
-	at, err := netip.ParseAddrPort(text)
-	added := false
-	if err == nil {
-		added, err = n.relay.addListener(n.ctx, at, file)
-	}
-	if !added {
-		file.Close()
-	}
-	return err
-}
-
-// serveControl takes the addresses of holds that the job acquires, and flushes them before their release.
-func (n *Network) serveControl(l net.Listener) {
-	for {
-		c, err := l.Accept()
-		if err == nil {
-			n.running.Go(func() { n.serveOffers(control.Conn{UnixConn: c.(*net.UnixConn)}) })
-		} else if clock.Wait(n.ctx, n.relay.cfg.Clock, acceptPause) != nil {
-			return
-		}
-	}
-}
-
-func (n *Network) serveOffers(c control.Conn) {
-	defer c.Close()
-	defer context.AfterFunc(n.ctx, func() { c.Close() })()
-	for text, file, err := c.Receive(); err == nil; text, file, err = c.Receive() {
-		if address, ok := strings.CutPrefix(text, control.FlushRequest); ok {
-			n.flush(n.ctx.Done(), func(at netip.AddrPort) bool { return at.String() == address })
-			respond(c, nil)
-		} else {
-			respond(c, n.handleOffer(text, file))
-		}
-	}
-}
-
-// Drain blocks until the sidecar has what the job has sent before it ended, so that a release does not
+// Drain blocks until the providers have what the job has sent before it ended, so that a release does not
 // overtake it. It returns early when holdEnded is closed.
 func (n *Network) Drain(holdEnded <-chan struct{}) {
 	n.endJob()
-	n.flush(holdEnded, func(netip.AddrPort) bool { return true })
+	if n.watcher.isIdle() || n.awaitAttempts(holdEnded) {
+		n.flush(holdEnded, func(netip.AddrPort) bool { return true })
+	}
 }
 
+// awaitAttempts waits for the connections that the sidecar has, and reports whether they have ended.
+func (n *Network) awaitAttempts(giveUp <-chan struct{}) bool {
+	timer := n.cfg.Clock.NewTimer(control.FlushTimeout)
+	defer timer.Stop()
+	select {
+	case <-n.watcher.done():
+		return true
+	case <-timer.C():
+		n.reportUnread()
+	case <-giveUp:
+	}
+	return false
+}
+
+// flush waits for the connections that the relay copies.
 func (n *Network) flush(giveUp <-chan struct{}, selects func(netip.AddrPort) bool) {
 	if timedOut := n.relay.awaitIdle(n.relay.listConnections(selects), giveUp); timedOut {
-		n.running.Go(func() { // a blocked log must not delay the release
-			n.relay.cfg.Say("a provider has not read all that the job has sent within %s; the release cuts that connection", control.FlushTimeout)
-		})
+		n.reportUnread()
 	}
 }
 
-// ListReachedHosts returns a line for each host that the job has reached under its real name, with how its
-// connections were fenced.
-func (n *Network) ListReachedHosts() []string {
-	var lines []string
-	for target, fencing := range n.relay.reached.Range {
-		lines = append(lines, fmt.Sprintf("%s: %s", target, fencing))
-	}
-	slices.Sort(lines)
-	return lines
+func (n *Network) reportUnread() {
+	n.running.Go(func() { // a blocked log must not delay the release
+		n.cfg.Say("a provider has not read all that the job has sent within %s; the release cuts that connection", control.FlushTimeout)
+	})
 }
 
 // Close resets the connections that are left. It returns when everything is in the log.
 func (n *Network) Close() {
 	n.endJob()
 	n.endRelay()
+	<-n.watcher.done()
 	n.running.Wait()
 	n.relay.close()
+	n.handshaker.close()
 }

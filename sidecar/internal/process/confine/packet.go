@@ -4,10 +4,10 @@ package confine
 
 import (
 	"encoding/binary"
+	"math"
 	"net/netip"
-	"strings"
+	"slices"
 
-	"golang.org/x/net/dns/dnsmessage"
 	"golang.org/x/sys/unix"
 )
 
@@ -17,14 +17,52 @@ const (
 	tcpHeaderLen  = 20
 	udpHeaderLen  = 8
 	icmpHeaderLen = 8
-	dnsPort       = 53
+
+	tcpSequenceOffset = 4
+	tcpFlagsOffset    = 13
+	udpLengthOffset   = 4
 )
 
-// attempt is where a job has tried to send something.
-type attempt struct {
-	to   netip.AddrPort
-	udp  bool
-	name string // that it has asked a name server for
+// Flags of a TCP header.
+const (
+	tcpSYN = 0x02
+	tcpRST = 0x04
+	tcpACK = 0x10
+)
+
+// closedPortSequence is the sequence number of the reset with which a closed port responds (RFC 9293, 3.10.7.1).
+const closedPortSequence = 0
+
+// Types of ICMP (RFC 792) and ICMPv6 (RFC 4443).
+const (
+	icmpUnreachable   = 3
+	icmpEchoRequest   = 8
+	icmpv6Unreachable = 1
+	icmpv6EchoRequest = 128
+)
+
+// flow is one direction of a connection.
+type flow struct{ from, to netip.AddrPort }
+
+func (f flow) reverse() flow { return flow{from: f.to, to: f.from} }
+
+// eventKind is what a captured packet says.
+type eventKind int
+
+const (
+	otherEvent      eventKind = iota
+	synSent                   // a connection begins
+	portClosed                // the kernel has refused that SYN
+	staleACKReset             // the sender rejects a segment of no connection of its own
+	datagramRefused           // nothing has taken a UDP packet
+	pingSent
+)
+
+// event is a captured packet. Its flow is that of the SYN or datagram which it is about.
+type event struct {
+	kind eventKind
+	flow
+	sequence uint32 // of the SYN
 }
 
 // ipPacket is a packet without its IP header. It may be truncated.
@@ -44,33 +82,126 @@ func parseIP(b []byte) (p ipPacket) {
 	return p
 }
 
-// parseBlockedAttempt reads a captured packet. Without a gateway, a connection to another machine counts when
-// it begins. Everything else counts when the kernel refuses it, because the job may have servers of its own.
-func parseBlockedAttempt(b []byte) (a attempt, blocked bool) {
-	p := parseIP(b)
-	switch data := p.payload; {
-	case p.protocol == unix.IPPROTO_TCP && len(data) >= tcpHeaderLen:
-		if data[13]&(tcpSYN|tcpACK) == tcpSYN {
-			return attempt{to: netip.AddrPortFrom(p.to, binary.BigEndian.Uint16(data[2:]))}, !p.to.IsLoopback()
-		}
-		// A closed port responds with RST, ACK and the sequence number 0 (RFC 9293, 3.10.7.1).
-		return attempt{to: netip.AddrPortFrom(p.from, binary.BigEndian.Uint16(data))}, data[13] == tcpRST|tcpACK && binary.BigEndian.Uint32(data[4:]) == 0
-	case len(data) >= icmpHeaderLen && (p.protocol == unix.IPPROTO_ICMP && data[0] == 3 || p.protocol == unix.IPPROTO_ICMPV6 && data[0] == 1):
-		return parseRefusedDatagram(parseIP(data[icmpHeaderLen:])) // "destination unreachable" quotes the packet
+// flow needs the first four bytes of TCP or UDP.
+func (p ipPacket) flow() flow {
+	return flow{
+		from: netip.AddrPortFrom(p.from, binary.BigEndian.Uint16(p.payload)),
+		to:   netip.AddrPortFrom(p.to, binary.BigEndian.Uint16(p.payload[2:])),
 	}
-	return a, false
 }
 
-func parseRefusedDatagram(p ipPacket) (a attempt, blocked bool) {
-	if p.protocol != unix.IPPROTO_UDP || len(p.payload) < udpHeaderLen {
-		return a, false
+func parseEvent(packet []byte) event {
+	p := parseIP(packet)
+	switch {
+	case p.protocol == unix.IPPROTO_TCP && len(p.payload) >= tcpHeaderLen:
+		return parseSegment(p)
+	case p.protocol == unix.IPPROTO_ICMP && len(p.payload) >= icmpHeaderLen:
+		return parseICMP(p, icmpEchoRequest, icmpUnreachable)
+	case p.protocol == unix.IPPROTO_ICMPV6 && len(p.payload) >= icmpHeaderLen:
+		return parseICMP(p, icmpv6EchoRequest, icmpv6Unreachable)
 	}
-	a = attempt{to: netip.AddrPortFrom(p.to, binary.BigEndian.Uint16(p.payload[2:])), udp: true}
-	var query dnsmessage.Parser
-	if _, err := query.Start(p.payload[udpHeaderLen:]); err == nil && a.to.Port() == dnsPort {
-		if q, err := query.Question(); err == nil {
-			a.name = strings.TrimSuffix(q.Name.String(), ".")
-		}
+	return event{}
+}
+
+func parseSegment(p ipPacket) event {
+	sequence := binary.BigEndian.Uint32(p.payload[tcpSequenceOffset:])
+	acknowledged := binary.BigEndian.Uint32(p.payload[tcpSequenceOffset+4:])
+	flags := p.payload[tcpFlagsOffset] & (tcpSYN | tcpRST | tcpACK)
+	switch {
+	case flags == tcpSYN:
+		return event{kind: synSent, flow: p.flow(), sequence: sequence}
+	case flags == tcpRST|tcpACK && sequence == closedPortSequence:
+		return event{kind: portClosed, flow: p.flow().reverse(), sequence: acknowledged - 1}
+	case flags == tcpRST:
+		return event{kind: staleACKReset, flow: p.flow()}
 	}
-	return a, true
+	return event{}
+}
+
+func parseICMP(p ipPacket, echoRequest, unreachable byte) event {
+	quoted := parseIP(p.payload[icmpHeaderLen:])
+	switch {
+	case p.payload[0] == echoRequest:
+		return event{kind: pingSent, flow: flow{from: netip.AddrPortFrom(p.from, 0), to: netip.AddrPortFrom(p.to, 0)}}
+	case p.payload[0] == unreachable && quoted.isDatagramOfJob():
+		return event{kind: datagramRefused, flow: quoted.flow()}
+	}
+	return event{}
+}
+
+// isDatagramOfJob is false for the quote of buildUnreachable, which has the length 0.
+func (p ipPacket) isDatagramOfJob() bool {
+	isUDP := p.protocol == unix.IPPROTO_UDP && len(p.payload) >= udpHeaderLen
+	return isUDP && binary.BigEndian.Uint16(p.payload[udpLengthOffset:]) != 0
+}
+
+// unreachable is a code of "destination unreachable", for both families.
+type unreachable struct{ ipv4, ipv6 byte }
+
+func networkUnreachable() unreachable { return unreachable{ipv4: 0, ipv6: 0} }
+func hostUnreachable() unreachable    { return unreachable{ipv4: 1, ipv6: 3} }
+func portUnreachable() unreachable    { return unreachable{ipv4: 3, ipv6: 4} }
+
+// buildReset returns the refusal of a SYN. Its sequence number lets it pass loopbackFilter.
+func buildReset(syn flow, sequence uint32) []byte {
+	segment := appendPorts(nil, syn.reverse())
+	segment = binary.BigEndian.AppendUint32(segment, closedPortSequence+1)
+	segment = binary.BigEndian.AppendUint32(segment, sequence+1)
+	segment = append(segment, tcpHeaderLen/4<<4, tcpRST|tcpACK, 0, 0, 0, 0, 0, 0)
+	p := ipPacket{from: syn.to.Addr(), to: syn.from.Addr(), protocol: unix.IPPROTO_TCP, payload: segment}
+	binary.BigEndian.PutUint16(segment[16:], sumBytes(p.appendPseudoHeader(nil), segment))
+	return p.marshal()
+}
+
+// buildUnreachable returns an ICMP error about a packet of TCP or UDP. It quotes the eight bytes by which the
+// kernel finds the socket. For UDP, sequence stands for the length and the checksum.
+func buildUnreachable(sent flow, protocol byte, sequence uint32, why unreachable) []byte {
+	start := binary.BigEndian.AppendUint32(appendPorts(nil, sent), sequence)
+	quoted := ipPacket{from: sent.from.Addr(), to: sent.to.Addr(), protocol: protocol, payload: start}
+	message := append(make([]byte, icmpHeaderLen), quoted.marshal()...)
+	p := ipPacket{from: quoted.to, to: quoted.from, protocol: unix.IPPROTO_ICMP, payload: message}
+	message[0], message[1] = icmpUnreachable, why.ipv4
+	var pseudoHeader []byte
+	if p.to.Is6() {
+		p.protocol, message[0], message[1] = unix.IPPROTO_ICMPV6, icmpv6Unreachable, why.ipv6
+		pseudoHeader = p.appendPseudoHeader(nil)
+	}
+	binary.BigEndian.PutUint16(message[2:], sumBytes(pseudoHeader, message))
+	return p.marshal()
+}
+
+func appendPorts(b []byte, f flow) []byte {
+	return binary.BigEndian.AppendUint16(binary.BigEndian.AppendUint16(b, f.from.Port()), f.to.Port())
+}
+
+// appendPseudoHeader has the sum of the pseudo-header of either family (RFC 9293, 3.1).
+func (p ipPacket) appendPseudoHeader(b []byte) []byte {
+	b = append(append(b, p.from.AsSlice()...), p.to.AsSlice()...)
+	return binary.BigEndian.AppendUint16(append(b, 0, p.protocol), uint16(len(p.payload)))
+}
+
+// marshal leaves the checksum of IPv4 to the kernel (raw(7)).
+func (p ipPacket) marshal() []byte {
+	const hops = 64
+	var header []byte
+	if p.to.Is4() {
+		header = binary.BigEndian.AppendUint16([]byte{4<<4 | ipv4HeaderLen/4, 0}, uint16(ipv4HeaderLen+len(p.payload)))
+		header = append(header, 0, 0, 0, 0, hops, p.protocol, 0, 0)
+	} else {
+		header = binary.BigEndian.AppendUint16([]byte{6 << 4, 0, 0, 0}, uint16(len(p.payload)))
+		header = append(header, p.protocol, hops)
+	}
+	return slices.Concat(header, p.from.AsSlice(), p.to.AsSlice(), p.payload)
+}
+
+// sumBytes returns the checksum of RFC 1071. Each part must have an even length.
+func sumBytes(parts ...[]byte) uint16 {
+	var sum uint32
+	for word := range slices.Chunk(slices.Concat(parts...), 2) {
+		sum += uint32(binary.BigEndian.Uint16(word))
+	}
+	for sum > math.MaxUint16 {
+		sum = sum>>16 + sum&math.MaxUint16
+	}
+	return ^uint16(sum)
 }

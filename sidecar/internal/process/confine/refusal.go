@@ -5,6 +5,7 @@ package confine
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"golang.org/x/sys/unix"
@@ -23,43 +24,68 @@ func (e *UnavailableError) Error() string {
 // Unwrap returns the error of the kernel.
 func (e *UnavailableError) Unwrap() error { return e.Err }
 
+// machine is what decides whether a process may have a namespace.
+type machine struct {
+	needsUserNamespace bool
+	cannotMapRoot      bool                     // it is root, and lacks CAP_SETFCAP (user_namespaces(7))
+	read               func(path string) string // a file of /proc
+}
+
+func readMachine() machine {
+	cannotMapRoot := os.Geteuid() == 0 && !hasCapabilities(unix.CAP_SETFCAP)
+	return machine{needsUserNamespace: needsUserNamespace(), cannotMapRoot: cannotMapRoot, read: readSetting}
+}
+
+func (m machine) hasSysctl(name, value string) bool {
+	return m.read("/proc/sys/"+strings.ReplaceAll(name, ".", "/")) == value
+}
+
 // explainRefusal finds the likely cause of an error. The kernel has one code for several causes (clone(2)),
-// so the settings of the machine decide. read returns a file of /proc.
-func explainRefusal(err error, userNamespace bool, read func(path string) string) *UnavailableError {
+// so the settings of the machine decide.
+func explainRefusal(err error, m machine) *UnavailableError {
 	denied := errors.Is(err, unix.EPERM) || errors.Is(err, unix.EACCES)
 	full := errors.Is(err, unix.ENOSPC) || errors.Is(err, unix.EUSERS)
-	is := func(sysctl, value string) bool {
-		return read("/proc/sys/"+strings.ReplaceAll(sysctl, ".", "/")) == value
-	}
 	advice := "run the job without --confine, or on another machine"
 	switch {
-	case full && userNamespace && is("user.max_user_namespaces", "0"):
+	case full && m.needsUserNamespace && m.hasSysctl("user.max_user_namespaces", "0"):
 		advice = "the sysctl user.max_user_namespaces is 0. Raise it, or run the job as root"
-	case full && is("user.max_net_namespaces", "0"):
+	case full && m.hasSysctl("user.max_net_namespaces", "0"):
 		advice = "the sysctl user.max_net_namespaces is 0. Raise it"
 	case full:
 		advice = "the limit of namespaces is reached. Raise the sysctls user.max_user_namespaces and user.max_net_namespaces, in a container those of its host"
 	case errors.Is(err, unix.EINVAL):
 		advice = "this kernel lacks CONFIG_NET_NS or CONFIG_USER_NS. Run the job on another machine"
 	case !denied && !errors.Is(err, unix.ENOSYS):
-	case userNamespace && is("kernel.unprivileged_userns_clone", "0"):
+	case m.needsUserNamespace && m.hasSysctl("kernel.unprivileged_userns_clone", "0"):
 		advice = "the sysctl kernel.unprivileged_userns_clone is 0. Set it to 1, or run the job as root"
 	default:
-		advice = adviseOnDenial(userNamespace && is("kernel.apparmor_restrict_unprivileged_userns", "1"), strings.Contains(read("/proc/self/status"), "\nSeccomp:\t2"))
+		advice = m.adviseOnDenial()
 	}
 	return &UnavailableError{Err: err, Advice: advice}
 }
 
-// adviseOnDenial names both causes if both are in force, as in a container on Ubuntu.
-func adviseOnDenial(appArmor, seccomp bool) string {
+// The advice for each cause of a denial.
+const (
+	seccompAdvice = "a seccomp filter is in force, as in most containers. For Docker, add `--security-opt seccomp=unconfined`. " +
+		"For GitLab's runner, set `security_opt = [\"seccomp:unconfined\"]`. For a pod, set `seccompProfile: {type: Unconfined}`. " +
+		"For a systemd unit, set `RestrictNamespaces=user net mnt`"
+	appArmorAdvice = "AppArmor restricts user namespaces (the sysctl kernel.apparmor_restrict_unprivileged_userns is 1). " +
+		"Copy the profile /usr/share/forgeyard/apparmor/forgeyard, or apparmor/forgeyard of the archive, to /etc/apparmor.d. " +
+		"Make sure that it has the path of this program, and run `sudo apparmor_parser -r /etc/apparmor.d/forgeyard`. Or run the job as root"
+	rootAdvice = "root needs the capability SETFCAP for a user namespace. For Docker, add `--cap-add SETFCAP`, or run the job as another user"
+)
+
+// adviseOnDenial names all causes that are in force, as in a container on Ubuntu.
+func (m machine) adviseOnDenial() string {
 	var causes []string
-	if seccomp {
-		causes = append(causes, "a seccomp filter is in force, as in most containers. Allow clone with CLONE_NEWUSER and CLONE_NEWNET in the "+
-			"container's seccomp profile, or set RestrictNamespaces=user net in the systemd unit")
+	if strings.Contains(m.read("/proc/self/status"), "\nSeccomp:\t2") {
+		causes = append(causes, seccompAdvice)
 	}
-	if appArmor {
-		causes = append(causes, "AppArmor restricts user namespaces (the sysctl kernel.apparmor_restrict_unprivileged_userns is 1). "+
-			"Give forgeyard a profile with the rule `userns,`, or run the job as root")
+	if m.needsUserNamespace && m.hasSysctl("kernel.apparmor_restrict_unprivileged_userns", "1") {
+		causes = append(causes, appArmorAdvice)
+	}
+	if m.needsUserNamespace && m.cannotMapRoot {
+		causes = append(causes, rootAdvice)
 	}
 	if len(causes) == 0 {
 		return "a chroot, or a security module such as SELinux or AppArmor, forbids it. See the kernel's audit log, or run the job as root outside a chroot"

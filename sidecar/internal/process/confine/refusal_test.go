@@ -25,13 +25,15 @@ func TestEachRefusalNamesItsCause(t *testing.T) {
 		{unix.EINVAL, false, nil, "CONFIG_USER_NS"},
 		{unix.EPERM, false, files{"/proc/sys/kernel/unprivileged_userns_clone": "0", status: filtered}, "unprivileged_userns_clone is 0. Set"},
 		{unix.EACCES, false, files{appArmor: "1"}, `\): AppArmor .* profile`},
-		{unix.EPERM, false, files{appArmor: "0", status: filtered}, "seccomp profile.* systemd unit$"},
+		{unix.EPERM, false, files{appArmor: "0", status: filtered}, "Docker, add `--security-opt seccomp=unconfined`.* GitLab.* pod.* systemd unit.*`$"},
 		{unix.EPERM, false, files{appArmor: "1", status: filtered}, "seccomp.* Also, AppArmor"},
 		{unix.EPERM, true, files{appArmor: "1", status: "Name:\tforgeyard\nSeccomp:\t0\n"}, "a chroot, or a security module"},
 		{unix.ENOMEM, false, files{status: filtered}, `\(cannot allocate memory\): run the job without`},
 	} {
-		err := explainRefusal(c.err, !c.root, func(path string) string { return c.files[path] })
+		err := explainRefusal(c.err, machine{needsUserNamespace: !c.root, read: func(path string) string { return c.files[path] }})
 		require.Regexp(t, c.want, err.Error())
 		require.ErrorIs(t, err, c.err)
 	}
+	limitedRoot := machine{needsUserNamespace: true, cannotMapRoot: true, read: func(string) string { return "" }}
+	require.ErrorContains(t, explainRefusal(unix.EPERM, limitedRoot), "`--cap-add SETFCAP`")
 }

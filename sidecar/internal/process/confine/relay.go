@@ -17,6 +17,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
@@ -34,28 +35,24 @@ var errNoHold = errors.New("it belongs to no hold of the user of `forgeyard run 
 type relay struct {
 	cfg       Config
 	explainer *explainer
-	hosts     *hostTable
 	ctx       context.Context // ends all connections
 	running   sync.WaitGroup
-	reached   sync.Map // by host:port, how its connections are fenced
+	admitted  *listener // without a socket; it has the connections of serveAdmitted
 
 	mu        sync.Mutex // also held while a sidecar is asked, so that its list is newer than all listeners
 	listeners map[netip.AddrPort]*listener
 }
 
-func newRelay(cfg Config) *relay {
-	r := &relay{cfg: cfg, listeners: map[netip.AddrPort]*listener{}, hosts: newHostTable(cfg.Holds, readSetting("/etc/hosts"))}
-	r.explainer = newExplainer(cfg.Say, readSetting("/etc/resolv.conf"))
-	r.explainer.describe = r.hosts.describeAddress
-	return r
+func newRelay(ctx context.Context, cfg Config, e *explainer) *relay {
+	admitted := &listener{connections: map[*socket]chan struct{}{}}
+	return &relay{ctx: ctx, cfg: cfg, explainer: e, admitted: admitted, listeners: map[netip.AddrPort]*listener{}}
 }
 
 // listener is one address in the namespace.
 type listener struct {
 	*os.File
 	at      netip.AddrPort
-	sidecar int  // the one of Config.Sidecars that has the address; -1 for Config.Addresses
-	isNamed bool // it stands for providers under their real names, and for no address of the sidecar
+	sidecar int // the one of Config.Sidecars that has the address; -1 for Config.Addresses
 
 	mu          sync.Mutex                // held over each accept(2), so that a connection is in the kernel's queue or in the map
 	connections map[*socket]chan struct{} // the job's side; the channel is closed at its end
@@ -79,26 +76,6 @@ func (r *relay) addListener(ctx context.Context, at netip.AddrPort, file *os.Fil
 	r.listeners[at] = l
 	r.running.Go(func() { r.acceptLoop(l) })
 	return true, nil
-}
-
-// addService takes over the socket of a service.
-func (r *relay) addService(s service, file *os.File) error {
-	if s.network == "udp" {
-		defer file.Close()
-		c, err := net.FilePacketConn(file)
-		if err != nil {
-			return err
-		}
-		context.AfterFunc(r.ctx, func() { c.Close() })
-		r.running.Go(func() { r.serveNames(c) })
-		return nil
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	l := &listener{File: file, at: s.at, sidecar: -1, isNamed: true, connections: map[*socket]chan struct{}{}}
-	r.listeners[s.at] = l
-	r.running.Go(func() { r.acceptLoop(l) })
-	return nil
 }
 
 // findSidecar also closes the listeners for that sidecar's holds that have ended.
@@ -163,51 +140,73 @@ func (r *relay) acceptPending(l *listener, fd int) error {
 		if err != nil {
 			return err
 		}
-		job, done := newSocket(c), make(chan struct{})
-		job.steps.Add(1)
-		l.connections[job] = done
-		r.running.Go(func() {
-			err := r.serveConnection(job, l)
-			l.mu.Lock()
-			delete(l.connections, job)
-			l.mu.Unlock()
-			close(done)
-			if err != nil && !errors.Is(err, errExplained) && r.ctx.Err() == nil {
-				r.explainer.sayOnce("closed addresses of the sidecar", l.at.String(),
-					fmt.Sprintf("the sidecar has not accepted a connection, and nothing was sent: %v. It restarts, or the hold has ended", err))
-			}
-		})
+		job := l.addLocked(c)
+		r.running.Go(func() { r.serveConnection(job, l, func() *net.TCPConn { return r.dialSidecar(l.at) }) })
 	}
 }
 
-// serveConnection returns the error of the dial.
-func (r *relay) serveConnection(job *socket, l *listener) error {
-	c, err := r.dialSidecar(job, l)
-	if job.steps.Add(1); err != nil {
+func (l *listener) addLocked(c *net.TCPConn) *socket {
+	job := newSocket(c)
+	job.steps.Add(1)
+	l.connections[job] = make(chan struct{})
+	return job
+}
+
+func (l *listener) remove(job *socket) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	close(l.connections[job])
+	delete(l.connections, job)
+}
+
+// serveAdmitted relays a connection that no listener has accepted, in the background.
+func (r *relay) serveAdmitted(c *net.TCPConn, dial func() *net.TCPConn) {
+	r.admitted.mu.Lock()
+	job := r.admitted.addLocked(c)
+	r.admitted.mu.Unlock()
+	r.running.Go(func() { r.serveConnection(job, r.admitted, dial) })
+}
+
+// serveConnection returns when the connection has ended. dial returns nil after a failure.
+func (r *relay) serveConnection(job *socket, l *listener, dial func() *net.TCPConn) {
+	defer l.remove(job)
+	c := dial()
+	job.steps.Add(1)
+	if c == nil {
 		job.Close()
-		return err
+		return
 	}
-	sidecar := newSocket(c.(*net.TCPConn))
+	sidecar := newSocket(c)
 	defer context.AfterFunc(r.ctx, func() { job.Close(); sidecar.Close() })()
 	relayConnection(job, sidecar)
+}
+
+func (r *relay) dialSidecar(at netip.AddrPort) *net.TCPConn {
+	c, err := new(net.Dialer).DialContext(r.ctx, "tcp", at.String())
+	if err == nil {
+		return c.(*net.TCPConn)
+	}
+	if r.ctx.Err() == nil {
+		r.explainer.sayOnce("closed addresses of the sidecar", at.String(),
+			fmt.Sprintf("the sidecar has not accepted a connection, and nothing was sent: %v. It restarts, or the hold has ended", err))
+	}
 	return nil
 }
 
-func (r *relay) dialSidecar(job *socket, l *listener) (net.Conn, error) {
-	if l.isNamed {
-		return r.dialProvider(job)
-	}
-	return new(net.Dialer).DialContext(r.ctx, "tcp", l.at.String())
-}
-
 // listConnections returns each connection that the job has begun to the selected addresses, and that has not ended.
+// The zero address stands for those of serveAdmitted.
 func (r *relay) listConnections(selects func(netip.AddrPort) bool) map[*socket]chan struct{} {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	out := map[*socket]chan struct{}{}
+	if selects(netip.AddrPort{}) {
+		r.admitted.mu.Lock()
+		maps.Copy(out, r.admitted.connections)
+		r.admitted.mu.Unlock()
+	}
 	for at, l := range r.listeners {
 		if selects(at) {
-			_ = control.WithFD(l, func(fd int) error { return r.acceptPending(l, fd) }) // acceptLoop retries after a failure
+			_ = jobnet.WithFD(l, func(fd int) error { return r.acceptPending(l, fd) }) // acceptLoop retries after a failure
 			l.mu.Lock()
 			maps.Copy(out, l.connections)
 			l.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
@@ -70,11 +71,11 @@ func newFixture(t *testing.T, sidecars ...func(context.Context) ([]netip.AddrPor
 	var at netip.AddrPort
 	var err error
 	f.sidecar, at = listen(t)
-	f.Network, err = New(Config{
+	f.Network, err = newNetwork(Config{
 		Addresses: []netip.AddrPort{at}, Sidecars: sidecars, Clock: f.clock, Say: func(format string, args ...any) { f.log <- fmt.Sprintf(format, args...) },
 	})
 	require.NoError(t, err)
-	unix.Close(f.childFD)
+	unix.Close(f.plan.FD)
 	t.Cleanup(f.Close)
 	f.inside, err = f.offer(at)
 	require.NoError(t, err)
@@ -84,7 +85,7 @@ func newFixture(t *testing.T, sidecars ...func(context.Context) ([]netip.AddrPor
 func (f *fixture) offer(at netip.AddrPort) (*net.TCPListener, error) {
 	l, _ := listen(f.t)
 	var file *os.File
-	require.NoError(f.t, control.WithFD(l, func(fd int) error {
+	require.NoError(f.t, jobnet.WithFD(l, func(fd int) error {
 		copied, err := unix.FcntlInt(uintptr(fd), unix.F_DUPFD_CLOEXEC, 0)
 		file = os.NewFile(uintptr(copied), "listener")
 		return err

@@ -3,7 +3,9 @@
 package confine
 
 import (
+	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -18,36 +20,23 @@ import (
 const systemSSHConfig = "/etc/ssh/ssh_config"
 
 // mountForSSH hides the control sockets of the ssh masters that run outside, and lets ssh accept the
-// configuration of the system. The thread gets a mount namespace only if one of these needs it.
-func mountForSSH() error {
+// configuration of the system.
+func (m mounter) mountForSSH() error {
 	masters := listControlSockets(readSetting(fmt.Sprintf("/proc/%d/net/unix", os.Getppid())))
 	includes := slices.DeleteFunc(listIncludedFiles(systemSSHConfig, nil), needsNoCopy)
-	if len(masters) == 0 && len(includes) == 0 {
-		return nil
-	}
-	if err := enterMountNamespace(); err != nil {
-		return fmt.Errorf("no mount namespace (%w), so ssh may misread %s", err, strings.Join(slices.Concat(masters, includes), ", "))
-	}
 	for _, path := range masters {
-		err := unix.Mount(os.DevNull, path, "", unix.MS_BIND, "")
-		if err != nil && !os.IsNotExist(err) { // the master may have ended
+		err := m.hideFile(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) { // the master may have ended
 			return fmt.Errorf("hide the ssh control socket %s, through which a connection can bypass the sidecar: %w", path, err)
 		}
 	}
 	for _, path := range includes {
-		if err := mountOwnCopy(path); err != nil {
+		err := m.mountOwnCopy(path)
+		if err != nil && unix.Access(path, unix.R_OK) == nil { // else ssh cannot read it outside either
 			return fmt.Errorf("copy %s, which ssh will reject as having a bad owner: %w", path, err)
 		}
 	}
 	return nil
-}
-
-// enterMountNamespace keeps this thread's mounts from the machine. Those of the machine still arrive.
-func enterMountNamespace() error {
-	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
-		return err
-	}
-	return unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
 }
 
 // listControlSockets reads the table /proc/net/unix. A master binds its socket to the control path with a dot
@@ -55,8 +44,7 @@ func enterMountNamespace() error {
 func listControlSockets(table string) []string {
 	var paths []string
 	for _, match := range regexp.MustCompile(`(?m) \d+ (/.*)\.[0-9A-Za-z]{16}$`).FindAllStringSubmatch(table, -1) {
-		info, err := os.Lstat(match[1])
-		if err == nil && info.Mode().Type() == os.ModeSocket && !slices.Contains(paths, match[1]) {
+		if isSocket(match[1]) && !slices.Contains(paths, match[1]) {
 			paths = append(paths, match[1])
 		}
 	}
@@ -101,29 +89,4 @@ func needsNoCopy(path string) bool {
 	}
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
 	return owner == 0 || owner == os.Geteuid()
-}
-
-// mountOwnCopy covers a file with a copy that belongs to this user.
-func mountOwnCopy(path string) error {
-	content, err := os.ReadFile(path)
-	if os.IsPermission(err) { // ssh cannot read it outside either
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	const prefix = "forgeyard-ssh-config-"
-	own, err := os.CreateTemp("", prefix)
-	if err != nil { // the script may make its TMPDIR later
-		own, err = os.CreateTemp("/tmp", prefix)
-	}
-	if err != nil {
-		return err
-	}
-	defer os.Remove(own.Name()) // the mount keeps the content
-	defer own.Close()
-	if _, err := own.Write(content); err != nil {
-		return err
-	}
-	return unix.Mount(own.Name(), path, "", unix.MS_BIND, "")
 }

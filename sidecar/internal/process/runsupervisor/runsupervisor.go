@@ -12,8 +12,9 @@ import (
 // The first argument selects the process. During an upgrade, a run can start the
 // forgeyard-supervisor of the next version, so other arguments need a new name here.
 const (
-	InnerCommand = "supervise-for-run"
-	WatchCommand = "watch-for-run"
+	InnerCommand    = "supervise-for-run"
+	ConfinedCommand = "supervise-for-confined-run"
+	WatchCommand    = "watch-for-run"
 )
 
 // ProcessName is what lists of processes show for the inner supervisor.
@@ -36,6 +37,10 @@ func StandardFiles() []*os.File { return []*os.File{os.Stdin, os.Stdout, os.Stde
 // RunInner takes the arguments after InnerCommand, and blocks until the command has ended. It
 // returns the exit code for this process, also with an error.
 func RunInner(args, env []string) (code int, err error) {
+	return runInner(args, supervise.Spec{Env: env})
+}
+
+func runInner(args []string, spec supervise.Spec) (code int, err error) {
 	if len(args) < 3 {
 		return ExitNotStarted, ErrUsage
 	}
@@ -45,7 +50,8 @@ func RunInner(args, env []string) (code int, err error) {
 	if err != nil || keepErr != nil {
 		return ExitNotStarted, fmt.Errorf("%w: pid %q and descriptor %q must be numbers", ErrUsage, args[0], args[1])
 	}
-	switch code, err = supervise.Inner(outer, supervise.Spec{Args: args[2:], Env: env, Files: StandardFiles(), Keep: uintptr(keep)}); {
+	spec.Args, spec.Files, spec.Keep = args[2:], StandardFiles(), uintptr(keep)
+	switch code, err = supervise.Inner(outer, spec); {
 	case errors.Is(err, supervise.ErrOrphaned):
 		return ExitNotStarted, nil
 	case err != nil:

@@ -44,6 +44,8 @@ type Spec struct {
 	WatcherPath string
 	// AddNamespaces makes the command start in namespaces of its own. It may be nil.
 	AddNamespaces func(*syscall.SysProcAttr)
+	// PrepareThread runs on the thread that then starts the command. It may be nil.
+	PrepareThread func() error
 }
 
 // Group is a running command with everything that it started.
@@ -107,6 +109,12 @@ func Start(s Spec) (*Group, error) {
 func (g *Group) startAndReap(path string, s Spec, started chan<- error) {
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
+	if s.PrepareThread != nil {
+		if err := s.PrepareThread(); err != nil {
+			started <- err
+			return
+		}
+	}
 	attr := &syscall.ProcAttr{Env: s.Env, Sys: g.buildSysProcAttr(s)}
 	for _, f := range s.Files {
 		attr.Files = append(attr.Files, f.Fd())

@@ -117,17 +117,31 @@ func NewSuperviseCommand(a *cli.App) *cobra.Command {
 			if len(args) > 0 && confine.IsArgument(args[0]) {
 				return enterNetwork(cmd.Context(), a, args)
 			}
-			switch code, err := runsupervisor.RunInner(args, a.Environ); {
-			case errors.Is(err, runsupervisor.ErrUsage):
-				return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
-			case err != nil:
-				return &cli.ExitError{Code: code, Text: err.Error()}
-			case code != 0:
-				return &cli.ExitError{Code: code}
-			}
-			return nil
+			return toExitError(runsupervisor.RunInner(args, a.Environ))
 		},
 	}
+}
+
+// NewSuperviseConfinedCommand is NewSuperviseCommand for a confined command.
+func NewSuperviseConfinedCommand(a *cli.App) *cobra.Command {
+	return &cobra.Command{
+		Use: runsupervisor.ConfinedCommand + " DESCRIPTOR DESCRIPTOR DESCRIPTOR PID DESCRIPTOR COMMAND [ARG ...]", Hidden: true, DisableFlagParsing: true,
+		RunE: func(_ *cobra.Command, args []string) error {
+			return toExitError(runsupervisor.RunConfined(args, a.Environ))
+		},
+	}
+}
+
+func toExitError(code int, err error) error {
+	switch {
+	case errors.Is(err, runsupervisor.ErrUsage):
+		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
+	case err != nil:
+		return &cli.ExitError{Code: code, Text: err.Error()}
+	case code != 0:
+		return &cli.ExitError{Code: code}
+	}
+	return nil
 }
 
 // NewWatchCommand ends what is left in a cgroup after the death of its run.
@@ -157,11 +171,11 @@ func InNetwork(n *confine.Network) func(*supervise.Spec) {
 // enterNetwork sets up the namespace of the first argument, and becomes the supervisor that the second one
 // names. CheckConfinement passes only the first, and ends this process before that.
 func enterNetwork(ctx context.Context, a *cli.App, args []string) error {
-	supervisor, supervisorArgs := selfExe, []string{runsupervisor.ProcessName, runsupervisor.InnerCommand}
+	supervisor, inner := selfExe, []string(nil)
 	if len(args) > 1 {
-		supervisor, supervisorArgs = args[1], append(supervisorArgs, args[2:]...)
+		supervisor, inner = args[1], args[2:]
 	}
-	err := confine.Enter(ctx, args[0], supervisor, supervisorArgs, a.Environ)
+	err := confine.Enter(ctx, args[0], supervisor, inner, a.Environ)
 	if errors.Is(err, confine.ErrReported) {
 		return &cli.ExitError{Code: cli.ExitNotStarted}
 	}

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
 const (
@@ -43,7 +45,7 @@ func dialRelay() (Conn, error) {
 	if err != nil {
 		return Conn{}, err
 	}
-	err = WithFD(c, func(fd int) error {
+	err = jobnet.WithFD(c, func(fd int) error {
 		peer, err := unix.GetsockoptUcred(fd, unix.SOL_SOCKET, unix.SO_PEERCRED)
 		if err == nil && peer.Uid != 0 && int(peer.Uid) != os.Geteuid() {
 			return fmt.Errorf("%s belongs to user %d", address, peer.Uid)
@@ -138,7 +140,7 @@ func (c Conn) Send(text string, socket syscall.Conn) error {
 		_, err := c.Write([]byte(text))
 		return err
 	}
-	return WithFD(socket, func(fd int) error {
+	return jobnet.WithFD(socket, func(fd int) error {
 		_, _, err := c.WriteMsgUnix([]byte(text), unix.UnixRights(fd), nil)
 		return err
 	})
@@ -151,22 +153,5 @@ func (c Conn) Receive() (string, *os.File, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	if messages, _ := unix.ParseSocketControlMessage(oob[:oobn]); len(messages) > 0 {
-		if fds, _ := unix.ParseUnixRights(&messages[0]); len(fds) > 0 {
-			return string(text[:n]), os.NewFile(uintptr(fds[0]), "socket"), nil
-		}
-	}
-	return string(text[:n]), nil, nil
-}
-
-// WithFD calls f with the descriptor of a socket, whatever its deadlines are.
-func WithFD(socket syscall.Conn, f func(fd int) error) error {
-	raw, err := socket.SyscallConn()
-	if err != nil {
-		return err
-	}
-	if closed := raw.Control(func(fd uintptr) { err = f(int(fd)) }); closed != nil {
-		return closed
-	}
-	return err
+	return string(text[:n]), jobnet.ParseSocket(oob[:oobn]), nil
 }

@@ -63,17 +63,18 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 		hosts, proxy := p.Hosts()
 		holds = append(holds, confine.Hold{Hosts: hosts, Proxy: proxy, Key: p.Key()})
 	}
-	cfg := confine.Config{Addresses: control.ParseAddresses(own), Holds: holds, Inherited: findAddressesInEnv(env), Clock: r.clock, Say: r.app.Say}
+	cfg := confine.Config{Socket: r.app.Socket, Addresses: control.ParseAddresses(own), Holds: holds, Inherited: findAddressesInEnv(env), Clock: r.clock, Say: r.app.Say}
 	for _, place := range append([]cli.Place{{At: r.app.Socket}}, r.app.SidecarRoute().Others()...) {
 		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
 	}
+	direct := wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
+	cfg.HasRemovedProxy = len(direct) < len(env)
 	var err error
 	if r.network, err = confine.New(cfg); err != nil {
 		return nil, fmt.Errorf("--confine: %w", err)
 	}
 	defer r.network.Serve()
-	env = wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
-	return supervisor.Start(r.args, env, keep, append(options, wrap.InNetwork(r.network))...)
+	return supervisor.Start(r.args, direct, keep, append(options, wrap.InNetwork(r.network))...)
 }
 
 // separateSSH keeps the command's shared ssh connections apart from those of other jobs.

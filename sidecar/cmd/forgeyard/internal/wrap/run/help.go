@@ -55,9 +55,10 @@ Start and end:
   --kill-grace. After a cancel, each gets one signal and as much time as the command.
 
 Confining the command:
-  With --confine the command reaches the addresses above and its own loopback, and nothing
-  else. Any other address that it tries is named on standard error. On a machine that
-  allows no network namespace, the run exits with 117 before it waits.
+  With --confine the command reaches only the providers of its scopes, also under their
+  real names. The provider connect://* stands for every host and port. Any other address
+  that the command tries is named on standard error. On a machine that allows no network
+  namespace, the run exits with 117 before it waits.
 
 Kubernetes controllers:
   A controller with leader election needs no run. Give the API server the key "leader" in

@@ -19,8 +19,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// This file takes the sockets on which the sidecar listens in the network namespace of a job. Package
-// jobnet describes the exchange.
+// This file serves the requests in which a job passes sockets of its network namespace. Package jobnet
+// describes them.
 
 const (
 	// offerTimeout is how long a caller may take to pass its sockets.
@@ -31,10 +31,10 @@ const (
 
 var errForeignAddress = errors.New("the address is not one of this hold")
 
-// handleListen hijacks the connection, because net/http would drop the descriptors.
-func (v *service) handleListen(w http.ResponseWriter, r *http.Request, callers *connections) {
-	if r.Header.Get("Upgrade") != jobnet.Protocol {
-		w.Header().Set("Upgrade", jobnet.Protocol)
+// upgrade hijacks the connection, because net/http would drop the descriptors. It closes it after serve.
+func (v *service) upgrade(w http.ResponseWriter, r *http.Request, protocol string, callers *connections, serve func(context.Context, epipeIgnoringConn)) {
+	if r.Header.Get("Upgrade") != protocol {
+		w.Header().Set("Upgrade", protocol)
 		http.Error(w, "this path is for the client libraries", http.StatusUpgradeRequired)
 		return
 	}
@@ -51,9 +51,28 @@ func (v *service) handleListen(w http.ResponseWriter, r *http.Request, callers *
 	}
 	// The errors of these two show at the read.
 	_ = conn.SetDeadline(v.s.cfg.Clock.Now().Add(offerTimeout + v.s.cfg.MaxPause))
-	_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+jobnet.Protocol+"\r\n\r\n")
+	_, _ = io.WriteString(conn, "HTTP/1.1 101 Switching Protocols\r\nConnection: Upgrade\r\nUpgrade: "+protocol+"\r\n\r\n")
+	serve(r.Context(), local)
+}
+
+func (v *service) serveConnect(ctx context.Context, conn epipeIgnoringConn) {
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return
+	}
+	run := &jobnet.Stream{UnixConn: conn.UnixConn}
+	var request jobnet.ConnectRequest
+	if err := run.Receive(&request); err != nil {
+		_ = run.Send(jobnet.ConnectResponse{Step: jobnet.Rejected, Text: "read the request: " + err.Error()}) // the caller may be gone
+		return
+	}
+	_ = conn.SetDeadline(time.Time{}) // it is open
+	v.s.cfg.ServeJob(run, peer.UID, request)
+}
+
+func (v *service) serveListen(ctx context.Context, conn epipeIgnoringConn) {
 	response := jobnet.Accepted
-	if err := v.receiveOffer(r.Context(), local); err != nil {
+	if err := v.receiveOffer(ctx, conn); err != nil {
 		response = err.Error()
 	}
 	_, _ = io.WriteString(conn, response) // the caller may be gone

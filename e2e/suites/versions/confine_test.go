@@ -1,0 +1,48 @@
+package versions_test
+
+import (
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/exectest"
+)
+
+// A machine has a new command and an old sidecar until that is restarted, and an image may have an old command.
+func TestConfine_ReachesProvidersWithEitherRelease(t *testing.T) {
+	t.Parallel()
+	exectest.NeedNamespaces(t)
+	old, current := buildVersions(t, previousRelease(t))
+	startServer := func() string {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			fmt.Fprintln(w, r.URL.Path, "token:", r.Header.Get("Fencing-Token") != "")
+		}))
+		t.Cleanup(server.Close)
+		return server.Listener.Addr().String()
+	}
+	plans, console, unlisted := startServer(), startServer(), startServer()
+	providers := []any{map[string]any{"name": "plans", "url": "http://" + plans}, map[string]any{"name": "console", "url": "tcp://" + console}}
+
+	for _, pair := range []struct{ command, sidecar version }{{old, current}, {current, old}} {
+		dir := shortdir.New(t)
+		authority, err := cluster.StartAuthority(t.Context(), cluster.Options{Bin: current.bin, Dir: dir}, "")
+		require.NoError(t, err)
+		t.Cleanup(func() { authority.Kill() })
+		node, err := cluster.StartSidecar(t.Context(), cluster.Options{Bin: pair.sidecar.bin, Dir: dir}, authority, cluster.SidecarConfig{
+			Node: "runner", Session: productionSession(), More: map[string]any{"providers": providers, "proxy": map[string]any{"listen": "127.0.0.1:0"}},
+		})
+		require.NoError(t, err)
+		t.Cleanup(func() { node.Kill() })
+
+		script := fmt.Sprintf("curl -sS -d v41 %s/plans %s/console; curl -s %s || echo refused", plans, console, unlisted)
+		said := user{t, pair.command, authority}.startJob(node, "acme/environment:prod", script, "-v", "--confine", "--wait", "1m").requireExit(0)
+		for _, line := range []string{"/plans token: true", "/console token: false", "\nrefused", "fenced requests: 2"} {
+			require.Contains(t, said, line, "the %s command", pair.command.name)
+		}
+	}
+}

@@ -1,0 +1,200 @@
+package forward
+
+import (
+	"cmp"
+	"net"
+	"net/netip"
+	"slices"
+	"strconv"
+
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// This file chooses the provider for a connection of a confined job. The job has dialled an address, which
+// several names can share. Each name gives one reading of the connection. If the greeting of HTTP or TLS has
+// one of these names, that reading counts. Otherwise the strictest one does.
+
+// jobTarget is all that is known of a connection before its first byte.
+type jobTarget struct {
+	providers *providerTable
+	holds     []ownership.Term
+	to        netip.AddrPort
+	names     []jobnet.Name // the likeliest first. One without spellings stands for the address itself
+
+	isPlaceholder bool // the address only stands for the first name
+	isOnMachine   bool // it is on loopback, or an address of the sidecar's machine
+	isNeighbour   bool // the job has another network than the sidecar, and the address is on its link
+	isOwnPort     bool // a sidecar or an authority listens there
+}
+
+// reading is where a connection goes if the job has meant a certain name.
+type reading struct {
+	dest       destination
+	refused    *gate.Refusal
+	isUnlisted bool // no provider has the name, so dest has only an address
+}
+
+func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
+
+// read returns the reading for one name.
+func (t jobTarget) read(name jobnet.Name) reading {
+	spellings := name.Spellings
+	if !t.isPlaceholder {
+		spellings = append(slices.Clip(spellings), t.to.Addr().String())
+	}
+	port := strconv.Itoa(int(t.to.Port()))
+	matches := t.providers.listMatches(t.holds, spellings, int(t.to.Port()))
+	w := newConnectDestination(nil)
+	w.hold, w.address = t.holds[0], net.JoinHostPort(spellings[0], port)
+	if len(matches) == 0 || matches[0].isAnyHostOfOthers() {
+		return reading{dest: w, isUnlisted: true}
+	}
+	m := matches[0]
+	w.address = net.JoinHostPort(m.host, port)
+	if refused := m.check(t.holds); refused != nil {
+		return reading{dest: w, refused: refused}
+	}
+	w.hold, w.provider = *m.hold, m.provider
+	w.job = &jobRoute{address: t.to, way: t.chooseWay(m)}
+	if w.job.way != fromJobNetwork {
+		return reading{dest: w}
+	}
+	if err := t.checkFromJobNetwork(w, name); err != nil {
+		return reading{dest: w, refused: &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}}
+	}
+	return reading{dest: w}
+}
+
+// chooseWay lets a job reach what is near it with a socket of its own network. So it gains nothing that it
+// could not reach unconfined.
+func (t jobTarget) chooseWay(m match) way {
+	p := m.provider
+	mayBeNear := p.Take == nil && !t.isPlaceholder && !(p.ReadOnly && p.isPattern())
+	isNear := t.isNeighbour
+	if t.isOnMachine {
+		isNear = !p.lists(t.to.Addr()) // a listed address is that of the sidecar, also for a job in a container
+	}
+	switch {
+	case mayBeNear && isNear:
+		return fromJobNetwork
+	case t.isPlaceholder || p.HTTPProxy != nil:
+		return byName
+	case p.isAnyHost() || isAddress(m.host):
+		return byAddress
+	}
+	return byCheckedAddress
+}
+
+func (t jobTarget) checkFromJobNetwork(w destination, name jobnet.Name) error {
+	ip := t.to.Addr()
+	if err := w.checkReachable(ip); err != nil {
+		return err
+	}
+	if t.isOwnPort && w.provider.isPattern() {
+		return w.rejectAddress(ip, "where Forgeyard itself listens. "+w.adviseListing())
+	}
+	if t.isOnMachine && name.IsForeign && !w.provider.allows(ip) {
+		return w.rejectAddress(ip, "which is this machine. "+w.adviseListing()+", or add the name to /etc/hosts")
+	}
+	return nil
+}
+
+func (t jobTarget) readAll() []reading {
+	readings := make([]reading, len(t.names))
+	for i, name := range t.names {
+		readings[i] = t.read(name)
+	}
+	return readings
+}
+
+// chooseBeforeGreeting returns the reading by which the sidecar dials. It is not allowed only if none is.
+func (t jobTarget) chooseBeforeGreeting() reading {
+	readings := t.readAll()
+	strictest := findStrictest(readings)
+	if i := slices.IndexFunc(readings, reading.isAllowed); i >= 0 && !strictest.isAllowed() {
+		return readings[i]
+	}
+	return strictest
+}
+
+// choose returns the reading that counts. greeted is the host in the greeting, or "". leadsThere reports whether
+// a name has the dialled address.
+func (t jobTarget) choose(greeted string, leadsThere func(host string) bool) reading {
+	strictest := findStrictest(t.readAll())
+	if !isHostName(greeted) {
+		return strictest
+	}
+	for _, name := range t.names {
+		if slices.Contains(name.Spellings, greeted) {
+			return t.read(name)
+		}
+	}
+	// The greeting contradicts what is known. A job may well send a name to another address than its own.
+	claimed := t.read(jobnet.Name{Spellings: []string{greeted}})
+	switch {
+	case claimed.refused != nil:
+		return claimed
+	case claimed.isAllowed() && strictest.isAllowed() && claimed.dest.hasSameRoute(strictest.dest):
+		return strictest
+	case claimed.isAllowed() && !t.isLookedUp() && leadsThere(greeted):
+		return claimed
+	}
+	strictest.dest.provider.ReadOnly = strictest.dest.provider.ReadOnly && claimed.dest.provider.ReadOnly
+	return strictest
+}
+
+func (t jobTarget) isLookedUp() bool {
+	return slices.ContainsFunc(t.names, func(name jobnet.Name) bool { return name.IsLookedUp })
+}
+
+// mayGreetWithListedName reports whether only the greeting can tell that an address is in a listed domain.
+func (t jobTarget) mayGreetWithListedName() bool {
+	isOwnDomain := func(p Provider) bool { return p.isPattern() && findHold(t.holds, p) != nil }
+	return !t.isLookedUp() && !t.isOnMachine && slices.ContainsFunc(t.providers.byPort[int(t.to.Port())], isOwnDomain)
+}
+
+// findStrictest returns a refusal before any provider. A name that has no provider forbids nothing, but the
+// connection is then fenced even if its provider is read_only.
+func findStrictest(readings []reading) reading {
+	strictest := slices.MinFunc(readings, compareReadings)
+	if slices.ContainsFunc(readings, func(r reading) bool { return r.isUnlisted }) {
+		strictest.dest.provider.ReadOnly = false
+	}
+	return strictest
+}
+
+// compareReadings puts the stricter one first.
+func compareReadings(a, b reading) int {
+	p, q := a.dest.provider, b.dest.provider
+	return cmp.Or(
+		trueFirst(a.refused != nil, b.refused != nil),
+		trueFirst(!a.isUnlisted, !b.isUnlisted),
+		trueFirst(!p.ReadOnly, !q.ReadOnly),
+		trueFirst(p.Take != nil, q.Take != nil),
+		cmp.Compare(q.narrowness(), p.narrowness()),
+	)
+}
+
+// hasSameRoute reports whether a connection that was made for one destination serves the other.
+func (w destination) hasSameRoute(other destination) bool {
+	if w.job == nil || other.job == nil {
+		return false
+	}
+	p, q := w.provider, other.provider
+	isSameProvider := p.Name == q.Name && p.URL == q.URL && p.ReadOnly == q.ReadOnly
+	needsNoName := w.job.way == byAddress || w.job.way == fromJobNetwork
+	isSameServer := needsNoName || w.address == other.address
+	return isSameProvider && isSameServer && w.job.way == other.job.way
+}
+
+func (w destination) describeFencing() string {
+	how := "each connection is fenced"
+	if w.provider.Take != nil {
+		how = "each request is fenced"
+	} else if w.provider.ReadOnly {
+		how = "not fenced, because it is read_only"
+	}
+	return "provider " + w.provider.Name + ", " + how
+}

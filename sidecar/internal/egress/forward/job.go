@@ -1,0 +1,129 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// This file serves the requests of a confined job's run. The run holds the job's SYN until the sidecar has
+// dialled, and then passes it the job's connection. Package jobnet has the messages.
+
+// ServeJob responds to one request of a run of the user uid. It returns when the stream is no longer needed.
+func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest) {
+	ctx, cancel := context.WithCancel(f.ending)
+	defer cancel()
+	job := newJobCaller(ctx, f, run)
+	go func() {
+		defer cancel()
+		job.receiveFromRun()
+	}()
+	w := newConnectDestination(nil)
+	w.address = r.To.String()
+	holds, refused := f.findJobHolds(uid, r.HoldKeys)
+	if refused == nil && r.Lookup != "" {
+		job.send(f.lookUpForJob(ctx, holds, r))
+		return
+	}
+	if refused == nil {
+		job.target, refused = f.newJobTarget(ctx, holds, r)
+	}
+	if refused != nil {
+		f.recordAndReject(job, w, refused)
+		return
+	}
+	if f.start(job.serve) { // else the run asks the next sidecar
+		job.awaitEnd()
+	}
+}
+
+func (f *Forwarder) findJobHolds(uid uint32, keys []string) ([]ownership.Term, *gate.Refusal) {
+	if len(keys) == 0 {
+		return nil, &gate.Refusal{Code: gate.CodeBadRequest, Detail: "the request has no hold key"}
+	}
+	var holds []ownership.Term
+	for _, text := range keys {
+		key, _ := ownership.ParseKey(text) // no hold has the zero key
+		hold, refused := f.findHoldOfUser(key, func(holder uint32) *gate.Refusal { return checkUser(uid, holder) })
+		if refused != nil {
+			return nil, refused
+		}
+		holds = append(holds, hold)
+	}
+	return holds, nil
+}
+
+// lookUpForJob finds a name of a provider that the run cannot resolve. The sidecar may have other name
+// servers, as beside a job in a container.
+func (f *Forwarder) lookUpForJob(ctx context.Context, holds []ownership.Term, r jobnet.ConnectRequest) (found jobnet.ConnectResponse) {
+	if !isHostName(r.Lookup) {
+		return found
+	}
+	providers := f.named.listOwnByHost(holds, r.Lookup)
+	found.IsProxied = slices.ContainsFunc(providers, func(p Provider) bool { return p.HTTPProxy != nil })
+	isListed := slices.ContainsFunc(providers, func(p Provider) bool { return !p.isAnyHost() })
+	if isListed && !found.IsProxied {
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		defer cancel()
+		found.Addresses, _ = lookUpHost(ctx, r.Lookup) // without any, the job gets the failure of its own lookup
+	}
+	return found
+}
+
+// newJobTarget adds what the sidecar knows of the address to what the run knows.
+func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r jobnet.ConnectRequest) (jobTarget, *gate.Refusal) {
+	if err := checkConnectRequest(r); err != nil {
+		return jobTarget{}, &gate.Refusal{Code: gate.CodeBadRequest, Detail: err.Error()}
+	}
+	t := jobTarget{providers: f.named, holds: holds, to: r.To, names: keepHostNames(r.Names), isPlaceholder: r.IsPlaceholder}
+	if t.isPlaceholder {
+		return t, nil
+	}
+	var err error
+	if t.isOnMachine, err = isOfThisMachine(r.To.Addr()); err != nil {
+		return t, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
+	}
+	isElsewhere := r.Namespace != jobnet.Namespace()
+	t.isNeighbour = isElsewhere && r.IsNeighbour
+	isOtherLoopback := isElsewhere && r.To.Addr().IsLoopback()
+	if t.isOnMachine && !isOtherLoopback && f.cfg.IsOwnPort != nil {
+		t.isOwnPort = f.cfg.IsOwnPort(ctx, r.To)
+	}
+	if t.isLookedUp() {
+		return t, nil
+	}
+	if len(t.names) == 0 {
+		t.names = []jobnet.Name{{}}
+	}
+	for _, host := range f.addresses.listHosts(r.To) {
+		t.names = append(t.names, jobnet.Name{Spellings: []string{host}, IsForeign: true})
+	}
+	return t, nil
+}
+
+func checkConnectRequest(r jobnet.ConnectRequest) error {
+	ip := r.To.Addr()
+	if !ip.IsValid() || ip != ip.Unmap().WithZone("") || r.To.Port() == 0 {
+		return fmt.Errorf("address %s: must be a plain address with a port", r.To)
+	}
+	if len(r.Names) > jobnet.MaxNames {
+		return fmt.Errorf("%d names: must be at most %d", len(r.Names), jobnet.MaxNames)
+	}
+	if r.IsPlaceholder && len(keepHostNames(r.Names)) != 1 {
+		return errors.New("a placeholder needs one host name")
+	}
+	return nil
+}
+
+// keepHostNames leaves out what no provider can have. DNS and the hosts file allow almost any text.
+func keepHostNames(names []jobnet.Name) []jobnet.Name {
+	isNoHostName := func(spelling string) bool { return !isHostName(spelling) }
+	return slices.DeleteFunc(slices.Clone(names), func(name jobnet.Name) bool {
+		return len(name.Spellings) == 0 || slices.ContainsFunc(name.Spellings, isNoHostName)
+	})
+}

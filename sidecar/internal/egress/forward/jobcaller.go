@@ -1,0 +1,308 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"net"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+// idleTime is how long a connection that stays open must have carried nothing, before its run may release.
+const idleTime = 250 * time.Millisecond
+
+var (
+	errRunEnded     = errors.New("the job has given up")
+	errOtherReading = errors.New("the greeting of the job has chosen another provider")
+)
+
+// jobCaller is a connection that a confined job has begun.
+type jobCaller struct {
+	f      *Forwarder
+	run    *jobnet.Stream
+	target jobTarget
+
+	ctx     context.Context // ends with the stream, and when the sidecar stops
+	sockets chan *os.File   // from the run; nil for one that was lost
+	flush   chan struct{}   // closed when the run waits for what the job has sent
+	ended   chan struct{}   // closed when the connection has ended, and the run was told why
+	end     func()          // closes ended
+
+	// Only serve uses these two.
+	chosen       *reading // nil until the greeting was read
+	mustDialAnew bool     // the first dial was for another reading
+
+	mu       sync.Mutex
+	conn     *jobConn   // nil until the run has passed it
+	provider socketConn // nil before accept, and if the sidecar handles the requests
+}
+
+var _ caller = (*jobCaller)(nil)
+
+func newJobCaller(ctx context.Context, f *Forwarder, run *jobnet.Stream) *jobCaller {
+	j := &jobCaller{f: f, run: run, ctx: ctx, sockets: make(chan *os.File), flush: make(chan struct{}), ended: make(chan struct{})}
+	j.end = sync.OnceFunc(func() { close(j.ended) })
+	return j
+}
+
+// jobConn is the job's side of a connection.
+type jobConn struct {
+	*net.TCPConn
+	onClose func()
+}
+
+func (c *jobConn) Close() error {
+	defer c.onClose()
+	return c.TCPConn.Close()
+}
+
+// serve dials by the likeliest reading, and once more if the greeting chooses another one.
+func (j *jobCaller) serve() {
+	r := j.target.chooseBeforeGreeting()
+	if r.isUnlisted && j.target.mayGreetWithListedName() {
+		ctx, cancel := context.WithTimeout(j.ctx, jobnet.GreetingTimeout)
+		defer cancel()
+		if err := j.readGreeting(ctx, nil); err != nil {
+			j.reject(r.dest, r.dest.dialRefusal(err), err)
+			return
+		}
+		r = *j.chosen
+	}
+	j.serveReading(r)
+	if j.mustDialAnew {
+		j.serveReading(*j.chosen)
+	}
+}
+
+func (j *jobCaller) serveReading(r reading) {
+	switch {
+	case r.isUnlisted:
+		j.fail(jobnet.ConnectResponse{Step: jobnet.Unlisted, Target: r.dest.address})
+	case r.refused != nil:
+		j.f.recordAndReject(j, r.dest, r.refused)
+	default:
+		r.dest.job.run = j
+		j.f.serveCaller(j, r.dest)
+	}
+}
+
+func (j *jobCaller) socket() socketConn { return nil }
+
+func (j *jobCaller) accept(ctx context.Context, w destination, provider socketConn) (socketConn, error) {
+	if j.chosen == nil {
+		if err := j.readGreeting(ctx, provider); err != nil {
+			return nil, err
+		}
+		if !j.chosen.isAllowed() || !j.chosen.dest.hasSameRoute(w) {
+			return nil, errOtherReading
+		}
+	}
+	if ctx.Err() != nil {
+		return nil, net.ErrClosed
+	}
+	j.send(jobnet.ConnectResponse{Step: jobnet.Forwarded, Target: j.chosen.dest.address, Text: w.describeFencing()})
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	j.provider = provider
+	return j.conn, nil
+}
+
+func (j *jobCaller) reject(w destination, why *gate.Refusal, cause error) {
+	if errors.Is(cause, errOtherReading) {
+		j.mustDialAnew = true
+		return
+	}
+	j.fail(jobnet.ConnectResponse{Step: classifyDialError(cause), Target: w.address, Text: plaintext.Visible(why.Detail)})
+}
+
+// fail says nothing while the sidecar stops, so that the run asks the next one.
+func (j *jobCaller) fail(why jobnet.ConnectResponse) {
+	if j.ctx.Err() == nil {
+		j.send(why)
+	}
+	if conn, _ := j.loadSockets(); conn != nil {
+		egress.ResetConn(conn)
+	}
+	j.end()
+}
+
+func (j *jobCaller) send(response jobnet.ConnectResponse) {
+	_ = j.run.Send(response) // receiveFromRun notices that the run is gone
+}
+
+func (j *jobCaller) loadSockets() (conn *jobConn, provider socketConn) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	return j.conn, j.provider
+}
+
+// readGreeting takes the job's connection, waits until one side speaks or ctx ends, and sets chosen. provider
+// may be nil.
+func (j *jobCaller) readGreeting(ctx context.Context, provider socketConn) error {
+	socket, err := j.requestSocket(ctx, jobnet.Connected)
+	if err != nil {
+		return err
+	}
+	tcp, err := jobnet.ToTCPConn(socket)
+	if err != nil {
+		return err
+	}
+	disableResetOnClose(tcp) // as for one that a listener has accepted
+	j.mu.Lock()
+	j.conn = &jobConn{TCPConn: tcp, onClose: j.end}
+	j.mu.Unlock()
+
+	awaitFirstData(ctx, tcp, provider)
+	greeted := ""
+	if isReadable(tcp) {
+		_ = tcp.SetReadDeadline(j.f.cfg.Clock.Now().Add(jobnet.GreetingTimeout)) // it is open
+		greeted = jobnet.PeekServerName(tcp)
+		_ = tcp.SetReadDeadline(time.Time{})
+	}
+	leadsThere := func(host string) bool { return j.f.addresses.hasAddress(j.ctx, host, j.target.to.Addr()) }
+	j.chosen = new(j.target.choose(greeted, leadsThere))
+	return nil
+}
+
+// requestSocket sends a step that the run answers with a TCP socket.
+func (j *jobCaller) requestSocket(ctx context.Context, step jobnet.ConnectStep) (*os.File, error) {
+	j.send(jobnet.ConnectResponse{Step: step})
+	select {
+	case socket := <-j.sockets:
+		if socket == nil {
+			return nil, errors.New("the sidecar has too many open files")
+		}
+		if err := jobnet.CheckTCPSocket(socket); err != nil {
+			socket.Close()
+			return nil, err
+		}
+		return socket, nil
+	case <-j.ctx.Done():
+		return nil, errRunEnded
+	case <-ctx.Done():
+		return nil, net.ErrClosed
+	}
+}
+
+// receiveFromRun returns at the end of the stream.
+func (j *jobCaller) receiveFromRun() {
+	startFlush := sync.OnceFunc(func() { close(j.flush) })
+	for {
+		var message jobnet.RunMessage
+		socket, err := j.run.ReceiveWithSocket(&message)
+		if err != nil {
+			return
+		}
+		if message.Flush {
+			socket.Close()
+			startFlush()
+			continue
+		}
+		select {
+		case j.sockets <- socket:
+		case <-j.ctx.Done():
+			socket.Close()
+			return
+		}
+	}
+}
+
+// awaitEnd blocks until the connection or the stream has ended, or until a flush is complete.
+func (j *jobCaller) awaitEnd() {
+	select {
+	case <-j.ended:
+		return
+	case <-j.ctx.Done():
+		return
+	case <-j.flush:
+	}
+	timer := j.f.cfg.Clock.NewTimer(idleTime)
+	defer timer.Stop()
+	for {
+		before, _ := j.measureProgress()
+		select {
+		case <-j.ended:
+			return
+		case <-j.ctx.Done():
+			return
+		case <-timer.C():
+		}
+		if received, isDelivered := j.measureProgress(); isDelivered && received == before {
+			return
+		}
+		timer.Reset(idleTime)
+	}
+}
+
+// measureProgress returns how many bytes have come from the job, and whether the provider has them all.
+func (j *jobCaller) measureProgress() (received uint64, isDelivered bool) {
+	conn, provider := j.loadSockets()
+	if conn == nil {
+		return 0, false
+	}
+	_ = jobnet.WithFD(conn, func(fd int) error { // a closed socket ends the wait anyway
+		info, err := unix.GetsockoptTCPInfo(fd, unix.IPPROTO_TCP, unix.TCP_INFO)
+		if err == nil {
+			received = info.Bytes_received
+		}
+		return err
+	})
+	isOnItsWay := provider != nil && egress.HasUnackedBytes(provider)
+	return received, !egress.HasUnreadData(conn) && !isOnItsWay
+}
+
+// awaitFirstData blocks until one of the sockets has data or has ended, or until ctx ends. It skips nil.
+func awaitFirstData(ctx context.Context, sockets ...socketConn) {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var waiting sync.WaitGroup
+	for _, socket := range sockets {
+		if socket == nil {
+			continue
+		}
+		waiting.Go(func() {
+			defer cancel()
+			awaitReadable(ctx, socket)
+		})
+	}
+	waiting.Wait()
+}
+
+func awaitReadable(ctx context.Context, socket socketConn) {
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return
+	}
+	interrupted := make(chan struct{})
+	stop := context.AfterFunc(ctx, func() {
+		defer close(interrupted)
+		_ = socket.SetReadDeadline(time.Unix(1, 0)) // a closed socket interrupts by itself
+	})
+	_ = raw.Read(func(fd uintptr) bool { return isFDReadable(int(fd)) })
+	if !stop() {
+		<-interrupted
+		_ = socket.SetReadDeadline(time.Time{})
+	}
+}
+
+func isReadable(socket socketConn) (readable bool) {
+	_ = jobnet.WithFD(socket, func(fd int) error { // a closed socket is not
+		readable = isFDReadable(fd)
+		return nil
+	})
+	return readable
+}
+
+// isFDReadable leaves an error in the socket. A read would take it out.
+func isFDReadable(fd int) bool {
+	ready, _ := unix.Poll([]unix.PollFd{{Fd: int32(fd), Events: unix.POLLIN}}, 0)
+	return ready > 0
+}

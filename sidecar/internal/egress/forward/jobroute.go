@@ -1,0 +1,105 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"slices"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+// way is how the sidecar reaches what a confined job has dialled.
+type way int
+
+const (
+	byAddress        way = iota // the provider allows the address as such
+	byCheckedAddress            // if the sidecar finds that address for the name too, and otherwise by the name
+	byName                      // the address means nothing, or an HTTP proxy resolves the name
+	fromJobNetwork              // with a socket that the run has made
+)
+
+// jobRoute is the part of a destination that only confined jobs have.
+type jobRoute struct {
+	address netip.AddrPort // that the job has dialled
+	way     way
+	run     *jobCaller // nil until the destination is used
+}
+
+// dialForJob ends early if the job gives up.
+func (w destination) dialForJob(ctx context.Context, control socketControl) (socketConn, error) {
+	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
+	defer cancel()
+	defer context.AfterFunc(w.job.run.ctx, cancel)()
+	switch w.job.way {
+	case byAddress:
+		return w.dialFromSidecar(ctx, w.job.address.String(), control)
+	case byCheckedAddress:
+		return w.dialCheckedAddress(ctx, control)
+	case fromJobNetwork:
+		return w.dialFromJobNetwork(ctx, control)
+	case byName:
+	}
+	return w.dialFromSidecar(ctx, w.address, control)
+}
+
+// dialCheckedAddress does not trust the run that a name has an address. The sidecar may have rights on the
+// network that the job has not.
+func (w destination) dialCheckedAddress(ctx context.Context, control socketControl) (socketConn, error) {
+	host, _, _ := net.SplitHostPort(w.address) // read has joined it
+	addresses, err := lookUpHost(ctx, host)
+	if slices.Contains(addresses, w.job.address.Addr()) {
+		return w.dialFromSidecar(ctx, w.job.address.String(), control)
+	}
+	if err == nil { // some name servers give each lookup other addresses
+		return w.dialFromSidecar(ctx, w.address, control)
+	}
+	// Only the network of the job knows the name, as in a pod.
+	if err := w.checkDialedAddress(w.job.address.String()); err != nil {
+		return nil, err
+	}
+	return w.dialFromJobNetwork(ctx, control)
+}
+
+func (w destination) dialFromJobNetwork(ctx context.Context, control socketControl) (socketConn, error) {
+	socket, err := w.job.run.requestSocket(ctx, jobnet.NeedsSocket)
+	if err != nil {
+		return nil, err
+	}
+	defer socket.Close()
+	raw, err := socket.SyscallConn()
+	if err != nil {
+		return nil, err
+	}
+	if err := control(w.network, w.job.address.String(), raw); err != nil {
+		return nil, err
+	}
+	if err := jobnet.Connect(ctx, socket, w.job.address); err != nil {
+		return nil, err
+	}
+	return jobnet.ToTCPConn(socket)
+}
+
+// classifyDialError returns what the job's own connect would have found.
+func classifyDialError(err error) jobnet.ConnectStep {
+	_, isOfProxy := errors.AsType[*httptunnel.Error](err)
+	_, isOfLookup := errors.AsType[*net.DNSError](err)
+	op, isOfSocket := errors.AsType[*net.OpError](err)
+	switch {
+	case isOfProxy || isOfLookup || !isOfSocket:
+		return jobnet.Rejected
+	case errors.Is(err, unix.ECONNREFUSED):
+		return jobnet.Refused
+	case errors.Is(err, unix.EHOSTUNREACH):
+		return jobnet.HostUnreachable
+	case errors.Is(err, unix.ENETUNREACH):
+		return jobnet.NetworkUnreachable
+	case op.Timeout():
+		return jobnet.Unanswered
+	}
+	return jobnet.Rejected
+}

@@ -1,0 +1,81 @@
+package jobnet
+
+import "net/netip"
+
+// This file has the messages by which the run of a confined job asks the sidecar for a connection. The run
+// sends a ConnectRequest, and then reads responses until the sidecar closes the stream.
+
+// The words of the upgrade on the local socket.
+const (
+	ConnectPath     = "/connect"
+	ConnectProtocol = "forgeyard-connect"
+)
+
+// MaxNames bounds the names of a ConnectRequest.
+const MaxNames = 64
+
+// ConnectRequest is a connection that a confined job has begun. With Lookup it is a question about a name.
+type ConnectRequest struct {
+	HoldKeys  []string `json:"hold_keys"`         // of the run, in the order of its scopes
+	Namespace uint64   `json:"network_namespace"` // of the run, as Namespace returns it
+
+	To    netip.AddrPort `json:"to,omitzero"`
+	Names []Name         `json:"names,omitempty"` // that lead to the address, the likeliest first
+	// IsPlaceholder says that the address only stands for the first name.
+	IsPlaceholder bool `json:"is_placeholder,omitempty"`
+	// IsNeighbour says that the run reaches the address without a router.
+	IsNeighbour bool `json:"is_neighbour,omitempty"`
+
+	// Lookup is a name that the run cannot resolve. The one response has Addresses, IsProxied or neither.
+	Lookup string `json:"lookup,omitempty"`
+}
+
+// Name is a host that the job may mean by an address.
+type Name struct {
+	// Spellings has the name in lower case. If it ends in a search domain, it follows once more without that.
+	Spellings []string `json:"spellings"`
+	// IsLookedUp says that the job has asked for this name. Other names are from the hosts file.
+	IsLookedUp bool `json:"is_looked_up,omitempty"`
+	// IsForeign says that the owner of the name decides where it leads, and not this machine.
+	IsForeign bool `json:"is_foreign,omitempty"`
+}
+
+// ConnectStep is what a ConnectResponse reports.
+type ConnectStep string
+
+// The run answers these two with SendSocket.
+const (
+	NeedsSocket ConnectStep = "needs-socket" // the sidecar dials with a new TCP socket of the run's network
+	Connected   ConnectStep = "connected"    // the provider has accepted; the sidecar takes the job's connection
+)
+
+// Forwarded follows Connected. The stream then lasts as long as the connection.
+const Forwarded ConnectStep = "forwarded"
+
+// These end the stream. The first four are what the network has said. A later release may add some: treat
+// them as Rejected.
+const (
+	Refused            ConnectStep = "refused"
+	HostUnreachable    ConnectStep = "host-unreachable"
+	NetworkUnreachable ConnectStep = "network-unreachable"
+	Unanswered         ConnectStep = "unanswered"
+	Unlisted           ConnectStep = "unlisted" // no provider has this host and port
+	Rejected           ConnectStep = "rejected"
+)
+
+// ConnectResponse is a message of the sidecar.
+type ConnectResponse struct {
+	Step   ConnectStep `json:"step,omitempty"`
+	Target string      `json:"target,omitempty"` // host:port, as the sidecar understands it
+	Text   string      `json:"text,omitempty"`   // for users: how it is fenced, or why it has failed
+
+	Addresses []netip.Addr `json:"addresses,omitempty"`  // that the sidecar finds for the name of a Lookup
+	IsProxied bool         `json:"is_proxied,omitempty"` // an HTTP proxy resolves that name
+}
+
+// RunMessage is what the run sends after its request.
+type RunMessage struct {
+	// Flush asks the sidecar to end the stream as soon as the provider has all that the job has sent. Each
+	// other message comes with a socket.
+	Flush bool `json:"flush,omitempty"`
+}

@@ -1,0 +1,157 @@
+package jobnet
+
+import (
+	"bufio"
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"os"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// maxLine bounds a message of a Stream, in bytes.
+const maxLine = 64 << 10
+
+var (
+	// ErrOlderSidecar says that the sidecar does not know the path of a request.
+	ErrOlderSidecar = errors.New("the sidecar is too old for this request")
+
+	errLongLine = fmt.Errorf("a message has more than %d bytes", maxLine)
+)
+
+// Stream carries lines of JSON, and sockets. Only one goroutine may receive.
+type Stream struct {
+	*net.UnixConn
+	sending sync.Mutex
+	unread  []byte
+	socket  *os.File // that has come with unread
+}
+
+// OpenStream connects to the socket of a sidecar, and sends the request. The end of ctx closes the stream only
+// during this call.
+func OpenStream(ctx context.Context, socket string, r ConnectRequest) (*Stream, error) {
+	c, err := new(net.Dialer).DialContext(ctx, "unix", socket)
+	if err != nil {
+		return nil, err
+	}
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	s := &Stream{UnixConn: c.(*net.UnixConn)}
+	err = switchProtocol(c, bufio.NewReaderSize(c, 256), ConnectPath, ConnectProtocol)
+	if err == nil {
+		err = s.Send(r)
+	}
+	if err != nil {
+		c.Close()
+		return nil, err
+	}
+	return s, nil
+}
+
+func switchProtocol(c net.Conn, in *bufio.Reader, path, protocol string) error {
+	head := "POST " + path + " HTTP/1.1\r\nHost: sidecar\r\nConnection: Upgrade\r\nUpgrade: " + protocol + "\r\n\r\n"
+	if _, err := io.WriteString(c, head); err != nil {
+		return err
+	}
+	response, err := http.ReadResponse(in, nil)
+	if err != nil {
+		return err
+	}
+	switch response.StatusCode {
+	case http.StatusSwitchingProtocols:
+		return nil
+	case http.StatusNotFound:
+		return ErrOlderSidecar
+	}
+	return fmt.Errorf("the sidecar responded with %s", response.Status)
+}
+
+// Send writes one message.
+func (s *Stream) Send(message any) error {
+	line, err := json.Marshal(message)
+	if err != nil {
+		return err
+	}
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	_, err = s.Write(append(line, '\n'))
+	return err
+}
+
+// Receive reads the next message. It returns io.EOF at the end of the stream.
+func (s *Stream) Receive(message any) error {
+	socket, err := s.ReceiveWithSocket(message)
+	socket.Close()
+	return err
+}
+
+// ReceiveWithSocket also returns the socket that has come with the message, or nil.
+func (s *Stream) ReceiveWithSocket(message any) (*os.File, error) {
+	line, err := s.readLine()
+	if err == nil {
+		err = json.Unmarshal(line, message)
+	}
+	socket := s.socket
+	s.socket = nil
+	if err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return socket, nil
+}
+
+// SendSocket passes a socket on, and closes it. The receiver gets it only after that. So no paused sender
+// has a copy that would keep the connection open.
+func (s *Stream) SendSocket(socket Socket) error {
+	s.sending.Lock()
+	defer s.sending.Unlock()
+	err := WithFD(socket, func(fd int) error {
+		_, _, err := s.WriteMsgUnix([]byte("{"), unix.UnixRights(fd), nil)
+		return err
+	})
+	socket.Close()
+	if err != nil {
+		return err
+	}
+	_, err = io.WriteString(s, "}\n") // the rest of an empty RunMessage
+	return err
+}
+
+func (s *Stream) readLine() ([]byte, error) {
+	for {
+		if line, rest, found := bytes.Cut(s.unread, []byte("\n")); found {
+			s.unread = rest
+			return line, nil
+		}
+		if len(s.unread) > maxLine {
+			return nil, errLongLine
+		}
+		if err := s.readMore(); err != nil {
+			return nil, err
+		}
+	}
+}
+
+func (s *Stream) readMore() error {
+	text := make([]byte, 1024)
+	oob := make([]byte, unix.CmsgLen(4)) // the kernel closes further descriptors (unix(7))
+	n, oobn, _, _, err := s.ReadMsgUnix(text, oob)
+	if errors.Is(err, io.EOF) {
+		return io.EOF
+	}
+	if err != nil {
+		return err
+	}
+	s.unread = append(s.unread, text[:n]...)
+	if socket := ParseSocket(oob[:oobn]); socket != nil {
+		s.socket.Close()
+		s.socket = socket
+	}
+	return nil
+}

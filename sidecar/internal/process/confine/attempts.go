@@ -1,0 +1,147 @@
+//go:build linux
+
+package confine
+
+import (
+	"context"
+	"errors"
+	"os"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+// maxWaiting bounds the connections whose SYN is held. The job's kernel sends further ones again after a second.
+const maxWaiting = 4096
+
+// attempt is a connection that the job has begun.
+type attempt struct {
+	flow
+	sequence     uint32 // of its SYN, which the kernel repeats with the same number
+	isOnLoopback bool   // and not on its way to the gateway
+}
+
+// watcher reads the captured packets, and starts one goroutine for each attempt.
+type watcher struct {
+	serve       func(a attempt, onAdmit func()) // returns when the connection has ended
+	refuse      func(attempt)
+	explainer   *explainer
+	jobEnded    context.Context
+	connections sync.WaitGroup
+
+	lastSYN event // if the last packet on loopback was one; only the reader uses it
+
+	mu      sync.Mutex
+	open    map[flow]uint32 // the sequence number of each attempt that is being served
+	serving int             // goroutines; one of a former connection may have no entry in open
+	waiting int             // of them, those that are not admitted
+}
+
+// watch reads the socket of openCapture until its deadline, and then what is still queued.
+func (w *watcher) watch(packets *os.File) {
+	buffer := make([]byte, maxCaptured)
+	readQueued := func(fd int) error {
+		for {
+			n, from, err := unix.Recvfrom(fd, buffer, 0)
+			if err != nil {
+				return err
+			}
+			if link, ok := from.(*unix.SockaddrLinklayer); ok {
+				w.handle(parseEvent(buffer[:n]), link)
+			}
+		}
+	}
+	raw, err := packets.SyscallConn()
+	for err == nil {
+		err = raw.Read(func(fd uintptr) bool { return !errors.Is(readQueued(int(fd)), unix.EAGAIN) })
+	}
+	_ = jobnet.WithFD(packets, readQueued) // it ends with EAGAIN
+}
+
+func (w *watcher) handle(e event, link *unix.SockaddrLinklayer) {
+	isLeaving := link.Pkttype == unix.PACKET_OUTGOING
+	switch {
+	case e.kind == datagramRefused && !isLeaving:
+		w.explainer.explainDatagram(e.to)
+	case link.Ifindex == loopbackIndex:
+		w.handleOnLoopback(e)
+	case e.kind == synSent && isLeaving:
+		w.begin(attempt{flow: e.flow, sequence: e.sequence})
+	case e.kind == pingSent && isLeaving:
+		w.explainer.explainPing(e.to.Addr())
+	}
+}
+
+// handleOnLoopback begins an attempt when the kernel has found no listener of the job.
+func (w *watcher) handleOnLoopback(e event) {
+	last := w.lastSYN
+	w.lastSYN = event{}
+	switch {
+	case e.kind == synSent:
+		w.lastSYN = e
+	case e.kind == portClosed:
+		w.begin(attempt{flow: e.flow, sequence: e.sequence, isOnLoopback: true})
+	case e.kind == staleACKReset && e.flow == last.flow:
+		// The SYN has met a former connection in TIME_WAIT, and no listener. The kernel would repeat it
+		// only after some milliseconds.
+		w.begin(attempt{flow: last.flow, sequence: last.sequence, isOnLoopback: true})
+	}
+}
+
+func (w *watcher) begin(a attempt) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if _, isOwnSYN := w.open[a.reverse()]; isOwnSYN { // of admit, to a job that has given up
+		w.refuse(a)
+		return
+	}
+	sequence, isOpen := w.open[a.flow]
+	isRepeated := isOpen && sequence == a.sequence
+	if isRepeated || w.waiting >= maxWaiting || w.jobEnded.Err() != nil {
+		return
+	}
+	w.open[a.flow] = a.sequence
+	w.serving++
+	w.waiting++
+	w.connections.Go(func() {
+		stopWaiting := sync.OnceFunc(w.countAdmitted)
+		w.serve(a, stopWaiting)
+		stopWaiting()
+		w.forget(a)
+	})
+}
+
+func (w *watcher) countAdmitted() {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.waiting--
+}
+
+func (w *watcher) forget(a attempt) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.serving--
+	if w.open[a.flow] == a.sequence { // else the job has used the port again
+		delete(w.open, a.flow)
+	}
+}
+
+func (w *watcher) isIdle() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.serving == 0
+}
+
+// done is closed when all connections have ended. Call it after jobEnded.
+func (w *watcher) done() <-chan struct{} {
+	w.mu.Lock() // so begin has added its connection, or will see jobEnded
+	defer w.mu.Unlock()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.connections.Wait()
+	}()
+	return done
+}

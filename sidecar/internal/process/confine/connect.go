@@ -1,0 +1,208 @@
+//go:build linux
+
+package confine
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"sync"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+// This file ends each connection that the job has begun as the sidecar's dial ends.
+
+// serveAttempt returns when the connection has ended, or when its SYN is left without a response. The job's
+// kernel then repeats it, and that is a new attempt.
+func (n *Network) serveAttempt(a attempt, onAdmit func()) {
+	switch {
+	case a.isOnLoopback && !n.plan.Interface.isLocal(a.to.Addr()): // the job has added that address itself
+		n.handshaker.refuse(a)
+	case n.resolver.isServer(a.to):
+		n.resolver.serveConnection(a, onAdmit)
+	case !n.hasHosts():
+		n.explainer.explainUnlisted(a, n.names.describe(a.to))
+		n.handshaker.refuse(a)
+	default:
+		n.askSidecar(a, onAdmit)
+	}
+}
+
+func (n *Network) hasHosts() bool {
+	return slices.ContainsFunc(n.cfg.Holds, func(h Hold) bool { return len(h.Hosts) > 0 })
+}
+
+// openStream adds the holds to a request, and sends it.
+func (n *Network) openStream(ctx context.Context, r jobnet.ConnectRequest) (*jobnet.Stream, error) {
+	r.Namespace = n.namespace
+	for _, h := range n.cfg.Holds {
+		r.HoldKeys = append(r.HoldKeys, h.Key)
+	}
+	return jobnet.OpenStream(ctx, n.cfg.Socket, r)
+}
+
+func (n *Network) askSidecar(a attempt, onAdmit func()) {
+	request := jobnet.ConnectRequest{To: a.to, IsNeighbour: a.isOnLoopback || isNeighbour(a.to.Addr())}
+	request.Names, request.IsPlaceholder = n.names.listNames(a.to.Addr())
+	stream, err := n.openStream(n.ctx, request)
+	if errors.Is(err, jobnet.ErrOlderSidecar) {
+		n.connectThroughOlderSidecar(a, request, onAdmit)
+		return
+	}
+	if err == nil {
+		c := &dialogue{Network: n, attempt: a, stream: stream, onAdmit: onAdmit}
+		err = c.run()
+	}
+	if err != nil && n.ctx.Err() == nil {
+		n.explainer.explainDelay(n.names.describe(a.to), err)
+	}
+}
+
+// dialogue is the exchange with the sidecar about one attempt.
+type dialogue struct {
+	*Network
+	attempt attempt
+	stream  *jobnet.Stream
+	onAdmit func()
+
+	mu         sync.Mutex
+	isAdmitted bool // the job may have sent something; only run changes it
+}
+
+// run returns an error if the job's SYN is still held because of a failure of the sidecar or of this process.
+func (d *dialogue) run() error {
+	defer d.stream.Close()
+	defer context.AfterFunc(d.relay.ctx, func() { d.stream.Close() })()
+	defer context.AfterFunc(d.ctx, d.flushOrGiveUp)()
+	for {
+		var response jobnet.ConnectResponse
+		err := d.stream.Receive(&response)
+		if err != nil && d.isAdmitted {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+		switch response.Step {
+		case jobnet.NeedsSocket:
+			err = d.sendOwnSocket()
+		case jobnet.Connected:
+			err = d.sendJobSocket()
+		case jobnet.Forwarded:
+			d.noteReached(response)
+		default:
+			d.endAttempt(response)
+			return nil
+		}
+		if hasJobGivenUp(err) {
+			return nil
+		}
+		if err != nil {
+			return err
+		}
+	}
+}
+
+func hasJobGivenUp(err error) bool {
+	return errors.Is(err, unix.ECONNREFUSED) || errors.Is(err, unix.ECONNRESET) || errors.Is(err, errSupervisorEnded)
+}
+
+// flushOrGiveUp is for the end of the job.
+func (d *dialogue) flushOrGiveUp() {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	if d.isAdmitted {
+		_ = d.stream.Send(jobnet.RunMessage{Flush: true}) // the connection may have ended
+	} else {
+		d.stream.Close()
+	}
+}
+
+func (d *dialogue) sendOwnSocket() error {
+	socket, err := jobnet.NewTCPSocket(d.attempt.to.Addr())
+	if err != nil {
+		return err
+	}
+	return d.stream.SendSocket(socket)
+}
+
+func (d *dialogue) sendJobSocket() error {
+	d.mu.Lock()
+	d.isAdmitted = true
+	d.mu.Unlock()
+	d.onAdmit()
+	socket, err := d.handshaker.admit(d.relay.ctx, d.attempt)
+	if err != nil {
+		return err
+	}
+	return d.stream.SendSocket(socket)
+}
+
+// endAttempt passes on what the network has said. The log tells only of what the job would not find unconfined.
+func (d *dialogue) endAttempt(r jobnet.ConnectResponse) {
+	isOfNetwork := slices.Contains([]jobnet.ConnectStep{jobnet.Refused, jobnet.HostUnreachable, jobnet.NetworkUnreachable, jobnet.Unanswered}, r.Step)
+	mayLackProxy := d.cfg.HasRemovedProxy && !d.attempt.isOnLoopback
+	switch {
+	case r.Step == jobnet.Unlisted:
+		d.explainer.explainUnlisted(d.attempt, r.Target)
+	case !isOfNetwork || d.isAdmitted || mayLackProxy:
+		d.explainer.explainRefusal(r.Target, r.Text)
+	}
+	if d.isAdmitted { // the sidecar resets it
+		return
+	}
+	switch r.Step {
+	case jobnet.Unanswered:
+	case jobnet.HostUnreachable:
+		d.handshaker.reportUnreachable(d.attempt, hostUnreachable())
+	case jobnet.NetworkUnreachable:
+		d.handshaker.reportUnreachable(d.attempt, networkUnreachable())
+	default:
+		d.handshaker.refuse(d.attempt)
+	}
+}
+
+// maxReached bounds the lines of ListReachedHosts.
+const maxReached = 1000
+
+func (n *Network) noteReached(r jobnet.ConnectResponse) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if len(n.reached) < maxReached {
+		n.reached[r.Target] = r.Text
+	}
+}
+
+// ListReachedHosts returns a line for each host that the job has reached under its real name, with how its
+// connections were fenced.
+func (n *Network) ListReachedHosts() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var lines []string
+	for target, fencing := range n.reached {
+		lines = append(lines, target+": "+fencing)
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+// askForAddresses returns what the sidecar knows of a name that does not resolve here.
+func (n *Network) askForAddresses(ctx context.Context, name string) (found jobnet.ConnectResponse) {
+	if !n.hasHosts() {
+		return found
+	}
+	stream, err := n.openStream(ctx, jobnet.ConnectRequest{Lookup: name})
+	if errors.Is(err, jobnet.ErrOlderSidecar) { // it resolves every name itself
+		return jobnet.ConnectResponse{IsProxied: n.hasHostName(name)}
+	}
+	if err != nil {
+		return found
+	}
+	defer stream.Close()
+	defer context.AfterFunc(ctx, func() { stream.Close() })()
+	_ = stream.Receive(&found) // the job then gets the failure of its own lookup
+	return found
+}

@@ -1,0 +1,167 @@
+//go:build linux
+
+package confine
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/vishvananda/netlink"
+	"github.com/vishvananda/netlink/nl"
+	"golang.org/x/net/bpf"
+	"golang.org/x/sys/unix"
+)
+
+// This file has the programs in classic BPF that hold a connection of the job, and that show it to the run.
+// They never change while the job runs, so a connection costs no rule.
+
+const (
+	ethernetHeaderLen = 14 // a filter of tc sees it, also on loopback
+	// maxCaptured is how much of a packet is read. An ICMP error is no longer (RFC 4443, 2.4).
+	maxCaptured = 1280
+	// captureBufferBytes has room for thousands of packets. The kernel may grant less (net.core.rmem_max).
+	captureBufferBytes = 4 << 20
+)
+
+// The verdicts of a filter (tc-bpf(8)).
+const (
+	passPacket = uint32(netlink.TC_ACT_OK)
+	dropPacket = uint32(netlink.TC_ACT_SHOT)
+)
+
+// loadProtocol leaves the protocol of the IP packet at an offset in register A, and the length of its header in X.
+func loadProtocol(offset uint32) []bpf.Instruction {
+	return []bpf.Instruction{
+		bpf.LoadAbsolute{Off: offset, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpGreaterOrEqual, Val: 6 << 4, SkipTrue: 3},
+		// IPv4
+		bpf.LoadMemShift{Off: offset},
+		bpf.LoadAbsolute{Off: offset + 9, Size: 1},
+		bpf.Jump{Skip: 2},
+		// IPv6
+		bpf.LoadConstant{Dst: bpf.RegX, Val: ipv6HeaderLen},
+		bpf.LoadAbsolute{Off: offset + 6, Size: 1},
+	}
+}
+
+// gatewayFilter drops each SYN and each ping of the job, so that the gateway responds to neither.
+func gatewayFilter() []bpf.Instruction {
+	return append(loadProtocol(ethernetHeaderLen),
+		bpf.JumpIf{Val: unix.IPPROTO_TCP, SkipFalse: 3},
+		bpf.LoadIndirect{Off: ethernetHeaderLen + tcpFlagsOffset, Size: 1},
+		bpf.ALUOpConstant{Op: bpf.ALUOpAnd, Val: tcpSYN | tcpACK},
+		bpf.JumpIf{Val: tcpSYN, SkipTrue: 5, SkipFalse: 6},
+
+		bpf.JumpIf{Val: unix.IPPROTO_ICMP, SkipTrue: 1},
+		bpf.JumpIf{Val: unix.IPPROTO_ICMPV6, SkipFalse: 4},
+		bpf.LoadIndirect{Off: ethernetHeaderLen, Size: 1},
+		bpf.JumpIf{Val: icmpEchoRequest, SkipTrue: 1},
+		bpf.JumpIf{Val: icmpv6EchoRequest, SkipFalse: 1},
+
+		bpf.RetConstant{Val: dropPacket},
+		bpf.RetConstant{Val: passPacket},
+	)
+}
+
+// loopbackFilter drops the reset of a closed port. So a server of the job comes first, and any other
+// connection waits.
+func loopbackFilter() []bpf.Instruction {
+	return append(loadProtocol(ethernetHeaderLen),
+		bpf.JumpIf{Val: unix.IPPROTO_TCP, SkipFalse: 5},
+		bpf.LoadIndirect{Off: ethernetHeaderLen + tcpFlagsOffset, Size: 1},
+		bpf.JumpIf{Val: tcpRST | tcpACK, SkipFalse: 3},
+		bpf.LoadIndirect{Off: ethernetHeaderLen + tcpSequenceOffset, Size: 4},
+		bpf.JumpIf{Val: closedPortSequence, SkipFalse: 1},
+
+		bpf.RetConstant{Val: dropPacket},
+		bpf.RetConstant{Val: passPacket},
+	)
+}
+
+// captureFilter passes ICMP, and TCP with SYN or RST. The data of connections stays in the kernel, and so do
+// the packets of interfaces that the job adds, such as a bridge for containers.
+func captureFilter(toGateway int) []bpf.Instruction {
+	return slices.Concat([]bpf.Instruction{
+		bpf.LoadExtension{Num: bpf.ExtInterfaceIndex},
+		bpf.JumpIf{Val: uint32(toGateway), SkipTrue: 4},
+		bpf.JumpIf{Val: loopbackIndex, SkipFalse: 2},
+		bpf.LoadExtension{Num: bpf.ExtType}, // loopback shows each packet twice
+		bpf.JumpIf{Val: unix.PACKET_HOST, SkipTrue: 1},
+		bpf.RetConstant{Val: 0},
+	}, loadProtocol(0), []bpf.Instruction{
+		bpf.JumpIf{Val: unix.IPPROTO_ICMP, SkipTrue: 4},
+		bpf.JumpIf{Val: unix.IPPROTO_ICMPV6, SkipTrue: 3},
+		bpf.JumpIf{Val: unix.IPPROTO_TCP, SkipFalse: 3},
+		bpf.LoadIndirect{Off: tcpFlagsOffset, Size: 1},
+		bpf.JumpIf{Cond: bpf.JumpBitsSet, Val: tcpSYN | tcpRST, SkipFalse: 1},
+
+		bpf.RetConstant{Val: maxCaptured},
+		bpf.RetConstant{Val: 0},
+	})
+}
+
+func assemble(program []bpf.Instruction) ([]unix.SockFilter, error) {
+	raw, err := bpf.Assemble(program)
+	if err != nil {
+		return nil, fmt.Errorf("assemble packet filter: %w", err)
+	}
+	var filter []unix.SockFilter
+	for _, i := range raw {
+		filter = append(filter, unix.SockFilter{Code: i.Op, Jt: i.Jt, Jf: i.Jf, K: i.K})
+	}
+	return filter, nil
+}
+
+// allProtocols is ETH_P_ALL in the byte order of the network.
+func allProtocols() uint16 { return nl.Swap16(unix.ETH_P_ALL) }
+
+// attachFilter makes a program judge what arrives on an interface. A packet socket still sees what it drops.
+func attachFilter(link int, program []bpf.Instruction) error {
+	filter, err := assemble(program)
+	if err != nil {
+		return err
+	}
+	ingress := netlink.MakeHandle(0xffff, 0)
+	if err := netlink.QdiscAdd(&netlink.Ingress{QdiscAttrs: netlink.QdiscAttrs{LinkIndex: link, Handle: ingress, Parent: netlink.HANDLE_INGRESS}}); err != nil {
+		return fmt.Errorf("add a queue for a packet filter (the kernel needs the module sch_ingress): %w", err)
+	}
+	code, _ := binary.Append(nil, binary.NativeEndian, filter) // its fields have fixed sizes
+	// netlink.BpfFilter takes only eBPF, which an ordinary user may not load.
+	options := nl.NewRtAttr(nl.TCA_OPTIONS, nil)
+	options.AddRtAttr(nl.TCA_BPF_OPS_LEN, nl.Uint16Attr(uint16(len(filter))))
+	options.AddRtAttr(nl.TCA_BPF_OPS, code)
+	options.AddRtAttr(nl.TCA_BPF_FLAGS, nl.Uint32Attr(nl.TCA_BPF_FLAG_ACT_DIRECT))
+	request := nl.NewNetlinkRequest(unix.RTM_NEWTFILTER, unix.NLM_F_CREATE|unix.NLM_F_ACK)
+	request.AddData(&nl.TcMsg{Ifindex: int32(link), Parent: ingress, Info: netlink.MakeHandle(1, allProtocols())})
+	request.AddData(nl.NewRtAttr(nl.TCA_KIND, nl.ZeroTerminated("bpf")))
+	request.AddData(options)
+	if _, err := request.Execute(unix.NETLINK_ROUTE, 0); err != nil {
+		return fmt.Errorf("add a packet filter (the kernel needs the module cls_bpf): %w", err)
+	}
+	return nil
+}
+
+// openCapture returns a packet socket (packet(7)) that sees which connections the job attempts.
+func openCapture(toGateway int) (*os.File, error) {
+	filter, err := assemble(captureFilter(toGateway))
+	if err != nil {
+		return nil, err
+	}
+	fd, err := unix.Socket(unix.AF_PACKET, unix.SOCK_DGRAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
+	if err != nil {
+		return nil, fmt.Errorf("open packet socket: %w", err)
+	}
+	err = errors.Join(
+		unix.SetsockoptInt(fd, unix.SOL_SOCKET, unix.SO_RCVBUF, captureBufferBytes),
+		unix.SetsockoptSockFprog(fd, unix.SOL_SOCKET, unix.SO_ATTACH_FILTER, &unix.SockFprog{Len: uint16(len(filter)), Filter: &filter[0]}),
+		unix.Bind(fd, &unix.SockaddrLinklayer{Protocol: allProtocols()}),
+	)
+	if err != nil {
+		unix.Close(fd)
+		return nil, fmt.Errorf("configure packet socket: %w", err)
+	}
+	return os.NewFile(uintptr(fd), "packets"), nil
+}

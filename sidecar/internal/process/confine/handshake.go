@@ -1,0 +1,157 @@
+//go:build linux
+
+package confine
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+)
+
+// admitTimeout bounds a handshake with the job. Its kernel responds at once, unless a packet is lost.
+const admitTimeout = 5 * time.Second
+
+// handshaker ends the handshakes that the filters hold. Its fields are set before the job starts.
+type handshaker struct {
+	rawIPv4, rawIPv6 *os.File // in the namespace of the job; rawIPv6 may be nil
+	inJob, inGateway socketSource
+}
+
+// offerRawSockets runs in the namespace of the job.
+func offerRawSockets(run runConn) error {
+	if socket, err := openRawSocket(unix.AF_INET6); err == nil { // IPv6 may be disabled
+		_ = run.pass(rawIPv6Request, socket) // the next request fails too
+	}
+	socket, err := openRawSocket(unix.AF_INET)
+	if err != nil {
+		return err
+	}
+	return run.pass(rawIPv4Request, socket)
+}
+
+// openRawSocket returns one that sends whole IP packets, and receives none (raw(7)).
+func openRawSocket(family int) (*os.File, error) {
+	fd, err := unix.Socket(family, unix.SOCK_RAW|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_RAW)
+	if err != nil {
+		return nil, fmt.Errorf("open raw socket: %w", err)
+	}
+	return os.NewFile(uintptr(fd), "raw"), nil
+}
+
+// refuse makes the job's connect fail with ECONNREFUSED.
+func (h *handshaker) refuse(a attempt) { h.send(a.from.Addr(), buildReset(a.flow, a.sequence)) }
+
+// reportUnreachable makes it fail with EHOSTUNREACH or ENETUNREACH.
+func (h *handshaker) reportUnreachable(a attempt, why unreachable) {
+	h.send(a.from.Addr(), buildUnreachable(a.flow, unix.IPPROTO_TCP, a.sequence, why))
+}
+
+// rejectDatagram tells the sender of a UDP packet that it has not arrived.
+func (h *handshaker) rejectDatagram(sent flow, why unreachable) {
+	h.send(sent.from.Addr(), buildUnreachable(sent, unix.IPPROTO_UDP, 0, why))
+}
+
+// send ignores a failure. The job then sends its packet again, as after any loss.
+func (h *handshaker) send(to netip.Addr, packet []byte) {
+	socket := h.rawIPv6
+	if to.Is4() {
+		socket = h.rawIPv4
+	}
+	_ = jobnet.WithFD(socket, func(fd int) error {
+		return unix.Sendto(fd, packet, 0, jobnet.ToSockaddr(netip.AddrPortFrom(to, 0)))
+	})
+}
+
+// admit completes the handshake, and returns the other end of the job's connection. That is a socket with the
+// address that the job has dialled, which dials the job in turn: a simultaneous open (RFC 9293, 3.5). A
+// listener would also accept the job's other connections to that port. It fails with ECONNREFUSED if the job
+// has given up.
+func (h *handshaker) admit(ctx context.Context, a attempt) (*os.File, error) {
+	source := &h.inGateway
+	if a.isOnLoopback {
+		source = &h.inJob
+	}
+	socket, err := source.newSocket(jobnet.Family(a.to.Addr()))
+	if err != nil {
+		return nil, err
+	}
+	err = jobnet.WithFD(socket, func(fd int) error {
+		return errors.Join(
+			unix.SetsockoptLinger(fd, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}), // a clean end would look like a response
+			unix.SetsockoptInt(fd, unix.SOL_IP, unix.IP_FREEBIND, 1),                           // no interface has the address (ip(7))
+			jobnet.Bind(fd, a.to),
+		)
+	})
+	if err == nil {
+		ctx, cancel := context.WithTimeout(ctx, admitTimeout)
+		defer cancel()
+		err = jobnet.Connect(ctx, socket, a.from)
+	}
+	if err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return socket, nil
+}
+
+// admitConn is admit for a connection that the run serves itself.
+func (h *handshaker) admitConn(ctx context.Context, a attempt) (*net.TCPConn, error) {
+	socket, err := h.admit(ctx, a)
+	if err != nil {
+		return nil, err
+	}
+	return jobnet.ToTCPConn(socket)
+}
+
+func (h *handshaker) close() {
+	h.rawIPv4.Close()
+	h.rawIPv6.Close()
+}
+
+// errSupervisorEnded says that the job has ended, or is about to.
+var errSupervisorEnded = errors.New("the supervisor of the job has ended")
+
+// socketSource asks the job's supervisor for TCP sockets of one namespace. Package runsupervisor has the protocol.
+type socketSource struct {
+	mu         sync.Mutex // held from a request to its response
+	supervisor control.Conn
+}
+
+// connect takes over the file. The end of ctx ends the wait for a supervisor that is paused.
+func (s *socketSource) connect(ctx context.Context, file *os.File) error {
+	defer file.Close()
+	c, err := net.FileConn(file)
+	if err != nil {
+		return err
+	}
+	s.supervisor.UnixConn = c.(*net.UnixConn) // Enter has made it
+	context.AfterFunc(ctx, func() { c.Close() })
+	return nil
+}
+
+func (s *socketSource) newSocket(family int) (*os.File, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err := s.supervisor.Send(string(rune(family)), nil); err != nil {
+		return nil, errSupervisorEnded
+	}
+	response, socket, err := s.supervisor.Receive()
+	switch {
+	case err != nil || response == "":
+		return nil, errSupervisorEnded
+	case socket == nil:
+		return nil, fmt.Errorf("make a socket: %w", cmp.Or(unix.Errno(response[0]), unix.EMFILE))
+	}
+	return socket, nil
+}

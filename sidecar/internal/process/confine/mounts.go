@@ -1,0 +1,93 @@
+//go:build linux
+
+package confine
+
+import (
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"sync"
+
+	"golang.org/x/sys/unix"
+)
+
+// mounter covers files for the thread that calls Enter. That gets a mount namespace only if there are any.
+type mounter struct {
+	enterNamespace func() error
+}
+
+func newMounter() mounter { return mounter{enterNamespace: sync.OnceValue(enterMountNamespace)} }
+
+// enterMountNamespace keeps this thread's mounts from the machine. Those of the machine still arrive.
+func enterMountNamespace() error {
+	if err := unix.Unshare(unix.CLONE_NEWNS); err != nil {
+		return err
+	}
+	return unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
+}
+
+func (m mounter) cover(path, source string) error {
+	if err := m.enterNamespace(); err != nil {
+		return fmt.Errorf("no mount namespace: %w", err)
+	}
+	return unix.Mount(source, path, "", unix.MS_BIND, "")
+}
+
+func (m mounter) hideFile(path string) error { return m.cover(path, os.DevNull) }
+
+// coverWithNew covers path with the file that create makes.
+func (m mounter) coverWithNew(path string, create func(name string) error) error {
+	const prefix = "forgeyard-"
+	dir, err := os.MkdirTemp("/tmp", prefix) // the path of a socket must be short
+	if err != nil {
+		dir, err = os.MkdirTemp("", prefix)
+	}
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir)                      // the mount keeps the file
+	if err := os.Chmod(dir, 0o700); err != nil { // whatever the umask is
+		return err
+	}
+	own := filepath.Join(dir, "file")
+	if err := create(own); err != nil {
+		return err
+	}
+	return m.cover(path, own)
+}
+
+// mountOwnCopy covers a file with a copy that belongs to this user.
+func (m mounter) mountOwnCopy(path string) error {
+	content, err := os.ReadFile(path)
+	if err != nil {
+		return err
+	}
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	return m.coverWithNew(path, func(name string) error {
+		return errors.Join(os.WriteFile(name, content, 0o600), os.Chmod(name, info.Mode().Perm()))
+	})
+}
+
+// mountListener covers a unix socket with a new one, to which every user may connect.
+func (m mounter) mountListener(path string) (l *net.UnixListener, err error) {
+	err = m.coverWithNew(path, func(name string) error {
+		if l, err = net.ListenUnix("unix", &net.UnixAddr{Name: name}); err != nil {
+			return err
+		}
+		return os.Chmod(name, 0o666)
+	})
+	if err != nil && l != nil {
+		l.Close()
+	}
+	return l, err
+}
+
+func isSocket(path string) bool {
+	info, err := os.Lstat(path)
+	return err == nil && info.Mode().Type() == os.ModeSocket
+}

@@ -1,0 +1,164 @@
+//go:build linux
+
+package confine
+
+import (
+	"context"
+	"errors"
+	"net"
+	"net/netip"
+	"os"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+)
+
+// This file serves the requests of Enter, and those of package control.
+
+var errSetupEnded = errors.New("the process that sets up the network namespace has ended")
+
+// awaitReady serves the requests of Enter. It leaves the last one without a response.
+func (n *Network) awaitReady() error {
+	for {
+		line, file, err := n.setup.Receive()
+		if err != nil {
+			return errSetupEnded
+		}
+		word, text, _ := strings.Cut(line, " ")
+		switch request := setupRequest(word); request {
+		case failedRequest:
+			return errors.New(text)
+		case readyRequest:
+			return n.relay.checkListeners()
+		default:
+			respond(n.setup, n.handleSetupRequest(request, text, file))
+		}
+	}
+}
+
+func respond(c control.Conn, err error) {
+	response := control.Accepted
+	if err != nil {
+		response = err.Error()
+	}
+	_ = c.Send(response, nil) // the next Receive fails too
+}
+
+// handleSetupRequest takes over the file, which may be nil.
+func (n *Network) handleSetupRequest(request setupRequest, text string, file *os.File) error {
+	switch request {
+	case noGatewayRequest:
+		n.cfg.Say("--confine blocks all connections and lookups on this machine, but for the variables FORGEYARD_URL_ and FORGEYARD_ADDR_: %s", text)
+	case noticeRequest:
+		n.cfg.Say("--confine: %s", text)
+	case programsRequest:
+		n.watchPrograms(file)
+	case rawIPv4Request:
+		n.handshaker.rawIPv4 = file
+	case rawIPv6Request:
+		n.handshaker.rawIPv6 = file
+	case jobSocketsRequest:
+		return n.handshaker.inJob.connect(n.relay.ctx, file)
+	case gatewaySocketsRequest:
+		return n.handshaker.inGateway.connect(n.relay.ctx, file)
+	case packetsRequest:
+		n.readUntilJobEnds(file, n.watcher.watch)
+	case nameServerRequest:
+		return n.serveNames(file)
+	case resolvedRequest:
+		return n.serveListener(file, n.resolver.serveResolved)
+	case controlRequest:
+		return n.serveListener(file, n.serveOffers)
+	default:
+		return n.handleOffer(string(request), file)
+	}
+	return nil
+}
+
+// readUntilJobEnds calls read in the background. The end of the job sets a deadline that has passed.
+func (n *Network) readUntilJobEnds(file *os.File, read func(*os.File)) {
+	context.AfterFunc(n.ctx, func() { _ = file.SetReadDeadline(longAgo()) }) // it may be closed
+	n.running.Go(func() {
+		defer file.Close()
+		read(file)
+	})
+}
+
+// watchPrograms says at once what the job may lose, if it cannot learn whether the job needs that.
+func (n *Network) watchPrograms(events *os.File) {
+	if events == nil {
+		n.cfg.Say("%s", describeLostIdentity(nil))
+		return
+	}
+	n.readUntilJobEnds(events, func(events *os.File) {
+		if awaitOpen(events) {
+			n.cfg.Say("%s", describeLostIdentity(nil))
+		}
+	})
+}
+
+func (n *Network) serveNames(file *os.File) error {
+	defer file.Close()
+	c, err := net.FilePacketConn(file)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(n.ctx, func() { c.Close() })
+	n.running.Go(func() { n.resolver.serveDatagrams(c.(*net.UDPConn)) }) // Enter has made it
+	return nil
+}
+
+// serveListener calls serve for each connection. Both are closed at the end of the job.
+func (n *Network) serveListener(file *os.File, serve func(net.Conn)) error {
+	defer file.Close()
+	l, err := net.FileListener(file)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(n.ctx, func() { l.Close() })
+	n.running.Go(func() { n.acceptLoop(l, serve) })
+	return nil
+}
+
+func (n *Network) acceptLoop(l net.Listener, serve func(net.Conn)) {
+	for {
+		c, err := l.Accept()
+		if err == nil {
+			n.running.Go(func() {
+				defer c.Close()
+				defer context.AfterFunc(n.ctx, func() { c.Close() })()
+				serve(c)
+			})
+		} else if clock.Wait(n.ctx, n.cfg.Clock, acceptPause) != nil {
+			return
+		}
+	}
+}
+
+// handleOffer closes the file unless it has become a listener of the relay.
+func (n *Network) handleOffer(text string, file *os.File) error {
+	at, err := netip.ParseAddrPort(text)
+	added := false
+	if err == nil {
+		added, err = n.relay.addListener(n.ctx, at, file)
+	}
+	if !added {
+		file.Close()
+	}
+	return err
+}
+
+// serveOffers takes the addresses of holds that the job acquires, and flushes them before their release.
+func (n *Network) serveOffers(conn net.Conn) {
+	c := control.Conn{UnixConn: conn.(*net.UnixConn)}
+	for text, file, err := c.Receive(); err == nil; text, file, err = c.Receive() {
+		address, isFlush := strings.CutPrefix(text, control.FlushRequest)
+		if !isFlush {
+			respond(c, n.handleOffer(text, file))
+			continue
+		}
+		n.flush(n.ctx.Done(), func(at netip.AddrPort) bool { return at.String() == address })
+		respond(c, nil)
+	}
+}

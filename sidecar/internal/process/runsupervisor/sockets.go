@@ -1,0 +1,93 @@
+package runsupervisor
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"runtime"
+	"strconv"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/process/supervise"
+)
+
+// A socket belongs to the network namespace of the thread that makes it, and the run of an ordinary user cannot
+// enter those of its job. So the supervisor of a confined job makes TCP sockets for the run. There is one
+// connection of type SOCK_SEQPACKET for each namespace. A request is one byte, the address family. The
+// response is one byte, 0 with the socket, or else the errno.
+
+// ConfinedArguments returns the command line of an inner supervisor that also makes sockets. inner are the
+// arguments after InnerCommand. gateway is the descriptor of that namespace, for which the process needs
+// CAP_SYS_ADMIN.
+func ConfinedArguments(forJob, forGateway, gateway uintptr, inner []string) []string {
+	args := []string{ProcessName, ConfinedCommand}
+	for _, fd := range []uintptr{forJob, forGateway, gateway} {
+		args = append(args, strconv.Itoa(int(fd)))
+	}
+	return append(args, inner...)
+}
+
+// RunConfined is RunInner for the arguments after ConfinedCommand.
+func RunConfined(args, env []string) (code int, err error) {
+	var fds [3]int
+	if len(args) < len(fds) {
+		return ExitNotStarted, ErrUsage
+	}
+	for i := range fds {
+		if fds[i], err = strconv.Atoi(args[i]); err != nil {
+			return ExitNotStarted, fmt.Errorf("%w: descriptor %q must be a number", ErrUsage, args[i])
+		}
+		unix.CloseOnExec(fds[i])
+	}
+	forJob, forGateway, gateway := fds[0], fds[1], fds[2]
+	runtime.LockOSThread() // so the main thread, whose namespace /proc shows, stays in that of the job
+	entered := make(chan error)
+	go func() {
+		runtime.LockOSThread() // for good: the thread ends with this goroutine
+		entered <- unix.Setns(gateway, unix.CLONE_NEWNET)
+		serveSockets(forGateway)
+	}()
+	if err := <-entered; err != nil {
+		return ExitNotStarted, fmt.Errorf("--confine: enter the namespace of the gateway: %w", err)
+	}
+	go serveSockets(forJob)
+	return runInner(args[len(fds):], supervise.Spec{Env: env, PrepareThread: DropCapabilities})
+}
+
+// serveSockets returns when the run has closed the connection.
+func serveSockets(run int) {
+	defer unix.Close(run)
+	family := make([]byte, 1)
+	for {
+		n, err := unix.Read(run, family)
+		if errors.Is(err, unix.EINTR) {
+			continue
+		}
+		if n <= 0 || sendSocket(run, int(family[0])) != nil {
+			return
+		}
+	}
+}
+
+func sendSocket(run, family int) error {
+	fd, err := unix.Socket(family, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, unix.IPPROTO_TCP)
+	if errno, failed := errors.AsType[unix.Errno](err); failed {
+		return unix.Sendmsg(run, []byte{byte(errno)}, nil, nil, unix.MSG_NOSIGNAL)
+	}
+	defer unix.Close(fd)
+	return unix.Sendmsg(run, []byte{0}, unix.UnixRights(fd), nil, unix.MSG_NOSIGNAL)
+}
+
+// DropCapabilities takes from this thread what a user namespace has given to an ordinary user. The ambient
+// set is emptied with the others (capabilities(7)).
+func DropCapabilities() error {
+	if os.Geteuid() == 0 {
+		return nil
+	}
+	var none [2]unix.CapUserData
+	if err := unix.Capset(&unix.CapUserHeader{Version: unix.LINUX_CAPABILITY_VERSION_3}, &none[0]); err != nil {
+		return fmt.Errorf("drop capabilities: %w", err)
+	}
+	return nil
+}
