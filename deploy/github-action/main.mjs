@@ -2,6 +2,7 @@
 
 import { randomUUID } from "node:crypto";
 
+import { loadAppArmorProfile } from "./apparmor.mjs";
 import { findRunner, runForgeyard } from "./processes.mjs";
 import { startSidecar } from "./sidecar.mjs";
 import { printCommand, readInput, runStep, saveState, StepError } from "./step.mjs";
@@ -31,6 +32,7 @@ await runStep(async (cancel) => {
   if (audience && !config) throw new StepError(`audience ${JSON.stringify(audience)}: needs sidecar-config`, 2);
 
   const runner = findRunner();
+  if (runner) loadAppArmorProfile(); // a job in a container cannot load one
   if (config && (await runForgeyard(["sidecar", "status"], cancel, "ignore")) === 0) {
     console.log("forgeyard: a sidecar runs already, so sidecar-config is not used");
   } else if (config) {

@@ -48,6 +48,7 @@ spec:
           securityContext:
             allowPrivilegeEscalation: false
             capabilities: {drop: [ALL]}
+            # seccompProfile: {type: Unconfined}   # for `forgeyard run --confine`
           volumeMounts:
             - {name: socket, mountPath: /run/forgeyard}
       volumes:

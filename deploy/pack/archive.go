@@ -17,7 +17,7 @@ type entry struct {
 }
 
 // writeArchive packs the programs with the licence: a zip file for Windows, else a
-// compressed tar file. Linux also gets the systemd units and the drop-in.
+// compressed tar file. Linux also gets the systemd units, the drop-in and the AppArmor profile.
 func writeArchive(b build, into string) error {
 	programs, err := os.ReadDir(b.dir)
 	if err != nil {
@@ -31,6 +31,7 @@ func writeArchive(b build, into string) error {
 		for _, file := range []string{"forgeyard-authority.service", "forgeyard-sidecar.service", "devices.conf"} {
 			entries = append(entries, entry{"systemd/" + file, "deploy/systemd/" + file, 0o644})
 		}
+		entries = append(entries, entry{"apparmor/forgeyard", "deploy/apparmor/forgeyard", 0o644})
 	}
 	name := filepath.Join(into, "forgeyard-"+b.os+"-"+b.arch)
 	if b.os == "windows" {

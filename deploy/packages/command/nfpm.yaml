@@ -22,6 +22,9 @@ contents:
     dst: /usr/bin/forgeyard-supervisor
     expand: true
     file_info: {mode: 0755}
+  - src: deploy/apparmor/forgeyard
+    dst: /usr/share/forgeyard/apparmor/forgeyard
+    file_info: {mode: 0644}
   - src: LICENSE
     dst: /usr/share/doc/forgeyard/copyright
     packager: rpm
@@ -34,3 +37,9 @@ contents:
     dst: /usr/share/lintian/overrides/forgeyard
     packager: deb
     file_info: {mode: 0644}
+
+overrides:
+  deb:
+    scripts:
+      postinstall: deploy/packages/command/postinstall-deb.sh
+      preremove: deploy/packages/command/preremove-deb.sh

@@ -1,0 +1,11 @@
+#!/bin/sh
+# Installs the AppArmor profile for --confine where the kernel restricts user namespaces. An older
+# AppArmor cannot read it. A profile that is there already stays as it is.
+set -e
+profile=/etc/apparmor.d/forgeyard
+[ "$1" = configure ] || exit 0
+[ -e /proc/sys/kernel/apparmor_restrict_unprivileged_userns ] && [ -e /etc/apparmor.d/abi/4.0 ] || exit 0
+[ ! -e "$profile" ] || exit 0
+install -m 0644 /usr/share/forgeyard/apparmor/forgeyard "$profile"
+apparmor_parser --replace "$profile" ||
+    echo "forgeyard: $profile is not loaded, so --confine fails for ordinary users until AppArmor is restarted" >&2
