@@ -38,7 +38,7 @@ E2E      = $$($(GO) list $(if $(filter ./...,$(PKG)),./e2e/...,$(PKG)) | grep -v
 # A history runs one step at a time, so the simulator needs no race detector.
 SIM      = $(if $(filter ./... ./e2e/...,$(PKG)),./e2e/sim/...,$(filter ./e2e/sim ./e2e/sim/%,$(PKG)))
 DRIVER  := e2e/suites/dashboard/browser
-PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata
+PYTHON_FILES := sidecar/client/python/forgeyard.py e2e/suites/python/testdata $(wildcard e2e/suites/confine/testdata/scripts/*.py)
 
 .PHONY: help
 help: ## List the targets
@@ -72,6 +72,8 @@ install: build ## Install the programs into /usr/bin, with their units and users
 	install -p -m 0755 $(BIN)/forgeyard $(BIN)/forgeyard-supervisor $(BIN)/forgeyard-authority $(BIN)/forgeyard-sidecar /usr/bin/
 	install -D -m 0644 -t /usr/lib/systemd/system deploy/systemd/forgeyard-authority.service deploy/systemd/forgeyard-sidecar.service
 	install -D -m 0644 -t /usr/share/forgeyard-sidecar deploy/systemd/devices.conf
+	install -D -m 0644 -t /usr/share/forgeyard/apparmor deploy/apparmor/forgeyard
+	sh deploy/packages/command/postinstall-deb.sh configure
 	sh deploy/packages/authority/postinstall.sh
 
 .PHONY: bin/demo
@@ -212,6 +214,7 @@ browser: build $(DRIVER)/node_modules ## Drive every page of the dashboard in Ch
 .PHONY: e2e
 e2e: build bin/demo $(DRIVER)/node_modules ## Tests on clusters of real processes (LONG=1: the long forms; PKG=./e2e/suites/sites)
 	@deploy/deps install e2e
+	@$(if $(filter ./... ./e2e/... ./e2e/suites/... ./e2e/suites/confine%,$(PKG)),deploy/deps install confine)
 	@FORGEYARD_BIN=$(BIN) LONG=$(LONG) FORMAT=$(if $(LONG),standard-verbose,pkgname) GO="$(GO)" TEST_FLAGS="-p=2 -parallel=$(if $(LONG),3,6) -timeout=60m -skip=TestTorture|TestSitesUnderAllFaults" \
 		.ci/test $(E2E)
 

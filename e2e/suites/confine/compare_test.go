@@ -1,0 +1,119 @@
+package confine_test
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// setting is who runs the jobs, and where.
+type setting struct {
+	name    string
+	wrapper []string // starts a command there
+	groups  []string // the same, with the further group web
+	confine []string // the words before a confined command; nil: those of confineCommand
+}
+
+func asRoot() setting {
+	return setting{name: "root", wrapper: []string{"setpriv", "--clear-groups"}, groups: []string{"setpriv", "--groups=web"}}
+}
+
+func asUser() setting {
+	ci := []string{"HOME=/home/ci", "USER=ci", "LOGNAME=ci", "setpriv", "--reuid=ci", "--regid=ci"}
+	return setting{name: "user", wrapper: append(slices.Clip(ci), "--clear-groups"), groups: append(slices.Clip(ci), "--groups=web")}
+}
+
+// withRecipe confines a job by the line of the guide that keeps its identity.
+func withRecipe(t *testing.T, in setting) setting {
+	recipe := regexp.MustCompile(`(?ms)^(sudo -E .*?) \./deploy\.sh$`).FindStringSubmatch(readFile(guide))
+	require.NotNil(t, recipe)
+	in.name, in.confine = "recipe", []string{"sh", "-c", recipe[1] + ` "$@"`, "sh"}
+	return in
+}
+
+// row is one script.
+type row struct {
+	name   string
+	script string // for bash, in an empty folder
+	want   string // a pattern for its output without --confine, so that it cannot fail in both ways unnoticed
+	groups bool   // the user is in the group web too
+
+	// differsIn names the settings in which the confined script has another result. The guide has the row's name.
+	differsIn string
+	// says is a pattern for the job's log, in the settings in which the row differs. If there are none, it is
+	// for all. Otherwise the log must be empty.
+	says string
+}
+
+const (
+	everywhere = "root user container"
+	guide      = "../../../docs/guides/scripts.md"
+)
+
+// result is what a script has done.
+type result struct {
+	output   string
+	exitCode int
+	servers  []string
+}
+
+// confineCommand returns `forgeyard run` with a new scope, up to the command.
+func (m *machine) confineCommand(flags ...string) []string {
+	m.jobs++
+	scope := fmt.Sprintf("acme/environment:job-%d", m.jobs)
+	return slices.Concat([]string{"forgeyard", "run", "--confine", "--scope", scope, "--wait", waitTimeout.String()}, flags, []string{"--"})
+}
+
+// runScript also returns what the wrapper has written to standard error.
+func (m *machine) runScript(t *testing.T, wrapper []string, script string) (_ result, log string) {
+	t.Helper()
+	const folder = "/srv/jobs/current"
+	require.NoError(t, os.RemoveAll(folder))
+	var output, stderr strings.Builder
+	cmd := m.command(append(slices.Clip(wrapper), "bash", "-c", "exec 2>&1; mkdir "+folder+"; cd "+folder+"; PATH=$PATH:/srv/scripts\n"+script)...)
+	cmd.Dir, cmd.Stdout, cmd.Stderr = "/", &output, &stderr
+	_ = cmd.Run() // the exit code is compared
+	return result{output: output.String(), exitCode: cmd.ProcessState.ExitCode(), servers: m.servers.takeEvents()}, stderr.String()
+}
+
+// compare runs each row in both ways, and prints the table.
+func (m *machine) compare(in setting, rows []row) {
+	var table []string
+	for _, r := range rows {
+		m.t.Run(in.name+"/"+r.name, func(t *testing.T) { table = append(table, m.compareRow(t, in, r)) })
+	}
+	m.t.Logf("%d rows as %s:\n%s", len(rows), in.name, strings.Join(table, "\n"))
+}
+
+func (m *machine) compareRow(t *testing.T, in setting, r row) (line string) {
+	wrapper := in.wrapper
+	if r.groups {
+		wrapper = in.groups
+	}
+	plain, _ := m.runScript(t, wrapper, r.script)
+	require.Regexp(t, r.want, plain.output, "without --confine")
+	require.NotEmpty(t, r.want)
+	if in.confine == nil {
+		in.confine = m.confineCommand()
+	}
+	confined, log := m.runScript(t, slices.Concat(wrapper, in.confine), r.script)
+
+	differs := strings.Contains(r.differsIn, in.name)
+	if r.says != "" && (differs || r.differsIn == "") {
+		require.Regexp(t, r.says, log)
+	} else {
+		require.Empty(t, log, "the log of the job, which has printed:\n%s", confined.output)
+	}
+	if !differs {
+		require.Equal(t, plain, confined, log)
+		return "same     " + r.name
+	}
+	require.NotEqual(t, plain, confined, "it no longer differs: take it out of the guide")
+	require.Contains(t, readFile(guide), "| "+r.name+" |")
+	return fmt.Sprintf("DIFFERS  %s: %q, and confined %q; log: %q", r.name, plain.output, confined.output, log)
+}

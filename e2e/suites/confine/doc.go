@@ -1,0 +1,21 @@
+// Package confine runs scripts with and without `forgeyard run --confine`, and compares their output, their
+// exit code, and what the servers have received. The machine is set up as docs/guides/scripts.md says.
+//
+// Each test has a network and a file system of its own, with one other machine. They need root.
+//
+// # Guarantees
+//
+//   - Each row of rows_test.go behaves the same against servers that are up, down, slow, silent and local,
+//     or the guide lists it (TestRows_AsRoot, TestRows_AsAnOrdinaryUser, TestRows_InAContainer). The log of the
+//     job is empty unless the row names a line.
+//   - That also holds for published ports and service containers (TestContainersBesideTheJob), and where
+//     nscd or systemd-resolved runs (TestResolverDaemons_Nscd, TestResolverDaemons_SystemdResolved).
+//   - Twelve deploy scripts of the usual kinds behave the same (TestTwelveScripts).
+//   - The recipe of the guide keeps groups, sudo and rootless podman (TestIdentity).
+//   - A container starts with the option that its refusal names (TestDockerOptions).
+//   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
+//
+// # Not guaranteed
+//
+// AppArmor, SELinux, and any kernel but that of the machine.
+package confine

@@ -1,0 +1,137 @@
+package confine_test
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+const dockerHost = "unix:///run/engine.sock"
+
+func dockerPrograms() []string { return []string{"dockerd", "docker", "iptables"} }
+
+// prepareEngine keeps Docker's files and its firewall in the namespaces of the test. With cgroup v1, containers
+// stay under the memory limit of their caller if the engine does not find that controller.
+const prepareEngine = `mkdir -p /run/engine-data /etc/docker /opt/containerd
+mount -t tmpfs tmpfs /run/engine-data
+mount -t tmpfs tmpfs /etc/docker
+mount -t tmpfs tmpfs /opt/containerd
+umount /sys/fs/cgroup/memory 2>/dev/null || true
+ip6tables -t nat -A POSTROUTING -s fd00:d::/64 -o eth0 -j MASQUERADE
+echo 1 >/proc/sys/net/ipv6/conf/all/forwarding`
+
+// importImage makes an image that has nothing but what the machine mounts into it.
+const importImage = `mkdir -p /run/image/tmp
+chmod 1777 /run/image/tmp
+for folder in bin sbin lib lib64; do ln -s "usr/$folder" "/run/image/$folder"; done
+tar -C /run/image -c . | docker import - machine
+docker network create --subnet 172.30.0.0/24 --ipv6 --subnet fd00:d::/64 shop`
+
+// engine is a real Docker engine, with the network shop.
+type engine struct {
+	*machine
+	process *cluster.Process
+}
+
+func (m *machine) startDocker() *engine {
+	cgroup := fmt.Sprintf("forgeyard-test-%d", os.Getpid())
+	m.t.Cleanup(func() { // the kernel ends the containers after their engine
+		m.waitUntil("the cgroups of the containers are empty", func() bool {
+			return m.command("find", "/sys/fs/cgroup/", "-ignore_readdir_race", "-depth", "-type", "d", "-path", "*/"+cgroup+"*", "-delete").Run() == nil
+		})
+	})
+	m.run("sh", "-ec", prepareEngine)
+	e := &engine{m, m.start(cluster.Command{Name: "dockerd", Path: "dockerd", Contained: true, Args: []string{
+		"--host", dockerHost, "--data-root", "/run/engine-data", "--exec-root", "/run/engine", "--pidfile", "/run/engine.pid", "--cgroup-parent", "/" + cgroup,
+	}})}
+	m.awaitLog(e.process, "API listen on")
+	m.run("sh", "-ec", importImage)
+	return e
+}
+
+// runCommand returns `docker run` up to the command.
+func (e *engine) runCommand(options ...string) []string {
+	command := []string{"docker", "run", "--rm", "--init=false", "--network", "shop", "--add-host", "pinned:192.0.2.10", "--env", "PATH=" + path}
+	for _, folder := range []string{"/usr", "/etc", "/root", "/home", "/srv", "/run/forgeyard-sidecar"} {
+		command = append(command, "--volume", folder+":"+folder)
+	}
+	return slices.Concat(command, options, []string{"machine"})
+}
+
+// startContainer returns the file of its network namespace.
+func (e *engine) startContainer(name string, options ...string) (network string) {
+	e.run(append(e.runCommand(append(options, "--detach", "--name", name)...), "sleep", "infinity")...)
+	return fmt.Sprintf("/proc/%d/root%s", e.process.PID(), e.run("docker", "inspect", "--format", "{{.NetworkSettings.SandboxKey}}", name))
+}
+
+// startJobContainer has Docker's defaults, and the option that the guide names.
+func (e *engine) startJobContainer() (_ setting, network string) {
+	network = e.startContainer("job", "--security-opt", "seccomp=unconfined")
+	inside := []string{"docker", "exec", "job"}
+	return setting{name: "container", wrapper: inside, groups: append(slices.Clip(inside), "setpriv", "--groups=web")}, network
+}
+
+func TestContainersBesideTheJob(t *testing.T) {
+	m := enterMachine(t, dockerPrograms())
+	if m == nil {
+		return
+	}
+	e := m.startDocker()
+	m.servers.serveHTTP(m.servers.listen(e.startContainer("cache", "--ip", "172.30.0.9", "--publish", "8081:80"), ":80"))
+	inContainer, _ := e.startJobContainer()
+	byAddress := row{name: "container by its address", script: `curl -sS 172.30.0.9; dial 172.30.0.9 81`, want: "(?s)172.30.0.9:80.*ECONNREFUSED"}
+
+	for _, in := range []setting{asRoot(), asUser()} {
+		m.compare(in, []row{
+			byAddress,
+			{name: "published port", script: `curl -sS -d v41 127.0.0.1:8081; curl -sS 192.0.2.1:8081`, want: "(?s)172.30.0.9:80.*172.30.0.9:80"},
+		})
+	}
+	m.compare(inContainer, []row{
+		byAddress,
+		{name: "service container", script: `curl -sS -4 -d v41 cache; getent ahostsv4 cache; dial cache 81`, want: "(?s)172.30.0.9:80.*ECONNREFUSED"},
+		{name: "service of the host", script: `curl -sS 172.30.0.1:3000`, want: "172.30.0.1:3000"},
+		{name: "loopback of the host", script: `dial 127.0.0.1 3000; dial 127.0.0.1 8081`, want: "ECONNREFUSED\nECONNREFUSED"},
+	})
+
+	_, log := m.runScript(t, slices.Concat(inContainer.wrapper, m.confineCommand("-v")), "curl -sS -4 -d v41 cache")
+	require.Regexp(t, `(?s)reached cache:80: provider all, each connection is fenced.*fenced requests: 1`, log)
+}
+
+// dockerOption finds the options in a refusal.
+var dockerOption = regexp.MustCompile("`(--[a-z-]+) ([^`]+)`")
+
+func TestDockerOptions(t *testing.T) {
+	m := enterMachine(t, dockerPrograms())
+	if m == nil {
+		return
+	}
+	e := m.startDocker()
+	for name, options := range map[string][]string{
+		"defaults":                    nil,
+		"a user":                      {"--user", m.run("id", "-u", "ci")},
+		"a user without capabilities": {"--user", m.run("id", "-u", "ci"), "--cap-drop", "ALL", "--security-opt", "no-new-privileges", "--read-only"},
+		"root without capabilities":   {"--cap-drop", "ALL", "--cap-add", "DAC_OVERRIDE"}, // that is for the socket of the sidecar
+	} {
+		t.Run(name, func(t *testing.T) {
+			const script = "curl -sS -d v41 api"
+			refused, log := m.runScript(t, slices.Concat(e.runCommand(options...), m.confineCommand()), script)
+			require.Equal(t, result{exitCode: 117}, refused, log)
+
+			for _, advised := range dockerOption.FindAllStringSubmatch(log, -1) {
+				options = append(options, advised[1:]...)
+			}
+			t.Log(strings.Join(options, " "))
+			started, log := m.runScript(t, slices.Concat(e.runCommand(options...), m.confineCommand("-v")), script)
+			require.Contains(t, started.output, "192.0.2.10:80", log)
+			require.Contains(t, log, "fenced requests: 1")
+		})
+	}
+}

@@ -1,0 +1,200 @@
+package confine_test
+
+import (
+	"context"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
+)
+
+const (
+	waitTimeout = 2 * time.Minute
+
+	// The files of network namespaces.
+	serverNetwork  = "/run/netns/servers"
+	machineNetwork = "/proc/self/ns/net"
+
+	path          = "/usr/sbin:/usr/bin:/sbin:/bin"
+	sidecarSocket = "/run/forgeyard-sidecar/sidecar.sock"
+)
+
+// machine runs the jobs. testdata/machine.sh lists the addresses.
+type machine struct {
+	t       *testing.T
+	logs    string
+	servers *servers
+	sidecar *cluster.Process
+	jobs    int // that have run; each has a scope of its own
+}
+
+// enterMachine runs the test again in namespaces of its own. It returns nil in the outer process. The sidecar
+// gets the provider of the guide, and further ones as NAME=URL.
+func enterMachine(t *testing.T, programs []string, providers ...string) *machine {
+	t.Helper()
+	t.Parallel()
+	for _, program := range append(programs, "ip", "setpriv", "useradd", "sudo", "dnsmasq", "sshd", "ssh", "psql", "curl", "python3") {
+		requireProgram(t, program)
+	}
+	if !ownnet.Enter(t, func() (string, error) { return cluster.Programs(t.TempDir()) }) {
+		return nil
+	}
+	m := &machine{t: t, logs: t.TempDir()}
+	t.Cleanup(m.printLogsAfterFailure)
+	m.run("sh", "testdata/machine.sh", os.Getenv(cluster.EnvBin))
+	m.startOnServers("dnsmasq", "started", "dnsmasq", "--keep-in-foreground", "--conf-file=/run/dnsmasq.conf")
+	m.startOnServers("sshd", "Server listening", "/usr/sbin/sshd", "-D", "-e", "-f", "/run/sshd.conf")
+	m.startOnServers("postgres", "ready to accept", "setpriv", "--reuid=postgres", "--pdeathsig=QUIT", "/run/postgres-server", "-D", "/run/postgres/data")
+	m.servers = startServers(m)
+	m.startForgeyard(providers)
+	return m
+}
+
+func requireProgram(t *testing.T, name string) {
+	t.Helper()
+	exists := func(dir string) bool { return unix.Access(filepath.Join(dir, name), unix.X_OK) == nil }
+	if !slices.ContainsFunc(filepath.SplitList(path), exists) {
+		skipUnlessCI(t, name)
+	}
+}
+
+func skipUnlessCI(t *testing.T, name string) {
+	t.Helper()
+	const missing = "needs %s, which `make deps` installs"
+	require.Empty(t, os.Getenv("CI"), missing, name)
+	t.Skipf(missing, name)
+}
+
+// startForgeyard runs the commands of the guide. The sidecar runs as ci, and so serves that user and root.
+func (m *machine) startForgeyard(providers []string) {
+	m.run("forgeyard-authority", "init", "--user", "root")
+	authority := m.start(cluster.Command{Name: "authority", Path: "forgeyard-authority", Args: []string{"run", "-c", "/etc/forgeyard/authority.yaml"}})
+	m.awaitSuccess(authority, "forgeyard", "nodes")
+	initSidecar := []string{"sh", "-ec", `forgeyard token create --tenant acme | forgeyard-sidecar init "$@"`, "sh"}
+	for _, provider := range append(providers, "all=connect://*") {
+		initSidecar = append(initSidecar, "--provider", provider)
+	}
+	m.run(initSidecar...)
+	m.run("sh", "-ec", "install -d -o ci /run/forgeyard-sidecar /var/lib/forgeyard-sidecar; chown -R ci /etc/forgeyard")
+	args := []string{"--reuid=ci", "--regid=ci", "--clear-groups", "--pdeathsig=KILL", "forgeyard-sidecar", "run", "-c", "/etc/forgeyard/sidecar.yaml"}
+	m.sidecar = m.start(cluster.Command{Name: "sidecar", Path: "setpriv", Args: args})
+	m.awaitSuccess(m.sidecar, "forgeyard", "run", "--scope", "acme/custom:ready", "--", "true")
+}
+
+func (m *machine) start(c cluster.Command) *cluster.Process {
+	m.t.Helper()
+	c.Dir = m.logs
+	c.Prepare = func(cmd *exec.Cmd) { cmd.Dir, cmd.Env = "/", []string{"PATH=" + path} }
+	p, err := cluster.Start(c)
+	require.NoError(m.t, err)
+	m.t.Cleanup(func() {
+		if c.Name == "postgres" { // it then ends its sessions too
+			require.NoError(m.t, p.Signal(syscall.SIGQUIT))
+			<-p.Gone()
+		}
+		require.NoError(m.t, p.Kill())
+	})
+	return p
+}
+
+// startOnServers returns when the log of the server has the text ready.
+func (m *machine) startOnServers(name, ready string, args ...string) {
+	m.t.Helper()
+	m.awaitLog(m.start(cluster.Command{Name: name, Path: args[0], Args: args[1:], Network: serverNetwork}), ready)
+}
+
+func (m *machine) awaitLog(p *cluster.Process, text string) {
+	m.t.Helper()
+	m.awaitReady(p, func() bool { return strings.Contains(readFile(p.Log), text) })
+}
+
+// awaitSuccess repeats a command that needs a server.
+func (m *machine) awaitSuccess(server *cluster.Process, command ...string) {
+	m.t.Helper()
+	m.awaitReady(server, func() bool { return m.command(command...).Run() == nil })
+}
+
+func (m *machine) awaitReady(p *cluster.Process, isReady func() bool) {
+	m.t.Helper()
+	m.waitUntil(p.Name+" is ready", func() bool {
+		select {
+		case <-p.Gone():
+			require.FailNow(m.t, p.Name+" has ended", p.Tail())
+		default:
+		}
+		return isReady()
+	})
+}
+
+func (m *machine) printLogsAfterFailure() {
+	if !m.t.Failed() {
+		return
+	}
+	files, _ := filepath.Glob(m.logs + "/*.log") // the pattern is valid
+	for _, file := range files {
+		text := readFile(file)
+		m.t.Logf("%s:\n%s", filepath.Base(file), text[max(0, len(text)-3000):])
+	}
+}
+
+func (m *machine) command(args ...string) *exec.Cmd {
+	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	m.t.Cleanup(cancel)
+	cmd := exec.CommandContext(ctx, "env", args...)
+	cmd.Env = []string{"PATH=" + path, "HOME=/root", "DOCKER_HOST=" + dockerHost}
+	cmd.WaitDelay = waitTimeout
+	return cmd
+}
+
+// run runs a command as root, and returns its output.
+func (m *machine) run(args ...string) string {
+	m.t.Helper()
+	out, err := m.command(args...).CombinedOutput()
+	require.NoError(m.t, err, "%s\n%s", args, out)
+	return strings.TrimSpace(string(out))
+}
+
+// waitUntil polls for a state that gives no signal.
+func (m *machine) waitUntil(what string, done func() bool) {
+	m.t.Helper()
+	require.True(m.t, poll.Until(waitTimeout, 20*time.Millisecond, done), "timeout while waiting until %s", what)
+}
+
+// inNetwork calls open on a thread in a network namespace. Its sockets stay there.
+func inNetwork[T any](namespace string, open func() (T, error)) (result T, err error) {
+	file, err := os.Open(namespace)
+	if err != nil {
+		return result, err
+	}
+	defer file.Close()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread() // the thread ends with the goroutine
+		if err = unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err == nil {
+			result, err = open()
+		}
+	}()
+	<-done
+	return result, err
+}
+
+// The main thread stays in the network of the machine, so that machineNetwork names that.
+func init() { runtime.LockOSThread() }
+
+func readFile(name string) string {
+	text, _ := os.ReadFile(name) // a missing file has no text
+	return string(text)
+}

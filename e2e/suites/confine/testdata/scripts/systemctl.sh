@@ -1,0 +1,3 @@
+#!/bin/sh
+# Stands for systemctl on a machine without systemd.
+[ "$(id -u)" = 0 ] && echo "$* as root"
