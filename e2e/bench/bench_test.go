@@ -110,7 +110,7 @@ func TestTheReportHasWhatConfineAddsAndThePeakMemory(t *testing.T) {
 	var out strings.Builder
 	printTargets(&out, rows, got, nil)
 	printPeaks(&out, rows, got)
-	require.Regexp(t, `ms more than direct \| 11 +\| at most 10 \| no`, out.String())
+	require.Regexp(t, `ms more than direct \| 11 +\| at most 5 +\| no`, out.String())
 	require.Regexp(t, `connect/1/confined \| sidecar +\| 30 `, out.String())
 }
 

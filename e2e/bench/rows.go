@@ -80,9 +80,9 @@ func allRows() []row {
 		distantRow(proxyRow(changes, 1)), distantRow(httpsRow(1)),
 		commandRow(), distantRow(commandRow()),
 		confineRow(command, "plain", runTrue, addedGoal("plain", most(100))),
-		confineRow(connect, "direct", openConnections, addedGoal("direct", most(10))),
+		confineRow(connect, "direct", openConnections, addedGoal("direct", most(5))),
 		confineRow(smallCopy, "direct", copyFile(1e6)),
-		confineRow(largeCopy, "direct", copyFile(1e9), ratioGoal("duration", p50, "direct", most(2))),
+		confineRow(largeCopy, "direct", copyFile(1e9), ratioGoal("duration", p50, "direct", most(1.5))),
 	}
 }
 
