@@ -134,7 +134,7 @@ func all() []mutant {
 		{"durations count from the sending (DESIGN 4.4)", "sidecar/ownership/machine.go", "hard := sentAt.Add(remaining - m.Timing.Margin)", "hard := sentAt.Add(remaining)", ownership},
 		{"loss cuts what is in flight", "sidecar/ownership/table.go", "m.Term.State, m.Term.Reason = Lost, Expired\n\t\treturn m, []Action{DoPublish, DoCut, DoRetire}", "m.Term.State, m.Term.Reason = Lost, Expired\n\t\treturn m, []Action{DoPublish, DoRetire}", ownership},
 		{"Uncertain admits no new effect (I4)", "sidecar/gate/gate.go", "if t.State == ownership.Uncertain || !now.Before(t.UncertainAt) {", "if false {", gate},
-		{"the deadline counts although the View says Owned (I4)", "sidecar/gate/gate.go", "if !now.Before(max(t.Deadline, t.GraceUntil)) {\n\t\t\treturn lostRefusal(t)", "if false {\n\t\t\treturn lostRefusal(t)", gate},
+		{"the deadline counts although the View says Owned (I4)", "sidecar/gate/gate.go", "if !now.Before(max(t.Deadline, t.GraceUntil)) {\n\t\t\treturn lostRefusal(t)", "if false {\n\t\t\treturn lostRefusal(t)", gate + " -run=TestFC21_"},
 		{"Releasing admits nothing (FC-103)", "sidecar/gate/gate.go", "ownership.Reconciling, ownership.Releasing:\n\t\treturn notOwnedRefusal(t)", "ownership.Reconciling:\n\t\treturn notOwnedRefusal(t)\n\tcase ownership.Releasing:\n\t\treturn nil", gate},
 		{"a loss is not applied while a command works (FC-90)", "sidecar/node/quiescence.go", "if before.Before(v) {", "if false {", keeper + " -run=FC90"},
 		{"a killed run keeps its scope until its supervisors have ended (FC-104)", "sidecar/node/quiescence.go", "h.activity == stopped && len(h.request.workers) > 0", "false", keeper + " -run=FC104"},

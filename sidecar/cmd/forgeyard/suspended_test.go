@@ -132,13 +132,15 @@ func TestSteps_DoNotStartIfTheirSuspendedLeaseIsLost(t *testing.T) {
 
 func TestEffect_PausesAndContinuesWithTheRunAroundIt(t *testing.T) {
 	bothWays(t, func(t *testing.T, w way) {
-		s := sidecartest.Start(t, withGrace(time.Hour))
+		s := sidecartest.Start(t, withGraceOrTerm())
 		self, err := os.Executable()
 		require.NoError(t, err)
 		command, requireNoTerm := witness(t)
 		p := w.start(t, s.Socket, nil, slices.Concat([]string{self, "effect", "--provider", "git", "--operation", "push", "--"}, command)...)
 		pid := p.hearPID()
+		stopProcess(t, p.cmd.Process.Pid) // or it may pause `forgeyard effect` before that has decided
 		silenceUntilPaused(s, p)
+		require.NoError(t, p.cmd.Process.Signal(unix.SIGCONT))
 		awaitSuspension(t, s, 1)
 		requireEndWithZero(t, s, p, pid)
 		requireNoTerm()
