@@ -180,27 +180,42 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 		return &pb.WorkResponse{}, nil
 	}
 	if held.Binding.Detach > 0 {
-		return nil, toStatus(&inputError{"hold_key", "", "must be of a hold that ends with its caller; this one is bound to a time"})
+		return nil, toStatus(newDetachedError())
 	}
 	if text := r.GetWork(); len(text) > lease.MaxName || !utf8.ValidString(text) {
 		return nil, toStatus(&inputError{"work", text, fmt.Sprintf("must be a text of at most %d bytes", lease.MaxName)})
 	}
 	if r.GetWork() != "" {
-		if held, err = v.s.awaitVerdictBeforeWork(ctx, held); err != nil {
+		if err := v.s.awaitVerdictBeforeWork(ctx, held); err != nil {
 			return nil, toStatus(err)
 		}
 	}
-	b := held.Binding
-	peer, err := peerFromContext(ctx)
+	err = v.s.changeBinding(ctx, key, held.UID, func(b node.Binding) (node.Binding, error) { return withWork(ctx, b, r) })
 	if err != nil {
 		return nil, toStatus(err)
+	}
+	return &pb.WorkResponse{}, nil
+}
+
+func newDetachedError() error {
+	return &inputError{"hold_key", "", "must be of a hold that ends with its caller; this one is bound to a time"}
+}
+
+// withWork returns the binding that has the work of a request.
+func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Binding, error) {
+	if b.Detach > 0 {
+		return b, newDetachedError()
+	}
+	peer, err := peerFromContext(ctx)
+	if err != nil {
+		return b, err
 	}
 	if b.Work = r.GetWork(); b.Stream {
 		b = newStreamBinding(peer, b)
 	}
 	switch supervised := r.GetSupervised() && b.Work != ""; {
 	case supervised && b.PID != peer.PID && !b.Stream:
-		return nil, toStatus(&inputError{"supervised", "true", "must come from the process that the hold is bound to"})
+		return b, &inputError{"supervised", "true", "must come from the process that the hold is bound to"}
 	case !supervised:
 		b.Supervised, b.Spared = false, ""
 	case !b.Supervised: // a late retry must not spare the command
@@ -210,10 +225,24 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	if b.Pausable = b.Supervised && r.GetPausable(); b.Pausable {
 		b.Ancestors = formatAncestors(ancestryFromContext(ctx))
 	}
-	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
-		return nil, toStatus(err)
+	return b, nil
+}
+
+// changeBinding keeps two calls for one hold from undoing each other. After a restart of the sidecar, a client
+// attaches its stream again while its other calls are retried.
+func (s *Server) changeBinding(ctx context.Context, key ownership.Key, uid uint32, change func(node.Binding) (node.Binding, error)) error {
+	lock := &s.bindingLocks[key[0]]
+	lock.Lock()
+	defer lock.Unlock()
+	held, err := s.cfg.Keeper.Held(ctx, key)
+	if err != nil {
+		return err
 	}
-	return &pb.WorkResponse{}, nil
+	b, err := change(held.Binding)
+	if err != nil {
+		return err
+	}
+	return s.cfg.Keeper.Reattach(ctx, key, uid, b)
 }
 
 // newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
@@ -231,17 +260,14 @@ func newStreamBinding(peer Peer, before node.Binding) node.Binding {
 }
 
 // awaitVerdictBeforeWork delays new work while a hold that has asked for the grace is not confirmed. The work
-// would cancel the grace, and the hold would be lost. It returns the hold as it is afterwards.
-func (s *Server) awaitVerdictBeforeWork(ctx context.Context, held node.Held) (node.Held, error) {
+// would cancel the grace, and the hold would be lost.
+func (s *Server) awaitVerdictBeforeWork(ctx context.Context, held node.Held) error {
 	isWaiting := held.Term.State == ownership.Uncertain && held.Term.GraceUntil != 0
 	if !isWaiting || held.Binding.Work != "" {
-		return held, nil
+		return nil
 	}
 	_ = s.cfg.AwaitVerdict(ctx, held.Term.Key) // the keeper rejects work for a lost hold
-	if err := ctx.Err(); err != nil {
-		return held, err
-	}
-	return s.cfg.Keeper.Held(ctx, held.Term.Key)
+	return ctx.Err()
 }
 
 // withoutGatedGrace returns the notice for a watcher that has not asked for the grace. Nothing pauses that

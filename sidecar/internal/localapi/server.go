@@ -134,6 +134,8 @@ type Server struct {
 	acquires acquireCalls
 
 	namespace uint64 // of the network of this process
+
+	bindingLocks [256]sync.Mutex // of changeBinding, by the first byte of the hold key
 }
 
 func New(cfg Config) *Server { return &Server{cfg: cfg, namespace: jobnet.Namespace()} }

@@ -87,11 +87,12 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 // startOrReattach starts a request, or attaches to a hold that survived a restart.
 func (v *service) startOrReattach(ctx context.Context, peer Peer, r *pb.HoldRequest) (ownership.Key, <-chan node.Notice, *acquireSpans, error) {
 	if r.GetHoldKey() != "" {
-		key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
+		key, _, err := v.findCallerHold(ctx, r.GetHoldKey())
 		if err != nil {
 			return key, nil, nil, err
 		}
-		if err := v.s.cfg.Keeper.Reattach(ctx, key, peer.UID, newStreamBinding(peer, held.Binding)); err != nil {
+		toStream := func(b node.Binding) (node.Binding, error) { return newStreamBinding(peer, b), nil }
+		if err := v.s.changeBinding(ctx, key, peer.UID, toStream); err != nil {
 			return key, nil, nil, err
 		}
 		notices, err := v.s.cfg.Keeper.Watch(ctx, key)
@@ -340,8 +341,8 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	if b := held.Binding; b.Work != "" || b.PID != 0 {
-		return nil, toStatus(&inputError{"hold_key", "", "must be of a hold that is bound to a stream or a time, and that has no work"})
+	if err := checkDetachable(held.Binding); err != nil {
+		return nil, toStatus(err)
 	}
 	b, err := parseBinding(Peer{}, &pb.HoldRequest{Detach: durationpb.New(r.GetDetach().AsDuration())})
 	if err != nil {
@@ -356,10 +357,18 @@ func (v *service) Detach(ctx context.Context, r *pb.DetachRequest) (*pb.DetachRe
 		b.WatchedPID, b.WatchedStart = process.PID, process.StartTime
 		defer v.s.watchDetached(key, b) // also after an error, because the binding may be in force
 	}
-	if err := v.s.cfg.Keeper.Reattach(ctx, key, held.UID, b); err != nil {
+	err = v.s.changeBinding(ctx, key, held.UID, func(before node.Binding) (node.Binding, error) { return b, checkDetachable(before) })
+	if err != nil {
 		return nil, toStatus(err)
 	}
 	return &pb.DetachResponse{}, nil
+}
+
+func checkDetachable(b node.Binding) error {
+	if b.Work != "" || b.PID != 0 {
+		return &inputError{"hold_key", "", "must be of a hold that is bound to a stream or a time, and that has no work"}
+	}
+	return nil
 }
 
 // findProcessToWatch also accepts an ancestor of another user: a runner often is root, and its jobs are not.
