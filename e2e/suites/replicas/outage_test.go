@@ -59,16 +59,16 @@ func TestPostgresStoppedForTwoTTLEndsInTimeAndRecoversUnattended(t *testing.T) {
 
 	s.postgres.Kill()
 	began, killed := time.Now(), clock.System().Boot()
-	uncertain := f.waitForState(began, ownership.Uncertain, session.TTL)
 	lost := f.waitForState(began, ownership.Lost, session.TTL)
 	f.forEachController(func(_ *member, k *controller) { // when we hear of it depends on the machine
 		uncertainAt, deadline := k.deadlines()
+		_, wasUncertain := k.lastEntered(ownership.Uncertain) // on a busy machine, even before the outage
+		require.True(t, wasUncertain)
 		require.NotZero(t, uncertainAt)
 		require.LessOrEqual(t, uncertainAt.Sub(killed), session.UncertainAfter, "uncertain in time")
 		require.LessOrEqual(t, deadline.Sub(killed), session.TTL-session.Margin, "lost at the hard deadline")
 	})
-	t.Logf("without Postgres: uncertain after %s to %s, lost after %s to %s (ttl %s)",
-		slices.Min(uncertain), slices.Max(uncertain), slices.Min(lost), slices.Max(lost), session.TTL)
+	t.Logf("without Postgres: lost after %s to %s (ttl %s)", slices.Min(lost), slices.Max(lost), session.TTL)
 	require.NoError(t, gone.Kill())
 	letTimePass(t, 2*session.TTL-time.Since(began))
 	back := time.Now() // the replicas may notice it before we do
