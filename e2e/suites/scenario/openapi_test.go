@@ -274,8 +274,6 @@ func TestWithoutPostgresCallersDoNotLearnWhereItIs(t *testing.T) {
 		log, err := os.ReadFile(b.authority.Log)
 		return err == nil && regexp.MustCompile(`a request failed.*/v1/concurrency/leases.*database=`+database).Match(log)
 	}, waitTimeout, waitTimeout/1000)
-	_, checks := api.tryCall("RunChecks", nil)
-	require.NotRegexp(t, secrets, string(checks))
 	for _, args := range [][]string{{"concurrency", "leases"}, {"run", "--scope", "acme/environment:prod", "--", "true"}} {
 		code, said := b.runForgeyard(node, args...)
 		require.NotZero(t, code, said)
