@@ -34,9 +34,12 @@ func TestTheReconcileExample(t *testing.T) {
 
 func TestANodeHasAtMost1000Delegations(t *testing.T) {
 	s := startStack(t, "")
-	for i := range 1020 {
-		for range 3 {
-			s.a.useScope(t, parseScope(t, strconv.Itoa(i)))
+	// The first round waits for the authority. If that takes a minute, its first delegations are returned as unused.
+	for range 2 {
+		for i := range 1020 {
+			for range 3 {
+				s.a.useScope(t, parseScope(t, strconv.Itoa(i)))
+			}
 		}
 	}
 	require.Equal(t, 1000, s.countDelegations(t))
