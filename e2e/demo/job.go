@@ -115,7 +115,8 @@ func (j *job) readLog() string {
 	return string(text)
 }
 
-func (j *job) hasSentWrite() bool { return strings.Contains(j.readLog(), "> PUT ") }
+// hasBegunWrite is true once curl connects. Under --confine, that already waits for the sidecar.
+func (j *job) hasBegunWrite() bool { return strings.Contains(j.readLog(), "Trying ") }
 
 func (j *job) hasScriptEnded() bool { return syscall.Kill(j.script[0], 0) != nil }
 

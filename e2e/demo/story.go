@@ -186,7 +186,7 @@ func (s *story) wakeA(ctx context.Context) error {
 	if err := errors.Join(a.signalScript(syscall.SIGCONT), a.endBuild()); err != nil {
 		return err
 	}
-	if err := a.waitUntil(ctx, "its write", a.hasSentWrite); err != nil {
+	if err := a.waitUntil(ctx, "its write", a.hasBegunWrite); err != nil {
 		return err
 	}
 	if s.mode.fenced {
