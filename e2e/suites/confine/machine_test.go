@@ -21,7 +21,8 @@ import (
 )
 
 const (
-	waitTimeout = 2 * time.Minute
+	waitTimeout    = 2 * time.Minute
+	commandTimeout = 15 * time.Minute // 20,000 connections take a few
 
 	// The files of network namespaces.
 	serverNetwork  = "/run/netns/servers"
@@ -150,7 +151,7 @@ func (m *machine) printLogsAfterFailure() {
 }
 
 func (m *machine) command(args ...string) *exec.Cmd {
-	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
+	ctx, cancel := context.WithTimeout(context.Background(), commandTimeout)
 	m.t.Cleanup(cancel)
 	cmd := exec.CommandContext(ctx, "env", args...)
 	cmd.Env = []string{"PATH=" + path, "HOME=/root", "DOCKER_HOST=" + dockerHost}
