@@ -188,6 +188,7 @@ func unsimulated() []struct{ guard, why string } {
 		{"I7: only a release is confirmed as one", noRetries},
 		{"no child of a reused pid is killed (FC-104)", "no simulated pid is used twice"},
 		{"I11: an outcome is in the log before its response", "the journal is a model"},
+		{"a job gets no connection of another hold", noNetwork},
 		{"I4: a policy refuses work that is not confined", noNetwork},
 		{"I4: a confined job reaches only the addresses of holds", noNetwork},
 		{"the relay of a confined job turns no reset into a clean end", noNetwork},

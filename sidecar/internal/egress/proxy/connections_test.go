@@ -114,6 +114,21 @@ func TestConnections_AGRPCWriteReplacesTheConnectionOfARead(t *testing.T) {
 	require.Zero(t, conns.open.Load())
 }
 
+func TestConnections_OfGRPCReadsStayWithTheirHold(t *testing.T) {
+	t.Parallel()
+	conns := &connCounter{}
+	read := route.Route{Name: "read", Path: "/grpc.testing.TestService/UnaryCall", Kind: route.Read}
+	b := setup(t, startGRPCProvider(t).addr, options{dial: conns.dialAndCount, routes: []route.Route{read}})
+	for _, hold := range []*bench{b, b.withAnotherHold()} {
+		client := hold.dialGRPC(false)
+		for range 2 {
+			_, err := client.UnaryCall(t.Context(), &testpb.SimpleRequest{Payload: newPayload("plan")})
+			require.NoError(t, err)
+		}
+	}
+	require.EqualValues(t, 2, conns.dialed.Load())
+}
+
 func setupCountedAPIServer(t *testing.T) (*bench, *connCounter) {
 	up := httptest.NewUnstartedServer(&silenceableServer{})
 	up.EnableHTTP2 = true

@@ -18,8 +18,9 @@
 //     has ReuseWithin, or it is a leader's and no decision depends on its outcome
 //     (TestReuse_IsTheDefaultOfALeaderUnderFree). It is then still sent once
 //     (TestTrap03_AMutationOnAReusedConnectionIsSentOnce).
-//   - A provider has no more connections than calls ran at once. Reads, probes and mutations share
-//     them, and a new one replaces an idle one (TestConnections_NeverExceedTheCallsAtOnce).
+//   - A provider has no more connections than calls ran at once. The reads and mutations of one hold
+//     share them, and a new one replaces an idle one (TestConnections_NeverExceedTheCallsAtOnce). No other
+//     hold gets them (TestConnections_StayWithTheirHold).
 //   - A large upload is sent while it arrives if a part of it leaves nothing, and nothing needs it as a
 //     whole (TestUpload_ReachesTheProviderWhileItArrives, TestUpload_IsSpooledIfItsBodyIsNeeded). It
 //     has failed if it ends before its last byte (TestUpload_FailsIfItsClientBreaksOff), and sends

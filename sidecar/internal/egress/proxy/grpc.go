@@ -259,14 +259,10 @@ func (u *upstream) newHTTP2Transport(connect DialFunc) *http.Transport {
 	return t
 }
 
-func (u *upstream) grpcReadTransport() *http.Transport {
-	u.mu.Lock()
-	defer u.mu.Unlock()
-	if u.calls == nil {
-		u.calls = u.newHTTP2Transport(u.readDialer.connect)
-		u.calls.IdleConnTimeout = maxIdleAge
-	}
-	return u.calls
+func (u *upstream) newGRPCReadTransport() *http.Transport {
+	t := u.newHTTP2Transport(u.readDialer.connect)
+	t.IdleConnTimeout = maxIdleAge
+	return t
 }
 
 // isRefusedStream reports whether the provider says that it did not begin a call (RFC 9113, section

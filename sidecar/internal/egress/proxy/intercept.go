@@ -32,15 +32,15 @@ type bindingKey struct{}
 type boundConn struct {
 	net.Conn
 	binding connBinding
-	pinged  *pingedTransport
+	reads   *callerTransport
 }
 
 func newBoundConn(c net.Conn, binding connBinding) boundConn {
-	return boundConn{Conn: c, binding: binding, pinged: &pingedTransport{}}
+	return boundConn{Conn: c, binding: binding, reads: &callerTransport{}}
 }
 
 func (c boundConn) Close() error {
-	defer c.pinged.markCallerGone()
+	defer c.reads.markCallerGone()
 	return c.Conn.Close()
 }
 

@@ -229,17 +229,17 @@ func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused
 
 type callerSocketKey struct{}
 
-// WithCallerSocket lets the requests of a connection find its socket, and share their connection to an API server.
+// WithCallerSocket lets the requests of a connection find its socket, and share their HTTP/2 connection to a provider.
 func WithCallerSocket(ctx context.Context, c net.Conn) context.Context {
-	pinged := &pingedTransport{}
+	reads := &callerTransport{}
 	if bound, ok := c.(boundConn); ok {
 		c = bound.Conn
-		pinged = bound.pinged
+		reads = bound.reads
 	}
 	if secure, ok := c.(*tls.Conn); ok {
 		c = secure.NetConn()
 	}
-	ctx = context.WithValue(ctx, pingedTransportKey{}, pinged)
+	ctx = context.WithValue(ctx, callerTransportKey{}, reads)
 	return context.WithValue(ctx, callerSocketKey{}, c)
 }
 

@@ -22,9 +22,9 @@ func TestPings_TheIdleConnectionEndsWithItsCaller(t *testing.T) {
 	defer up.Close()
 	ours, _ := net.Pipe()
 	caller := newBoundConn(ours, connBinding{})
-	pinged := WithCallerSocket(t.Context(), caller).Value(pingedTransportKey{}).(*pingedTransport)
-	pinged.transport = &http.Transport{} // it has no idle timeout
-	resp, err := (&http.Client{Transport: pinged.transport}).Get(up.URL)
+	reads := WithCallerSocket(t.Context(), caller).Value(callerTransportKey{}).(*callerTransport)
+	reads.transport = &http.Transport{} // it has no idle timeout
+	resp, err := (&http.Client{Transport: reads.transport}).Get(up.URL)
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
 	require.NoError(t, caller.Close())

@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Bounds of the idle connections to one provider.
@@ -24,13 +25,15 @@ const minSweepPause = 50 * time.Millisecond
 // leaderReuseWithin is the default of Provider.ReuseWithin for the writes of a Kubernetes controller.
 const leaderReuseWithin = time.Second
 
-// pooledConn is one HTTP/1.1 connection to a provider. Reads and mutations take turns on it.
+// pooledConn is one HTTP/1.1 connection to a provider. The reads and mutations of one hold take turns on it. No
+// other hold gets it, because some servers remember a login for the connection (NTLM, Negotiate).
 type pooledConn struct {
-	client      *http1.Conn
-	conn        *fencedConn
-	lastPermit  *gate.Permit // nil unless its last call was a mutation
-	idleSince   boottime.Instant
-	cancelOnCut func() // removes the callback that closes it at the cut of its last hold; or nil
+	client         *http1.Conn
+	conn           *fencedConn
+	hold           ownership.Key // that has opened it
+	isResetOnClose bool          // its last call was a mutation
+	idleSince      boottime.Instant
+	cancelOnCut    func() // removes the callback that closes it at the cut of its hold; or nil
 }
 
 // close closes a connection cleanly. It must have no call in flight.
@@ -44,16 +47,16 @@ func (l *pooledConn) close() {
 
 // prepareRead lets the next call write without a permit, and end the connection cleanly.
 func (l *pooledConn) prepareRead() {
-	if l.lastPermit != nil {
+	if l.isResetOnClose {
 		l.conn.enableCleanClose()
-		l.lastPermit = nil
+		l.isResetOnClose = false
 	}
 	l.conn.bindRead()
 }
 
 // prepareMutation reports whether a close resets the connection, as a mutation requires (FC-102).
 func (l *pooledConn) prepareMutation() bool {
-	return l.lastPermit != nil || l.conn.enableReset()
+	return l.isResetOnClose || l.conn.enableReset()
 }
 
 // pool keeps idle connections, the newest last.
@@ -67,34 +70,35 @@ type pool struct {
 
 func anyConn(*pooledConn) bool { return true }
 
-// takeIdle returns the newest usable connection, or nil.
-func (p *pool) takeIdle() *pooledConn { return p.takeRecent(maxIdleAge) }
+// takeIdle returns the newest usable connection of a hold, or nil.
+func (p *pool) takeIdle(hold ownership.Key) *pooledConn { return p.takeRecent(hold, maxIdleAge) }
 
 // takeRecent is takeIdle among the connections that have been idle for less than maxAge. It closes those
-// that it finds unusable: not silent, or left by a hold that is lost and whose cut is still to come.
-func (p *pool) takeRecent(maxAge time.Duration) *pooledConn {
+// that are not silent.
+func (p *pool) takeRecent(hold ownership.Key, maxAge time.Duration) *pooledConn {
 	for {
-		l := p.popNewest(maxAge)
-		if l == nil {
-			return nil
-		}
-		lost := l.lastPermit != nil && l.lastPermit.CheckRunning() != nil
-		if !lost && l.client.Idle() {
+		l := p.popNewest(hold, maxAge)
+		if l == nil || l.client.Idle() {
 			return l
 		}
 		l.close()
 	}
 }
 
-// popNewest returns nil if no connection has been idle for less than maxAge.
-func (p *pool) popNewest(maxAge time.Duration) *pooledConn {
+// popNewest returns nil if no connection of the hold has been idle for less than maxAge.
+func (p *pool) popNewest(hold ownership.Key, maxAge time.Duration) *pooledConn {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	newest := len(p.idle) - 1
-	if newest < 0 || p.clock.Boot().Sub(p.idle[newest].idleSince) >= maxAge {
-		return nil
+	now := p.clock.Boot()
+	for i, l := range slices.Backward(p.idle) {
+		if now.Sub(l.idleSince) >= maxAge {
+			break
+		}
+		if l.hold == hold {
+			return p.removeLocked(i)
+		}
 	}
-	return p.removeLocked(newest)
+	return nil
 }
 
 // popOldest returns nil if the pool is empty.
@@ -154,19 +158,18 @@ func (p *pool) push(l *pooledConn) bool {
 	return true
 }
 
-// putFenced is put for the connection of a mutation, whose send queue must be empty. The end of the hold
-// that used it last closes it, so that a lost hold leaves no connection open (FC-65). That does not happen
-// if another hold has taken the connection by then.
-func (p *pool) putFenced(l *pooledConn, g *gate.Gate, permit gate.Permit) {
+// putFenced is put for the connection of a mutation, whose send queue must be empty. The end of its hold
+// closes it, so that a lost hold leaves no connection open (FC-65).
+func (p *pool) putFenced(l *pooledConn, g *gate.Gate) {
 	isUsable := l.conn.unbindPermit()
 	if !isUsable {
 		l.close()
 		return
 	}
-	l.lastPermit = &permit
+	l.isResetOnClose = true
 	var cut atomic.Bool
 	drop := func() { p.closeMatching(func(idle *pooledConn) bool { return idle == l }) }
-	l.cancelOnCut = g.OnCut(permit.Key(), func() {
+	l.cancelOnCut = g.OnCut(l.hold, func() {
 		cut.Store(true)
 		drop()
 	})

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 func TestPool_ClosesEachConnectionWhenItExpires(t *testing.T) {
@@ -34,7 +35,7 @@ func TestAConnectionThatStaysIdleIsClosed(t *testing.T) {
 	m.Advance(maxIdleAge)
 	_, err := theirs.Read(make([]byte, 1))
 	require.ErrorIs(t, err, io.EOF)
-	require.Nil(t, p.takeIdle())
+	require.Nil(t, p.takeIdle(ownership.Key{}))
 }
 
 // pushPipe adds a connection to the pool, and returns the provider's end.

@@ -21,6 +21,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // Limits of the probes for the outcome of an Unknown effect. The pauses between them double, from a
@@ -221,11 +222,11 @@ func (q *prober) sendProbe() (effect.Sight, error) {
 		Method: cmp.Or(q.op.Probe.Method, http.MethodGet), URL: q.target, Host: q.host, Header: q.header.Clone(),
 		Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1,
 	}).WithContext(ctx)
-	conn, resp, err := q.upstream.roundTripRead(req, nil)
+	conn, resp, err := q.upstream.roundTripRead(ownership.NewKey(), req, nil) // it has the login of its write
 	if err != nil {
 		return effect.Unclear, err
 	}
-	defer q.upstream.idle.putRead(conn)
+	defer conn.close()
 	defer resp.Body.Close()
 	text, err := io.ReadAll(io.LimitReader(resp.Body, maxResponseSize+1))
 	if err != nil {

@@ -10,7 +10,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -21,6 +20,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // handleRead forwards an operation that changes nothing. Most reads pass in any state of the hold.
@@ -77,7 +77,7 @@ func (p *Proxy) forwardRead(w http.ResponseWriter, r *http.Request, c call) {
 		upload = &streamedBody{from: r.Body}
 		req.Body, req.ContentLength = io.NopCloser(upload), r.ContentLength
 	}
-	l, resp, err := c.upstream.roundTripRead(req, w)
+	l, resp, err := c.upstream.roundTripRead(c.key, req, w)
 	if err != nil {
 		p.writeReadFailure(w, r, c, err)
 		return
@@ -94,8 +94,8 @@ func (p *Proxy) forwardGRPCRead(w http.ResponseWriter, r *http.Request, c call, 
 	if r.ContentLength != 0 {
 		req.Body, req.ContentLength = r.Body, r.ContentLength
 	}
-	transport := c.upstream.grpcReadTransport()
-	defer c.upstream.used.addTransport(transport)
+	transport, done := c.borrowTransport(r, c.upstream.newGRPCReadTransport)
+	defer done()
 	resp, err := transport.RoundTrip(req) // no timeout: a watch may send its headers with its first event
 	if err != nil {
 		p.writeReadFailure(w, r, c, err)
@@ -164,8 +164,8 @@ func canResend(req *http.Request) bool {
 
 // roundTripRead sends a read. If an idle connection turns out to be closed, and canResend allows it, it
 // sends the read again on a fresh one. caller may be nil if req has no body.
-func (u *upstream) roundTripRead(req *http.Request, caller http.ResponseWriter) (*pooledConn, *http.Response, error) {
-	idle := u.idle.takeIdle()
+func (u *upstream) roundTripRead(hold ownership.Key, req *http.Request, caller http.ResponseWriter) (*pooledConn, *http.Response, error) {
+	idle := u.idle.takeIdle(hold)
 	if idle != nil {
 		resp, err := u.roundTripWithTimeout(idle, req, caller)
 		if err == nil || !canResend(req) || !wasClosedWhileIdle(idle, req, err) {
@@ -176,7 +176,7 @@ func (u *upstream) roundTripRead(req *http.Request, caller http.ResponseWriter) 
 	if err != nil {
 		return nil, nil, err
 	}
-	l := u.newPooledConn(conn, raw)
+	l := u.newPooledConn(hold, conn, raw)
 	resp, err := u.roundTripWithTimeout(l, req, caller)
 	return l, resp, err
 }
@@ -219,43 +219,6 @@ const (
 	streamWindow      = 1 << 20 // what the sidecar buffers for each watch of a caller that does not read
 )
 
-// pingedTransport carries the reads of one connection of a caller. So a client that reconnects or is restarted
-// leaves a dead connection behind, as it does without the sidecar. Its connections close when they are idle.
-type pingedTransport struct {
-	mu        sync.Mutex
-	transport *http.Transport // nil before the first read
-	isClosed  bool            // the caller's connection has ended
-}
-
-// getOrCreate returns the same transport for all reads.
-func (t *pingedTransport) getOrCreate(u *upstream, limits SilenceLimits) *http.Transport {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.transport == nil {
-		t.transport = u.newPingedTransport(limits)
-	}
-	return t.transport
-}
-
-// markCallerGone ends the idle connections, which no other caller can use.
-func (t *pingedTransport) markCallerGone() {
-	t.mu.Lock()
-	t.isClosed = true
-	t.mu.Unlock()
-	t.closeIdleIfUnusable()
-}
-
-func (t *pingedTransport) closeIdleIfUnusable() {
-	t.mu.Lock()
-	transport, isClosed := t.transport, t.isClosed
-	t.mu.Unlock()
-	if isClosed && transport != nil {
-		transport.CloseIdleConnections()
-	}
-}
-
-type pingedTransportKey struct{}
-
 // needsPings reports whether the caller takes the sidecar for an API server. Other servers may close a
 // connection that is pinged so often, as gRPC servers do.
 func (c call) needsPings(r *http.Request) bool {
@@ -268,10 +231,8 @@ func (c call) needsPings(r *http.Request) bool {
 
 // forwardPingedRead aborts the caller's response if the connection to the provider falls silent.
 func (p *Proxy) forwardPingedRead(w http.ResponseWriter, r *http.Request, c call, req *http.Request) {
-	pinged := r.Context().Value(pingedTransportKey{}).(*pingedTransport)
-	transport := pinged.getOrCreate(c.upstream, p.cfg.Silence)
-	defer c.upstream.used.addTransport(transport)
-	defer pinged.closeIdleIfUnusable()
+	transport, done := c.borrowTransport(r, func() *http.Transport { return c.upstream.newPingedTransport(p.cfg.Silence) })
+	defer done()
 	if err := setResendableBody(req, r); err != nil {
 		p.writeRefusal(w, r, badRequest("read the body: "+err.Error()))
 		return

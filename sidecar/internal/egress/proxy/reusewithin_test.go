@@ -78,21 +78,20 @@ func TestTrap03_AConnectionIsReusedOnlyWithinTheSetting(t *testing.T) {
 	require.NotEqual(t, first, b.postAndAwaitIdle("/x"))
 }
 
-func TestTrap03_HoldsShareARecentConnection(t *testing.T) {
+func TestConnections_StayWithTheirHold(t *testing.T) {
 	t.Parallel()
 	b, _ := setupReuse(t, startRecorder(t, respondWithClientAddress).addr, options{})
-	other := b.withAnotherHold()
-	require.Equal(t, b.postAndAwaitIdle("/x"), other.postAndAwaitIdle("/x"))
-}
-
-func TestAConnectionOfALostHoldIsNotReusedBeforeItsCut(t *testing.T) {
-	t.Parallel()
-	b, _ := setupReuse(t, startRecorder(t, respondWithClientAddress).addr, options{})
-	other := b.withAnotherHold()
-	shared := other.postAndAwaitIdle("/idempotent")
-	require.Equal(t, shared, b.postAndAwaitIdle("/idempotent"))
-	b.publishHold(markLost)
-	require.NotEqual(t, shared, other.postAndAwaitIdle("/idempotent"))
+	read := func(b *bench) string {
+		_, text := b.sendRequest("GET", "/x", "")
+		return text
+	}
+	write := func(b *bench) string { return b.postAndAwaitIdle("/x") }
+	idempotent := func(b *bench) string { return b.postAndAwaitIdle("/idempotent") }
+	for _, first := range []func(*bench) string{write, read} {
+		for _, next := range []func(*bench) string{write, idempotent, read} {
+			require.NotEqual(t, first(b), next(b.withAnotherHold()))
+		}
+	}
 }
 
 // With this key and no body, http.Transport would send the request again.

@@ -221,7 +221,7 @@ func (s *mutation) reuseWindow() time.Duration {
 
 // sendOnce dials, binds the connection to the permit and sends once.
 func (s *mutation) sendOnce(req *http.Request) effect.Attempt {
-	l, err := s.call.upstream.getConn(s.ctx, s.call.op.Safety, s.reuseWindow())
+	l, err := s.call.upstream.getConn(s.ctx, s.call.key, s.call.op.Safety, s.reuseWindow())
 	if err != nil {
 		s.dialErr = err
 		return effect.Attempt{Sent: effect.NotSent, Cause: egress.Cause(err)}
@@ -364,7 +364,7 @@ func (s *mutation) releaseConnAndPermit(delivered bool) {
 	case !delivered:
 		s.conn.reset()
 	case s.pooled != nil:
-		s.call.upstream.idle.putFenced(s.pooled, s.p.cfg.Gate, s.life.Permit)
+		s.call.upstream.idle.putFenced(s.pooled, s.p.cfg.Gate)
 	default:
 		s.conn.enableCleanClose()
 		s.conn.raw.Close()

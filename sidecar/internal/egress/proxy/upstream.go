@@ -22,6 +22,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // upstream sends to one provider. Each mutation is a single attempt on a
@@ -39,9 +40,6 @@ type upstream struct {
 	unused             unusedConns // that predial has made
 	idle               pool
 	used               transportSet // those that may have idle connections of their own
-
-	mu    sync.Mutex
-	calls *http.Transport // for reads that are gRPC
 }
 
 func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
@@ -96,19 +94,19 @@ func HostAndPort(u *url.URL) string {
 
 // takeIdleConn returns an idle connection that a mutation may use, or nil. On a stale one an attempt
 // can end Unknown. So a mutation that is not safe to retry gets one only within reuseWithin.
-func (u *upstream) takeIdleConn(safety effect.Safety, reuseWithin time.Duration) *pooledConn {
+func (u *upstream) takeIdleConn(hold ownership.Key, safety effect.Safety, reuseWithin time.Duration) *pooledConn {
 	if safety == effect.Idempotent || safety == effect.ProviderIdempotent {
-		return u.idle.takeIdle()
+		return u.idle.takeIdle(hold)
 	}
 	if reuseWithin > 0 {
-		return u.idle.takeRecent(reuseWithin)
+		return u.idle.takeRecent(hold, reuseWithin)
 	}
 	return nil
 }
 
 // getConn returns an idle or a new connection for a mutation.
-func (u *upstream) getConn(ctx context.Context, safety effect.Safety, reuseWithin time.Duration) (*pooledConn, error) {
-	idle := u.takeIdleConn(safety, reuseWithin)
+func (u *upstream) getConn(ctx context.Context, hold ownership.Key, safety effect.Safety, reuseWithin time.Duration) (*pooledConn, error) {
+	idle := u.takeIdleConn(hold, safety, reuseWithin)
 	if idle != nil {
 		isReady := idle.prepareMutation()
 		if isReady {
@@ -120,12 +118,12 @@ func (u *upstream) getConn(ctx context.Context, safety effect.Safety, reuseWithi
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", u.provider.Name, err)
 	}
-	return u.newPooledConn(conn, raw), nil
+	return u.newPooledConn(hold, conn, raw), nil
 }
 
-func (u *upstream) newPooledConn(conn net.Conn, raw http1.Socket) *pooledConn {
+func (u *upstream) newPooledConn(hold ownership.Key, conn net.Conn, raw http1.Socket) *pooledConn {
 	fenced := &fencedConn{Conn: conn, raw: raw}
-	return &pooledConn{client: u.client.NewConn(fenced, raw), conn: fenced}
+	return &pooledConn{client: u.client.NewConn(fenced, raw), conn: fenced, hold: hold}
 }
 
 // closeIdle closes the connections that no call uses.
