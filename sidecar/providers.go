@@ -130,6 +130,15 @@ func newConnectProvider(provider proxy.Provider, own *url.URL) forward.Provider 
 	return forward.Provider{Name: provider.Name, Scopes: provider.Scopes, URL: "connect://" + proxy.HostAndPort(own)}
 }
 
+// hostname is empty for a URL that is not valid.
+func (c ProviderConfig) hostname() string {
+	u, err := url.Parse(c.URL)
+	if err != nil {
+		return ""
+	}
+	return u.Hostname()
+}
+
 // isRaw reports whether a provider takes connections, not requests.
 func (c ProviderConfig) isRaw() bool {
 	return slices.ContainsFunc(forward.Schemes(), func(s string) bool { return strings.HasPrefix(c.URL, s) })
@@ -201,7 +210,7 @@ func (c ProviderConfig) applyRoutesAndProfile(provider *proxy.Provider) error {
 	var err error
 	provider.Signed, provider.Limits = known.Signed, known.Limits.Status
 	provider.Outcomes, provider.Refusals = known.Outcomes, known.Refusals
-	provider.Routes, err = route.Compile(slices.Concat(c.Routes, known.Routes))
+	provider.Routes, err = route.Compile(slices.Concat(c.Routes, known.ListRoutesAt(c.hostname())))
 	return err
 }
 

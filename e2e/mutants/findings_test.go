@@ -189,6 +189,7 @@ func unsimulated() []struct{ guard, why string } {
 		{"no child of a reused pid is killed (FC-104)", "no simulated pid is used twice"},
 		{"I11: an outcome is in the log before its response", "the journal is a model"},
 		{"a job gets no connection of another hold", noNetwork},
+		{"I6: an upload that counts as failed never becomes whole", noNetwork},
 		{"I4: a policy refuses work that is not confined", noNetwork},
 		{"I4: a confined job reaches only the addresses of holds", noNetwork},
 		{"the relay of a confined job turns no reset into a clean end", noNetwork},

@@ -52,6 +52,7 @@ func all() []mutant {
 		{"I4: a connection that may be a write is fenced", "sidecar/internal/egress/forward/choose.go", "trueFirst(!p.ReadOnly, !q.ReadOnly),", "trueFirst(p.ReadOnly, q.ReadOnly),", "./sidecar/internal/egress/forward -run=TestChoose_"},
 		{"I4: a confined job updates no DNS zone without a fence", "sidecar/internal/process/confine/resolver.go", "\tif m.header.OpCode != opcodeQuery {", "\tif false {", "./sidecar/internal/process/confine -run=TestResolver_PassesOn"},
 		{"a job gets no connection of another hold", "sidecar/internal/egress/proxy/pool.go", "if l.hold == hold {", "if true {", "./sidecar/internal/egress/proxy -run=TestConnections_StayWithTheirHold"},
+		{"I6: an upload that counts as failed never becomes whole", "sidecar/internal/egress/proxy/upload.go", "u.isAbandoned = true", "_ = u.isAbandoned", "./sidecar/internal/egress/proxy -run=TestUpload_NeverBecomesWhole"},
 		torture("I2: a grant raises the epoch", "epoch-rise", epochs),
 		{"I2: a new generation outdoes every old epoch", "shared/epoch/epoch.go", "if e < first {", "if false {", epochs},
 		{"I2: a raise goes above the witness (FC-97)", "shared/epoch/epoch.go", "max(uint64(stored)+1, uint64(witness)+1)", "uint64(stored) + 1", epochs},

@@ -15,7 +15,7 @@ var update = flag.Bool("update", false, "write the golden files anew")
 const explained = `
 providers:
   - {name: kubernetes, url: https://k8s.internal, profile: kubernetes}
-  - {name: store, url: https://s3.internal, profile: s3}
+  - {name: store, url: https://s3.eu-west-1.amazonaws.com, profile: s3}
   - {name: pay, url: https://pay.internal, profile: stripe}
   - name: git
     url: https://git.internal

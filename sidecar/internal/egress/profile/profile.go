@@ -23,6 +23,10 @@ type Profile struct {
 	Limits  Limits            `config:"limits"`
 	Routes  []route.Route     `config:"routes"`
 
+	// Domains has the hosts of the vendor. Only there is a route atomic, because a compatible service may not
+	// promise that. Without domains, the protocol promises it.
+	Domains []string `config:"domains"`
+
 	Redirect Redirect       `config:"redirect"` // Routes has both forms of each route
 	Prefixes Prefixes       `config:"prefixes"` // Routes has a copy of each route for each of them
 	Outcomes route.Outcomes `config:"outcomes"` // rules for the responses to all mutations, see route.Outcome
@@ -102,4 +106,18 @@ func Parse(text []byte) (Profile, error) {
 		problems.Add("prefixes.paths", err)
 	}
 	return p, problems.Err()
+}
+
+// ListRoutesAt returns the routes for a provider at a host.
+func (p Profile) ListRoutesAt(host string) []route.Route {
+	host = "." + strings.TrimSuffix(strings.ToLower(host), ".")
+	isOfVendor := slices.ContainsFunc(p.Domains, func(domain string) bool { return strings.HasSuffix(host, "."+domain) })
+	if isOfVendor || len(p.Domains) == 0 {
+		return p.Routes
+	}
+	routes := slices.Clone(p.Routes)
+	for i := range routes {
+		routes[i].Atomic = false
+	}
+	return routes
 }

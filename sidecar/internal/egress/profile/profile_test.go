@@ -172,3 +172,19 @@ func TestAWrongFileIsRefusedByFieldAndValue(t *testing.T) {
 	_, err := profile.Load("kubernets")
 	require.EqualError(t, err, `profile "kubernets": must be one of gcs, git, github, gitlab, grpc, http, kubernetes, npm, oci, s3, stripe, terraform, vault`)
 }
+
+func TestListRoutesAt_LeavesAtomicToTheVendor(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		profile, host string
+		isAtomic      bool
+	}{
+		{"s3", "S3.eu-west-1.amazonaws.com.", true}, {"s3", "store.internal", false}, {"s3", "notamazonaws.com", false},
+		{"gcs", "storage.googleapis.com", true}, {"gcs", "127.0.0.1", false},
+		{"oci", "registry.internal", true},
+	} {
+		p, err := profile.Load(c.profile)
+		require.NoError(t, err)
+		require.Equal(t, c.isAtomic, slices.ContainsFunc(p.ListRoutesAt(c.host), func(r route.Route) bool { return r.Atomic }), "%+v", c)
+	}
+}

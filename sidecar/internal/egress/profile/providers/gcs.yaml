@@ -1,5 +1,6 @@
 name: gcs
 title: Google Cloud Storage, JSON API and objects of the XML API
+domains: [googleapis.com]
 sources:
   retry: https://cloud.google.com/storage/docs/retry-strategy
   conditions: https://cloud.google.com/storage/docs/request-preconditions

@@ -1,5 +1,6 @@
 name: s3
 title: S3-compatible object store, bucket in the path
+domains: [amazonaws.com, amazonaws.com.cn]
 sources:
   put: https://docs.aws.amazon.com/AmazonS3/latest/API/API_PutObject.html (S3 never adds partial objects)
   conditions: https://docs.aws.amazon.com/AmazonS3/latest/userguide/conditional-writes.html
