@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"net/http"
+	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -69,7 +70,27 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
 	}
 	w.provider = matches[own].provider
-	return matches[0].check(holds)
+	if refused := matches[0].check(holds); refused != nil || !w.provider.isAnyHost() {
+		return refused
+	}
+	return w.checkListedHostsAt(host, port)
+}
+
+// checkListedHostsAt keeps an address from leading past the provider of a name that has it.
+func (w *destination) checkListedHostsAt(host string, port int) *gate.Refusal {
+	address, err := netip.ParseAddr(host)
+	if err != nil || w.addresses == nil {
+		return nil
+	}
+	holds := []ownership.Term{w.hold}
+	for _, listed := range w.addresses.listHosts(netip.AddrPortFrom(address, uint16(port))) {
+		m := w.targets.listMatches(holds, []string{listed}, port)[0]
+		if refused := m.check(holds); refused != nil {
+			return refused
+		}
+		w.provider.ReadOnly = w.provider.ReadOnly && m.provider.ReadOnly
+	}
+	return nil
 }
 
 // dialRefusal tells the caller why a dial failed.

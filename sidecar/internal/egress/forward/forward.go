@@ -219,7 +219,7 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 		f.addListener(&d, t, destination{provider: p, network: network, address: address})
 	}
 	if slices.ContainsFunc(forConnect, Provider.isAnyHost) { // it must not lead past the checks of the others
-		f.addListener(&d, t, newConnectDestination(f.named))
+		f.addListener(&d, t, f.newAnyHostDestination())
 	} else if len(forConnect) > 0 {
 		f.addListener(&d, t, newConnectDestination(f.forConnect))
 	}
@@ -253,6 +253,7 @@ type destination struct {
 	network, address string
 
 	targets   *providerTable // each caller says which one, by CONNECT; nil for the listener of one provider
+	addresses *addressBook   // of the names in targets; nil unless that has every host
 	isConnect bool           // the caller waits for an HTTP response
 	isNamed   bool           // that caller is a run of release 0.4
 	job       *jobRoute      // nil unless the caller is a confined job
@@ -261,6 +262,12 @@ type destination struct {
 // newConnectDestination is for a caller that has yet to name its provider.
 func newConnectDestination(targets *providerTable) destination {
 	return destination{provider: Provider{Name: ProxyName}, network: "tcp", targets: targets}
+}
+
+func (f *Forwarder) newAnyHostDestination() destination {
+	w := newConnectDestination(f.named)
+	w.addresses = f.addresses
+	return w
 }
 
 // acceptPause is between two attempts when this process has no descriptor left.

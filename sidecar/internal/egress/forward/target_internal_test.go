@@ -1,12 +1,15 @@
 package forward
 
 import (
+	"context"
 	"net"
 	"net/netip"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -65,5 +68,25 @@ func TestSelectTarget_LetsNoWiderPatternLeadToAHostOfOtherScopes(t *testing.T) {
 	} {
 		w := destination{targets: providers, hold: staging(t)}
 		require.Equal(t, isAllowed, w.selectTarget(target) == nil, target)
+	}
+}
+
+func TestSelectTarget_LetsNoAddressLeadPastItsName(t *testing.T) {
+	t.Parallel()
+	providers := newProviderTable([]Provider{
+		{Name: "prod", URL: "tcp://prod.example:22", Scopes: onlyProd(t)}, {Name: "web", URL: "tcp://web.example:22"},
+		{Name: "all", URL: "connect://*", ReadOnly: true},
+	})
+	addresses := newAddressBook(providers, clocktest.New(time.Unix(0, 0)))
+	addresses.lookUp = func(_ context.Context, host string) ([]netip.Addr, error) {
+		return []netip.Addr{netip.MustParseAddr(map[string]string{"prod.example": "192.0.2.1", "web.example": "192.0.2.2"}[host])}, nil
+	}
+	for target, want := range map[string]string{
+		"192.0.2.1:22": "refused", "[::ffff:192.0.2.1]:22": "refused", "192.0.2.2:22": "all",
+		"192.0.2.3:22": "all without a fence", "192.0.2.1:80": "all without a fence",
+	} {
+		w := destination{targets: providers, addresses: addresses, hold: staging(t)}
+		refused := w.selectTarget(target)
+		require.Equal(t, want, describeReading(reading{dest: w, refused: refused}), target)
 	}
 }
