@@ -196,6 +196,7 @@ func newCheckConfigCommand(environ []string) *cobra.Command {
 			if err := errors.Join(cfg.CheckFiles(), conffile.ReportIneffective(ineffective, environ, cmd.ErrOrStderr())); err != nil {
 				return err
 			}
+			warnOfWidePatterns(cmd.ErrOrStderr(), cfg.Providers)
 			fmt.Fprintln(cmd.OutOrStdout(), "OK")
 			return nil
 		}})
