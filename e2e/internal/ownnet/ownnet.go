@@ -2,12 +2,15 @@ package ownnet
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"os/exec"
+	"runtime"
 	"syscall"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 )
@@ -38,3 +41,40 @@ func Enter(t *testing.T, programs func() (string, error)) bool {
 	require.NoError(t, err)
 	return false
 }
+
+// CoverFolders gives the test an empty /run, and copy-on-write views of some folders below the root. Call it
+// after Enter.
+func CoverFolders(t *testing.T, names ...string) {
+	t.Helper()
+	require.NoError(t, unix.Mount("tmpfs", "/run", "tmpfs", 0, "mode=755"))
+	for _, name := range names {
+		changes, work := "/run/views/"+name+"/changes", "/run/views/"+name+"/work"
+		require.NoError(t, os.MkdirAll(changes, 0o755))
+		require.NoError(t, os.MkdirAll(work, 0o755))
+		options := fmt.Sprintf("lowerdir=/%s,upperdir=%s,workdir=%s", name, changes, work)
+		require.NoError(t, unix.Mount("overlay", "/"+name, "overlay", 0, options))
+	}
+}
+
+// OpenIn calls open on a thread in the network namespace of a file. Its sockets stay there.
+func OpenIn[T any](namespace string, open func() (T, error)) (result T, err error) {
+	file, err := os.Open(namespace)
+	if err != nil {
+		return result, err
+	}
+	defer file.Close()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		runtime.LockOSThread() // the thread ends with the goroutine
+		err = unix.Setns(int(file.Fd()), unix.CLONE_NEWNET)
+		if err == nil {
+			result, err = open()
+		}
+	}()
+	<-done
+	return result, err
+}
+
+// The main thread never enters another network, so /proc/self/ns/net names that of the test.
+func init() { runtime.LockOSThread() }

@@ -1,6 +1,9 @@
 package poll
 
-import "time"
+import (
+	"os"
+	"time"
+)
 
 // Until calls done at once and then every interval, until it returns true. It reports false if done
 // still returns false after the timeout.
@@ -13,4 +16,10 @@ func Until(timeout, interval time.Duration, done func() bool) bool {
 		}
 	}
 	return true
+}
+
+// ReadText returns what a file has so far. A missing file has no text.
+func ReadText(path string) string {
+	text, _ := os.ReadFile(path)
+	return string(text)
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
@@ -40,7 +41,7 @@ func TestKubernetesAcceptsTheChart(t *testing.T) {
 
 // adaptedValues returns the flags for the example under "Adapt the pods".
 func adaptedValues(t *testing.T) string {
-	blocks := archtest.CodeBlocks(readText("../../../deploy/helm/README.md"), "yaml")
+	blocks := archtest.CodeBlocks(poll.ReadText("../../../deploy/helm/README.md"), "yaml")
 	require.Len(t, blocks, 1)
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(blocks[0]), 0o644))

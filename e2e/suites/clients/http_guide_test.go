@@ -66,7 +66,7 @@ func beginHTTPOutage(t *testing.T) *httpOutage {
 	require.NoError(t, err)
 	t.Cleanup(func() { o.sidecar.Kill() })
 
-	blocks := archtest.CodeBlocks(readText("../../../docs/guides/http-api.md"), "sh")
+	blocks := archtest.CodeBlocks(poll.ReadText("../../../docs/guides/http-api.md"), "sh")
 	apiFunction, _, _ := strings.Cut(blocks[0], "\n")
 	example := strings.Split(strings.TrimSpace(blocks[1]), "\n")
 	require.Len(t, example, 3)
@@ -84,7 +84,7 @@ func beginHTTPOutage(t *testing.T) *httpOutage {
 }
 
 func (o *httpOutage) readFile(name string) string {
-	return strings.TrimSpace(readText(filepath.Join(o.work, name)))
+	return strings.TrimSpace(poll.ReadText(filepath.Join(o.work, name)))
 }
 
 func (o *httpOutage) awaitFile(name string) {
@@ -126,7 +126,7 @@ func TestHTTPGuide_CallsReportALoss(t *testing.T) {
 	}
 	require.NoError(t, o.sidecar.Resume())
 	o.awaitFile("finished")
-	require.Contains(t, readText(o.script.Log), "returned error: 412")
+	require.Contains(t, poll.ReadText(o.script.Log), "returned error: 412")
 	require.Equal(t, "1", o.readFile("verdict"))
 	require.Equal(t, "lost\n", o.runShell("jq -r .state release"))
 	o.runShell("jq -e .code effect")

@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // frozenRound is what the servers have seen of jobs that woke after their successors.
@@ -116,7 +118,9 @@ func (m *machine) startIdleJob(tool tool, round string, flags []string, command 
 	return job
 }
 
-func (j *frozenJob) hasReached(step string) bool { return readText(filepath.Join(j.dir, step)) != "" }
+func (j *frozenJob) hasReached(step string) bool {
+	return poll.ReadText(filepath.Join(j.dir, step)) != ""
+}
 
 func (j *frozenJob) hasLanded() bool { return j.tool.target.hasLanded(j.m, j.version) }
 
@@ -162,7 +166,7 @@ func (j *frozenJob) countSentPackets() int {
 // readCounter reads a file of the kernel in which a line of names comes before each line of numbers.
 func readCounter(t *testing.T, file, name string) int {
 	t.Helper()
-	rows := strings.Split(readText(file), "\n")
+	rows := strings.Split(poll.ReadText(file), "\n")
 	for i, row := range rows {
 		if column := slices.Index(strings.Fields(row), name); column >= 0 {
 			count, err := strconv.Atoi(strings.Fields(rows[i+1])[column])

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 const scriptGuide = "../../../docs/guides/scripts.md"
@@ -29,7 +31,7 @@ var (
 
 func readGuide(t *testing.T) (blocks []guideBlock) {
 	t.Helper()
-	for _, found := range blockWithOutput.FindAllStringSubmatch(readText(scriptGuide), -1) {
+	for _, found := range blockWithOutput.FindAllStringSubmatch(poll.ReadText(scriptGuide), -1) {
 		block := guideBlock{text: found[2], prints: found[3]}
 		if comment := fileComment.FindStringSubmatch(block.text); comment != nil {
 			block.file = comment[1]
@@ -109,7 +111,7 @@ func outputPattern(printed string) string {
 func setKeys(t *testing.T, path string, keys map[string]any) {
 	t.Helper()
 	var all map[string]any
-	require.NoError(t, yaml.Unmarshal([]byte(readText(path)), &all))
+	require.NoError(t, yaml.Unmarshal([]byte(poll.ReadText(path)), &all))
 	maps.Copy(all, keys)
 	text, err := yaml.Marshal(all)
 	require.NoError(t, err)

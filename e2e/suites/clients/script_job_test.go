@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // The exit codes of `forgeyard run`.
@@ -104,8 +105,8 @@ func (j *scriptJob) waitUntil(what string, done func() bool) {
 func (j *scriptJob) scriptPID() int {
 	j.m.t.Helper()
 	file := filepath.Join(j.dir, "pid")
-	j.waitUntil("the command starts", func() bool { return strings.HasSuffix(readText(file), "\n") })
-	pid, err := strconv.Atoi(strings.TrimSpace(readText(file)))
+	j.waitUntil("the command starts", func() bool { return strings.HasSuffix(poll.ReadText(file), "\n") })
+	pid, err := strconv.Atoi(strings.TrimSpace(poll.ReadText(file)))
 	require.NoError(j.m.t, err)
 	return pid
 }
@@ -135,7 +136,7 @@ func listProcessTree(root int) []int {
 	children := map[int][]int{}
 	files, _ := filepath.Glob("/proc/[0-9]*/stat") // the pattern is valid
 	for _, file := range files {
-		stat := readText(file)
+		stat := poll.ReadText(file)
 		fields := strings.Fields(stat[strings.LastIndexByte(stat, ')')+1:])
 		if len(fields) < 2 { // it has ended
 			continue

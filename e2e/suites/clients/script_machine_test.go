@@ -5,14 +5,12 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/net/dns/dnsmessage"
-	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
@@ -26,14 +24,8 @@ const (
 	serverAddress = "203.0.113.2"
 )
 
-// ownSystem gives the test copy-on-write views of the system's folders, and a network with one other
-// machine. ssh finds its files by the home in /etc/passwd.
-const ownSystem = `mount -t tmpfs -o mode=755 tmpfs /run
-for folder in etc srv usr var; do
-	mkdir -p "/run/views/$folder/changes" "/run/views/$folder/work"
-	mount -t overlay overlay -o "lowerdir=/$folder,upperdir=/run/views/$folder/changes,workdir=/run/views/$folder/work" "/$folder"
-done
-rm -f /etc/resolv.conf /etc/hosts /etc/nsswitch.conf
+// ownSystem gives the test a network with one other machine. ssh finds its files by the home in /etc/passwd.
+const ownSystem = `rm -f /etc/resolv.conf /etc/hosts /etc/nsswitch.conf
 echo "nameserver ` + serverAddress + `" >/etc/resolv.conf
 echo "127.0.0.1 localhost $(uname -n)" >/etc/hosts
 printf 'passwd: files\ngroup: files\nshadow: files\nhosts: files dns\n' >/etc/nsswitch.conf
@@ -64,6 +56,7 @@ func enterMachine(t *testing.T) *machine {
 		return nil
 	}
 	m := &machine{site: newSite(t)}
+	ownnet.CoverFolders(t, "etc", "srv", "usr", "var")
 	m.runShell(ownSystem)
 	m.serveNames()
 	m.startServers()
@@ -128,31 +121,10 @@ func waitUntil(t *testing.T, what string, done func() bool) {
 	require.True(t, poll.Until(waitTimeout, 50*time.Millisecond, done), "timeout while waiting until %s", what)
 }
 
-// inServerNetwork calls open on a thread in the network of the servers. Its sockets stay there.
-func inServerNetwork(t *testing.T, open func() error) {
-	t.Helper()
-	network, err := os.Open(serverNetwork)
-	require.NoError(t, err)
-	defer network.Close()
-	result := make(chan error)
-	go func() {
-		runtime.LockOSThread() // the thread ends with the goroutine
-		if err := unix.Setns(int(network.Fd()), unix.CLONE_NEWNET); err != nil {
-			result <- err
-			return
-		}
-		result <- open()
-	}()
-	require.NoError(t, <-result)
-}
-
 // serveNames resolves every name to the address of the servers.
 func (m *machine) serveNames() {
-	var socket net.PacketConn
-	inServerNetwork(m.t, func() (err error) {
-		socket, err = net.ListenPacket("udp", serverAddress+":53")
-		return err
-	})
+	socket, err := ownnet.OpenIn(serverNetwork, func() (net.PacketConn, error) { return net.ListenPacket("udp", serverAddress+":53") })
+	require.NoError(m.t, err)
 	m.t.Cleanup(func() { socket.Close() })
 	go func() {
 		query := make([]byte, 1500)

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // fleet is an authority with the guide's policy, under which every scope here is `reconcile`.
@@ -117,7 +118,7 @@ func tryFailure(m *machine, tool tool, scope string) string {
 	version := tool.versionName("refused")
 	job := m.startDeploy(scope, tool, version)
 	require.NotZero(m.t, job.wait(), job.Tail())
-	require.Regexp(m.t, `403|not approved|Permission denied|does not exist`, readText(job.Log))
+	require.Regexp(m.t, `403|not approved|Permission denied|does not exist`, poll.ReadText(job.Log))
 	require.False(m.t, tool.target.hasLanded(m, version))
 	require.Equal(m.t, "free", m.scopeState(scope), job.Tail())
 	return "free"

@@ -8,6 +8,8 @@ import (
 	"syscall"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // The scopes of the guide.
@@ -53,11 +55,11 @@ func (m *machine) tryCancelledApply() {
 	defer resume()
 	job.cancel()
 	job.waitUntil("the run waits for OpenTofu", func() bool {
-		return strings.Contains(readText(job.Log), "waiting for the processes that were told to end")
+		return strings.Contains(poll.ReadText(job.Log), "waiting for the processes that were told to end")
 	})
 	resume()
 	require.NotZero(m.t, job.wait())
-	require.NotContains(m.t, readText(job.Log), "Two interrupts")
+	require.NotContains(m.t, poll.ReadText(job.Log), "Two interrupts")
 
 	text, lock := m.states.readStateAndLock()
 	require.Empty(m.t, string(lock))

@@ -7,7 +7,6 @@ import (
 	"log"
 	"net"
 	"net/http"
-	"os"
 	"path/filepath"
 	"strings"
 	"syscall"
@@ -16,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -97,11 +97,8 @@ func (m *machine) issueCertificate() tls.Certificate {
 }
 
 func (m *machine) serveHTTPS(port string, certificate tls.Certificate) {
-	var listener net.Listener
-	inServerNetwork(m.t, func() (err error) {
-		listener, err = net.Listen("tcp", net.JoinHostPort(serverAddress, port))
-		return err
-	})
+	listener, err := ownnet.OpenIn(serverNetwork, func() (net.Listener, error) { return net.Listen("tcp", net.JoinHostPort(serverAddress, port)) })
+	require.NoError(m.t, err)
 	server := &http.Server{Handler: m.api, TLSConfig: &tls.Config{Certificates: []tls.Certificate{certificate}}, ErrorLog: log.New(io.Discard, "", 0)}
 	m.t.Cleanup(func() { server.Close() })
 	go func() { _ = server.ServeTLS(listener, "", "") }()
@@ -134,9 +131,4 @@ func (m *machine) startPostgres() {
 func (m *machine) query(sql string) string {
 	m.t.Helper()
 	return strings.TrimSpace(m.runShell(`psql -h /run/postgres -U deploy shop -At -c "` + sql + `"`))
-}
-
-func readText(path string) string {
-	text, _ := os.ReadFile(path) // a missing file has no text
-	return string(text)
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // tool is a deploy script that takes a version, and knows nothing of Forgeyard.
@@ -84,7 +86,7 @@ func (upload) isUnderWay(m *machine, version string) bool {
 }
 
 func (upload) hasLanded(_ *machine, version string) bool {
-	return readText("/srv/uploads/"+version) == version
+	return poll.ReadText("/srv/uploads/"+version) == version
 }
 
 // database is Postgres. A slow migration has a statement that does not end.
@@ -159,7 +161,7 @@ func (m *machine) prepareTools() {
 		if tool.text != "" {
 			m.writeFile(tool.script, joinLines("#!/bin/sh", "set -eu", tool.text, ""))
 		}
-		script := readText(filepath.Join(m.work, tool.script))
+		script := poll.ReadText(filepath.Join(m.work, tool.script))
 		require.NotEmpty(m.t, script, "the guide does not print %s", tool.script)
 		require.NotRegexp(m.t, `(?i)forgeyard|proxy`, script)
 	}

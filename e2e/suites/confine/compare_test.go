@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // setting is who runs the jobs, and where.
@@ -30,7 +32,7 @@ func asUser() setting {
 
 // withRecipe confines a job by the line of the guide that keeps its identity.
 func withRecipe(t *testing.T, in setting) setting {
-	recipe := regexp.MustCompile(`(?ms)^(sudo -E .*?) \./deploy\.sh$`).FindStringSubmatch(readFile(guide))
+	recipe := regexp.MustCompile(`(?ms)^(sudo -E .*?) \./deploy\.sh$`).FindStringSubmatch(poll.ReadText(guide))
 	require.NotNil(t, recipe)
 	in.name, in.confine = "recipe", []string{"sh", "-c", recipe[1] + ` "$@"`, "sh"}
 	return in
@@ -114,6 +116,6 @@ func (m *machine) compareRow(t *testing.T, in setting, r row) (line string) {
 		return "same     " + r.name
 	}
 	require.NotEqual(t, plain, confined, "it no longer differs: take it out of the guide")
-	require.Contains(t, readFile(guide), "| "+r.name+" |")
+	require.Contains(t, poll.ReadText(guide), "| "+r.name+" |")
 	return fmt.Sprintf("DIFFERS  %s: %q, and confined %q; log: %q", r.name, plain.output, confined.output, log)
 }

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
 
 // deployRow runs one function of testdata/scripts/deploy.sh.
@@ -34,7 +36,7 @@ func TestTwelveScripts(t *testing.T) {
 	withSudo := []row{deployRow("sudo_and_ftp", "v41"), deployRow("restart_if_possible", "restart shop as root")}
 	onlyRoot := deployRow("restart_as_root", "restart shop as root")
 	all := slices.Concat(withoutRoot, withSudo, []row{onlyRoot})
-	require.Len(t, all, strings.Count(readFile("testdata/scripts/deploy.sh"), "\n# Script "))
+	require.Len(t, all, strings.Count(poll.ReadText("testdata/scripts/deploy.sh"), "\n# Script "))
 
 	m.compare(asRoot(), all)
 	m.compare(asUser(), withoutRoot)

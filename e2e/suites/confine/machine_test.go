@@ -5,7 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -54,6 +53,7 @@ func enterMachine(t *testing.T, programs []string, providers ...string) *machine
 	}
 	m := &machine{t: t, logs: t.TempDir()}
 	t.Cleanup(m.printLogsAfterFailure)
+	ownnet.CoverFolders(t, "etc", "home", "root", "srv", "usr", "var")
 	m.run("sh", "testdata/machine.sh", os.Getenv(cluster.EnvBin))
 	m.startOnServers("dnsmasq", "started", "dnsmasq", "--keep-in-foreground", "--conf-file=/run/dnsmasq.conf")
 	m.startOnServers("sshd", "Server listening", "/usr/sbin/sshd", "-D", "-e", "-f", "/run/sshd.conf")
@@ -118,7 +118,7 @@ func (m *machine) startOnServers(name, ready string, args ...string) {
 
 func (m *machine) awaitLog(p *cluster.Process, text string) {
 	m.t.Helper()
-	m.awaitReady(p, func() bool { return strings.Contains(readFile(p.Log), text) })
+	m.awaitReady(p, func() bool { return strings.Contains(poll.ReadText(p.Log), text) })
 }
 
 // awaitSuccess repeats a command that needs a server.
@@ -145,7 +145,7 @@ func (m *machine) printLogsAfterFailure() {
 	}
 	files, _ := filepath.Glob(m.logs + "/*.log") // the pattern is valid
 	for _, file := range files {
-		text := readFile(file)
+		text := poll.ReadText(file)
 		m.t.Logf("%s:\n%s", filepath.Base(file), text[max(0, len(text)-3000):])
 	}
 }
@@ -171,31 +171,4 @@ func (m *machine) run(args ...string) string {
 func (m *machine) waitUntil(what string, done func() bool) {
 	m.t.Helper()
 	require.True(m.t, poll.Until(waitTimeout, 20*time.Millisecond, done), "timeout while waiting until %s", what)
-}
-
-// inNetwork calls open on a thread in a network namespace. Its sockets stay there.
-func inNetwork[T any](namespace string, open func() (T, error)) (result T, err error) {
-	file, err := os.Open(namespace)
-	if err != nil {
-		return result, err
-	}
-	defer file.Close()
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		runtime.LockOSThread() // the thread ends with the goroutine
-		if err = unix.Setns(int(file.Fd()), unix.CLONE_NEWNET); err == nil {
-			result, err = open()
-		}
-	}()
-	<-done
-	return result, err
-}
-
-// The main thread stays in the network of the machine, so that machineNetwork names that.
-func init() { runtime.LockOSThread() }
-
-func readFile(name string) string {
-	text, _ := os.ReadFile(name) // a missing file has no text
-	return string(text)
 }

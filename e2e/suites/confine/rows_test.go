@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 )
 
 func TestRows_AsRoot(t *testing.T) {
@@ -48,7 +50,7 @@ func (m *machine) startFTP() {
 
 // startLocalServices adds those that record nothing to the network of the jobs.
 func (m *machine) startLocalServices(network string) {
-	abstract, err := inNetwork(network, func() (net.Listener, error) { return net.Listen("unix", "@display") })
+	abstract, err := ownnet.OpenIn(network, func() (net.Listener, error) { return net.Listen("unix", "@display") })
 	require.NoError(m.t, err)
 	m.t.Cleanup(func() { abstract.Close() })
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -63,7 +64,7 @@ func startServers(m *machine) *servers {
 }
 
 func (s *servers) serveDatagrams(address string) {
-	c, err := inNetwork(serverNetwork, func() (net.PacketConn, error) { return net.ListenPacket("udp", address) })
+	c, err := ownnet.OpenIn(serverNetwork, func() (net.PacketConn, error) { return net.ListenPacket("udp", address) })
 	require.NoError(s.m.t, err)
 	s.m.t.Cleanup(func() { c.Close() })
 	go func() {
@@ -156,7 +157,7 @@ func (s *servers) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // callBack connects to port 9000 of a client.
 func callBack(client string) bool {
 	host, _, _ := net.SplitHostPort(client)
-	c, err := inNetwork(serverNetwork, func() (net.Conn, error) { return net.Dial("tcp", net.JoinHostPort(host, "9000")) })
+	c, err := ownnet.OpenIn(serverNetwork, func() (net.Conn, error) { return net.Dial("tcp", net.JoinHostPort(host, "9000")) })
 	if err == nil {
 		c.Close()
 	}
@@ -208,7 +209,7 @@ type recordingListener struct {
 func (s *servers) listen(namespace, address string) *recordingListener {
 	var plain net.ListenConfig
 	plain.SetMultipathTCP(false)
-	inner, err := inNetwork(namespace, func() (net.Listener, error) { return plain.Listen(s.m.t.Context(), "tcp", address) })
+	inner, err := ownnet.OpenIn(namespace, func() (net.Listener, error) { return plain.Listen(s.m.t.Context(), "tcp", address) })
 	require.NoError(s.m.t, err)
 	s.m.t.Cleanup(func() { inner.Close() })
 	l := &recordingListener{Listener: inner, servers: s, namespace: namespace, marked: make(chan struct{})}
@@ -249,7 +250,7 @@ func (l *recordingListener) awaitAccepted() {
 		to.IP = net.IPv4(127, 0, 0, 1)
 	}
 	from := &net.TCPAddr{IP: net.ParseIP(markerAddress)}
-	c, err := inNetwork(l.namespace, func() (*net.TCPConn, error) { return net.DialTCP("tcp", from, &to) })
+	c, err := ownnet.OpenIn(l.namespace, func() (*net.TCPConn, error) { return net.DialTCP("tcp", from, &to) })
 	require.NoError(l.servers.m.t, err)
 	defer c.Close()
 	<-l.marked

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Makes the machine of the jobs, in namespaces of the test. $1 has the programs.
+# Makes the machine of the jobs, in the namespaces and covered folders of the test. $1 has the programs.
 #
 #   192.0.2.1   2001:db8::1    this machine
 #   192.0.2.10  2001:db8::10   web1, api and db: the servers, and the router
@@ -10,11 +10,6 @@
 #   198.51.100.0/24            unreachable
 set -eu
 
-mount -t tmpfs -o mode=755 tmpfs /run
-for folder in etc home root srv usr var; do
-    mkdir -p "/run/views/$folder/changes" "/run/views/$folder/work"
-    mount -t overlay overlay -o "lowerdir=/$folder,upperdir=/run/views/$folder/changes,workdir=/run/views/$folder/work" "/$folder"
-done
 for program in forgeyard forgeyard-supervisor forgeyard-authority forgeyard-sidecar; do
     touch "/usr/bin/$program"
     mount --bind "$1/$program" "/usr/bin/$program"
