@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"unicode/utf8"
 
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
-	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -166,108 +163,6 @@ func (v *service) rejectEndedEffect(ctx context.Context, key ownership.Key, r *p
 		return notFound
 	}
 	return fmt.Errorf("%w: %s", notFound, ended.Detail)
-}
-
-// Work implements pb.HoldServiceServer. The binding of the hold carries the work, also over a
-// restart of the sidecar.
-func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse, error) {
-	key, held, err := v.findCallerHold(ctx, r.GetHoldKey())
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	if period := r.GetPausedFor(); period != 0 {
-		v.s.cfg.Keeper.ReportPaused(key, boottime.Instant(period))
-		return &pb.WorkResponse{}, nil
-	}
-	if held.Binding.Detach > 0 {
-		return nil, toStatus(newDetachedError())
-	}
-	if text := r.GetWork(); len(text) > lease.MaxName || !utf8.ValidString(text) {
-		return nil, toStatus(&inputError{"work", text, fmt.Sprintf("must be a text of at most %d bytes", lease.MaxName)})
-	}
-	if r.GetWork() != "" {
-		if err := v.s.awaitVerdictBeforeWork(ctx, held); err != nil {
-			return nil, toStatus(err)
-		}
-	}
-	err = v.s.changeBinding(ctx, key, held.UID, func(b node.Binding) (node.Binding, error) { return withWork(ctx, b, r) })
-	if err != nil {
-		return nil, toStatus(err)
-	}
-	return &pb.WorkResponse{}, nil
-}
-
-func newDetachedError() error {
-	return &inputError{"hold_key", "", "must be of a hold that ends with its caller; this one is bound to a time"}
-}
-
-// withWork returns the binding that has the work of a request.
-func withWork(ctx context.Context, b node.Binding, r *pb.WorkRequest) (node.Binding, error) {
-	if b.Detach > 0 {
-		return b, newDetachedError()
-	}
-	peer, err := peerFromContext(ctx)
-	if err != nil {
-		return b, err
-	}
-	if b.Work = r.GetWork(); b.Stream {
-		b = newStreamBinding(peer, b)
-	}
-	switch supervised := r.GetSupervised() && b.Work != ""; {
-	case supervised && b.PID != peer.PID && !b.Stream:
-		return b, &inputError{"supervised", "true", "must come from the process that the hold is bound to"}
-	case !supervised:
-		b.Supervised, b.Spared = false, ""
-	case !b.Supervised: // a late retry must not spare the command
-		b = withSupervision(b)
-	}
-	b.Ancestors = ""
-	if b.Pausable = b.Supervised && r.GetPausable(); b.Pausable {
-		b.Ancestors = formatAncestors(ancestryFromContext(ctx))
-	}
-	return b, nil
-}
-
-// changeBinding keeps two calls for one hold from undoing each other. After a restart of the sidecar, a client
-// attaches its stream again while its other calls are retried.
-func (s *Server) changeBinding(ctx context.Context, key ownership.Key, uid uint32, change func(node.Binding) (node.Binding, error)) error {
-	lock := &s.bindingLocks[key[0]]
-	lock.Lock()
-	defer lock.Unlock()
-	held, err := s.cfg.Keeper.Held(ctx, key)
-	if err != nil {
-		return err
-	}
-	b, err := change(held.Binding)
-	if err != nil {
-		return err
-	}
-	return s.cfg.Keeper.Reattach(ctx, key, uid, b)
-}
-
-// newStreamBinding returns the binding to a stream. Work names its caller, which may be paused while the
-// sidecar restarts.
-func newStreamBinding(peer Peer, before node.Binding) node.Binding {
-	b := node.Binding{Stream: true, Work: before.Work}
-	if b.Work != "" && peer.StartTime != 0 {
-		b.PID, b.StartTime = peer.PID, peer.StartTime
-	}
-	if b.PID == before.PID && b.StartTime == before.StartTime { // another process has other children
-		b.Supervised, b.Spared = before.Supervised, before.Spared
-		b.Pausable, b.Ancestors = before.Pausable, before.Ancestors
-	}
-	return b
-}
-
-// awaitVerdictBeforeWork delays new work while a hold that has asked for the grace is not confirmed. The work
-// would cancel the grace, and the hold would be lost.
-func (s *Server) awaitVerdictBeforeWork(ctx context.Context, held node.Held) error {
-	isWaiting := held.Term.State == ownership.Uncertain && held.Term.GraceUntil != 0
-	if !isWaiting || held.Binding.Work != "" {
-		return nil
-	}
-	_ = s.cfg.AwaitVerdict(ctx, held.Term.Key) // the keeper rejects work for a lost hold
-	return ctx.Err()
 }
 
 // withoutGatedGrace returns the notice for a watcher that has not asked for the grace. Nothing pauses that

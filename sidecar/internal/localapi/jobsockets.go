@@ -31,8 +31,8 @@ const (
 
 var errForeignAddress = errors.New("the address is not one of this hold")
 
-// upgrade hijacks the connection, because net/http would drop the descriptors. It closes it after serve.
-func (v *service) upgrade(w http.ResponseWriter, r *http.Request, protocol string, callers *connections, serve func(context.Context, epipeIgnoringConn)) {
+// serveUpgrade hijacks the connection, because net/http would drop the descriptors. It closes it after serve.
+func (v *service) serveUpgrade(w http.ResponseWriter, r *http.Request, protocol string, callers *connections, serve func(context.Context, epipeIgnoringConn)) {
 	if r.Header.Get("Upgrade") != protocol {
 		w.Header().Set("Upgrade", protocol)
 		http.Error(w, "this path is for the client libraries", http.StatusUpgradeRequired)

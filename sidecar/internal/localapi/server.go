@@ -361,11 +361,11 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
-			svc.upgrade(w, r, jobnet.Protocol, callers, svc.serveListen)
+			svc.serveUpgrade(w, r, jobnet.Protocol, callers, svc.serveListen)
 			return
 		}
 		if r.URL.Path == jobnet.ConnectPath && s.cfg.ServeJob != nil {
-			svc.upgrade(w, r, jobnet.ConnectProtocol, callers, svc.serveConnect)
+			svc.serveUpgrade(w, r, jobnet.ConnectProtocol, callers, svc.serveConnect)
 			return
 		}
 		if r.URL.Path != line.Path {
