@@ -1,6 +1,9 @@
 package jobnet
 
-import "net/netip"
+import (
+	"net/netip"
+	"time"
+)
 
 // This file has the messages by which the run of a confined job asks the sidecar for a connection. The run
 // sends a ConnectRequest, and then reads responses until the sidecar closes the stream.
@@ -13,6 +16,9 @@ const (
 
 // MaxNames bounds the names of a ConnectRequest.
 const MaxNames = 64
+
+// IdleTime is how long a connection that stays open must have carried nothing, before a release may pass it.
+const IdleTime = 250 * time.Millisecond
 
 // ConnectRequest is a connection that a confined job has begun. With Lookup it is a question about a name.
 type ConnectRequest struct {

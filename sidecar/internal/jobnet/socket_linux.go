@@ -152,19 +152,19 @@ func checkHandshake(fd int) error {
 	return cmp.Or(err, error(unix.Errno(code)))
 }
 
-// ToTCPConn closes the file, and returns its connection.
-func ToTCPConn(socket *os.File) (*net.TCPConn, error) {
+// ToConn closes the file, and returns its connection.
+func ToConn[C net.Conn](socket *os.File) (conn C, _ error) {
 	defer socket.Close()
 	c, err := net.FileConn(socket)
 	if err != nil {
-		return nil, err
+		return conn, err
 	}
-	tcp, isTCP := c.(*net.TCPConn)
-	if !isTCP {
+	conn, ok := c.(C)
+	if !ok {
 		c.Close()
-		return nil, ErrNoTCPSocket
+		return conn, fmt.Errorf("the descriptor is a %T, and no %T", c, conn)
 	}
-	return tcp, nil
+	return conn, nil
 }
 
 // IsUnused reports whether nothing listens on an address in the namespace of this process. It binds and

@@ -15,8 +15,8 @@ import (
 
 // caller has asked for a connection to a provider. Its user was checked.
 type caller interface {
-	// socket returns the caller's side, or nil if that is not connected before accept.
-	socket() socketConn
+	// connectedSocket returns the caller's side, or nil if that is not connected before accept.
+	connectedSocket() socketConn
 	// accept tells the caller that the provider is connected, and returns the caller's side. Nothing has been
 	// sent to the provider. That is nil if the sidecar handles the requests itself.
 	accept(ctx context.Context, w destination, provider socketConn) (socketConn, error)
@@ -28,7 +28,7 @@ type caller interface {
 // connectedCaller has connected to a listener of the sidecar.
 type connectedCaller struct{ conn socketConn }
 
-func (c connectedCaller) socket() socketConn { return c.conn }
+func (c connectedCaller) connectedSocket() socketConn { return c.conn }
 
 // accept responds to CONNECT. Other callers need no response.
 func (c connectedCaller) accept(_ context.Context, w destination, _ socketConn) (socketConn, error) {
@@ -92,7 +92,7 @@ func (f *Forwarder) serveCaller(from caller, w destination) {
 func (f *Forwarder) passToHandler(from caller, w destination) {
 	var err error
 	_, isHeld := f.heldTerm(w.hold.Key)
-	if from.socket() == nil && isHeld && w.provider.Dial != nil {
+	if from.connectedSocket() == nil && isHeld && w.provider.Dial != nil {
 		err = w.provider.Dial(w.job.run.ctx)
 	}
 	var c socketConn

@@ -38,8 +38,8 @@ type reading struct {
 
 func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
 
-// read returns the reading for one name.
-func (t jobTarget) read(name jobnet.Name) reading {
+// readName returns the reading for one name.
+func (t jobTarget) readName(name jobnet.Name) reading {
 	spellings := name.Spellings
 	if !t.isPlaceholder {
 		spellings = append(slices.Clip(spellings), t.to.Addr().String())
@@ -74,7 +74,7 @@ func (t jobTarget) chooseWay(m match) way {
 	mayBeNear := p.Take == nil && !t.isPlaceholder && !(p.ReadOnly && p.isPattern())
 	isNear := t.isNeighbour
 	if t.isOnMachine {
-		isNear = !p.lists(t.to.Addr()) // a listed address is that of the sidecar, also for a job in a container
+		isNear = !p.listsAddress(t.to.Addr()) // a listed address is that of the sidecar, also for a job in a container
 	}
 	switch {
 	case mayBeNear && isNear:
@@ -95,7 +95,7 @@ func (t jobTarget) checkFromJobNetwork(w destination, name jobnet.Name) error {
 	if t.isOwnPort && w.provider.isPattern() {
 		return w.rejectAddress(ip, "where Forgeyard itself listens. "+w.adviseListing())
 	}
-	if t.isOnMachine && name.IsForeign && !w.provider.allows(ip) {
+	if t.isOnMachine && name.IsForeign && !w.provider.allowsAddress(ip) {
 		return w.rejectAddress(ip, "which is this machine. "+w.adviseListing()+", or add the name to /etc/hosts")
 	}
 	return nil
@@ -104,7 +104,7 @@ func (t jobTarget) checkFromJobNetwork(w destination, name jobnet.Name) error {
 func (t jobTarget) readAll() []reading {
 	readings := make([]reading, len(t.names))
 	for i, name := range t.names {
-		readings[i] = t.read(name)
+		readings[i] = t.readName(name)
 	}
 	return readings
 }
@@ -128,11 +128,11 @@ func (t jobTarget) choose(greeted string, leadsThere func(host string) bool) rea
 	}
 	for _, name := range t.names {
 		if slices.Contains(name.Spellings, greeted) {
-			return t.read(name)
+			return t.readName(name)
 		}
 	}
 	// The greeting contradicts what is known. A job may well send a name to another address than its own.
-	claimed := t.read(jobnet.Name{Spellings: []string{greeted}})
+	claimed := t.readName(jobnet.Name{Spellings: []string{greeted}})
 	switch {
 	case claimed.refused != nil:
 		return claimed

@@ -69,7 +69,7 @@ func TestChoose_TakesTheGreetedNameOrElseTheStrictest(t *testing.T) {
 func TestRead_GivesAJobItsOwnMachine(t *testing.T) {
 	t.Parallel()
 	all := Provider{Name: "all", URL: "connect://*"}
-	read := func(target jobTarget) reading { return target.read(target.names[0]) }
+	read := func(target jobTarget) reading { return target.readName(target.names[0]) }
 
 	local := read(newTarget(t, []Provider{all}, "127.0.0.1:3000", "localhost"))
 	require.Equal(t, "all", describeReading(local))

@@ -80,7 +80,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 		from.reject(w, refused, nil)
 		return
 	}
-	c := &connection{f: f, dest: w, permit: permit, caller: from.socket()}
+	c := &connection{f: f, dest: w, permit: permit, caller: from.connectedSocket()}
 	isAccepted, err := c.dialAndForward(from)
 	state, reason := c.classifyOutcome(err)
 	if c.written == 0 {

@@ -81,7 +81,7 @@ func (w destination) checkDialedAddress(address string) error {
 
 // checkResolvedAddress rejects what checkReachable rejects, and this machine.
 func (w destination) checkResolvedAddress(ip netip.Addr) error {
-	if err := w.checkReachable(ip); err != nil || w.provider.allows(ip) {
+	if err := w.checkReachable(ip); err != nil || w.provider.allowsAddress(ip) {
 		return err
 	}
 	isOwn, err := isOfThisMachine(ip)
@@ -97,7 +97,7 @@ func (w destination) checkReachable(ip netip.Addr) error {
 	isMetadata := ip == netip.MustParseAddr("fd00:ec2::254")
 	isOfNoHost := ip.IsMulticast() || ip.IsUnspecified()
 	switch {
-	case w.provider.allows(ip):
+	case w.provider.allowsAddress(ip):
 		return nil
 	case len(w.provider.Networks) > 0:
 		return w.rejectAddress(ip, fmt.Sprintf("which is not in `networks` of provider %s. To allow it, add its range there", w.provider.Name))
@@ -117,15 +117,15 @@ func (w destination) adviseListing() string {
 	return "To allow that, add a provider with the URL tcp://" + w.address
 }
 
-// lists reports whether the configuration names the address, or a host that may have any.
-func (p Provider) lists(ip netip.Addr) bool {
+// listsAddress reports whether the configuration names the address, or a host that may have any.
+func (p Provider) listsAddress(ip netip.Addr) bool {
 	host, _ := p.splitTarget()
 	return p.anyAddress || host == ip.String()
 }
 
-// allows reports whether the configuration lists the address, or a network that has it.
-func (p Provider) allows(ip netip.Addr) bool {
-	return p.lists(ip) || slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Contains(ip) })
+// allowsAddress reports whether the configuration lists the address, or a network that has it.
+func (p Provider) allowsAddress(ip netip.Addr) bool {
+	return p.listsAddress(ip) || slices.ContainsFunc(p.Networks, func(n netip.Prefix) bool { return n.Contains(ip) })
 }
 
 // isOfThisMachine asks the kernel for the route to an address, which costs the same with any number of

@@ -16,9 +16,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 )
 
-// idleTime is how long a connection that stays open must have carried nothing, before its run may release.
-const idleTime = 250 * time.Millisecond
-
 var (
 	errRunEnded     = errors.New("the job has given up")
 	errOtherReading = errors.New("the greeting of the job has chosen another provider")
@@ -85,7 +82,7 @@ func (j *jobCaller) serve() {
 func (j *jobCaller) serveReading(r reading) {
 	switch {
 	case r.isUnlisted:
-		j.fail(jobnet.ConnectResponse{Step: jobnet.Unlisted, Target: r.dest.address})
+		j.failAttempt(jobnet.ConnectResponse{Step: jobnet.Unlisted, Target: r.dest.address})
 	case r.refused != nil:
 		j.f.recordAndReject(j, r.dest, r.refused)
 	default:
@@ -94,7 +91,7 @@ func (j *jobCaller) serveReading(r reading) {
 	}
 }
 
-func (j *jobCaller) socket() socketConn { return nil }
+func (j *jobCaller) connectedSocket() socketConn { return nil }
 
 func (j *jobCaller) accept(ctx context.Context, w destination, provider socketConn) (socketConn, error) {
 	if j.chosen == nil {
@@ -120,11 +117,11 @@ func (j *jobCaller) reject(w destination, why *gate.Refusal, cause error) {
 		j.mustDialAnew = true
 		return
 	}
-	j.fail(jobnet.ConnectResponse{Step: classifyDialError(cause), Target: w.address, Text: plaintext.Visible(why.Detail)})
+	j.failAttempt(jobnet.ConnectResponse{Step: classifyDialError(cause), Target: w.address, Text: plaintext.Visible(why.Detail)})
 }
 
-// fail says nothing while the sidecar stops, so that the run asks the next one.
-func (j *jobCaller) fail(why jobnet.ConnectResponse) {
+// failAttempt says nothing while the sidecar stops, so that the run asks the next one.
+func (j *jobCaller) failAttempt(why jobnet.ConnectResponse) {
 	if j.ctx.Err() == nil {
 		j.send(why)
 	}
@@ -151,7 +148,7 @@ func (j *jobCaller) readGreeting(ctx context.Context, provider socketConn) error
 	if err != nil {
 		return err
 	}
-	tcp, err := jobnet.ToTCPConn(socket)
+	tcp, err := jobnet.ToConn[*net.TCPConn](socket)
 	if err != nil {
 		return err
 	}
@@ -224,7 +221,7 @@ func (j *jobCaller) awaitEnd() {
 		return
 	case <-j.flush:
 	}
-	timer := j.f.cfg.Clock.NewTimer(idleTime)
+	timer := j.f.cfg.Clock.NewTimer(jobnet.IdleTime)
 	defer timer.Stop()
 	for {
 		before, _ := j.measureProgress()
@@ -238,7 +235,7 @@ func (j *jobCaller) awaitEnd() {
 		if received, isDelivered := j.measureProgress(); isDelivered && received == before {
 			return
 		}
-		timer.Reset(idleTime)
+		timer.Reset(jobnet.IdleTime)
 	}
 }
 

@@ -49,7 +49,7 @@ func (w *watcher) watch(packets *os.File) {
 				return err
 			}
 			if link, ok := from.(*unix.SockaddrLinklayer); ok {
-				w.handle(parseEvent(buffer[:n]), link)
+				w.handleEvent(parseEvent(buffer[:n]), link)
 			}
 		}
 	}
@@ -60,7 +60,7 @@ func (w *watcher) watch(packets *os.File) {
 	_ = jobnet.WithFD(packets, readQueued) // it ends with EAGAIN
 }
 
-func (w *watcher) handle(e event, link *unix.SockaddrLinklayer) {
+func (w *watcher) handleEvent(e event, link *unix.SockaddrLinklayer) {
 	isLeaving := link.Pkttype == unix.PACKET_OUTGOING
 	switch {
 	case e.kind == datagramRefused && !isLeaving:
@@ -68,7 +68,7 @@ func (w *watcher) handle(e event, link *unix.SockaddrLinklayer) {
 	case link.Ifindex == loopbackIndex:
 		w.handleOnLoopback(e)
 	case e.kind == synSent && isLeaving:
-		w.begin(attempt{flow: e.flow, sequence: e.sequence})
+		w.beginAttempt(attempt{flow: e.flow, sequence: e.sequence})
 	case e.kind == pingSent && isLeaving:
 		w.explainer.explainPing(e.to.Addr())
 	}
@@ -82,15 +82,15 @@ func (w *watcher) handleOnLoopback(e event) {
 	case e.kind == synSent:
 		w.lastSYN = e
 	case e.kind == portClosed:
-		w.begin(attempt{flow: e.flow, sequence: e.sequence, isOnLoopback: true})
+		w.beginAttempt(attempt{flow: e.flow, sequence: e.sequence, isOnLoopback: true})
 	case e.kind == staleACKReset && e.flow == last.flow:
 		// The SYN has met a former connection in TIME_WAIT, and no listener. The kernel would repeat it
 		// only after some milliseconds.
-		w.begin(attempt{flow: last.flow, sequence: last.sequence, isOnLoopback: true})
+		w.beginAttempt(attempt{flow: last.flow, sequence: last.sequence, isOnLoopback: true})
 	}
 }
 
-func (w *watcher) begin(a attempt) {
+func (w *watcher) beginAttempt(a attempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if _, isOwnSYN := w.open[a.reverse()]; isOwnSYN { // of admit, to a job that has given up
@@ -109,7 +109,7 @@ func (w *watcher) begin(a attempt) {
 		stopWaiting := sync.OnceFunc(w.countAdmitted)
 		w.serve(a, stopWaiting)
 		stopWaiting()
-		w.forget(a)
+		w.forgetAttempt(a)
 	})
 }
 
@@ -119,7 +119,7 @@ func (w *watcher) countAdmitted() {
 	w.waiting--
 }
 
-func (w *watcher) forget(a attempt) {
+func (w *watcher) forgetAttempt(a attempt) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.serving--
@@ -136,7 +136,7 @@ func (w *watcher) isIdle() bool {
 
 // done is closed when all connections have ended. Call it after jobEnded.
 func (w *watcher) done() <-chan struct{} {
-	w.mu.Lock() // so begin has added its connection, or will see jobEnded
+	w.mu.Lock() // so beginAttempt has added its connection, or will see jobEnded
 	defer w.mu.Unlock()
 	done := make(chan struct{})
 	go func() {

@@ -41,11 +41,11 @@ func (w *testWatcher) finish() (served []attempt) {
 }
 
 func (w *testWatcher) sendToGateway(e event) {
-	w.handle(e, &unix.SockaddrLinklayer{Ifindex: loopbackIndex + 1, Pkttype: unix.PACKET_OUTGOING})
+	w.handleEvent(e, &unix.SockaddrLinklayer{Ifindex: loopbackIndex + 1, Pkttype: unix.PACKET_OUTGOING})
 }
 
 func (w *testWatcher) sendOnLoopback(e event) {
-	w.handle(e, &unix.SockaddrLinklayer{Ifindex: loopbackIndex, Pkttype: unix.PACKET_HOST})
+	w.handleEvent(e, &unix.SockaddrLinklayer{Ifindex: loopbackIndex, Pkttype: unix.PACKET_HOST})
 }
 
 func TestWatcher_ServesARepeatedSYNOnce(t *testing.T) {

@@ -24,7 +24,7 @@ func (n *Network) serveAttempt(a attempt, onAdmit func()) {
 	case n.resolver.isServer(a.to):
 		n.resolver.serveConnection(a, onAdmit)
 	case !n.hasHosts():
-		n.explainer.explainUnlisted(a, n.names.describe(a.to))
+		n.explainer.explainUnlisted(a, n.names.describeAddress(a.to))
 		n.handshaker.refuse(a)
 	default:
 		n.askSidecar(a, onAdmit)
@@ -57,7 +57,7 @@ func (n *Network) askSidecar(a attempt, onAdmit func()) {
 		err = c.run()
 	}
 	if err != nil && n.ctx.Err() == nil {
-		n.explainer.explainDelay(n.names.describe(a.to), err)
+		n.explainer.explainDelay(n.names.describeAddress(a.to), err)
 	}
 }
 

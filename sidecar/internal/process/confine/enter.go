@@ -66,7 +66,7 @@ func Enter(ctx context.Context, arg, path string, inner, env []string) error {
 	if err != nil {
 		return err
 	}
-	c, err := openSocket[*net.UnixConn](p.FD)
+	c, err := jobnet.ToConn[*net.UnixConn](os.NewFile(uintptr(p.FD), "socket"))
 	if err != nil {
 		return err
 	}
@@ -78,22 +78,6 @@ func Enter(ctx context.Context, arg, path string, inner, env []string) error {
 	}
 	_ = run.Send(string(failedRequest)+" "+err.Error(), nil) // the other end may be closed
 	return ErrReported
-}
-
-// openSocket takes over a descriptor.
-func openSocket[C net.Conn](fd int) (socket C, _ error) {
-	f := os.NewFile(uintptr(fd), "socket")
-	defer f.Close()
-	c, err := net.FileConn(f)
-	if err != nil {
-		return socket, err
-	}
-	socket, ok := c.(C)
-	if !ok {
-		c.Close()
-		return socket, fmt.Errorf("descriptor %d is another kind of socket", fd)
-	}
-	return socket, nil
 }
 
 // setUpNamespace returns nil for a job without a gateway. It fails only if the job cannot be confined, or

@@ -66,7 +66,7 @@ func (e *explainer) explainDatagram(to netip.AddrPort) {
 	if isClosedOnMachine {
 		return
 	}
-	target := e.names.describe(to)
+	target := e.names.describeAddress(to)
 	advice := "Use TCP"
 	if to.Port() == dnsPort {
 		advice = "A name server on this machine must be in resolv.conf when the run starts"

@@ -35,7 +35,7 @@ func TestEachDestinationIsExplainedOnceAndTheLogIsBounded(t *testing.T) {
 func TestExplainer_KeepsControlCharactersOfANameOutOfTheLog(t *testing.T) {
 	t.Parallel()
 	e, log := newTestExplainer(t)
-	e.names.remember("a\n\x1b[2J%s", web1)
+	e.names.rememberLookup("a\n\x1b[2J%s", web1)
 	e.explainPing(web1)
 	require.Len(t, *log, 1)
 	require.Contains(t, (*log)[0], "[2J%s")

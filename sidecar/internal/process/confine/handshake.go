@@ -111,7 +111,7 @@ func (h *handshaker) admitConn(ctx context.Context, a attempt) (*net.TCPConn, er
 	if err != nil {
 		return nil, err
 	}
-	return jobnet.ToTCPConn(socket)
+	return jobnet.ToConn[*net.TCPConn](socket)
 }
 
 func (h *handshaker) close() {
@@ -128,14 +128,13 @@ type socketSource struct {
 	supervisor control.Conn
 }
 
-// connect takes over the file. The end of ctx ends the wait for a supervisor that is paused.
-func (s *socketSource) connect(ctx context.Context, file *os.File) error {
-	defer file.Close()
-	c, err := net.FileConn(file)
+// setSupervisor takes over the file. The end of ctx ends the wait for a supervisor that is paused.
+func (s *socketSource) setSupervisor(ctx context.Context, file *os.File) error {
+	c, err := jobnet.ToConn[*net.UnixConn](file)
 	if err != nil {
 		return err
 	}
-	s.supervisor.UnixConn = c.(*net.UnixConn) // Enter has made it
+	s.supervisor.UnixConn = c
 	context.AfterFunc(ctx, func() { c.Close() })
 	return nil
 }

@@ -75,7 +75,7 @@ func (n *Network) listHostsWithProvider(r jobnet.ConnectRequest) []string {
 func (n *Network) connectThroughOlderSidecar(a attempt, r jobnet.ConnectRequest, onAdmit func()) {
 	hosts := n.listHostsWithProvider(r)
 	if len(hosts) == 0 {
-		n.explainer.explainUnlisted(a, n.names.describe(a.to))
+		n.explainer.explainUnlisted(a, n.names.describeAddress(a.to))
 		n.handshaker.refuse(a)
 		return
 	}

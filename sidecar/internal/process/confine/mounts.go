@@ -28,14 +28,14 @@ func enterMountNamespace() error {
 	return unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
 }
 
-func (m mounter) cover(path, source string) error {
+func (m mounter) coverFile(path, source string) error {
 	if err := m.enterNamespace(); err != nil {
 		return fmt.Errorf("no mount namespace: %w", err)
 	}
 	return unix.Mount(source, path, "", unix.MS_BIND, "")
 }
 
-func (m mounter) hideFile(path string) error { return m.cover(path, os.DevNull) }
+func (m mounter) hideFile(path string) error { return m.coverFile(path, os.DevNull) }
 
 // coverWithNew covers path with the file that create makes.
 func (m mounter) coverWithNew(path string, create func(name string) error) error {
@@ -55,7 +55,7 @@ func (m mounter) coverWithNew(path string, create func(name string) error) error
 	if err := create(own); err != nil {
 		return err
 	}
-	return m.cover(path, own)
+	return m.coverFile(path, own)
 }
 
 // mountOwnCopy covers a file with a copy that belongs to this user.

@@ -46,8 +46,8 @@ func newNameBook(resolver resolverConfig) *nameBook {
 	}
 }
 
-// remember notes that a lookup of a host has given these addresses.
-func (b *nameBook) remember(host string, addresses ...netip.Addr) {
+// rememberLookup notes that a lookup of a host has given these addresses.
+func (b *nameBook) rememberLookup(host string, addresses ...netip.Addr) {
 	b.rememberSpellings(slices.Compact([]string{host, b.resolver.trimSearchDomain(host)}), addresses)
 }
 
@@ -105,7 +105,7 @@ func (b *nameBook) describeHost(address netip.Addr) string {
 	return names[0].Spellings[0]
 }
 
-func (b *nameBook) describe(at netip.AddrPort) string {
+func (b *nameBook) describeAddress(at netip.AddrPort) string {
 	return net.JoinHostPort(b.describeHost(at.Addr()), strconv.Itoa(int(at.Port())))
 }
 

@@ -31,7 +31,7 @@ func TestNameBook_ListsTheLatestLookupFirst(t *testing.T) {
 	t.Parallel()
 	b := newTestNameBook(t, "192.0.2.10 Pinned. www.example # staging\r\n")
 	for _, host := range []string{"web1.shop.test", "www.example", "runner.shop.test", "web1.shop.test"} {
-		b.remember(host, web1)
+		b.rememberLookup(host, web1)
 	}
 	names, isPlaceholder := b.listNames(web1)
 	require.False(t, isPlaceholder)
@@ -57,13 +57,13 @@ func TestNameBook_StaysBounded(t *testing.T) {
 	address := web1
 	for range 3 * maxAddresses {
 		address = address.Next()
-		b.remember("many.example", address)
+		b.rememberLookup("many.example", address)
 	}
 	require.LessOrEqual(t, len(b.recent)+len(b.older), 2*maxAddresses)
 	require.Equal(t, "many.example", b.describeHost(address))
 
 	for i := range 2 * maxNamesOfAddress {
-		b.remember(fmt.Sprintf("web%d.example", i), web1)
+		b.rememberLookup(fmt.Sprintf("web%d.example", i), web1)
 	}
 	names, _ := b.listNames(web1)
 	require.Len(t, names, maxNamesOfAddress)

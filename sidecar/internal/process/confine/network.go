@@ -92,7 +92,7 @@ func newNetwork(cfg Config) (*Network, error) {
 		return nil, fmt.Errorf("make socket pair: %w", err)
 	}
 	n := &Network{cfg: cfg, plan: plan{FD: fds[1]}, namespace: jobnet.Namespace(), reached: map[string]string{}}
-	if n.setup.UnixConn, err = openSocket[*net.UnixConn](fds[0]); err != nil {
+	if n.setup.UnixConn, err = jobnet.ToConn[*net.UnixConn](os.NewFile(uintptr(fds[0]), "socket")); err != nil {
 		unix.Close(n.plan.FD)
 		return nil, err
 	}

@@ -21,12 +21,8 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 )
 
-const (
-	// acceptPause is between two attempts when this process has no descriptor left.
-	acceptPause = 50 * time.Millisecond
-	// idleTime is how long a connection that stays open must have been idle before a release.
-	idleTime = 250 * time.Millisecond
-)
+// acceptPause is between two attempts when this process has no descriptor left.
+const acceptPause = 50 * time.Millisecond
 
 // errNoHold is the response to an address that must not be relayed.
 var errNoHold = errors.New("it belongs to no hold of the user of `forgeyard run --confine`, at its sidecar or at one under `sites` in its --config")
@@ -136,7 +132,7 @@ func (r *relay) acceptPending(l *listener, fd int) error {
 			return err
 		}
 		_ = unix.SetsockoptLinger(accepted, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}) // for the failure below
-		c, err := openSocket[*net.TCPConn](accepted)
+		c, err := jobnet.ToConn[*net.TCPConn](os.NewFile(uintptr(accepted), "socket"))
 		if err != nil {
 			return err
 		}
@@ -215,7 +211,7 @@ func (r *relay) listConnections(selects func(netip.AddrPort) bool) map[*socket]c
 	return out
 }
 
-// awaitIdle blocks until each connection has ended, or has had nothing from the job for idleTime.
+// awaitIdle blocks until each connection has ended, or has had nothing from the job for jobnet.IdleTime.
 func (r *relay) awaitIdle(connections map[*socket]chan struct{}, giveUp <-chan struct{}) (timedOut bool) {
 	deadline := r.cfg.Clock.Boot().Add(control.FlushTimeout)
 	for len(connections) > 0 {
@@ -234,9 +230,9 @@ func (r *relay) awaitIdle(connections map[*socket]chan struct{}, giveUp <-chan s
 	return false
 }
 
-// awaitEnds removes connections that end within idleTime. It returns false after giveUp.
+// awaitEnds removes connections that end within jobnet.IdleTime. It returns false after giveUp.
 func (r *relay) awaitEnds(connections map[*socket]chan struct{}, giveUp <-chan struct{}) bool {
-	timer := r.cfg.Clock.NewTimer(idleTime)
+	timer := r.cfg.Clock.NewTimer(jobnet.IdleTime)
 	defer timer.Stop()
 	for job, done := range connections {
 		select {

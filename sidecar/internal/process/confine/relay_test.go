@@ -213,7 +213,7 @@ func TestDrainDoesNotWaitForTheEndOfAnIdleConnection(t *testing.T) {
 	require.NoError(t, err)
 	_, err = job.Read(make([]byte, 1))
 	require.NoError(t, err)
-	go func() { f.clock.WaitForTimers(1); f.clock.Advance(idleTime) }()
+	go func() { f.clock.WaitForTimers(1); f.clock.Advance(jobnet.IdleTime) }()
 	f.Drain(nil)
 	f.Close()
 	require.Empty(t, f.log)

@@ -215,7 +215,7 @@ func (r *resolver) noteResponse(server netip.AddrPort, response []byte) []byte {
 		return response
 	}
 	for host, addresses := range m.addresses {
-		r.names.remember(host, addresses...)
+		r.names.rememberLookup(host, addresses...)
 	}
 	if m.header.RCode == dnsmessage.RCodeSuccess || !m.isForAddresses() || !r.isServer(server) {
 		return response
@@ -249,7 +249,7 @@ func (r *resolver) findElsewhere(host string, maySearch bool) []netip.Addr {
 		return nil
 	}
 	if !found.IsProxied {
-		r.names.remember(host, found.Addresses...)
+		r.names.rememberLookup(host, found.Addresses...)
 		return found.Addresses
 	}
 	address, ok := r.names.assignPlaceholder(host)

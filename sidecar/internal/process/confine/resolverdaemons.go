@@ -139,7 +139,7 @@ func (r *resolver) noteResolveReply(host string, reply []byte) []byte {
 	if hasSearchDomain { // which the daemon has added itself
 		r.names.rememberSpellings([]string{full, host}, addresses)
 	} else {
-		r.names.remember(host, addresses...)
+		r.names.rememberLookup(host, addresses...)
 	}
 	return reply
 }

@@ -59,9 +59,9 @@ func (n *Network) handleSetupRequest(request setupRequest, text string, file *os
 	case rawIPv6Request:
 		n.handshaker.rawIPv6 = file
 	case jobSocketsRequest:
-		return n.handshaker.inJob.connect(n.relay.ctx, file)
+		return n.handshaker.inJob.setSupervisor(n.relay.ctx, file)
 	case gatewaySocketsRequest:
-		return n.handshaker.inGateway.connect(n.relay.ctx, file)
+		return n.handshaker.inGateway.setSupervisor(n.relay.ctx, file)
 	case packetsRequest:
 		n.readUntilJobEnds(file, n.watcher.watch)
 	case nameServerRequest:
