@@ -52,21 +52,23 @@ type Permit struct {
 
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
 // caller must call Done on the Permit, once. Check the user of the caller first: a refusal names the holder.
-func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) { return g.admit(key, false) }
+func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) { return g.admit(key, Permit.Check, false) }
 
 // AdmitOrDefer is Admit for a request that can wait. It also returns a Permit if the refusal is one for which
 // the request MayWait. That Permit lets the caller read the request: its checks fail until the hold is
 // confirmed, and it does not count as admitted.
-func (g *Gate) AdmitOrDefer(key ownership.Key) (Permit, *Refusal) { return g.admit(key, true) }
+func (g *Gate) AdmitOrDefer(key ownership.Key) (Permit, *Refusal) {
+	return g.admit(key, Permit.Check, true)
+}
 
-func (g *Gate) admit(key ownership.Key, canWait bool) (Permit, *Refusal) {
+func (g *Gate) admit(key ownership.Key, check func(Permit) *Refusal, canWait bool) (Permit, *Refusal) {
 	h := g.findHold(key)
 	if h == nil {
 		return Permit{}, g.missingHoldRefusal(key)
 	}
 	h.inFlight.Add(1) // before the check that decides
 	p := Permit{gate: g, key: key, hold: h}
-	r := p.Check()
+	r := check(p)
 	if canWait && r.MayWait() {
 		return p, nil
 	}

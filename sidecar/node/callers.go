@@ -30,6 +30,8 @@ type Request struct {
 	// Grace asks for a suspension in which only the gate stops the caller (DESIGN 4.9). It does not count
 	// while the Binding has Work.
 	Grace bool
+	// ConfinedBy is a hold of the confined run in whose job the caller works; zero: none.
+	ConfinedBy ownership.Key
 	Manner
 }
 
@@ -194,6 +196,7 @@ func (n *callers) attachCaller(named *hold, e Attach) {
 	wasPausable := r.Binding.Pausable
 	wasGated := r.isGated()
 	r.Binding = e.Binding
+	n.jobs.onBindingChanged(r)
 	for _, h := range r.holds {
 		if wasPausable != r.Binding.Pausable || wasGated != r.isGated() {
 			n.suspension.onWorkChanged(h)
@@ -291,6 +294,12 @@ func (n *callers) endHold(h *hold, why ownership.Reason) {
 		n.holds.cutInFlight(h)
 	}
 	h.callerLeft = true
+	if why == ownership.ReleasedByCaller {
+		n.jobs.onReleasedByCaller(h)
+	}
+	if h.stage.isClosed() {
+		n.jobs.onHoldEnding(h)
+	}
 	switch {
 	case h.stage == remembered:
 		n.holds.removeHold(h)
@@ -327,6 +336,7 @@ func (n *callers) onCallerTimeout(r *request) {
 		n.timers.set(r.holds[0], callerRecheck, n.fromNow(probeInterval))
 		return
 	}
+	r.hasTimedOut = true
 	for _, h := range r.holds {
 		h.activity = max(h.activity, stopped)
 		if h.term.State == ownership.Lost { // the hold stays, so that its key still returns the reason

@@ -255,6 +255,7 @@ func (n *claims) openGates(r *request) {
 		n.turns.onHoldOpened(h)
 	}
 	n.ties.tieRequest(r)
+	n.jobs.onHoldsOpened(r)
 	n.callers.startDetachTimer(r)
 }
 

@@ -20,5 +20,6 @@ func (n *Node) Remembered() int {
 func (n *Node) RememberedOfSharing() int {
 	turns := len(n.turns.byOccupant) + len(n.turns.byEnclosing) + len(n.turns.unconfirmed)
 	ties := len(n.ties.byProcess) + len(n.ties.byJob)
-	return len(n.sharing.byLineage) + turns + ties
+	jobs := len(n.jobs.runs) + len(n.jobs.all) + len(n.jobs.detached)
+	return len(n.sharing.byLineage) + turns + ties + jobs
 }

@@ -139,6 +139,8 @@ type endState struct {
 	// callerLeft says that the caller has released the hold or is gone. A lost hold is then forgotten as soon as
 	// it has no lease, because nobody has to learn of the loss. It is never cleared.
 	callerLeft bool
+	// wasReleased says that the caller has released the hold, before or after a loss. It is never cleared.
+	wasReleased bool
 	// waitingRelease has the options of the last release that was rejected because the hold was suspended, or is
 	// nil. The caller retries that release. It is stored, and after a restart the node retries it instead.
 	waitingRelease *Ending
@@ -153,6 +155,9 @@ type endState struct {
 func (h *hold) isRenewed() bool { return h.reliance == renewed }
 
 func (h *hold) isGranted() bool { return h.stage != asked && h.term.Lease != "" }
+
+// wasOwned reports whether the gate has ever opened for the hold.
+func (h *hold) wasOwned() bool { return h.isRenewed() || h.term.Deadline != 0 }
 
 // hasLeaseSucceeded reports whether h has succeeded, or a hold that has left the same lease before it.
 func (h *hold) hasLeaseSucceeded() bool { return h.ending.Succeeded || h.sharerSucceeded }
@@ -182,6 +187,7 @@ func (h *hold) leaseRef() LeaseRef { return RefOf(h.term) }
 
 func (h *hold) gateEntry() Entry {
 	e := Entry{Term: h.term, Renewed: h.isRenewed(), Limit: h.limit, Pausable: h.hasGrace(), Restored: h.fromRestart}
+	e.Job = h.request.jobLeases
 	if e.Pausable && h.isPausable() {
 		e.Term.PausedCommand = h.request.Binding.commandID()
 	}

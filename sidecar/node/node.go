@@ -66,6 +66,7 @@ type Node struct {
 	reclaims    reclaims
 	suspension  suspension
 	ties        ties
+	jobs        jobs
 	quiescence  quiescence
 	survivors   survivors
 	releases    releases
@@ -106,6 +107,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.reclaims = reclaims{Node: n, sentIn: map[string]epoch.Generation{}}
 	n.suspension = suspension{Node: n, suspended: holdSet{}, waitingReleases: holdSet{}}
 	n.ties = ties{Node: n, byProcess: map[string]holdSet{}, byJob: map[ownership.Job]holdSet{}}
+	n.jobs = jobs{Node: n, runs: map[Binding]holdSet{}, all: map[jobKey]holdSet{}, detached: map[jobKey]holdSet{}}
 	n.quiescence = quiescence{Node: n, active: map[*hold]lease.SetVersion{}}
 	n.survivors = survivors{Node: n, byHold: map[*hold]*holdProcesses{}, reporting: map[string]bool{}}
 	n.releases = releases{Node: n}

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -22,6 +23,7 @@ type holds struct {
 	byKey      map[ownership.Key]*hold
 	byLease    map[string][]*hold // while the authority may count the lease
 	changed    []*hold            // in this step
+	jobChanged []*hold            // in this step; only the gate needs to know
 }
 
 func (n *holds) addHold(r *request, a Ask, t ownership.Term) *hold {
@@ -147,17 +149,25 @@ func (n *holds) reportChange(h *hold, from ownership.State) {
 // markChanged queues a hold for publishing, together with the first hold of its request.
 func (n *holds) markChanged(h *hold) { n.changed = append(n.changed, h, h.request.holds[0]) }
 
+// markJobChanged queues a hold for the gate, and tells its caller nothing.
+func (n *holds) markJobChanged(h *hold) { n.jobChanged = append(n.jobChanged, h) }
+
 // publishChanges hands the changes of a step to the gate and to the callers.
 func (n *holds) publishChanges() {
+	slices.SortFunc(n.changed, compareByAge)
+	n.changed = slices.Compact(n.changed)
+	for _, h := range n.changed {
+		n.work.Tell = append(n.work.Tell, n.buildNotice(h))
+	}
+	n.changed = append(n.changed, n.jobChanged...)
 	slices.SortFunc(n.changed, compareByAge)
 	for _, h := range slices.Compact(n.changed) {
 		if h.stage != gone {
 			n.work.Publish = append(n.work.Publish, h.gateEntry())
 		}
-		n.work.Tell = append(n.work.Tell, n.buildNotice(h))
 	}
 	clear(n.changed)
-	n.changed = n.changed[:0]
+	n.changed, n.jobChanged = n.changed[:0], nil
 }
 
 func (n *holds) buildNotice(h *hold) Notice {
@@ -209,6 +219,23 @@ type EndedTerm struct {
 	Detail    string           `json:"detail,omitempty"`
 	Cause     string           `json:"cause,omitempty"`
 	Successor *lease.Summary   `json:"successor,omitempty"`
+	Labels    device.Labels    `json:"labels,omitempty"`
+}
+
+func toEndedTerm(t ownership.Term) EndedTerm {
+	return EndedTerm{
+		Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
+		State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor, Labels: t.Grant.Labels,
+	}
+}
+
+func (t EndedTerm) toTerm(uid uint32) ownership.Term {
+	key, _ := ownership.ParseKey(t.Key) // it was written by Secret
+	return ownership.Term{
+		Key: key, Scope: t.Scope, Holder: t.Holder, UID: uid, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
+		State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor,
+		Grant: ownership.Grant{Labels: t.Labels},
+	}
 }
 
 func (EndedHold) change() {}
@@ -237,10 +264,7 @@ func (n *holds) toEndedHold(h *hold) EndedHold {
 		e.Lineage = r.Lineage
 	}
 	for _, t := range append([]ownership.Term{last.Term}, last.More...) {
-		e.Terms = append(e.Terms, EndedTerm{
-			Key: t.Key.Secret(), Scope: t.Scope, Holder: t.Holder, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
-			State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor,
-		})
+		e.Terms = append(e.Terms, toEndedTerm(t))
 	}
 	return e
 }
@@ -295,11 +319,7 @@ func isResultOfRelease(why ownership.Reason) bool {
 func (e *EndedHold) toNotice() Notice {
 	terms := make([]ownership.Term, len(e.Terms))
 	for i, t := range e.Terms {
-		key, _ := ownership.ParseKey(t.Key) // it was written by Secret
-		terms[i] = ownership.Term{
-			Key: key, Scope: t.Scope, Holder: t.Holder, UID: e.UID, Purpose: t.Purpose, Lease: t.Lease, Epoch: t.Epoch,
-			State: t.State, Reason: t.Reason, Detail: t.Detail, Cause: t.Cause, Successor: t.Successor,
-		}
+		terms[i] = t.toTerm(e.UID)
 	}
 	return Notice{Term: terms[0], More: terms[1:], Final: true, Sent: true}
 }

@@ -32,6 +32,7 @@ func (n *releases) startRelease(h *hold, shown ownership.State, why ownership.Re
 		h.setStage(silencing)
 	}
 	n.ties.reviewGraces(h.request)
+	n.jobs.onHoldEnding(h)
 	n.turns.onVerdict()
 	h.endReason = lease.CallerGone
 	if why == ownership.ReleasedByCaller {
@@ -63,6 +64,7 @@ func (n *releases) onDrained(h *hold) {
 // onWorkStopped continues the release of a hold once nothing of its caller acts any more.
 func (n *releases) onWorkStopped(h *hold) {
 	h.setStage(owing)
+	n.jobs.onHoldEnding(h)
 	n.results.storeSuccess(h)
 	n.accounts.countOwedEffects(h.lease) // the authority may wait for it already
 	other := n.sharing.findRemainingSharer(h)

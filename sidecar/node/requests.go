@@ -31,6 +31,7 @@ type request struct {
 	pausedFor    boottime.Instant // the period of uncertainty for which its caller has paused its work
 	waitCause    lease.Reason     // why the authority did not grant it, as it said last
 	tieState
+	jobState
 	attempt
 }
 
@@ -175,6 +176,7 @@ func (n *requests) handleStart(e Start) {
 		})
 	}
 	n.indexRequest(r)
+	n.jobs.addRequest(r)
 	n.turns.onRequestStarted(r)
 	n.work.Answer.Hold = e.Keys[0]
 	n.timers.set(r.holds[0], waitTimeout, n.fromNow(max(r.Wait, responseTimeout)))
@@ -198,6 +200,7 @@ func (n *requests) onHoldRemoved(h *hold) {
 	if !slices.ContainsFunc(r.holds, remains) {
 		delete(n.byKey, r.holds[0].term.Key)
 		n.ties.forgetRequest(r)
+		n.jobs.removeRequest(r)
 		n.timers.cancel(r.holds[0], callerTimeout, callerRecheck)
 	}
 }

@@ -47,6 +47,7 @@ func (n restart) restoreState() {
 	for i, h := range restoredHolds {
 		if h != nil {
 			n.uses.restoreUse(h, records[i], records)
+			n.jobs.restoreMembers(h.request, records[i])
 		}
 	}
 	n.useReports.restoreUses(n.stored.Uses)
@@ -65,9 +66,9 @@ func (n restart) restoreState() {
 // restoreNesting finds the holds around h. An earlier release has not stored them: h is then inside the
 // holds of its lease that have acquired it, or that have a whole of its lineage.
 func (n restart) restoreNesting(h *hold, c HoldRecord) {
-	for word := range strings.FieldsSeq(c.Enclosing) {
-		if key, err := ownership.ParseKey(word); err == nil && n.holds.byKey[key] != nil {
-			h.request.nestIn(n.holds.byKey[key])
+	for _, key := range parseKeys(c.Enclosing) {
+		if outer := n.holds.byKey[key]; outer != nil {
+			h.request.nestIn(outer)
 		}
 	}
 	if !c.Shares || c.Enclosing != "" {
@@ -129,6 +130,9 @@ func (n restart) restoreRequest(c HoldRecord) *request {
 		Manner: Manner{Lineage: c.Lineage, KeepFor: c.KeepFor, Ordinal: c.Ordinal, Origin: lease.Origin{Link: c.Link}},
 	}}
 	r.callerChain = strings.Fields(c.Callers)
+	if job := c.StoredJob; job != nil {
+		r.lostLeases, r.hasLeftJob = slices.Clone(job.Lost), job.HasLeft
+	}
 	if !n.isSameBoot() {
 		r.Binding.Until = 0
 	}

@@ -35,6 +35,7 @@ type testBed struct {
 	records       map[string]node.HoldRecord
 	sent          []node.Message
 	notices       map[ownership.Key]node.Notice
+	entries       map[ownership.Key]node.Entry // of the gate
 	leftEffects   []effect.Effect
 	supersedable  bool // what the authority says of its grants
 	unknown       int  // effects of each lease without an outcome
@@ -59,6 +60,7 @@ func setup(t testing.TB, options ...func(*node.Config)) *testBed {
 		version: lease.SetVersion{Generation: 1, Version: 1},
 		records: map[string]node.HoldRecord{},
 		notices: map[ownership.Key]node.Notice{},
+		entries: map[ownership.Key]node.Entry{},
 	}
 	for _, option := range options {
 		option(&b.cfg)
@@ -104,6 +106,9 @@ func (b *testBed) performWork(w *node.Work) {
 	b.leftEffects = append(b.leftEffects, w.Leave...)
 	b.hooks += len(w.Reset)
 	b.kills += len(w.Kill)
+	for _, e := range w.Publish {
+		b.entries[e.Term.Key] = e
+	}
 	for _, n := range w.Tell {
 		b.notices[n.Key] = n
 	}

@@ -116,10 +116,11 @@ var nestedCases = map[string][]nestedCase{
 // otherFields has the fields that a shared lease does not concern, or that another test shows.
 var otherFields = map[string]string{
 	"Parent": "TestFC33_OnlyProvenNestingSharesALease", "Callers": "the same", "Job": "the same", "Lineage": "the same",
-	"Priority": "TestFC33_NestedRequestsTakeTurns",
-	"Labels":   "it shares no lease: TestAnAcquiredDeviceKeepsItsLabelsThroughARestart",
-	"CheckFor": "it goes with the purpose reconcile, which shares no lease of a job",
-	"Holder":   "each hold has its own", "Binding": "the same", "CommandID": "the same", "Grace": "the same",
+	"Priority":   "TestFC33_NestedRequestsTakeTurns",
+	"ConfinedBy": "it shares no lease: TestJob_HasTheLeasesInsideAndAroundARun",
+	"Labels":     "it shares no lease: TestAnAcquiredDeviceKeepsItsLabelsThroughARestart",
+	"CheckFor":   "it goes with the purpose reconcile, which shares no lease of a job",
+	"Holder":     "each hold has its own", "Binding": "the same", "CommandID": "the same", "Grace": "the same",
 	"Claims": "only the authority makes offers", "Waited": "only the queues of the authority replace requests",
 	"FormerRequest": "it names a position in the queues of the authority",
 	"Origin":        "it describes a lease to operators, and decides nothing", "Trace": "it decides nothing",

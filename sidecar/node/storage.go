@@ -138,6 +138,8 @@ type HoldRecord struct {
 
 	WaitingRelease *Ending `json:"waiting_release,omitempty"` // it waits for the verdict on the suspended hold
 
+	StoredJob *StoredJob `json:"job_leases,omitempty"` // nil: it is alone in its job, or is of an earlier release
+
 	Processes *StoredProcesses `json:"processes,omitempty"` // nil: it has none, or is of an earlier release
 }
 
@@ -334,6 +336,7 @@ func (h *hold) toRecord() HoldRecord {
 		Options:         h.options,
 		SharerSucceeded: h.sharerSucceeded,
 		Job:             r.Job,
+		StoredJob:       r.toStoredJob(),
 		Grace:           r.Grace,
 		WaitingRelease:  h.waitingRelease,
 		Callers:         strings.Join(r.callerChain, " "),

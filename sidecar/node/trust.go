@@ -188,6 +188,8 @@ type Entry struct {
 
 	Pausable bool // it can be suspended: its caller pauses its work, or has asked for the grace
 	Restored bool // its lease is from the previous process
+
+	Job *JobLeases // nil: its calls belong to no other lease
 }
 
 // Under returns the term of the hold under the trust of its session.

@@ -41,6 +41,7 @@ func (p *process) forwardCall(j *Job, key ownership.Key) {
 		j.actor.After(retryAfter, j.pauseAfterCall)
 		return
 	}
+	p.checkJobFence(j, key)
 	t := permit.Term()
 	c := &call{process: p, job: j, permit: permit, grant: p.judge.Grant(t.Lease, t.Epoch), id: p.dice.ULID(p.clocks.Now())}
 	p.calls = append(p.calls, c)

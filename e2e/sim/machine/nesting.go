@@ -20,6 +20,8 @@ type family struct {
 	id          ownership.Job // that it asks for; empty: a run outside any job
 	ancestors   []*Job        // that have started it, the nearest first
 	descendants []*Job
+
+	hasPresentedKey bool // of a hold of its parent that had not ended
 }
 
 func (j *Job) isAcquire() bool { return j.plan.Acquire > 0 }

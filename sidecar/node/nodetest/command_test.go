@@ -30,6 +30,7 @@ func unsentFields() map[string]string {
 		".Left.Stream.":                "only the journal reads it",
 		".Left.Incomplete.":            "only the journal reads it",
 		".Left.Repeats.":               "only the journal reads it",
+		".Left.CopyOf.":                "only the journal reads it",
 
 		".Answer.Session.":       "only a registration has one, and that has its own message",
 		".Answer.Reservation.":   "only operators read it",

@@ -1,0 +1,70 @@
+package gate
+
+import (
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// ListJobHolds returns the holds to which a call of one hold belongs: those of its job for which mayUse is true.
+// The named one is the first, if it is among them and still held. The refusal is for such a lease that the job has
+// lost. A call has to pass Admit for each of the holds.
+func (g *Gate) ListJobHolds(key ownership.Key, mayUse func(ownership.Term) bool) ([]ownership.Term, *Refusal) {
+	var holds []ownership.Term
+	addIfHeld := func(t ownership.Term) {
+		if isHeldOrLost(t.State) && mayUse(t) {
+			holds = append(holds, t)
+		}
+	}
+	addIfHeld(g.Term(key))
+	job := g.findJob(key)
+	if job == nil {
+		return holds, nil
+	}
+	for _, other := range job.Held {
+		if other != key {
+			addIfHeld(g.Term(other))
+		}
+	}
+	for _, lost := range job.Lost {
+		if mayUse(lost) {
+			return holds, lostInJobRefusal(&lost, key)
+		}
+	}
+	return holds, nil
+}
+
+// AdmitRunning admits a call that has begun under another lease of the job. It passes while CheckRunning does, as if
+// it had begun at the grant. Call Done on the Permit.
+func (g *Gate) AdmitRunning(key ownership.Key) (Permit, *Refusal) {
+	return g.admit(key, func(p Permit) *Refusal {
+		if t := p.Term(); t.State == ownership.Owned || t.State == ownership.Uncertain {
+			return p.CheckRunning()
+		}
+		return p.Check()
+	}, false)
+}
+
+// SharesJob reports whether the calls of a hold can belong to other leases too. It allocates nothing.
+func (g *Gate) SharesJob(key ownership.Key) bool { return g.findJob(key) != nil }
+
+func (g *Gate) findJob(key ownership.Key) *node.JobLeases {
+	if h := g.findHold(key); h != nil {
+		if e := h.entry.Load(); e != nil {
+			return e.Job
+		}
+	}
+	return nil
+}
+
+// isHeldOrLost is false for a hold whose grant or release is published a moment after or before its job.
+func isHeldOrLost(s ownership.State) bool {
+	return s == ownership.Owned || s == ownership.Uncertain || s == ownership.Lost
+}
+
+func lostInJobRefusal(lost *ownership.Term, named ownership.Key) *Refusal {
+	r := lostRefusal(lost)
+	if lost.Key != named {
+		r.Detail += ". That scope belongs to this job, and may use the provider. Acquire it again, or end the job"
+	}
+	return r
+}

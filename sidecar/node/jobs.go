@@ -1,0 +1,309 @@
+package node
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// JobLeases are the leases that a call of one hold belongs to, if they may use its provider (DESIGN 4.10). They
+// are immutable.
+type JobLeases struct {
+	Held []ownership.Key  // the holds of its own request first, then the others by age
+	Lost []ownership.Term // have ended, and a part of the job may not know that
+}
+
+// StoredJob is what a request knows of its job, as it survives a restart.
+type StoredJob struct {
+	Members string      `json:"members,omitempty"` // secret: the keys of their holds, between spaces
+	Lost    []EndedTerm `json:"lost,omitempty"`
+	HasLeft bool        `json:"has_left,omitempty"`
+}
+
+// jobs knows which requests fence each other's calls: one that lies inside another, and a detached one with
+// all others of its job. Requests that only run side by side do not.
+//
+// This needs more proof than a tie for the grace, because a wrong member would cut calls and block scopes.
+type jobs struct {
+	*Node
+	// These have first holds.
+	runs     map[Binding]holdSet // of supervised commands, by the process that supervises
+	all      map[jobKey]holdSet
+	detached map[jobKey]holdSet
+}
+
+// jobKey is the outermost job of a request.
+type jobKey struct {
+	uid  uint32
+	root ownership.Job
+}
+
+// jobState is what jobs knows of one request.
+type jobState struct {
+	members     holdSet     // the first holds of the other requests
+	lostLeases  []EndedTerm // of itself and of those
+	jobLeases   *JobLeases  // as the gate has them; nil: it has only one
+	runsAs      Binding     // its key in jobs.runs
+	wasRun      bool        // it has supervised a command
+	hasTimedOut bool        // its caller has not come back after a restart
+	hasLeftJob  bool        // its command has ended, and it stays held only for debugging
+}
+
+func (r *request) jobKey() jobKey { return jobKey{r.UID, r.Job.Root()} }
+
+// listJob returns r and the other members of its job, the oldest first.
+func (r *request) listJob() []*request {
+	all := []*request{r}
+	for _, first := range r.members.oldestFirst() {
+		all = append(all, first.request)
+	}
+	return all
+}
+
+// addRequest makes a new request a member of the job in which its caller works.
+func (n *jobs) addRequest(r *request) {
+	n.joinHolds(r, r.enclosing)
+	if run := n.holds.byKey[r.ConfinedBy]; run != nil {
+		n.joinRequest(r, run.request)
+		n.joinHolds(r, run.request.enclosing)
+	}
+	for i := 1; i < len(r.Callers); i++ {
+		for run := range n.runs[r.Callers[i]] {
+			if !run.request.Binding.Spares(r.Callers[i-1].ProcessID()) {
+				n.joinRequest(r, run.request)
+			}
+		}
+	}
+	n.joinByJobID(r)
+}
+
+// onBindingChanged follows a request that has begun to supervise a command, or that was detached.
+func (n *jobs) onBindingChanged(r *request) {
+	if r.wasRun && r.isDetached() {
+		n.removeRequest(r)
+		r.hasLeftJob = true
+		n.publishLeases(r)
+		return
+	}
+	n.joinByJobID(r)
+	n.onHoldsOpened(r)
+}
+
+func (n *jobs) indexRequest(r *request) {
+	r.wasRun = r.wasRun || r.Binding.Supervised
+	if r.Binding.Supervised && r.Binding.PID != 0 {
+		removeFromSet(n.runs, r.runsAs, r.holds[0])
+		r.runsAs = r.process()
+		addToSet(n.runs, r.runsAs, r.holds[0])
+	}
+	if r.Job == "" || r.hasLeftJob {
+		return
+	}
+	addToSet(n.all, r.jobKey(), r.holds[0])
+	if r.isDetached() {
+		addToSet(n.detached, r.jobKey(), r.holds[0])
+	}
+}
+
+// joinByJobID joins the detached holds of a job to its other requests. They have no process, and a step
+// presents the key of only one of them.
+func (n *jobs) joinByJobID(r *request) {
+	n.indexRequest(r)
+	if r.hasLeftJob {
+		return
+	}
+	candidates := n.detached[r.jobKey()]
+	if r.isDetached() {
+		candidates = n.all[r.jobKey()]
+	}
+	for _, first := range candidates.oldestFirst() {
+		if !r.isOfAnotherJob(first.request) {
+			n.joinRequest(r, first.request)
+		}
+	}
+}
+
+func (n *jobs) joinHolds(r *request, keys []ownership.Key) {
+	for _, key := range keys {
+		if h := n.holds.byKey[key]; h != nil {
+			n.joinRequest(r, h.request)
+		}
+	}
+}
+
+func (n *jobs) joinRequest(r, other *request) {
+	if r == other || r.hasLeftJob || other.hasLeftJob {
+		return
+	}
+	r.addMember(other)
+	other.addMember(r)
+}
+
+func (r *request) addMember(other *request) {
+	if r.members == nil {
+		r.members = holdSet{}
+	}
+	r.members[other.holds[0]] = true
+}
+
+// removeRequest leaves the lost leases of r with the other members.
+func (n *jobs) removeRequest(r *request) {
+	removeFromSet(n.runs, r.runsAs, r.holds[0])
+	removeFromSet(n.all, r.jobKey(), r.holds[0])
+	removeFromSet(n.detached, r.jobKey(), r.holds[0])
+	for _, first := range r.members.oldestFirst() {
+		delete(first.request.members, r.holds[0])
+		n.publishLeases(first.request)
+	}
+	r.members = nil
+}
+
+// onHoldsOpened adds the holds of r to the calls of its job.
+func (n *jobs) onHoldsOpened(r *request) {
+	for _, member := range r.listJob() {
+		n.publishLeases(member)
+	}
+}
+
+// onHoldEnding follows each step of the end of a hold.
+func (n *jobs) onHoldEnding(h *hold) {
+	isAlone := len(h.request.members) == 0 && len(h.request.holds) == 1
+	if isAlone || !h.wasOwned() {
+		return
+	}
+	for _, member := range h.request.listJob() {
+		if h.mayStillBeUsed() {
+			n.addLostLease(member, h)
+		} else {
+			n.removeLostLeases(member, func(lost EndedTerm) bool { return lost.Key == h.term.Key.Secret() })
+		}
+		n.publishLeases(member)
+	}
+}
+
+// mayStillBeUsed reports whether a part of the job may go on as if it had a hold that has ended.
+func (h *hold) mayStillBeUsed() bool {
+	b := h.request.Binding
+	switch {
+	case h.term.Reason == ownership.ReleasedByCaller:
+		return false
+	case b.Supervised:
+		return h.stage <= silencing
+	case h.wasReleased:
+		return false
+	case b.Detach > 0:
+		return true
+	case b.Stream: // its caller may be paused, unless it has closed the stream of a valid hold by itself
+		return h.term.Reason != ownership.CallerGone || h.request.hasTimedOut
+	}
+	return !h.callerLeft
+}
+
+// onReleasedByCaller ends each loss of the scope, because the job has said that it is done with it. A step
+// that only shares the lease of another hold cannot say that.
+func (n *jobs) onReleasedByCaller(h *hold) {
+	h.wasReleased = true
+	isStep := h.shared && !h.request.isDetached()
+	if isStep || !h.wasOwned() {
+		return
+	}
+	for _, member := range h.request.listJob() {
+		n.removeLostLeases(member, func(lost EndedTerm) bool { return lost.Scope == h.term.Scope })
+		n.publishLeases(member)
+	}
+}
+
+func (n *jobs) addLostLease(r *request, h *hold) {
+	if !slices.ContainsFunc(r.lostLeases, func(lost EndedTerm) bool { return lost.Key == h.term.Key.Secret() }) {
+		r.lostLeases = append(r.lostLeases, toEndedTerm(h.term))
+		n.storeRequest(r)
+	}
+}
+
+func (n *jobs) removeLostLeases(r *request, selects func(EndedTerm) bool) {
+	if slices.ContainsFunc(r.lostLeases, selects) {
+		r.lostLeases = slices.DeleteFunc(r.lostLeases, selects)
+		n.storeRequest(r)
+	}
+}
+
+func (n *jobs) storeRequest(r *request) {
+	for _, h := range r.holds {
+		if h.stage.isHeld() {
+			n.records.putHold(h)
+		}
+	}
+}
+
+// publishLeases tells the gate what the calls of r belong to now.
+func (n *jobs) publishLeases(r *request) {
+	leases := r.listJobLeases()
+	if leases == nil && r.jobLeases == nil {
+		return
+	}
+	r.jobLeases = leases
+	for _, h := range r.holds {
+		if h.stage != gone {
+			n.holds.markJobChanged(h)
+		}
+	}
+}
+
+// listJobLeases leaves out a lost lease while the job has its scope by another hold.
+func (r *request) listJobLeases() *JobLeases {
+	if len(r.members) == 0 && len(r.holds) == 1 && len(r.lostLeases) == 0 {
+		return nil
+	}
+	leases := &JobLeases{}
+	var heldScopes []scope.Scope
+	for _, member := range r.listJob() {
+		for _, h := range member.holds {
+			if h.stage.isHeld() {
+				leases.Held = append(leases.Held, h.term.Key)
+				heldScopes = append(heldScopes, h.term.Scope)
+			}
+		}
+	}
+	for _, lost := range r.lostLeases {
+		if !slices.Contains(heldScopes, lost.Scope) {
+			leases.Lost = append(leases.Lost, lost.toTerm(r.UID))
+		}
+	}
+	return leases
+}
+
+// toStoredJob returns nil if there is nothing to store.
+func (r *request) toStoredJob() *StoredJob {
+	if len(r.members) == 0 && len(r.lostLeases) == 0 && !r.hasLeftJob {
+		return nil
+	}
+	var keys []string
+	for _, first := range r.members.oldestFirst() {
+		for _, h := range first.request.holds {
+			keys = append(keys, h.term.Key.Secret())
+		}
+	}
+	return &StoredJob{Members: strings.Join(keys, " "), Lost: slices.Clone(r.lostLeases), HasLeft: r.hasLeftJob}
+}
+
+// restoreMembers needs all holds to be restored. An earlier release has stored only the holds around r.
+func (n *jobs) restoreMembers(r *request, c HoldRecord) {
+	n.joinHolds(r, parseKeys(c.Enclosing))
+	if c.StoredJob != nil {
+		n.joinHolds(r, parseKeys(c.StoredJob.Members))
+	}
+	n.joinByJobID(r)
+	n.onHoldsOpened(r)
+}
+
+// parseKeys reads keys between spaces. It skips other words.
+func parseKeys(text string) (keys []ownership.Key) {
+	for word := range strings.FieldsSeq(text) {
+		if key, err := ownership.ParseKey(word); err == nil {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}

@@ -1,0 +1,169 @@
+package node_test
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// describeJob names the scopes to which the gate counts a call of a hold.
+func (b *testBed) describeJob(key ownership.Key) (names []string) {
+	job := b.entries[key].Job
+	if job == nil {
+		return []string{b.entries[key].Term.Scope.Name()}
+	}
+	for _, held := range job.Held {
+		names = append(names, b.entries[held].Term.Scope.Name())
+	}
+	for _, lost := range job.Lost {
+		names = append(names, "lost "+lost.Scope.Name())
+	}
+	return names
+}
+
+// loseLease lets an operator end one lease, while the others stay.
+func (b *testBed) loseLease(l lease.Lease, others ...lease.Lease) {
+	b.version.Version++
+	b.applyEvent(node.Nudged{Version: b.version})
+	l.State, l.EndReason = lease.Draining, lease.ForceReleased
+	b.deliverSet(append(others, l)...)
+	b.finishRelease()
+}
+
+func (b *testBed) finishRelease() {
+	if b.hasPending(isRelease) {
+		b.applyEvent(b.newReply(b.takeMessage(isRelease), lease.Done, &lease.Lease{}))
+	}
+}
+
+func TestJob_HasTheLeasesInsideAndAroundARun(t *testing.T) {
+	t.Parallel()
+	withKey := func(run ownership.Key) optionList { return optionList{withParent(run)} }
+	confinedBy := func(run ownership.Key) optionList {
+		return optionList{func(r *node.Request) { r.ConfinedBy, r.UID = run, 7 }}
+	}
+	with := func(options ...requestOption) func(ownership.Key) optionList {
+		return func(ownership.Key) optionList { return options }
+	}
+	for name, c := range map[string]struct {
+		other    func(run ownership.Key) optionList
+		isMember bool
+	}{
+		"with its key":               {withKey, true},
+		"confined by it":             {confinedBy, true},
+		"started by it":              {with(calledBy(12, 11, 10, 5, 1)), true},
+		"an acquire of its job":      {with(withDetach, withJob("ci/a")), true},
+		"an acquire of another job":  {with(withDetach, withJob("ci/b")), false},
+		"an acquire of another user": {with(withDetach, withJob("ci/a"), func(r *node.Request) { r.UID = 7 }), false},
+		"a program beside it":        {with(withJob("ci/a"), calledBy(12, 5, 1)), false},
+	} {
+		for _, restarts := range []bool{false, true} {
+			b := setup(t)
+			run, own := b.acquireForCommand(withJob("ci/a"))
+			other, its := b.acquireWith(append(c.other(run), withScope("db"))...)
+			if restarts {
+				b.restartWith(own, its)
+			}
+			ofRun, ofOther := []string{"prod"}, []string{"db"}
+			if c.isMember {
+				ofRun, ofOther = []string{"prod", "db"}, []string{"db", "prod"}
+			}
+			require.Equal(t, ofRun, b.describeJob(run), "%s, restart: %t", name, restarts)
+			require.Equal(t, ofOther, b.describeJob(other), "%s, restart: %t", name, restarts)
+			b.releaseHold(other)
+			require.Nil(t, b.entries[run].Job, name)
+			b.releaseHold(run)
+			require.Zero(t, b.node.RememberedOfSharing(), name)
+		}
+	}
+}
+
+func TestJob_KeepsRunsApartThatWorkSideBySide(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, own := b.acquireForCommand()
+	eu, first := b.acquireWith(withScope("eu"), withParent(run))
+	us, second := b.acquireWith(withScope("us"), withParent(run))
+	require.Equal(t, []string{"prod", "eu", "us"}, b.describeJob(run))
+	require.Equal(t, []string{"us", "prod"}, b.describeJob(us))
+	b.loseLease(second, own, first)
+	require.Equal(t, []string{"eu", "prod"}, b.describeJob(eu))
+}
+
+func TestJob_IgnoresAProgramThatHasOnlyStartedTheCaller(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.acquireWith(withScope("agent"), calledBy(5, 1))
+	run, _ := b.acquireForCommand()
+	require.Equal(t, []string{"prod"}, b.describeJob(run))
+}
+
+func TestJob_RemembersALossUntilItHasReleasedThatScope(t *testing.T) {
+	t.Parallel()
+	for name, end := range map[string]func(b *testBed, inner ownership.Key, own, its lease.Lease){
+		"a force release": func(b *testBed, _ ownership.Key, own, its lease.Lease) { b.loseLease(its, own) },
+		"the end of its time": func(b *testBed, inner ownership.Key, _, _ lease.Lease) {
+			b.applyEvent(node.Attach{Hold: inner, Binding: node.Binding{Detach: time.Millisecond}})
+			b.advanceClock(time.Millisecond)
+			b.finishRelease()
+		},
+	} {
+		b := setup(t)
+		run, own := b.acquireForCommand()
+		inner, its := b.acquireWith(withScope("db"), withDetach, withParent(run))
+		end(b, inner, own, its)
+		require.Equal(t, []string{"prod", "lost db"}, b.describeJob(run), name)
+		b.restartWith(own)
+		require.Equal(t, []string{"prod", "lost db"}, b.describeJob(run), "%s, and a restart", name)
+		again, _ := b.acquireWith(withScope("db"), withDetach, withParent(run))
+		require.Equal(t, []string{"prod", "db"}, b.describeJob(run), name)
+		b.releaseHold(again)
+		require.Equal(t, []string{"prod"}, b.describeJob(run), name)
+	}
+}
+
+func TestJob_RemembersTheLossOfAProgramThatMayBePaused(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, own := b.acquireForCommand()
+	inner, its := b.acquireWith(withScope("db"), withParent(run))
+	b.loseLease(its, own)
+	b.applyEvent(node.Abandon{Hold: inner}) // the sidecar has ended its stream
+	require.Equal(t, []string{"prod", "lost db"}, b.describeJob(run))
+}
+
+func TestJob_ForgetsAProgramThatHasExited(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, _ := b.acquireForCommand()
+	inner, _ := b.acquireWith(withScope("db"), withParent(run))
+	b.applyEvent(node.Abandon{Hold: inner})
+	require.Equal(t, []string{"prod"}, b.describeJob(run))
+}
+
+func TestJob_ForgetsTheLossOfARunWhenItsCommandHasEnded(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, own := b.acquireForCommand()
+	inner, its := b.acquireWith(withScope("db"), withParent(run), calledBy(20))
+	b.attachCommand(inner, 20)
+	b.loseLease(its, own)
+	require.Equal(t, []string{"prod", "lost db"}, b.describeJob(run))
+	b.applyEvent(node.Silent{Hold: inner})
+	require.Equal(t, []string{"prod"}, b.describeJob(run))
+}
+
+func TestJob_LosesARunThatIsKeptAfterAFailure(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	kept, its := b.acquireForCommand(withScope("board"), withJob("ci/a"))
+	b.applyEvent(node.Attach{Hold: kept, Binding: node.Binding{Detach: time.Hour}})
+	b.restartWith(its)
+	next, _ := b.acquireForCommand(withJob("ci/a"))
+	require.Equal(t, []string{"prod"}, b.describeJob(next))
+}
