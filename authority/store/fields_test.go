@@ -236,7 +236,7 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 }
 
 var journalOnly = withReason("only the journal of its sidecar decides by it",
-	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete")
+	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf")
 
 func (b bench) waiters() storedRecord[waitqueue.Waiter] {
 	batch := func(w waitqueue.Waiter) store.Batch { return store.Batch{Scopes: w.Scopes(), Waiters: []string{w.ID}} }

@@ -63,6 +63,9 @@ type Effect struct {
 	// Incomplete marks an open upload of which a part leaves nothing. Its last byte is sent only after the mark
 	// was removed on disk, so it has failed if the sidecar ends first.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// CopyOf is the effect of the same call under another lease of the job. What a retry or a probe finds out
+	// about that one settles this one too.
+	CopyOf string `json:"copy_of,omitempty"`
 	// UnknownCause counts only while State is Unknown. It is set from the start of each attempt, because a
 	// restart can end the effect at any time. Empty: not recorded, as by releases before 0.5.
 	UnknownCause UnknownCause `json:"unknown_cause,omitempty"`

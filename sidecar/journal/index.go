@@ -9,8 +9,9 @@ import (
 // with it. The journal's mutex guards it.
 type index struct {
 	live      map[string]*record
-	byKey     map[callKey]string           // the latest live effect with a caller's key
-	unsettled map[string]*unsettledEffects // by lease
+	byKey     map[callKey]string             // the latest live effect with a caller's key
+	unsettled map[string]*unsettledEffects   // by lease
+	copies    map[string]map[string]struct{} // the unsettled copies of each effect
 	waiters   map[string][]chan struct{}
 	unacked   map[string]struct{} // effects whose state the authority has not acknowledged
 	reported  map[string]struct{} // effects that were reported to it while they were not settled
@@ -45,7 +46,7 @@ type callKey struct{ scope, provider, key string }
 func newIndex() index {
 	return index{
 		live: map[string]*record{}, byKey: map[callKey]string{}, unsettled: map[string]*unsettledEffects{},
-		waiters: map[string][]chan struct{}{}, unacked: map[string]struct{}{}, reported: map[string]struct{}{},
+		copies: map[string]map[string]struct{}{}, waiters: map[string][]chan struct{}{}, unacked: map[string]struct{}{}, reported: map[string]struct{}{},
 	}
 }
 
@@ -90,9 +91,26 @@ func (x *index) put(e effect.Effect) *record {
 	} else {
 		u.ids[e.ID] = struct{}{}
 	}
+	x.indexCopy(e)
 	x.markForReport(e)
 	x.wakeIfSettled(e.Lease, u)
 	return r
+}
+
+func (x *index) indexCopy(e effect.Effect) {
+	if e.CopyOf == "" {
+		return
+	}
+	if x.copies[e.CopyOf] == nil {
+		x.copies[e.CopyOf] = map[string]struct{}{}
+	}
+	x.copies[e.CopyOf][e.ID] = struct{}{}
+	if isSettled(e.State) {
+		delete(x.copies[e.CopyOf], e.ID)
+	}
+	if len(x.copies[e.CopyOf]) == 0 {
+		delete(x.copies, e.CopyOf)
+	}
 }
 
 // evictIfDone removes a settled effect from memory once it is in the store and needs no report.

@@ -165,6 +165,9 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 		e.UnknownCause = effect.CauseNoResponse
 	}
 	_ = j.enqueueLocked(&write{effect: e}) // after a failed commit the effect is Unknown at the next start
+	if e.State == effect.Succeeded && e.Repeats > 0 {
+		j.reconcileCopiesLocked(e.ID, effect.Succeeded, "a retry of the call has succeeded as effect "+e.ID)
+	}
 	return e.State, e.Reason
 }
 

@@ -77,13 +77,21 @@ func (j *Journal) Reconcile(id string, outcome effect.State, seen string) {
 	}
 }
 
-// Prove is Reconcile with an observation of the latest attempt of e. If there was another attempt
-// since, it changes nothing.
+// Prove is Reconcile with an observation of the latest attempt of e, and settles its copies too. If there was
+// another attempt since, it changes nothing.
 func (j *Journal) Prove(e effect.Effect, outcome effect.State, seen string) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	if now, ok := j.index.get(e.ID); ok && now.Repeats == e.Repeats {
 		j.reconcileLocked(now, outcome, seen)
+		j.reconcileCopiesLocked(e.ID, outcome, seen)
+	}
+}
+
+func (j *Journal) reconcileCopiesLocked(id string, outcome effect.State, seen string) {
+	for _, copyID := range sortedKeys(j.index.copies[id]) {
+		e, _ := j.index.get(copyID)
+		j.reconcileLocked(e, outcome, seen)
 	}
 }
 

@@ -26,7 +26,6 @@ type DeadlineGuard struct {
 // GuardedConn is one connection under a DeadlineGuard.
 type GuardedConn struct {
 	clock   clock.Clock
-	permit  gate.Permit
 	stop    func()                       // cancels the cut
 	written atomic.Pointer[syscall.Conn] // nil until the whole request is written
 	wasCut  atomic.Bool
@@ -36,25 +35,30 @@ type GuardedConn struct {
 	stopPolling func() // ends the polls of UnwatchWhenAcked; or nil
 }
 
-// Guard calls cut when the hold of permit is lost or reaches its hard deadline, whichever comes
+// Guard calls cut when a lease of permit is lost or reaches its hard deadline, whichever comes
 // first. A request that has left in full may keep its response. Guard arms the watchdog before anything is
 // written.
-func (l DeadlineGuard) Guard(permit gate.Permit, cut func()) *GuardedConn {
-	t := &GuardedConn{clock: l.Clock, permit: permit}
-	t.unwatch = l.Watchdog.Watch(permit.Key(), func() boottime.Instant { return permit.Term().Deadline })
-	t.stop = CutWithHold(l.Gate, l.Clock, permit, t.KeepsResponse, func() {
+func (l DeadlineGuard) Guard(permit *Permit, cut func()) *GuardedConn {
+	t := &GuardedConn{clock: l.Clock}
+	t.unwatch = permit.WatchLeases(func(lease gate.Permit) func() {
+		return l.Watchdog.Watch(lease.Key(), func() boottime.Instant { return lease.Term().Deadline })
+	})
+	cutOnce := sync.OnceFunc(func() {
 		t.wasCut.Store(true)
 		cut()
 		t.disarmWatchdog()
 	})
+	t.stop = permit.WatchLeases(func(lease gate.Permit) func() {
+		return CutWithHold(l.Gate, l.Clock, lease, func() bool { return t.KeepsResponse(lease) }, cutOnce)
+	})
 	return t
 }
 
-// KeepsResponse reports whether the connection outlasts a suspension of its hold. Nothing more can leave then:
+// KeepsResponse reports whether the connection outlasts the suspension of a lease. Nothing more can leave then:
 // the provider has acknowledged the whole request.
-func (t *GuardedConn) KeepsResponse() bool {
+func (t *GuardedConn) KeepsResponse(lease gate.Permit) bool {
 	c := t.written.Load()
-	return c != nil && t.permit.KeepsResponse() && !HasUnackedBytes(*c)
+	return c != nil && lease.KeepsResponse() && !HasUnackedBytes(*c)
 }
 
 // WasCut reports whether the guard has ended the connection. Its hold may have resumed since.

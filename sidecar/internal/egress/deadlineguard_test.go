@@ -31,9 +31,11 @@ func TestKeepsResponse_OnlyWhenTheProviderHasAcknowledgedTheRequest(t *testing.T
 	term := g.Term(key)
 	term.GraceUntil, term.OnUncleanEnd = term.Deadline.Add(time.Hour), lease.ReconcileAfter
 	g.Publish(node.Entry{Term: term})
-	guarded := egress.DeadlineGuard{Gate: g, Clock: clock.System()}.Guard(admit(t, g, key), func() {})
+	permit := admit(t, g, key)
+	guarded := egress.DeadlineGuard{Gate: g, Clock: clock.System()}.Guard(permit, func() {})
 	defer guarded.Release()
-	require.False(t, guarded.KeepsResponse(), "the request is not written yet")
+	keepsResponse := func() bool { return guarded.KeepsResponse(permit.Leases()[0]) }
+	require.False(t, keepsResponse(), "the request is not written yet")
 
 	require.NoError(t, provider.(*net.TCPConn).SetReadBuffer(64<<10))
 	var written int64
@@ -44,9 +46,9 @@ func TestKeepsResponse_OnlyWhenTheProviderHasAcknowledgedTheRequest(t *testing.T
 		written += int64(n)
 	}
 	guarded.UnwatchWhenAcked(conn)
-	require.False(t, guarded.KeepsResponse(), "the kernel still has a part of the request")
+	require.False(t, keepsResponse(), "the kernel still has a part of the request")
 
 	_, err = io.CopyN(io.Discard, provider, written)
 	require.NoError(t, err)
-	require.Eventually(t, guarded.KeepsResponse, time.Minute, 10*time.Millisecond)
+	require.Eventually(t, keepsResponse, time.Minute, 10*time.Millisecond)
 }

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/sidecar/gate"
 )
 
 // Duplex is a connection whose directions can be closed separately.
@@ -18,7 +17,7 @@ type Duplex interface {
 	CloseWrite() error
 }
 
-// CopyDuplex copies bytes in both directions while the hold of permit lasts, and blocks until both
+// CopyDuplex copies bytes in both directions while the leases of permit last, and blocks until both
 // halves have ended. It returns nil if they ended cleanly, and ErrClosedWithoutResponse if the provider
 // closed the connection without a response to the last data. cut must end both sides and ctx at
 // once. A caller that disconnects ends only its own half, because the outcome is decided by the
@@ -27,7 +26,7 @@ type Duplex interface {
 //
 // If the provider's half ends last, its EOF tells the outcome. CopyDuplex does not pass that on:
 // record the outcome, and then call CloseWrite of caller.
-func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, permit gate.Permit, cut func()) (written int64, err error) {
+func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, permit *Permit, cut func()) (written int64, err error) {
 	answered := make(chan error, 1)
 	tracked := newProviderConn(ctx, c, caller, provider)
 	go func() {
@@ -86,11 +85,14 @@ func HangUp(ctx context.Context, c clock.Clock, caller interface{ CloseRead() er
 // permitWriter writes to a provider while the hold lasts.
 type permitWriter struct {
 	to      Duplex
-	permit  gate.Permit
+	permit  *Permit
 	written int64
 }
 
 func (p *permitWriter) Write(b []byte) (int, error) {
+	if refused := p.permit.PrepareWrite(); refused != nil {
+		return 0, refused
+	}
 	if refused := p.permit.CheckRunning(); refused != nil {
 		return 0, refused
 	}

@@ -3,6 +3,7 @@ package egress
 import (
 	"cmp"
 	"context"
+	"slices"
 
 	"go.uber.org/zap"
 	"go.uber.org/zap/zapcore"
@@ -34,16 +35,24 @@ type Effects struct {
 // and the response.
 type RunningEffect struct {
 	Effect effect.Effect
-	Permit gate.Permit
+	Permit *Permit
 	First  *effect.Effect // not nil: Effect only fetches the provider's response to this one, which has succeeded
 
 	Summarized bool // End has left it unknown, and the journal lists it only in a summary
 
 	isUnanswered bool // see MarkUnanswered
 
+	records []record // one for each lease of Permit, whose mutex changing guards them
+
 	effects Effects
 	free    func() // its key
 	span    tracing.Span
+}
+
+// record is the effect of a call under one of its leases.
+type record struct {
+	lease  gate.Permit
+	effect effect.Effect
 }
 
 // Refuse records an effect that does not begin: in the log, in the metrics and, if its hold is
@@ -67,10 +76,10 @@ func (x Effects) recordRefusal(span tracing.Span, e effect.Effect, why *gate.Ref
 	}
 }
 
-// Begin makes the intent durable. It takes ownership of permit, and releases it unless it returns a
+// Begin makes the intent durable under each lease. It takes ownership of permit, and releases it unless it returns a
 // RunningEffect. prior is an earlier effect with the same key, whose outcome is the response. A
 // refusal is recorded already. If e has an id, the journal must not have it.
-func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life *RunningEffect, prior *effect.Effect, refused *gate.Refusal) {
+func (x Effects) Begin(permit *Permit, e effect.Effect, r RetryPolicy) (life *RunningEffect, prior *effect.Effect, refused *gate.Refusal) {
 	t := permit.Term()
 	ctx, span := x.startFenceSpan(t)
 	id := e.ID
@@ -91,7 +100,10 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 		return nil, prior, refused
 	}
 	e.UnknownCause = cmp.Or(e.UnknownCause, effect.CauseOther)
-	if refused = x.Intents.Begin(ctx, e, permit); refused != nil {
+	life = &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}
+	leases := permit.Leases()
+	records := append([]record{{leases[0], e}}, life.copyEffect(leases[1:])...)
+	if refused = x.Intents.beginAll(ctx, records, permit.Check); refused != nil {
 		free()
 		permit.Done()
 		refused.Effect = e.ID
@@ -99,15 +111,72 @@ func (x Effects) Begin(permit gate.Permit, e effect.Effect, r RetryPolicy) (life
 		return nil, nil, refused
 	}
 	x.Metrics.Running.Inc()
-	if !e.IsKilledCommand() { // that effect only records the end of the job
-		permit.AddSentWrites(1)
-	}
-	return &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}, nil, nil
+	life.addRecords(records)
+	permit.effect = life
+	return life, nil, nil
 }
 
-// MarkUnsent takes the effect out of the sent writes of its lease, because none of its bytes has left.
+// copyEffect returns the effect for further leases. The caller's key belongs to the scope of the first one.
+func (l *RunningEffect) copyEffect(leases []gate.Permit) []record {
+	records := make([]record, len(leases))
+	for i, lease := range leases {
+		e := l.effects.withHoldAndID(lease.Term(), l.Effect)
+		e.Key, e.Repeats = "", 0
+		if !e.Stream { // a stream can end under one lease, and go on under another
+			e.CopyOf = l.Effect.ID
+		}
+		records[i] = record{lease, e}
+	}
+	return records
+}
+
+// beginUnderLocked makes the intent of a running call durable under further leases.
+func (l *RunningEffect) beginUnderLocked(leases []gate.Permit) *gate.Refusal {
+	if len(leases) == 0 {
+		return nil
+	}
+	records := l.copyEffect(leases)
+	for i := range records {
+		records[i].effect.Incomplete = false // the last byte may be allowed already
+	}
+	check := func() *gate.Refusal { return nil } // the write that follows checks each lease
+	if refused := l.effects.Intents.beginAll(context.Background(), records, check); refused != nil {
+		return refused
+	}
+	l.addRecords(records)
+	return nil
+}
+
+func (l *RunningEffect) addRecords(records []record) {
+	l.records = append(l.records, records...)
+	if l.Effect.IsKilledCommand() { // that effect only records the end of the job
+		return
+	}
+	for _, r := range records {
+		r.lease.AddSentWrites(1)
+	}
+}
+
+// endUnderLocked records the outcome under one lease.
+func (l *RunningEffect) endUnderLocked(lease gate.Permit, state effect.State, reason string) {
+	i := slices.IndexFunc(l.records, func(r record) bool { return r.lease == lease })
+	l.settleRecord(l.records[i], state, reason, 0)
+	l.records = slices.Delete(l.records, i, i+1)
+}
+
+func (l *RunningEffect) listRecords() []record {
+	l.Permit.changing.Lock()
+	defer l.Permit.changing.Unlock()
+	return slices.Clone(l.records)
+}
+
+// MarkUnsent takes the effect out of the sent writes of its leases, because none of its bytes has left.
 // Call it at most once, before End.
-func (l *RunningEffect) MarkUnsent() { l.Permit.AddSentWrites(-1) }
+func (l *RunningEffect) MarkUnsent() {
+	for _, r := range l.listRecords() {
+		r.lease.AddSentWrites(-1)
+	}
+}
 
 // MarkUnanswered notes that the effect was sent and got no response. Call it before End.
 func (l *RunningEffect) MarkUnanswered() { l.isUnanswered = true }
@@ -116,7 +185,12 @@ func (l *RunningEffect) MarkUnanswered() { l.isUnanswered = true }
 func (l *RunningEffect) MarkComplete() error {
 	ctx, cancel := context.WithTimeout(context.Background(), beginTimeout)
 	defer cancel()
-	return l.effects.Journal.MarkComplete(ctx, l.Effect.ID)
+	for _, r := range l.listRecords() {
+		if err := l.effects.Journal.MarkComplete(ctx, r.effect.ID); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // End records the outcome, and then frees the key: the next attempt with the key must find it. A
@@ -127,10 +201,16 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	if l.First != nil && state != effect.Succeeded { // the provider does nothing twice, so nothing is unknown
 		state, reason = effect.Failed, "effect "+l.First.ID+" stands; its repeat: "+reason
 	}
-	state, reason = l.settle(state, reason, status)
+	l.Permit.changing.Lock()
+	l.Permit.effect = nil // no record is added or removed any more
+	l.Permit.changing.Unlock()
+	for _, r := range l.records[1:] { // first, because the outcome of the effect itself can settle its copies
+		l.settleRecord(r, state, reason, status)
+	}
+	state, reason = l.settleRecord(l.records[0], state, reason, status)
 	l.free()
 	if state == effect.Unknown && !l.IsOutcomeNeeded() {
-		l.Summarized = x.Journal.Summarize(e.ID)
+		l.summarizeRecords()
 	}
 	endFenceSpan(l.span, e, string(state), nil)
 	x.Metrics.Running.Dec()
@@ -148,18 +228,26 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	return state
 }
 
-func (l *RunningEffect) settle(state effect.State, reason string, status int) (effect.State, string) {
+func (l *RunningEffect) settleRecord(r record, state effect.State, reason string, status int) (effect.State, string) {
 	if state == effect.Unknown && l.isUnanswered {
-		return l.effects.Journal.SettleUnanswered(l.Effect.ID, reason)
+		return l.effects.Journal.SettleUnanswered(r.effect.ID, reason)
 	}
-	return l.effects.Journal.Settle(l.Effect.ID, state, reason, status)
+	return l.effects.Journal.Settle(r.effect.ID, state, reason, status)
 }
 
-// IsOutcomeNeeded reports whether a decision depends on the outcome: about the next holder of the scope, or
-// about a retry with the same key. It does unless the authority has named the policy free. That policy can
-// change without notice, so an unknown outcome must be recorded in any case.
+func (l *RunningEffect) summarizeRecords() {
+	for _, r := range l.records {
+		isSummarized := l.effects.Journal.Summarize(r.effect.ID)
+		l.Summarized = l.Summarized || isSummarized
+	}
+}
+
+// IsOutcomeNeeded reports whether a decision depends on the outcome: about the next holder of a scope, or
+// about a retry with the same key. It does unless the authority has named the policy free for each lease. That
+// policy can change without notice, so an unknown outcome must be recorded in any case.
 func (l *RunningEffect) IsOutcomeNeeded() bool {
-	return l.Effect.Key != "" || l.Permit.Term().OnUncleanEnd != lease.FreeAfter
+	canBlock := func(p gate.Permit) bool { return p.Term().OnUncleanEnd != lease.FreeAfter }
+	return l.Effect.Key != "" || slices.ContainsFunc(l.Permit.Leases(), canBlock)
 }
 
 // AppendOutcome lets the outcome survive the end of this process.

@@ -56,9 +56,9 @@ func hold(t *testing.T) (*gate.Gate, ownership.Key) {
 	return g, key
 }
 
-func admit(t *testing.T, g *gate.Gate, key ownership.Key) gate.Permit {
+func admit(t *testing.T, g *gate.Gate, key ownership.Key) *egress.Permit {
 	t.Helper()
-	permit, refused := g.Admit(key)
+	permit, refused := egress.Call{Gate: g, Hold: key}.Admit()
 	require.Nil(t, refused)
 	return permit
 }

@@ -1,7 +1,9 @@
 package egress
 
 import (
+	"cmp"
 	"context"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -47,25 +49,54 @@ type Intents struct {
 	TTL       time.Duration   // of the session: the wait for a confirmation stays below it
 }
 
-// Begin makes the intent durable and checks the permit again. An effect that is refused after that
-// is Failed, and was never sent.
-func (i Intents) Begin(ctx context.Context, e effect.Effect, permit gate.Permit) *gate.Refusal {
+// beginAll makes the intents of one call durable, and then checks it again. A call that is refused after that is
+// Failed under each lease, and was never sent.
+func (i Intents) beginAll(ctx context.Context, records []record, check func() *gate.Refusal) *gate.Refusal {
 	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
 	defer cancel()
-	if err := i.Journal.Begin(ctx, e); err != nil {
-		i.Journal.Settle(e.ID, effect.Failed, "not-sent: journal", 0)
-		i.Log.Error("journal intent", zap.Stringer("scope", e.Scope), zap.Stringer("epoch", e.Epoch), zap.Error(err))
-		return DiskRefusal(err, permit.Term())
+	settleUnsent := func(why string) {
+		for _, r := range records {
+			i.Journal.Settle(r.effect.ID, effect.Failed, "not-sent: "+why, 0)
+		}
 	}
-	if refused := permit.Check(); refused != nil {
-		i.Journal.Settle(e.ID, effect.Failed, "not-sent: "+string(refused.Code), 0)
+	if refused := forEachRecord(ctx, records, i.storeIntent); refused != nil {
+		settleUnsent("journal")
+		return refused
+	}
+	if refused := check(); refused != nil {
+		settleUnsent(string(refused.Code))
 		i.Journal.AppendOutcomes()
 		return refused
 	}
-	if permit.Term().Confirm {
-		return i.confirmWithAuthority(ctx, e, permit)
+	if refused := forEachRecord(ctx, records, i.confirmWithAuthority); refused != nil {
+		settleUnsent("not confirmed")
+		i.Journal.AppendOutcomes()
+		return refused
 	}
 	return nil
+}
+
+// forEachRecord does one step for all records at once, so that they share a sync. It returns the first refusal.
+func forEachRecord(ctx context.Context, records []record, step func(context.Context, record) *gate.Refusal) *gate.Refusal {
+	if len(records) == 1 {
+		return step(ctx, records[0])
+	}
+	refusals := make([]*gate.Refusal, len(records))
+	var running sync.WaitGroup
+	for n, r := range records {
+		running.Go(func() { refusals[n] = step(ctx, r) })
+	}
+	running.Wait()
+	return cmp.Or(refusals...)
+}
+
+func (i Intents) storeIntent(ctx context.Context, r record) *gate.Refusal {
+	err := i.Journal.Begin(ctx, r.effect)
+	if err == nil {
+		return nil
+	}
+	i.Log.Error("journal intent", zap.Stringer("scope", r.effect.Scope), zap.Stringer("epoch", r.effect.Epoch), zap.Error(err))
+	return DiskRefusal(err, r.lease.Term())
 }
 
 // DiskRefusal returns the refusal for an effect whose intent or body could not be written to disk.
@@ -77,21 +108,23 @@ func DiskRefusal(err error, t ownership.Term) *gate.Refusal {
 	return why
 }
 
-// confirmWithAuthority has the authority record the effect before it is sent. After a rejection or
-// a timeout it is not sent. The check inside the first write still follows.
-func (i Intents) confirmWithAuthority(ctx context.Context, e effect.Effect, permit gate.Permit) *gate.Refusal {
+// confirmWithAuthority has the authority record the effect before it is sent, if the policy requires that. After a
+// rejection or a timeout it is not sent. The check inside the first write still follows.
+func (i Intents) confirmWithAuthority(ctx context.Context, r record) *gate.Refusal {
+	e, t := r.effect, r.lease.Term()
+	if !t.Confirm {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, i.TTL/4)
 	defer cancel()
-	err := i.Confirmer.Confirm(ctx, permit.Term(), e)
+	err := i.Confirmer.Confirm(ctx, t, e)
 	if err == nil {
 		return nil
 	}
-	i.Journal.Settle(e.ID, effect.Failed, "not-sent: not confirmed", 0)
-	i.Journal.AppendOutcomes()
 	i.Log.Warn("effect not confirmed", zap.Stringer("scope", e.Scope), zap.String("node", i.Node), zap.Stringer("epoch", e.Epoch),
 		zap.String("effect", e.ID), zap.Error(err))
 	return &gate.Refusal{
-		Code: gate.CodeUncertain, Term: permit.Term(), Unanswered: IsUnanswered(err),
+		Code: gate.CodeUncertain, Term: t, Unanswered: IsUnanswered(err),
 		Detail: "the authority did not confirm the effect, which the policy of the scope requires; nothing was sent",
 	}
 }

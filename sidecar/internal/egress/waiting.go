@@ -12,7 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // The pauses before a request asks a silent authority again.
@@ -38,9 +37,8 @@ func CanWait(refused *gate.Refusal) bool {
 
 // WaitingRequest is a request of which nothing has been sent.
 type WaitingRequest struct {
-	Gate  *gate.Gate
+	Call  Call
 	Clock clock.Clock
-	Key   ownership.Key
 	// TTL is that of the session. A hold becomes uncertain sooner if the authority is away, so a request that
 	// stays unanswered for longer is refused.
 	TTL time.Duration
@@ -51,17 +49,18 @@ type WaitingRequest struct {
 
 // Readmit waits for as long as the request CanWait, and returns a new permit or the final refusal. It returns
 // no permit if ctx has ended during the wait.
-func (w *WaitingRequest) Readmit(ctx context.Context, refused *gate.Refusal) (gate.Permit, *gate.Refusal) {
+func (w *WaitingRequest) Readmit(ctx context.Context, refused *gate.Refusal) (*Permit, *gate.Refusal) {
 	for CanWait(refused) {
 		if final := w.await(ctx, refused); final != nil {
-			return gate.Permit{}, final
+			return nil, final
 		}
-		var permit gate.Permit
-		if permit, refused = w.Gate.Admit(w.Key); refused == nil {
+		var permit *Permit
+		permit, refused = w.Call.Admit()
+		if refused == nil {
 			return permit, nil
 		}
 	}
-	return gate.Permit{}, refused
+	return nil, refused
 }
 
 // await returns nil if the request should try again.
@@ -74,7 +73,7 @@ func (w *WaitingRequest) await(ctx context.Context, refused *gate.Refusal) *gate
 	}
 	w.pauses = nil
 	began := w.Clock.Boot()
-	final := w.Gate.AwaitVerdict(ctx, w.Key)
+	final := w.Call.Gate.AwaitVerdict(ctx, refused.Term.Key)
 	if final == nil {
 		waited := w.Clock.Boot().Sub(began)
 		_ = clock.Wait(ctx, w.Clock, min(waited, callerWakeTime)) // ctx has the error

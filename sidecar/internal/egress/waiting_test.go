@@ -28,7 +28,7 @@ func TestReadmit_GivesAPausedCallerTimeToLeave(t *testing.T) {
 		defer leave()
 		result := make(chan *gate.Refusal, 1)
 		go func() {
-			waiting := egress.WaitingRequest{Gate: g, Clock: requestClock, Key: hold.Term.Key}
+			waiting := egress.WaitingRequest{Call: egress.Call{Gate: g, Hold: hold.Term.Key}, Clock: requestClock}
 			_, final := waiting.Readmit(ctx, refused)
 			result <- final
 		}()

@@ -128,8 +128,9 @@ func (d *Effects) Begin(ctx context.Context, a Declaration) (effect.Effect, erro
 
 func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effect, error) {
 	lifecycle, e := d.lifecycle.WithTraceParent(a.Trace), a.toEffect()
-	waiting := egress.WaitingRequest{Gate: d.cfg.Gate, Clock: d.cfg.Clock, Key: a.Hold, TTL: d.cfg.Intents.TTL}
-	permit, refused := d.cfg.Gate.Admit(a.Hold)
+	call := egress.Call{Gate: d.cfg.Gate, Hold: a.Hold} // the caller has said which scope the effect is for
+	waiting := egress.WaitingRequest{Call: call, Clock: d.cfg.Clock, TTL: d.cfg.Intents.TTL}
+	permit, refused := call.Admit()
 	for {
 		if refused != nil {
 			permit, refused = waiting.Readmit(ctx, refused)
@@ -185,7 +186,7 @@ func (d *Effects) trackRunning(a Declaration, life *egress.RunningEffect) {
 	isPaused := func() bool {
 		return a.PartOf != "" && a.PartOf == life.Permit.Term().PausedCommand && life.Permit.IsInGrace()
 	}
-	context.AfterFunc(ctx, egress.CutWithHold(d.cfg.Gate, d.cfg.Clock, life.Permit, isPaused, cut))
+	context.AfterFunc(ctx, egress.CutWithHold(d.cfg.Gate, d.cfg.Clock, life.Permit.Leases()[0], isPaused, cut))
 }
 
 // ErrNoEffect says that no declared effect of the caller's has that id.

@@ -103,7 +103,7 @@ func (f *Forwarder) passToHandler(from caller, w destination) {
 		from.reject(w, w.dialRefusal(err), err)
 		return
 	}
-	w.provider.Take(w.hold.Key, c)
+	w.provider.Take(w.callerKey(), c)
 }
 
 // isClosedUnused reports whether a caller has closed its connection without sending anything. Port checks

@@ -56,8 +56,8 @@ func (t jobTarget) readName(name jobnet.Name) reading {
 	if refused := m.check(t.holds); refused != nil {
 		return reading{dest: w, refused: refused}
 	}
-	w.hold, w.provider = *m.hold, m.provider
-	w.job = &jobRoute{address: t.to, way: t.chooseWay(m)}
+	w.hold, w.provider, w.peers = *m.hold, m.provider, m.listPeers(matches)
+	w.job = &jobRoute{key: t.holds[0].Key, address: t.to, way: t.chooseWay(m)}
 	if w.job.way != fromJobNetwork {
 		return reading{dest: w}
 	}

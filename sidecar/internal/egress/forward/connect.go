@@ -69,7 +69,7 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 	if own < 0 {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
 	}
-	w.provider = matches[own].provider
+	w.provider, w.peers = matches[own].provider, matches[own].listPeers(matches)
 	if refused := matches[0].check(holds); refused != nil || !w.provider.isAnyHost() {
 		return refused
 	}

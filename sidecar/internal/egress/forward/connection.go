@@ -52,7 +52,8 @@ func (p cleanCloseConn) CloseWrite() error {
 type connection struct {
 	f      *Forwarder
 	dest   destination
-	permit gate.Permit
+	life   *egress.RunningEffect
+	permit *egress.Permit
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
 
@@ -70,7 +71,7 @@ type connection struct {
 // forwardFenced admits the connection, records the intent, dials, copies both directions and records the
 // outcome.
 func (f *Forwarder) forwardFenced(from caller, w destination) {
-	permit, refused := f.cfg.Gate.Admit(w.hold.Key)
+	permit, refused := egress.Call{Gate: f.cfg.Gate, Hold: w.callerKey(), MayUse: w.mayBeUsedBy}.Admit()
 	if refused != nil {
 		f.recordAndReject(from, w, refused)
 		return
@@ -80,7 +81,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 		from.reject(w, refused, nil)
 		return
 	}
-	c := &connection{f: f, dest: w, permit: permit, caller: from.connectedSocket()}
+	c := &connection{f: f, dest: w, life: life, permit: permit, caller: from.connectedSocket()}
 	isAccepted, err := c.dialAndForward(from)
 	state, reason := c.classifyOutcome(err)
 	if c.written == 0 {
@@ -123,7 +124,7 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
 	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Watchdog: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
-	defer c.f.cfg.Gate.OnRelease(c.dest.hold.Key, c.closeAtRelease)()
+	defer c.life.EndAtRelease(c.ctx, egress.Stream{HangUp: c.closeAtRelease, IsIdle: c.isDelivered, Judge: c.classifySoFar})()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
 		return false, err
@@ -217,6 +218,12 @@ func (c *connection) closeAtRelease() {
 	})
 }
 
+func (c *connection) isDelivered() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.provider == nil || !egress.HasUnackedBytes(c.provider)
+}
+
 // closeAtStop ends a connection that its job may still use.
 func (c *connection) closeAtStop() {
 	caller := c.cancelIfNotAccepted()
@@ -254,11 +261,27 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	case errors.Is(err, egress.ErrClosedWithoutResponse):
 		return effect.Unknown, "the provider ended it without a response"
 	case isEndedByJob && c.observer.hasGivenUp(end):
-		return effect.Unknown, "the job closed it without a response to its last request"
+		return effect.Unknown, givenUpReason
 	case isEndedByJob || err == nil:
 		return effect.Succeeded, ""
 	}
 	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
+}
+
+const givenUpReason = "the job closed it without a response to its last request"
+
+// classifySoFar returns the outcome for a released lease, while the connection goes on under another one.
+func (c *connection) classifySoFar() (effect.State, string) {
+	caller := c.loadCaller()
+	switch {
+	case caller == nil:
+		return effect.Failed, "not-sent: released"
+	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
+		return effect.Unknown, givenUpReason
+	case egress.HasPeerClosed(caller) && !c.isDelivered():
+		return effect.Unknown, "the provider had not read all of it at the release"
+	}
+	return effect.Succeeded, ""
 }
 
 // findProviderEnd returns false if the job has not ended the connection by itself, or the hold has cut it.

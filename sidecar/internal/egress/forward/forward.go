@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -250,6 +251,7 @@ func (f *Forwarder) logListenFailure(t ownership.Term, provider string, err erro
 type destination struct {
 	hold             ownership.Term // only what never changes counts: key, scope, user and labels
 	provider         Provider
+	peers            []Provider // that lead other scopes to the same host
 	network, address string
 
 	targets   *providerTable // each caller says which one, by CONNECT; nil for the listener of one provider
@@ -257,6 +259,25 @@ type destination struct {
 	isConnect bool           // the caller waits for an HTTP response
 	isNamed   bool           // that caller is a run of release 0.4
 	job       *jobRoute      // nil unless the caller is a confined job
+}
+
+// callerKey returns the hold that the caller has named. That of a confined job may not use the provider itself.
+func (w destination) callerKey() ownership.Key {
+	if w.job != nil {
+		return w.job.key
+	}
+	return w.hold.Key
+}
+
+// mayBeUsedBy reports whether the same destination is open to another lease.
+func (w destination) mayBeUsedBy(t ownership.Term) bool {
+	p := w.provider
+	if !p.Scopes.Admit(t.Scope) {
+		return slices.ContainsFunc(w.peers, func(peer Provider) bool { return peer.Scopes.Admit(t.Scope) })
+	}
+	own, _ := expandURL(cmp.Or(p.template, p.URL), w.hold) // the destination was made of it
+	other, err := expandURL(cmp.Or(p.template, p.URL), t)
+	return err == nil && other == own
 }
 
 // newConnectDestination is for a caller that has yet to name its provider.

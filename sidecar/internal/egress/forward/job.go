@@ -42,6 +42,8 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 	}
 }
 
+// findJobHolds returns the holds of a run, and then the other ones of its job. A lease that the job has lost is
+// among them, so that a connection to its providers is refused for that reason.
 func (f *Forwarder) findJobHolds(uid uint32, keys []string) ([]ownership.Term, *gate.Refusal) {
 	if len(keys) == 0 {
 		return nil, &gate.Refusal{Code: gate.CodeBadRequest, Detail: "the request has no hold key"}
@@ -54,6 +56,14 @@ func (f *Forwarder) findJobHolds(uid uint32, keys []string) ([]ownership.Term, *
 			return nil, refused
 		}
 		holds = append(holds, hold)
+	}
+	isOfRun := func(t ownership.Term) bool {
+		return slices.ContainsFunc(holds, func(own ownership.Term) bool { return own.Key == t.Key })
+	}
+	others, lost := f.cfg.Gate.ListJobHolds(holds[0].Key, func(t ownership.Term) bool { return !isOfRun(t) })
+	holds = append(holds, others...)
+	if lost != nil {
+		holds = append(holds, lost.Term)
 	}
 	return holds, nil
 }

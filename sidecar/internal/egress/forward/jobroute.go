@@ -11,6 +11,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // way is how the sidecar reaches what a confined job has dialled.
@@ -25,6 +26,7 @@ const (
 
 // jobRoute is the part of a destination that only confined jobs have.
 type jobRoute struct {
+	key     ownership.Key  // of the first hold of its run
 	address netip.AddrPort // that the job has dialled
 	way     way
 	run     *jobCaller // nil until the destination is used

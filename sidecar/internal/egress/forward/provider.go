@@ -40,6 +40,8 @@ type Provider struct {
 
 	anyAddress bool // the configuration has named one host, so it may resolve to any address
 	isOfHTTP   bool // it is one of Config.Named
+
+	template string // the URL with its placeholders, if URL is that for one scope
 }
 
 // Schemes are how the URL of a Provider starts.
@@ -104,7 +106,19 @@ func (p Provider) dialAddress(t ownership.Term) (network, address string, err er
 	case p.Take != nil:
 		return "tcp", "", nil
 	}
-	full := placeholder.ReplaceAllStringFunc(p.URL, func(found string) string {
+	full, err := expandURL(p.URL, t)
+	if err != nil {
+		return "", "", err
+	}
+	return p.parseAddress(full)
+}
+
+// expandURL replaces the placeholders for one hold.
+func expandURL(template string, t ownership.Term) (full string, err error) {
+	if !strings.Contains(template, "{") {
+		return template, nil
+	}
+	full = placeholder.ReplaceAllStringFunc(template, func(found string) string {
 		what, value := "scope name", t.Scope.Name()
 		if label := placeholder.FindStringSubmatch(found)[2]; label != "" {
 			what, value = "label "+label, t.Grant.Labels.Value(label)
@@ -114,10 +128,7 @@ func (p Provider) dialAddress(t ownership.Term) (network, address string, err er
 		}
 		return value
 	})
-	if err != nil {
-		return "", "", err
-	}
-	return p.parseAddress(full)
+	return full, err
 }
 
 // parseAddress reads the URL with its placeholders replaced.

@@ -54,6 +54,7 @@ func (t *providerTable) add(p Provider) {
 
 // withOneAddress returns a tcp:// provider with a connect:// URL.
 func (p Provider) withOneAddress(address string) Provider {
+	p.template = p.URL
 	p.URL, p.anyAddress = ConnectURL(address), true
 	return p
 }
@@ -101,6 +102,17 @@ func (t *providerTable) listMatches(holds []ownership.Term, spellings []string, 
 	}
 	slices.SortStableFunc(matches, compareMatches)
 	return matches
+}
+
+// listPeers returns the other fenced providers that are as narrow as m.
+func (m match) listPeers(matches []match) (peers []Provider) {
+	for _, other := range matches {
+		p := other.provider
+		if p.Name != m.provider.Name && p.narrowness() == m.provider.narrowness() && !p.ReadOnly {
+			peers = append(peers, p)
+		}
+	}
+	return peers
 }
 
 // listOwnByHost returns the providers that the holds may use at any port of a host.

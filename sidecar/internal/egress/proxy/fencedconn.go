@@ -24,7 +24,7 @@ type fencedConn struct {
 	keepsSocket atomic.Bool // Close only ends reads and writes, so that the send queue can still be asked
 
 	mu      sync.Mutex // held during a write, and to read written
-	permit  *gate.Permit
+	permit  *egress.Permit
 	isRead  bool // the present call needs no permit
 	stage   writeStage
 	written int64 // of the present call
@@ -85,7 +85,10 @@ func (f *fencedConn) checkWriteLocked() error {
 	if f.stage >= stageBody {
 		check = f.permit.CheckRunning
 	}
-	refused := check()
+	refused := f.permit.PrepareWrite()
+	if refused == nil {
+		refused = check()
+	}
 	if refused == nil {
 		return nil
 	}
@@ -121,12 +124,12 @@ func (f *fencedConn) setStage(s writeStage) {
 	f.stage = s
 }
 
-func (f *fencedConn) bindPermit(p gate.Permit) { f.beginCall(&p) }
+func (f *fencedConn) bindPermit(p *egress.Permit) { f.beginCall(p) }
 
 func (f *fencedConn) bindRead() { f.beginCall(nil) }
 
 // beginCall takes nil for a read.
-func (f *fencedConn) beginCall(p *gate.Permit) {
+func (f *fencedConn) beginCall(p *egress.Permit) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.permit = p

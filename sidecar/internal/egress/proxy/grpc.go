@@ -195,8 +195,9 @@ func (s *mutation) relayGRPCResponse(w http.ResponseWriter, resp *http.Response)
 	h := w.Header()
 	filterResponseHeaders(resp.Header)
 	h.Set(HeaderEffect, s.life.Effect.ID)
-	stopWatchingCut := runAtEvent(s.p.cfg.Gate.OnCut, s.life.Permit.Key(), func() { s.p.limitWriting(w) })
+	stopWatchingCut := runAtEvent(s.life.Permit.OnCut, func() { s.p.limitWriting(w) })
 	defer stopWatchingCut()
+	defer s.life.EndAtRelease(s.ctx, s.toStream(func() {}))() // the release of its last lease waits for it
 	status := resp.Header.Get(rpcStatus)
 	isHeadOnly := status != "" // no trailers follow a head that has the status
 	err := s.p.relayResponse(w, egress.IgnoreWriteErrors(flushWriter{w}), resp, describeGRPCHead(resp))
@@ -231,7 +232,7 @@ func (s *mutation) writeInterruptedTrailers(h http.Header, err error) {
 }
 
 // dialGRPC opens a separate connection for one call, so that a reset affects no other call.
-func (u *upstream) dialGRPC(ctx context.Context, permit gate.Permit) (client *http.ClientConn, conn *fencedConn, err error) {
+func (u *upstream) dialGRPC(ctx context.Context, permit *egress.Permit) (client *http.ClientConn, conn *fencedConn, err error) {
 	t := u.newHTTP2Transport(func(ctx context.Context, _, addr string) (net.Conn, error) {
 		_, raw, err := dialer{connect: u.dialer.connect}.dial(ctx, addr) // t does TLS
 		if err != nil {

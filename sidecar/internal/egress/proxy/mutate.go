@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -30,7 +31,7 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 			return
 		}
 	}
-	permit, refused := p.cfg.Gate.AdmitOrDefer(c.key)
+	permit, refused := p.newJobCall(c).AdmitOrDefer()
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)
 		return
@@ -56,8 +57,8 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 // sendOrWait sends the request at most once. If its hold has a grace, a request that is refused before its
 // first byte has left waits for the authority, so that an outage does not fail the job (DESIGN 4.9). It takes
 // ownership of the permit and the body.
-func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit gate.Permit, content *body) {
-	waiting := p.newWaitingRequest(c)
+func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit *egress.Permit, content *body) {
+	waiting := p.newWaitingRequest(p.newJobCall(c))
 	for {
 		refused := p.beginAndSend(w, r, permit, &mutation{p: p, call: c, content: content, incoming: r})
 		if refused == nil {
@@ -77,7 +78,7 @@ func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permi
 // beginAndSend makes the intent of s durable and sends it, unless an earlier effect with its key provides the
 // response. It takes ownership of the permit. If it returns a refusal, nothing was sent, and the response and
 // the body are left to the caller.
-func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit gate.Permit, s *mutation) *gate.Refusal {
+func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit *egress.Permit, s *mutation) *gate.Refusal {
 	e := s.call.newEffect(r)
 	e.Digest = s.content.digest
 	e.Incomplete = s.content.upload != nil
@@ -144,7 +145,7 @@ func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request) {
 const keyedGRPCReadTimeout = 5 * time.Second
 
 // limitKeyedGRPCRead applies keyedGRPCReadTimeout. It counts anew after an outage, which may have paused the caller.
-func (p *Proxy) limitKeyedGRPCRead(w http.ResponseWriter, permit gate.Permit) (cancel func()) {
+func (p *Proxy) limitKeyedGRPCRead(w http.ResponseWriter, permit *egress.Permit) (cancel func()) {
 	wasWaiting := false
 	return clock.Repeat(p.cfg.Clock, keyedGRPCReadTimeout, func() time.Duration {
 		isWaiting := permit.Check().MayWait()
@@ -159,11 +160,11 @@ func (p *Proxy) limitKeyedGRPCRead(w http.ResponseWriter, permit gate.Permit) (c
 
 // receiveBody stops when the hold is lost, so that a slow caller cannot keep the hold in flight. It goes on
 // while the hold is suspended, because nothing leaves.
-func (p *Proxy) receiveBody(w http.ResponseWriter, r *http.Request, c call, permit gate.Permit) (*body, *gate.Refusal) {
+func (p *Proxy) receiveBody(w http.ResponseWriter, r *http.Request, c call, permit *egress.Permit) (*body, *gate.Refusal) {
 	if isGRPC(r) && c.idempotencyKey(r) == "" {
 		return c.streamingBody(r), c.checkNotKeylessRetry(r)
 	}
-	stopWatchingLoss := runAtEvent(p.cfg.Gate.OnLoss, permit.Key(), func() { stopReading(w) })
+	stopWatchingLoss := runAtEvent(permit.OnLoss, func() { stopReading(w) })
 	cancelTimeout := func() {}
 	if isGRPC(r) {
 		cancelTimeout = p.limitKeyedGRPCRead(w, permit)
@@ -197,22 +198,29 @@ func (p *Proxy) refuseForDisk(err error, t ownership.Term) *gate.Refusal {
 // requests wait, so their bodies take at most 32 MiB.
 const maxWaitingBody = 32 << 10
 
-func (p *Proxy) newWaitingRequest(c call) egress.WaitingRequest {
-	return egress.WaitingRequest{Gate: p.cfg.Gate, Clock: p.cfg.Clock, Key: c.key, TTL: p.cfg.TTL}
+// newJobCall returns to which leases a write belongs.
+func (p *Proxy) newJobCall(c call) egress.Call {
+	return egress.Call{Gate: p.cfg.Gate, Hold: cmp.Or(c.job, c.key), MayUse: c.upstream.mayBeUsedBy}
+}
+
+func (u *upstream) mayBeUsedBy(t ownership.Term) bool { return u.provider.Scopes.Admit(t.Scope) }
+
+func (p *Proxy) newWaitingRequest(c egress.Call) egress.WaitingRequest {
+	return egress.WaitingRequest{Call: c, Clock: p.cfg.Clock, TTL: p.cfg.TTL}
 }
 
 // readmitWrite is readmit for a request whose body has been read.
 func (p *Proxy) readmitWrite(
 	r *http.Request, waiting *egress.WaitingRequest, content *body, refused *gate.Refusal,
-) (gate.Permit, *gate.Refusal) {
+) (*egress.Permit, *gate.Refusal) {
 	if err := content.limitMemory(p.cfg, maxWaitingBody); err != nil {
-		return gate.Permit{}, p.refuseForDisk(err, refused.Term)
+		return nil, p.refuseForDisk(err, refused.Term)
 	}
 	return p.readmit(r, waiting, refused)
 }
 
 // readmit waits until the hold is confirmed or has ended, the caller leaves, or the proxy stops.
-func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused *gate.Refusal) (gate.Permit, *gate.Refusal) {
+func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused *gate.Refusal) (*egress.Permit, *gate.Refusal) {
 	p.cfg.Log.Info("a request waits for the authority", zap.Stringer("scope", refused.Term.Scope), zap.String("node", p.cfg.Node),
 		zap.Stringer("epoch", refused.Term.Epoch))
 	ctx, cancel := context.WithCancel(r.Context())
@@ -222,7 +230,7 @@ func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused
 	permit, final := waiting.Readmit(ctx, refused)
 	if final == nil && hasCallerLeft(r) {
 		permit.Done()
-		return gate.Permit{}, refused
+		return nil, refused
 	}
 	return permit, final
 }

@@ -202,6 +202,7 @@ func (p *Proxy) Address() string {
 // call is one request that came in, classified.
 type call struct {
 	key             ownership.Key
+	job             ownership.Key // the hold of the connection, if key is another one of its job; else zero
 	upstream        *upstream
 	base            string // the caller's path prefix for the provider
 	path            string // escaped, below the provider
@@ -256,6 +257,9 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 		detail := fmt.Sprintf("provider %q: is not configured on this sidecar%s", name, p.formatProviderNames(key))
 		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: detail}
 	}
+	if _, isByName := interceptedConn(r); isByName {
+		p.chooseHoldOfJob(&c)
+	}
 	if refused := p.checkProviderScope(c); refused != nil {
 		return c, refused
 	}
@@ -288,6 +292,21 @@ func (c *call) classify(r *http.Request) *gate.Refusal {
 		delete(r.Header, "Upgrade") // an offer, which a server may ignore (RFC 9110 section 7.8)
 	}
 	return checkWellFormed(r, c.op)
+}
+
+// chooseHoldOfJob is for a request to the provider's own name, which only says to which job it belongs. If the
+// hold of its connection may not use the provider, it takes the first one of the job that may.
+func (p *Proxy) chooseHoldOfJob(c *call) {
+	if !p.cfg.Gate.SharesJob(c.key) {
+		return
+	}
+	holds, lost := p.cfg.Gate.ListJobHolds(c.key, c.upstream.mayBeUsedBy)
+	if lost != nil {
+		holds = append(holds, lost.Term)
+	}
+	if len(holds) > 0 {
+		c.job, c.key = c.key, holds[0].Key
+	}
 }
 
 // checkProviderScope keeps a job that holds staging from calling the provider of prod.

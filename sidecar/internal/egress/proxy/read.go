@@ -38,9 +38,10 @@ func (p *Proxy) handleRead(w http.ResponseWriter, r *http.Request, c call) {
 }
 
 func (p *Proxy) handleGatedRead(w http.ResponseWriter, r *http.Request, c call) {
-	permit, refused := p.cfg.Gate.Admit(c.key)
+	read := egress.Call{Gate: p.cfg.Gate, Hold: c.key} // it changes nothing, so no other lease is concerned
+	permit, refused := read.Admit()
 	if refused.MayWait() {
-		waiting := p.newWaitingRequest(c)
+		waiting := p.newWaitingRequest(read)
 		permit, refused = p.readmit(r, &waiting, refused)
 	}
 	if refused != nil {
@@ -50,10 +51,10 @@ func (p *Proxy) handleGatedRead(w http.ResponseWriter, r *http.Request, c call) 
 	defer permit.Done()
 	untilCut, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stopWatchingCut := p.cfg.Gate.OnCut(c.key, cancel)
+	stopWatchingCut := permit.OnCut(cancel)
 	defer stopWatchingCut()
 	if r.ContentLength != 0 {
-		stopWatchingUpload := runAtEvent(p.cfg.Gate.OnCut, c.key, func() { stopReading(w) })
+		stopWatchingUpload := runAtEvent(permit.OnCut, func() { stopReading(w) })
 		defer stopWatchingUpload()
 	}
 	p.forwardRead(w, r.WithContext(untilCut), c)

@@ -20,7 +20,7 @@ import (
 )
 
 // retryPolicy says what may follow if the key of e was used before. It adds the account to the key.
-func (p *Proxy) retryPolicy(r *http.Request, c call, e *effect.Effect, permit gate.Permit) egress.RetryPolicy {
+func (p *Proxy) retryPolicy(r *http.Request, c call, e *effect.Effect, permit *egress.Permit) egress.RetryPolicy {
 	out := egress.RetryPolicy{OwnKey: callerIdempotencyKey(r) != "", Terms: c.op.Terms()}
 	if e.Key == "" {
 		return out
@@ -59,7 +59,7 @@ func hashHeaders(header http.Header, names []string) string {
 // waitForRunningAttempt blocks while an earlier attempt with the key of e runs. A client that has
 // given up on that attempt would take a refusal for the failure of its call. The wait ends early if the caller
 // disconnects or the hold is lost.
-func (p *Proxy) waitForRunningAttempt(r *http.Request, permit gate.Permit, e effect.Effect) {
+func (p *Proxy) waitForRunningAttempt(r *http.Request, permit *egress.Permit, e effect.Effect) {
 	scope := permit.Term().Scope.String()
 	ended := p.effects.Keys.Running(scope, e.Provider, e.Key)
 	if ended == nil {
@@ -70,7 +70,7 @@ func (p *Proxy) waitForRunningAttempt(r *http.Request, permit gate.Permit, e eff
 		zap.String("provider", e.Provider), zap.String("operation", e.Operation))
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stopWatchingLoss := p.cfg.Gate.OnLoss(permit.Key(), cancel)
+	stopWatchingLoss := permit.OnLoss(cancel)
 	defer stopWatchingLoss()
 	for ended != nil {
 		select {

@@ -13,7 +13,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // mutation is one started effect. It runs on the goroutine of its caller's handler, which stays until
@@ -265,7 +264,7 @@ func (s *mutation) forwardResponse(w http.ResponseWriter, r *http.Request) error
 		h.Set(HeaderOwnership, string(why.Code)) // the hold became uncertain or was lost while the provider worked
 	}
 	// The limit starts at the loss, and not at the cut, so that a caller that an outage has paused can read on.
-	stopWatchingLoss := runAtEvent(s.p.cfg.Gate.OnLoss, s.life.Permit.Key(), func() { s.p.limitWriting(w) })
+	stopWatchingLoss := runAtEvent(s.life.Permit.OnLoss, func() { s.p.limitWriting(w) })
 	defer stopWatchingLoss()
 	return s.p.relayResponse(w, egress.IgnoreWriteErrors(flushWriter{w}), s.resp, s.pooled.client.Head())
 }
@@ -373,15 +372,31 @@ func (s *mutation) releaseConnAndPermit(delivered bool) {
 	s.life.Done()
 }
 
-// holdEvent is gate.Gate.OnCut or gate.Gate.OnLoss.
-type holdEvent func(ownership.Key, func()) (cancel func())
+// toStream lets a tunnel or a gRPC call outlast a release. One that its caller has left is no work of another part of
+// the job, so the release waits for its end.
+func (s *mutation) toStream(hangUp func()) egress.Stream {
+	isAbandoned := func() bool { return s.incoming.Context().Err() != nil || hasCallerLeft(s.incoming) }
+	return egress.Stream{
+		HangUp: hangUp,
+		IsIdle: func() bool { return !egress.HasUnackedBytes(s.conn.raw) && !isAbandoned() },
+		Judge: func() (effect.State, string) {
+			if isAbandoned() {
+				return effect.Unknown, "its caller had left it before its end"
+			}
+			return effect.Succeeded, ""
+		},
+	}
+}
+
+// holdEvent is egress.Permit.OnCut or egress.Permit.OnLoss.
+type holdEvent func(func()) (cancel func())
 
 // runAtEvent runs f at an event of a hold, but never after stop has returned: a request must not be
 // touched after its handler has ended.
-func runAtEvent(on holdEvent, key ownership.Key, f func()) (stop func()) {
+func runAtEvent(on holdEvent, f func()) (stop func()) {
 	var mu sync.Mutex
 	stopped := false
-	cancel := on(key, func() {
+	cancel := on(func() {
 		mu.Lock()
 		defer mu.Unlock()
 		if !stopped {

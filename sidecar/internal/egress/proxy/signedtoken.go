@@ -23,7 +23,7 @@ type TokenSigner interface {
 
 // signedToken returns the signed token for a call, or "" for a provider that wants
 // none. Without one nothing is sent: the provider would refuse it.
-func (p *Proxy) signedToken(c call, permit gate.Permit) (string, *gate.Refusal) {
+func (p *Proxy) signedToken(c call, permit *egress.Permit) (string, *gate.Refusal) {
 	t := permit.Term()
 	if !c.upstream.provider.FencingSignature || t.Grant.Fence == ownership.FenceNone {
 		return "", nil

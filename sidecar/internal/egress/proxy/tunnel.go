@@ -67,11 +67,11 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 		egress.SetLinger(caller.halfCloser, 0)
 		caller.Close()
 	}
-	stopWatchingCut := s.p.cfg.Gate.OnCut(s.life.Permit.Key(), cut)
+	stopWatchingCut := s.life.Permit.OnCut(cut)
 	defer stopWatchingCut()
 	stopWatchingRequest := context.AfterFunc(req.Context(), cut)
 	defer stopWatchingRequest()
-	stopWatchingRelease := s.p.cfg.Gate.OnRelease(s.life.Permit.Key(), func() { egress.HangUp(ctx, s.p.cfg.Clock, caller, cut) })
+	stopWatchingRelease := s.life.EndAtRelease(ctx, s.toStream(func() { egress.HangUp(ctx, s.p.cfg.Clock, caller, cut) }))
 	defer stopWatchingRelease()
 	watched := watchCloseFrames(provider, resp.Header.Get("Upgrade"))
 	_, err = egress.CopyDuplex(ctx, s.p.cfg.Clock, caller, watched, s.life.Permit, cut)

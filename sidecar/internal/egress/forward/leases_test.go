@@ -1,0 +1,172 @@
+package forward_test
+
+import (
+	"io"
+	"net"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/node"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// addLease gives the job of b a second hold, and returns the bench for that.
+func (b *bench) addLease(name string) *bench {
+	other := *b
+	sc, err := scope.Parse(name)
+	require.NoError(b.t, err)
+	other.hold.Term.Key, other.hold.Term.Scope, other.hold.Term.Lease = ownership.NewKey(), sc, "L2"
+	b.hold.Job = &node.JobLeases{Held: []ownership.Key{b.hold.Term.Key, other.hold.Term.Key}}
+	other.hold.Job = b.hold.Job
+	b.gate.Publish(b.hold, other.hold)
+	return &other
+}
+
+// listStates returns the state of each effect under the lease of b.
+func (b *bench) listStates() (states []effect.State) {
+	for _, e := range b.journal.List(journal.Filter{}) {
+		if e.Lease == b.hold.Term.Lease {
+			states = append(states, e.State)
+		}
+	}
+	return states
+}
+
+// setupConsole returns a bench whose clock runs, and a function that opens a connection.
+func setupConsole(t *testing.T, scopes ...string) (_ *bench, connect func() (job, provider *net.TCPConn)) {
+	url, accepted := device(t)
+	p := forward.Provider{Name: "console", URL: url}
+	for _, text := range scopes {
+		pattern, err := scope.ParsePattern(text)
+		require.NoError(t, err)
+		p.Scopes = append(p.Scopes, pattern)
+	}
+	b := setupWith(t, p, nil)
+	b.stop()
+	b.clock = clock.System()
+	b.start(p)
+	return b, func() (job, provider *net.TCPConn) {
+		job = b.dial()
+		provider = <-accepted
+		exchange(t, job, provider)
+		return job, provider
+	}
+}
+
+func exchange(t *testing.T, job, provider net.Conn) {
+	t.Helper()
+	write(t, job, "ping")
+	require.Equal(t, "ping", read(t, provider, 4))
+	write(t, provider, "pong")
+	require.Equal(t, "pong", read(t, job, 4))
+}
+
+func requireNothingMore(t *testing.T, provider net.Conn) {
+	t.Helper()
+	rest, _ := io.ReadAll(provider) // it may be reset
+	require.Empty(t, rest)
+}
+
+func TestLeases_TheLossOfAnyCutsTheConnectionForAll(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t)
+	other := b.addLease("acme/environment:prod")
+	_, provider := connect()
+	other.lose()
+	requireNothingMore(t, provider)
+	b.idle()
+	require.Equal(t, []effect.State{effect.Unknown}, b.listStates())
+	require.Equal(t, []effect.State{effect.Unknown}, other.listStates())
+	b.turnedAway(b.address())
+}
+
+func TestLeases_OneThatMayNotUseTheProviderHasNoPart(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t, "acme/device:*")
+	other := b.addLease("acme/environment:prod")
+	job, provider := connect()
+	other.lose()
+	exchange(t, job, provider)
+	require.Empty(t, other.listStates())
+}
+
+func TestLeases_ALaterOneHasTheConnectionFromItsNextWrite(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t)
+	job, provider := connect()
+	other := b.addLease("acme/environment:prod")
+	other.publish(func(t *ownership.Term) { t.State = ownership.Uncertain })
+	exchange(t, job, provider)
+	require.Equal(t, []effect.State{effect.Started}, other.listStates())
+	other.lose()
+	requireNothingMore(t, provider)
+}
+
+func TestLeases_OneThatWasLostMeanwhileStopsTheNextWrite(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t)
+	job, provider := connect()
+	lost := b.hold.Term
+	lost.Key, lost.Lease = ownership.NewKey(), "L2"
+	b.hold.Job = &node.JobLeases{Held: []ownership.Key{b.hold.Term.Key}, Lost: []ownership.Term{lost}}
+	b.gate.Publish(b.hold)
+	write(t, job, "stale")
+	requireNothingMore(t, provider)
+}
+
+func TestLeases_AConnectionOutlastsEachReleaseButTheLast(t *testing.T) {
+	t.Parallel()
+	for _, isAcquiredLater := range []bool{false, true} {
+		b, connect := setupConsole(t)
+		var other *bench
+		if !isAcquiredLater {
+			other = b.addLease("acme/environment:prod")
+		}
+		job, provider := connect()
+		if isAcquiredLater {
+			other = b.addLease("acme/environment:prod")
+		}
+		b.release()
+		b.idle()
+		b.gate.Cut(b.hold.Term.Key)
+		require.Equal(t, []effect.State{effect.Succeeded}, b.listStates())
+		require.Equal(t, []effect.State{effect.Started}, other.listStates())
+		exchange(t, job, provider)
+		other.release()
+		requireNothingMore(t, provider)
+		other.idle()
+	}
+}
+
+func TestLeases_AConnectionEndsWithTheOnlyOneThatMayUseItsProvider(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t, "acme/device:*")
+	b.addLease("acme/environment:prod")
+	_, provider := connect()
+	b.release()
+	requireNothingMore(t, provider)
+	require.Equal(t, effect.Unknown, b.only().State)
+}
+
+func TestLeases_ARequestThatTheJobHasGivenUpIsUnknownForTheReleasedOne(t *testing.T) {
+	t.Parallel()
+	b, connect := setupConsole(t)
+	other := b.addLease("acme/environment:prod")
+	job, provider := connect()
+	write(t, job, "ALTER TABLE orders ADD COLUMN placed_at timestamptz NOT NULL DEFAULT now();")
+	read(t, provider, 10)
+	<-time.After(2 * time.Second) // a job that closes at once has only said goodbye
+	require.NoError(t, job.Close())
+	_, err := io.Copy(io.Discard, provider)
+	require.NoError(t, err)
+	other.release()
+	other.idle()
+	require.Equal(t, []effect.State{effect.Unknown}, other.listStates())
+}

@@ -1,0 +1,110 @@
+package egress
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// quietTimeout is how long a release waits for a stream that goes on under another lease. One that is still busy
+// then belongs to another part of the job.
+const quietTimeout = 2 * time.Second
+
+// Stream is a call without an end of its own, such as a raw connection.
+type Stream struct {
+	// HangUp asks it to end. It must not block.
+	HangUp func()
+	// IsIdle reports whether the provider has all that was written, and no end is due.
+	IsIdle func() bool
+	// Judge returns the outcome so far.
+	Judge func() (effect.State, string)
+}
+
+// EndAtRelease hangs a stream up when its last lease is released. While the job has another lease that may use the
+// provider, the stream goes on, and only its effect under the released lease ends. ctx ends with the stream.
+func (l *RunningEffect) EndAtRelease(ctx context.Context, s Stream) (cancel func()) {
+	call, _ := l.Permit.loadLeases()
+	return l.Permit.WatchLeases(func(lease gate.Permit) func() {
+		return call.Gate.OnRelease(lease.Key(), func() {
+			if !l.Permit.canOutlast(lease) {
+				s.HangUp()
+				return
+			}
+			go func() {
+				l.awaitQuiet(ctx, s)
+				if ctx.Err() == nil && !l.leaveLease(lease, s) {
+					s.HangUp()
+				}
+			}()
+		})
+	})
+}
+
+// canOutlast reports whether a lease was released by its holder, and another one can carry the call.
+func (p *Permit) canOutlast(lease gate.Permit) bool {
+	released := lease.Term()
+	call, leases := p.loadLeases()
+	holds, _ := call.listHolds() // a loss stops the next write
+	for _, own := range leases {
+		holds = append(holds, own.Term())
+	}
+	return isReleased(released) && slices.ContainsFunc(holds, func(t ownership.Term) bool { return isOtherValidLease(t, released) })
+}
+
+func isOtherValidLease(t, released ownership.Term) bool {
+	isValid := t.State == ownership.Owned || t.State == ownership.Uncertain
+	return isValid && t.Lease != released.Lease
+}
+
+func (p *Permit) countWrites() uint64 {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.writes
+}
+
+// awaitQuiet keeps a release from overtaking what the job has sent before it.
+func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
+	timer := l.effects.Clock.NewTimer(jobnet.IdleTime)
+	defer timer.Stop()
+	for range quietTimeout / jobnet.IdleTime {
+		before := l.Permit.countWrites()
+		select {
+		case <-ctx.Done():
+			return
+		case <-timer.C():
+		}
+		if l.Permit.countWrites() == before && s.IsIdle() {
+			return
+		}
+		timer.Reset(jobnet.IdleTime)
+	}
+}
+
+// leaveLease ends the effect under one lease. It returns false if the stream has no other one.
+func (l *RunningEffect) leaveLease(lease gate.Permit, s Stream) bool {
+	p := l.Permit
+	p.changing.Lock()
+	defer p.changing.Unlock()
+	if p.effect == nil { // it has its outcome
+		return true
+	}
+	hasOtherLease := func() bool {
+		return slices.ContainsFunc(p.Leases(), func(other gate.Permit) bool { return isOtherValidLease(other.Term(), lease.Term()) })
+	}
+	if !hasOtherLease() {
+		_ = p.addMissingLocked() // after a refusal it still has none
+	}
+	if !hasOtherLease() {
+		return false
+	}
+	state, reason := s.Judge()
+	l.endUnderLocked(lease, state, reason)
+	l.AppendOutcome()
+	p.removeLeaseLocked(lease)
+	return true
+}
