@@ -297,6 +297,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		CountAdmitted: s.gate.CountAdmitted,
 		Term:          s.gate.Term,
 		AwaitVerdict:  s.gate.AwaitVerdict,
+		ListJobHolds:  s.gate.ListJobHolds,
 		Providers:     providers,
 		MaxPause:      s.cfg.maxPause(),
 	})

@@ -58,6 +58,9 @@ const (
 	// RequestOptions: a request has the message with all later options. An older side would decide without
 	// them. A side with this ability refuses an option that it does not know, so an option needs no ability.
 	RequestOptions Name = "request-options"
+	// JobFence: a connection belongs to every lease of its job. An older sidecar would grant a lease inside a
+	// confined job that fences none of its connections.
+	JobFence Name = "job-fence"
 )
 
 // The requests of these work without the ability too, as they did in the first release.
@@ -91,7 +94,7 @@ func List() []string {
 	var out []string
 	all := []Name{
 		NodeTenants, TokenNodes, SilentNodes, Work, Pages, ListFilters, AuditFilters, Keeps, HandoverTimeout,
-		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions,
+		LeaseResults, Reclaim, DetachPID, Devices, Delegation, Checks, RequestOptions, JobFence,
 		AllWaiting, NextSession, ExitCodes, Left, Claims, News, Grace,
 	}
 	for _, n := range all {
@@ -140,6 +143,9 @@ var neededAbilities = Fields{
 
 	protoPackagePrefix + "HoldRequest.options": RequestOptions,
 	protoPackagePrefix + "Acquire.options":     RequestOptions,
+
+	protoPackagePrefix + "HoldRequest.confined_by":  JobFence,
+	protoPackagePrefix + "WorkRequest.cancelled_at": JobFence,
 
 	protoPackagePrefix + "HoldRequest.any":      Devices,
 	protoPackagePrefix + "Acquire.any":          Devices,

@@ -79,6 +79,20 @@ func (t *fencedTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 // `forgeyard run --confine` needs no such option: its requests say so by themselves.
 func Confined() Option { return func(o *options) { o.request.Confined = true } }
 
+// nameConfiningRun lets the sidecar tie the connections of a confined job to a lease that the job requests.
+func (c *Client) nameConfiningRun(ctx context.Context, r *pb.HoldRequest) error {
+	if !c.isConfined() || c.proxy != nil {
+		return nil
+	}
+	key, err := control.AskForRunKey(ctx)
+	if err != nil {
+		detail := fmt.Sprintf("the run that confines this job does not respond (%v), so a lease could not fence its connections", err)
+		return cmp.Or(ctx.Err(), error(&RefusedError{Reason: string(ownership.Refused), Detail: detail}))
+	}
+	r.ConfinedBy = key
+	return nil
+}
+
 // exposeAddresses makes the addresses of a new hold reachable if this process is confined. It releases a
 // hold that could not be used.
 func (h *Hold) exposeAddresses(ctx context.Context) error {

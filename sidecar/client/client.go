@@ -114,12 +114,12 @@ func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*H
 	return h, err
 }
 
-// checkSidecarSupports refuses a request with a keep or with RequestOptions that the sidecar would ignore.
+// checkSidecarSupports refuses a request with a keep, RequestOptions or a confining run that the sidecar would ignore.
 // It removes ignorable options that the sidecar would refuse. Other requests cost no call.
 func (c *Client) checkSidecarSupports(ctx context.Context, r *pb.HoldRequest) error {
 	usesKeep := r.GetKeepFor() != nil || r.GetIfKept()
 	hasOptions := r.GetOptions() != nil || r.GetCheckFor().GetOptions() != nil
-	if !usesKeep && !hasOptions {
+	if !usesKeep && !hasOptions && r.GetConfinedBy() == "" {
 		return nil
 	}
 	st, err := c.api.Status(ctx, &pb.StatusRequest{})
@@ -137,6 +137,9 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined(), Job: jobFromEnv()}}
 	for _, opt := range opts {
 		opt(&o)
+	}
+	if err := c.nameConfiningRun(ctx, o.request); err != nil {
+		return nil, err
 	}
 	if err := c.checkSidecarSupports(ctx, o.request); err != nil {
 		return nil, err

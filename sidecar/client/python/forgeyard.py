@@ -25,6 +25,7 @@ import logging
 import os
 import signal
 import socket
+import struct
 import threading
 import time
 import urllib.parse
@@ -168,6 +169,18 @@ def _read_network_namespace() -> int:
         return os.stat("/proc/thread-self/ns/net").st_ino
     except OSError:
         return 0
+
+
+def _ask_for_run_key() -> str:
+    """Return a hold key of the `forgeyard run --confine` around this process, or "" if there is none."""
+    with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as relay:
+        relay.connect("\0forgeyard-confine")
+        _, uid, _ = struct.unpack("iII", relay.getsockopt(socket.SOL_SOCKET, socket.SO_PEERCRED, 12))
+        if uid in (0, os.geteuid()):  # every user can take that name
+            relay.send(b"key")
+            word, _, key = relay.recv(4096).decode().partition(" ")
+            return key if word == "ok" else ""
+    return ""
 
 
 class _ProcessSockets:
@@ -629,6 +642,9 @@ def hold(
         request["scope"] = scope
     if grace:  # a sidecar before 0.4 rejects the field
         request["grace"] = True
+    run_key = _ask_for_run_key()
+    if run_key:
+        request.update(confined=True, confined_by=run_key)
     if holder is not None:
         kind, _, name = holder.partition(":")
         request["holder"] = {"kind": kind, "id": name}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"sync"
 	"syscall"
 	"time"
@@ -115,13 +116,35 @@ func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key
 	if err != nil {
 		return err
 	}
+	v.retractStreams(append(terms, v.listOtherLeasesOfJob(key, terms)...), times)
+	return nil
+}
+
+// retractBeforeRelease is retractCancelledStreams for the other leases of the job alone. A trap of the work
+// may release them before the hold of key ends.
+func (v *service) retractBeforeRelease(ctx context.Context, key ownership.Key, at *timestamppb.Timestamp) error {
+	terms, err := v.listTerms(ctx, key)
+	if err == nil {
+		v.retractStreams(v.listOtherLeasesOfJob(key, terms), []*timestamppb.Timestamp{at})
+	}
+	return err
+}
+
+func (v *service) listOtherLeasesOfJob(key ownership.Key, own []ownership.Term) []ownership.Term {
+	isOther := func(t ownership.Term) bool {
+		return !slices.ContainsFunc(own, func(o ownership.Term) bool { return o.Lease == t.Lease })
+	}
+	others, _ := v.s.cfg.ListJobHolds(key, isOther) // the loss of a lease has cut its streams
+	return others
+}
+
+func (v *service) retractStreams(terms []ownership.Term, times []*timestamppb.Timestamp) {
 	for _, t := range terms {
 		for _, at := range times {
 			v.s.cfg.Effects.RetractStreams(t.Lease, at.AsTime().Add(-cancelLag), at.AsTime(), cancelledReason)
 		}
 	}
 	v.s.cfg.Effects.AppendOutcomes()
-	return nil
 }
 
 // listTerms returns the terms of all holds that the release of a key ends.

@@ -60,22 +60,12 @@ func (v *service) parseHoldRequest(ctx context.Context, peer Peer, r *pb.HoldReq
 	if out.CheckFor, err = parseCheckedJob(r); err != nil {
 		return out, err
 	}
-	out.Job, out.Callers = ownership.Job(r.GetJob()), v.listCallers(ctx, peer, r)
+	if out.ConfinedBy, err = v.findConfiningRun(r.GetConfinedBy()); err != nil {
+		return out, err
+	}
+	out.Job, out.Callers = ownership.Job(r.GetJob()), ancestryFromContext(ctx)
 	out.Parent, err = v.findParentKey(ctx, r.GetParent())
 	return out, err
-}
-
-// listCallers returns node.Request.Callers. It reads the ancestors from /proc only if the node can use them:
-// to nest a request that has a lineage, or to tie requests for the grace.
-func (v *service) listCallers(ctx context.Context, peer Peer, r *pb.HoldRequest) []node.Binding {
-	mayHaveLineage := r.GetLineage() != "" || r.GetParent() != ""
-	switch {
-	case mayHaveLineage || v.s.cfg.MaxPause > 0:
-		return ancestryFromContext(ctx)
-	case peer.StartTime == 0:
-		return nil
-	}
-	return []node.Binding{{PID: peer.PID, StartTime: peer.StartTime}}
 }
 
 // parseScopes reads the scopes, the first of which stands for all.
@@ -143,6 +133,19 @@ func (v *service) findParentKey(ctx context.Context, text string) (ownership.Key
 		return key, &inputError{"parent", "", "must be the key of a hold of yours that has not ended"}
 	}
 	return key, err
+}
+
+// findConfiningRun accepts the hold of any user, because a job of root can have processes of others.
+func (v *service) findConfiningRun(text string) (ownership.Key, error) {
+	if text == "" {
+		return ownership.Key{}, nil
+	}
+	key, _ := ownership.ParseKey(text) // no hold has the zero key
+	if v.s.cfg.Term(key).Scope.IsZero() {
+		return key, &inputError{"confined_by", "(not shown)", "this sidecar has no hold of the `forgeyard run --confine` around the caller, " +
+			"so a lease here could not fence the job's connections. Acquire the scope at the sidecar of that run, or before the run"}
+	}
+	return key, nil
 }
 
 func parseHolder(peer Peer, m *pb.Holder) (lease.Holder, error) {

@@ -116,6 +116,8 @@ type Config struct {
 
 	// Term returns a hold as the gate has it, or the zero Term.
 	Term func(ownership.Key) ownership.Term
+	// ListJobHolds is that of the gate.
+	ListJobHolds func(ownership.Key, func(ownership.Term) bool) ([]ownership.Term, *gate.Refusal)
 	// AwaitVerdict waits while a hold with a grace is not confirmed.
 	AwaitVerdict func(context.Context, ownership.Key) *gate.Refusal
 	// CountAdmitted returns how many requests the gate has admitted under a lease.

@@ -91,7 +91,8 @@ func (p *Parts) LocalAPI(baseURLs, addresses func(ownership.Key) map[string]stri
 	return localapi.New(localapi.Config{
 		Node: m.Node, Software: "test", MaxPause: m.Grace, Keeper: p.Keeper, Effects: journalEffects{p.Journal}, Declared: effects, Keys: p.Attempts,
 		BaseURLs: baseURLs, Addresses: addresses, Authority: m.Authority, Clock: m.Clock, Log: m.Log, CountAdmitted: p.Gate.CountAdmitted, Term: p.Gate.Term,
-		AwaitVerdict: p.Gate.AwaitVerdict, Tenants: func() []string { return tenants }, Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
+		AwaitVerdict: p.Gate.AwaitVerdict, ListJobHolds: p.Gate.ListJobHolds,
+		Tenants: func() []string { return tenants }, Proxy: func() string { return "127.0.0.1:9" }, Uplink: func() string { return "127.0.0.1:8" },
 		CheckOwner: func(ctx context.Context, _ []string) (bool, string, error) {
 			if err := m.Authority.Connected(ctx); err != nil {
 				return false, "", err

@@ -23,16 +23,9 @@ func (n *Network) serveAttempt(a attempt, onAdmit func()) {
 		n.handshaker.refuse(a)
 	case n.resolver.isServer(a.to):
 		n.resolver.serveConnection(a, onAdmit)
-	case !n.hasHosts():
-		n.explainer.explainUnlisted(a, n.names.describeAddress(a.to))
-		n.handshaker.refuse(a)
 	default:
 		n.askSidecar(a, onAdmit)
 	}
-}
-
-func (n *Network) hasHosts() bool {
-	return slices.ContainsFunc(n.cfg.Holds, func(h Hold) bool { return len(h.Hosts) > 0 })
 }
 
 // openStream adds the holds to a request, and sends it.
@@ -191,9 +184,6 @@ func (n *Network) ListReachedHosts() []string {
 
 // askForAddresses returns what the sidecar knows of a name that does not resolve here.
 func (n *Network) askForAddresses(ctx context.Context, name string) (found jobnet.ConnectResponse) {
-	if !n.hasHosts() {
-		return found
-	}
 	stream, err := n.openStream(ctx, jobnet.ConnectRequest{Lookup: name})
 	if errors.Is(err, jobnet.ErrOlderSidecar) { // it resolves every name itself
 		return jobnet.ConnectResponse{IsProxied: n.hasHostName(name)}

@@ -149,16 +149,20 @@ func (n *Network) handleOffer(text string, file *os.File) error {
 	return err
 }
 
-// serveOffers takes the addresses of holds that the job acquires, and flushes them before their release.
+// serveOffers serves the holds that the job acquires: it names the run, takes their addresses, and flushes them
+// before their release.
 func (n *Network) serveOffers(conn net.Conn) {
 	c := control.Conn{UnixConn: conn.(*net.UnixConn)}
 	for text, file, err := c.Receive(); err == nil; text, file, err = c.Receive() {
 		address, isFlush := strings.CutPrefix(text, control.FlushRequest)
-		if !isFlush {
+		switch {
+		case isFlush:
+			n.flush(n.ctx.Done(), func(at netip.AddrPort) bool { return at.String() == address })
+			respond(c, nil)
+		case text == control.KeyRequest && len(n.cfg.Holds) > 0:
+			_ = c.Send(control.Accepted+" "+n.cfg.Holds[0].Key, nil) // the next Receive fails too
+		default:
 			respond(c, n.handleOffer(text, file))
-			continue
 		}
-		n.flush(n.ctx.Done(), func(at netip.AddrPort) bool { return at.String() == address })
-		respond(c, nil)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/netip"
 	"os"
+	"strings"
 	"syscall"
 	"time"
 
@@ -27,6 +28,9 @@ const Accepted = "ok"
 
 // FlushRequest and an address ask the relay to respond when the sidecar has what was sent there.
 const FlushRequest = "flush "
+
+// KeyRequest asks the relay for a hold key of its run. The response is Accepted, a space and that key.
+const KeyRequest = "key"
 
 // FlushTimeout is how long the relay waits for that.
 const FlushTimeout = 10 * time.Second
@@ -65,6 +69,24 @@ func IsConfined() bool {
 		c.Close()
 	}
 	return err == nil
+}
+
+// AskForRunKey returns a hold key of the run that confines this process. It is empty for a run of release 0.4.
+func AskForRunKey(ctx context.Context) (string, error) {
+	c, err := dialRelay()
+	if err != nil {
+		return "", err
+	}
+	defer c.Close()
+	defer context.AfterFunc(ctx, func() { c.Close() })()
+	if err := c.Send(KeyRequest, nil); err != nil {
+		return "", err
+	}
+	response, _, err := c.Receive()
+	if key, isKey := strings.CutPrefix(response, Accepted+" "); isKey {
+		return key, nil
+	}
+	return "", err
 }
 
 // Expose makes these addresses of a sidecar reachable in the confined job of this process.

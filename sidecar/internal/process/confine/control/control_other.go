@@ -16,3 +16,6 @@ func Expose(context.Context, []netip.AddrPort) error { return errors.ErrUnsuppor
 
 // Flush does nothing, because there is no relay.
 func Flush(context.Context, []netip.AddrPort) {}
+
+// AskForRunKey returns no key.
+func AskForRunKey(context.Context) (string, error) { return "", nil }
