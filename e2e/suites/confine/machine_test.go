@@ -20,6 +20,7 @@ import (
 )
 
 const (
+	pollInterval   = 20 * time.Millisecond
 	waitTimeout    = 2 * time.Minute
 	commandTimeout = 15 * time.Minute // 20,000 connections take a few
 
@@ -89,6 +90,10 @@ func (m *machine) startForgeyard(providers []string) {
 	}
 	m.run(initSidecar...)
 	m.run("sh", "-ec", "install -d -o ci /run/forgeyard-sidecar /var/lib/forgeyard-sidecar; chown -R ci /etc/forgeyard")
+	m.startSidecar()
+}
+
+func (m *machine) startSidecar() {
 	args := []string{"--reuid=ci", "--regid=ci", "--clear-groups", "--pdeathsig=KILL", "forgeyard-sidecar", "run", "-c", "/etc/forgeyard/sidecar.yaml"}
 	m.sidecar = m.start(cluster.Command{Name: "sidecar", Path: "setpriv", Args: args})
 	m.awaitSuccess(m.sidecar, "forgeyard", "run", "--scope", "acme/custom:ready", "--", "true")
@@ -170,5 +175,5 @@ func (m *machine) run(args ...string) string {
 // waitUntil polls for a state that gives no signal.
 func (m *machine) waitUntil(what string, done func() bool) {
 	m.t.Helper()
-	require.True(m.t, poll.Until(waitTimeout, 20*time.Millisecond, done), "timeout while waiting until %s", what)
+	require.True(m.t, poll.Until(waitTimeout, pollInterval, done), "timeout while waiting until %s", what)
 }
