@@ -64,4 +64,6 @@ func (r Record) certainty() int {
 	return slices.Index([]State{InProgress, Unknown, FailedTerminal, Succeeded}, r.State)
 }
 
-func (r Record) isExpired(f lease.Facts) bool { return r.State.Terminal() && r.KeepUntil.Before(f.Now) }
+func (r Record) isExpired(f lease.Facts) bool {
+	return r.State.Terminal() && r.KeepUntil.Before(f.Earliest())
+}

@@ -133,7 +133,7 @@ func (f Facts) Summarize(l Lease, s Session) *Summary {
 	}
 	if l.isSessionless() {
 		sum.Until = l.MaxUntil
-		sum.ExpiresIn = max(l.MaxUntil.Sub(f.Now), 0)
+		sum.ExpiresIn = max(f.timeUntilLimit(l), 0)
 		sum.Alive = sum.ExpiresIn > 0
 	}
 	return sum

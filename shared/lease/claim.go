@@ -66,7 +66,7 @@ func Claim(f Facts, p Policy, c Case, r Ref) (Change, Answer) {
 func (f Facts) remainingLeaseTime(l Lease, s Session) time.Duration {
 	left := f.Remaining(s)
 	if !l.MaxUntil.IsZero() {
-		left = min(left, max(l.MaxUntil.Sub(f.Now), 0))
+		left = min(left, max(f.timeUntilLimit(l), 0))
 	}
 	return left
 }

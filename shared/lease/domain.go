@@ -331,11 +331,7 @@ func Unpack(f Facts, c Case, p Parcel) (Change, Answer) {
 		if _, err := c.currentReservation(r); err == nil {
 			continue // it is stored already
 		}
-		stored := r.At(f.Stamp())
-		if !stored.State.Alive() && f.Calendar(Policy{}, c).Paused { // the clock may be ahead
-			stored = r
-		}
-		ch, _ = f.recordReservation(ch, c, stored, Authority, string(r.Kind)+"-made", why+": "+r.String())
+		ch, _ = f.recordReservation(ch, c, f.ToStore(r), Authority, string(r.Kind)+"-made", why+": "+r.String())
 	}
 	return ch.merge(f.importOrdinal(c, p, why)), Answer{Code: Done, Epoch: c.Scope.Epoch}
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
+	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
 // Facts are what a transaction knows besides the records of a scope. The transaction
@@ -20,6 +21,9 @@ type Facts struct {
 	Switchover bool          // a planned change of the database is under way: nothing is granted
 	Failover   bool          // the last data loss is a failover, so holders may reclaim their leases
 	DataLoss   *DataLoss     // the last data loss; it may still list a tenant as awaited although its nodes have reported
+
+	// Doubt says by how much Now may be wrong. Unlike the pause, it lasts for as long as the clocks differ.
+	Doubt reservation.ClockDoubt
 
 	Domains *domain.Map // the version that was read with Generation; nil if the authority owns every scope
 	Out     bool        // this replica grants nothing, because its site may have been down (S4)
@@ -125,6 +129,10 @@ func (f Facts) Passed(s Session, at time.Time) bool {
 
 // Stamp returns Now, truncated to the precision that every store keeps.
 func (f Facts) Stamp() time.Time { return f.Now.Truncate(time.Microsecond) }
+
+// Earliest returns the time that has certainly come, as exact as Stamp. What is stored for longer than
+// an expiry pause ends by this time.
+func (f Facts) Earliest() time.Time { return f.Doubt.Earliest(f.Stamp()) }
 
 // Silent reports whether the process behind s can no longer act. Decisions about the work
 // that the process had begun depend on this.

@@ -78,7 +78,7 @@ func ReclaimLostGrant(f Facts, p Policy, c Case, nonce string, held Lease, reser
 	}
 	made := f.Testify(p, c, Witness{Epoch: held.Epoch, Node: held.Node})
 	made = made.merge(f.settlePredecessors(p, c.Apply(made), held))
-	used, err := c.consumeReservation(AcquireRequest{LeaseID: held.ID, Reservation: reservationID}, f.Stamp())
+	used, err := f.consumeReservation(p, c, AcquireRequest{LeaseID: held.ID, Reservation: reservationID})
 	if err == nil {
 		made.Promises = append(made.Promises, used)
 	}

@@ -32,7 +32,7 @@ func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 	isPaused := !f.Pause.ClockTrusted && !f.isExpiryPauseOver(f.MaxTTL, f.scopeLockDelay(p))
 	cal := reservation.Calendar{
 		Capacity: p.Slots(), Overbook: p.Overbook, Promises: c.Promises, LockDelay: f.scopeLockDelay(p),
-		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: isPaused,
+		Longest: p.MaxReservation, Shortest: p.MinTTL, Paused: isPaused, Doubt: f.Doubt,
 	}
 	for _, l := range c.Leases {
 		held := reservation.Lease{
@@ -51,6 +51,21 @@ func (f Facts) Calendar(p Policy, c Case) reservation.Calendar {
 	return cal
 }
 
+// InEffect returns a reservation, freeze or drain in the state that counts for a decision.
+func (f Facts) InEffect(r reservation.Reservation) reservation.Reservation {
+	return f.Calendar(Policy{}, Case{}).InEffect(r, f.Stamp())
+}
+
+// IsInForce reports whether a reservation, freeze or drain may have started, and may not have ended.
+func (f Facts) IsInForce(r reservation.Reservation) bool {
+	return f.InEffect(r).State == reservation.Active
+}
+
+// ToStore returns a reservation, freeze or drain in the state that it has certainly reached.
+func (f Facts) ToStore(r reservation.Reservation) reservation.Reservation {
+	return f.Calendar(Policy{}, Case{}).ToStore(r, f.Stamp())
+}
+
 // Reserve reserves units of the scope, or closes it to new leases. A freeze belongs to no
 // single scope, and its case is empty.
 func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
@@ -62,11 +77,13 @@ func Reserve(f Facts, p Policy, c Case, r ReserveRequest) (Change, Answer) {
 		return ch, *refused
 	}
 	want.Hard = want.Kind == reservation.Units && p.HardReservations
-	if want.StartsAt.IsZero() {
-		want.StartsAt = f.Stamp()
+	countsFrom := want.StartsAt
+	if want.StartsAt.IsZero() { // whichever clock is right, it starts now and lasts for its whole duration
+		want.StartsAt = f.Earliest()
+		countsFrom = f.Doubt.Latest(f.Stamp())
 	}
 	if r.For > 0 {
-		want.ExpiresAt = want.StartsAt.Add(r.For)
+		want.ExpiresAt = countsFrom.Add(r.For)
 	}
 	if want.Kind == reservation.Units && p.Slots() == 0 {
 		detail := fmt.Sprintf("requirement %q: such a scope is never held, so it cannot be reserved", p.Requirement)
@@ -124,7 +141,7 @@ func Unreserve(f Facts, p Policy, c Case, r PromiseRequest) (Change, Answer) {
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)
 	}
-	got, err := before.Release(r.Actor, r.Why, f.Stamp())
+	got, err := before.Release(r.Actor, r.Why, f.Calendar(p, c).TimeFor(before, f.Stamp()))
 	if err != nil {
 		return ch, reservationErrorToAnswer(f, err)
 	}
@@ -178,6 +195,10 @@ func reservationErrorToAnswer(f Facts, err error) Answer {
 // process that lifts a freeze may die before it has marked all queues as due.
 const freezeRecheckInterval = time.Minute
 
+// doubtRecheckInterval is the longest time until reservations are checked again while the clock is in
+// doubt. The doubt can end without a step of the store's clock.
+const doubtRecheckInterval = time.Minute
+
 // Turning returns when the reservations of the scope next change by time alone, or when its waiters
 // must be checked against them again; zero: never.
 func (f Facts) Turning(p Policy, c Case) time.Time {
@@ -196,6 +217,9 @@ func (f Facts) Turning(p Policy, c Case) time.Time {
 	if waitsBehindFreeze {
 		sooner(f.Now.Add(freezeRecheckInterval))
 	}
+	if f.Doubt.Exists() && len(c.Promises) > 0 {
+		sooner(f.Now.Add(doubtRecheckInterval))
+	}
 	if cal.Paused && len(c.Promises) > 0 {
 		sooner(f.Now.Add(f.expiryPauseLeft(f.MaxTTL, f.scopeLockDelay(p))))
 	}
@@ -206,7 +230,7 @@ func (f Facts) Turning(p Policy, c Case) time.Time {
 func (f Facts) restoreConsumedReservation(c Case, l Lease) []reservation.Reservation {
 	for _, r := range c.Promises {
 		if r.Lease == l.ID {
-			return []reservation.Reservation{r.Return(l.ID, f.Stamp())}
+			return []reservation.Reservation{r.Return(l.ID, f.Earliest())}
 		}
 	}
 	return nil
@@ -239,7 +263,7 @@ func (f Facts) checkReservations(p Policy, c Case, r AcquireRequest) (Answer, bo
 		return Answer{}, false
 	}
 	if r.Reservation != "" {
-		_, err := c.consumeReservation(r, f.Stamp()) // only a trial: the grant consumes it
+		_, err := f.consumeReservation(p, c, r) // only a trial: the grant consumes it
 		if err != nil {
 			a := reservationErrorToAnswer(f, err)
 			a.Code = Rejected
@@ -290,10 +314,10 @@ func (f Facts) roomForRequest(p Policy, c Case, r AcquireRequest) reservation.Ro
 
 // consumeReservation returns the reservation that r names as consumed by the lease of r. It fails if
 // the time of the reservation has not come. It does not change c.
-func (c Case) consumeReservation(r AcquireRequest, now time.Time) (reservation.Reservation, error) {
+func (f Facts) consumeReservation(p Policy, c Case, r AcquireRequest) (reservation.Reservation, error) {
 	for _, own := range c.Promises {
 		if own.ID == r.Reservation {
-			return own.Consume(r.LeaseID, now)
+			return own.Consume(r.LeaseID, f.Calendar(p, c).TimeFor(own, f.Stamp()))
 		}
 	}
 	return reservation.Reservation{}, &reservation.InvalidError{
@@ -318,12 +342,12 @@ func (f Facts) applyReservationsToLease(p Policy, c Case, r AcquireRequest, l Le
 	if l.Purpose != Work || len(c.Promises) == 0 {
 		return l, ch, nil
 	}
-	used, err := c.consumeReservation(r, f.Stamp())
+	used, err := f.consumeReservation(p, c, r)
 	if r.Reservation != "" && err == nil {
 		ch.Promises = []reservation.Reservation{used}
 	}
 	for _, freeze := range c.Promises {
-		if r.Override != "" && freeze.Kind == reservation.Freeze && freeze.IsActiveAt(f.Now) {
+		if r.Override != "" && freeze.Kind == reservation.Freeze && f.IsInForce(freeze) {
 			actor := string(l.Holder.Kind) + ":" + l.Holder.ID
 			reason := joinDetail(r.Override, freeze.String())
 			ch.Audit = append(ch.Audit, f.newAuditLine(actor, "freeze-overridden", l, reason))

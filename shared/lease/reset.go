@@ -307,7 +307,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 	if len(failed) == 0 {
 		return nil
 	}
-	isDrain := func(r reservation.Reservation) bool { return r.Kind == reservation.Drain && r.IsActiveAt(f.Now) }
+	isDrain := func(r reservation.Reservation) bool { return r.Kind == reservation.Drain && f.IsInForce(r) }
 	if slices.ContainsFunc(c.Promises, isDrain) {
 		return &Answer{Code: Rejected, Reason: ScopeDrained, Epoch: c.Scope.Epoch, Detail: "a failed reset is not retried during a drain"}
 	}
@@ -324,8 +324,7 @@ func (f Facts) checkMayRetryReset(c Case) *Answer {
 // mayCheckHealth reports whether the hook may run on an open scope. Nobody else may want it, or have closed it.
 func (f Facts) mayCheckHealth(p Policy, c Case) bool {
 	isIdle := len(c.Leases) == 0 && c.Scope.Queued == 0
-	isActive := func(r reservation.Reservation) bool { return r.IsActiveAt(f.Now) }
-	isClosed := slices.ContainsFunc(c.Promises, isActive) || f.Barred(c.Scope.Scope.String(), false) != nil
+	isClosed := slices.ContainsFunc(c.Promises, f.IsInForce) || f.Barred(c.Scope.Scope.String(), false) != nil
 	return p.ResetHook == HealingHook && isIdle && !isClosed
 }
 

@@ -1,5 +1,7 @@
 package lease
 
+import "time"
+
 // Settle ends every lease of the scope whose session has gone silent, that was not
 // claimed in time, or that has drained. A lease that was held for longer than the policy
 // allows starts to drain. The sweeper calls Settle, and so does every other rule before
@@ -83,7 +85,17 @@ func describeSilence(s Session) string {
 // isPastMaxUntil reports whether the lease's own limit has passed. A limit has no
 // longest span, so a clock stepped back only delays it; that is safe.
 func (f Facts) isPastMaxUntil(l Lease, s Session) bool {
-	return !l.MaxUntil.IsZero() && f.isExpiryPauseOver(s.TTL, 0) && !l.MaxUntil.After(f.Now)
+	return !l.MaxUntil.IsZero() && f.isExpiryPauseOver(s.TTL, 0) && f.timeUntilLimit(l) <= 0
+}
+
+// timeUntilLimit returns how long it takes until MaxUntil has certainly come. A lease that was granted by
+// a clock that is ahead has its limit from that clock too, and would otherwise last too long.
+func (f Facts) timeUntilLimit(l Lease) time.Duration {
+	earliest := f.Doubt.Earliest(f.Now)
+	if l.AcquiredAt.After(earliest) {
+		return l.MaxUntil.Sub(f.Now)
+	}
+	return l.MaxUntil.Sub(earliest)
 }
 
 // hasDrained reports whether a lease that was ended early can have no effect any more. That is so if

@@ -24,6 +24,7 @@ type Calendar struct {
 	Shortest  time.Duration // a lease is worth granting for
 	// Paused: the clock is in doubt, so no reservation ends by time (DESIGN 4.2).
 	Paused bool
+	Doubt  ClockDoubt
 }
 
 // Lease is a lease that has not ended, and how long it may run.
@@ -51,13 +52,13 @@ func (c Calendar) Reserve(r Reservation, now time.Time) (Reservation, error) {
 		return r, err
 	}
 	r.State = Pending
-	return r.At(now), nil
+	return c.ToStore(r, now), nil
 }
 
 // Renew moves the end of a reservation that is alive to a later time, if the
 // calendar would accept it as a new one with that end.
 func (c Calendar) Renew(r Reservation, until, now time.Time) (Reservation, error) {
-	before := c.reservationAt(r, now)
+	before := c.InEffect(r, now)
 	if !before.State.Alive() {
 		return before, &EndedError{Reservation: before}
 	}
@@ -71,7 +72,7 @@ func (c Calendar) Renew(r Reservation, until, now time.Time) (Reservation, error
 	if err := c.checkNoConflict(r, now); err != nil {
 		return before, err
 	}
-	return r.At(now), nil
+	return c.ToStore(r, now), nil
 }
 
 func (c Calendar) checkFields(r Reservation, now time.Time) error {
@@ -80,7 +81,8 @@ func (c Calendar) checkFields(r Reservation, now time.Time) error {
 		if r.Units < 1 || r.Units > c.Capacity {
 			return &InvalidError{"units", fmt.Sprint(r.Units), fmt.Sprintf("1 to %d, the capacity", c.Capacity)}
 		}
-		if c.Longest > 0 && r.ExpiresAt.Sub(r.StartsAt) > c.Longest {
+		longest := c.Longest + c.Doubt.Ahead + c.Doubt.Behind // one that starts now spans the doubt too
+		if c.Longest > 0 && r.ExpiresAt.Sub(r.StartsAt) > longest {
 			return &InvalidError{"expires_at", formatTime(r.ExpiresAt), fmt.Sprintf("at most %s after starts_at, %s", c.Longest, formatTime(r.StartsAt))}
 		}
 	case Freeze:
@@ -95,8 +97,8 @@ func (c Calendar) checkFields(r Reservation, now time.Time) error {
 	if !r.ExpiresAt.After(r.StartsAt) {
 		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), "after starts_at, " + formatTime(r.StartsAt)}
 	}
-	if !r.ExpiresAt.After(now) {
-		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), "after now, " + formatTime(now)}
+	if earliest := c.Doubt.Earliest(now); !r.ExpiresAt.After(earliest) {
+		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), "after now, " + formatTime(earliest)}
 	}
 	if r.ExpiresAt.Year() > lastYear {
 		return &InvalidError{"expires_at", formatTime(r.ExpiresAt), fmt.Sprintf("no later than the year %d", lastYear)}
@@ -126,8 +128,8 @@ func (c Calendar) checkNoConflict(r Reservation, now time.Time) error {
 		return nil // any number of operators may close a scope
 	}
 	from := r.StartsAt
-	if from.Before(now) {
-		from = now
+	if earliest := c.Doubt.Earliest(now); from.Before(earliest) {
+		from = earliest
 	}
 	for _, p := range c.aliveExcept(r.ID, now) {
 		if p.blocksUntilEndOf(r, from) || r.Kind == Drain && p.Kind == Drain {
@@ -191,20 +193,11 @@ func (c Calendar) usageAt(at, now time.Time, r Reservation) usage {
 func (c Calendar) aliveExcept(id string, now time.Time) []Reservation {
 	var out []Reservation
 	for _, p := range c.Promises {
-		if p = c.reservationAt(p, now); p.ID != id && p.State.Alive() {
+		if p = c.InEffect(p, now); p.ID != id && p.State.Alive() {
 			out = append(out, p)
 		}
 	}
 	return out
-}
-
-// reservationAt is Reservation.At under the calendar's pause.
-func (c Calendar) reservationAt(r Reservation, now time.Time) Reservation {
-	if c.Paused && r.State.Alive() && r.hasExpired(now) {
-		r.State = Active
-		return r
-	}
-	return r.At(now)
 }
 
 func (l Lease) mayRunPast(at time.Time) bool { return l.MaxUntil.IsZero() || l.MaxUntil.After(at) }

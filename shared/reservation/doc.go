@@ -28,6 +28,8 @@
 //   - An ended reservation stays ended (TestEndedReservationStaysEnded), unless nothing ran under
 //     the lease that it became (TestAPromiseStandsAgainWhenNothingRanUnderItsLease). None ends
 //     by a clock that is in doubt (TestNoPromiseEndsByAClockInDoubt).
+//   - A reservation is in force if any time within the ClockDoubt says so, and its stored state
+//     follows the earliest one (TestDoubt_KeepsAReservationInForceAndStoresOnlyWhatIsCertain).
 //   - Next returns every time at which the clock alone changes something
 //     (TestNextIsWhenTimeAloneChangesSomething).
 //

@@ -107,7 +107,7 @@ func (c Calendar) heldUnits() (units int) {
 
 func (c Calendar) activeUnitsOf(id string, now time.Time) int {
 	for _, p := range c.Promises {
-		if p.ID == id && p.Kind == Units && c.reservationAt(p, now).State == Active {
+		if p.ID == id && p.Kind == Units && c.InEffect(p, now).State == Active {
 			return p.Units
 		}
 	}
@@ -119,7 +119,10 @@ func (c Calendar) activeUnitsOf(id string, now time.Time) int {
 func (c Calendar) Next(now time.Time) time.Time {
 	var next time.Time
 	for _, p := range c.aliveExcept("", now) {
-		for _, at := range []time.Time{p.StartsAt, p.ExpiresAt} {
+		mayStart := p.StartsAt.Add(-c.Doubt.Behind)
+		hasStarted := p.StartsAt.Add(c.Doubt.Ahead)
+		hasEnded := p.ExpiresAt.Add(c.Doubt.Ahead)
+		for _, at := range []time.Time{mayStart, hasStarted, hasEnded} {
 			if at.After(now) && (next.IsZero() || at.Before(next)) {
 				next = at
 			}
@@ -134,7 +137,7 @@ func (c Calendar) Next(now time.Time) time.Time {
 func (c Calendar) Settle(closed string, now time.Time) []Reservation {
 	var out []Reservation
 	for _, before := range c.Promises {
-		r := c.reservationAt(before, now)
+		r := c.ToStore(before, now)
 		if r.State == before.State {
 			continue
 		}

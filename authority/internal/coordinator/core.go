@@ -31,6 +31,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/identity"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/policy"
+	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 )
 
@@ -82,7 +83,7 @@ func (c *Core) KeyPolicy(n idempotency.Name) idempotency.Policy {
 // Facts returns the facts for a read. Nothing is decided with them.
 func (c *Core) Facts(now time.Time) lease.Facts {
 	return lease.Facts{
-		Now: now, Generation: c.cfg.Engine.History().Generation, Pause: lease.NoPause(),
+		Now: now, Doubt: c.cfg.Engine.ClockDoubt(now), Generation: c.cfg.Engine.History().Generation, Pause: lease.NoPause(),
 		MaxTTL: c.cfg.MaxTTL, LockDelay: c.cfg.LockDelay, Domains: c.cfg.Engine.Domains().Map(), DataLoss: c.cfg.Engine.DataLoss(),
 	}
 }
@@ -122,6 +123,8 @@ type Engine interface {
 	EndManualRecovery(ctx context.Context, d lease.DataLoss) error
 	CheckReadsComplete(ctx context.Context, since engine.History) error
 	StoreNow() time.Time
+	EarliestNow() time.Time
+	ClockDoubt(storeNow time.Time) reservation.ClockDoubt
 	KeptUntil() time.Time
 	Restrictions() *engine.Restrictions
 }

@@ -161,7 +161,8 @@ func (r *request) parsePeriodFields(end string) (from, until time.Time, err erro
 		return from, until, err
 	}
 	until, err = r.parseTimeField(end, func(text string, now time.Time) (time.Time, error) {
-		return parsePeriodEnd(r.Value("from"), text, now)
+		latest := r.d.Operator.Facts().Doubt.Latest(now) // a clock that is behind must not shorten a duration
+		return parsePeriodEnd(r.Value("from"), text, latest)
 	})
 	return from, until, err
 }

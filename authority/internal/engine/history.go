@@ -12,6 +12,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/engine/decide"
 	"github.com/forgeyard/concurrency/authority/internal/engine/domaincache"
 	"github.com/forgeyard/concurrency/authority/internal/engine/storeclock"
+	"github.com/forgeyard/concurrency/authority/internal/generic/timeorder"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -30,6 +31,7 @@ type history struct {
 	watch        storeclock.Watch
 	steps        clockSteps
 	steady       clock.Steady
+	reference    storeclock.Reference
 	longest      time.Duration    // the longest time that any session can act after its last heartbeat
 	lostAt       time.Time        // History.LostAt
 	dataLoss     *lease.DataLoss  // Engine.DataLoss
@@ -119,13 +121,14 @@ func (e *Engine) StoreNow() time.Time {
 }
 
 // KeptUntil is the time against which retention periods are measured. It does not follow a store
-// clock that was stepped ahead.
+// clock that was stepped ahead, or that is ahead of this replica's.
 func (e *Engine) KeptUntil() time.Time {
+	earliest := e.EarliestNow()
 	h := &e.history
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	at := e.opts.Clock.Boot()
-	return h.steady.Now(h.watch.Now(at), at)
+	return timeorder.PickEarlier(h.steady.Now(h.watch.Now(at), at), earliest)
 }
 
 // errGenerationFell says that a transaction read a lower generation than one seen before. Without

@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/reservation"
 )
 
 // errClockStepNotStored stops a write at a time of the store's clock of which other replicas may know
@@ -27,10 +28,25 @@ type clockSteps struct {
 func (e *Engine) observeClockLocked(r storeclock.Reading) (cause storeclock.Cause) {
 	h := &e.history
 	h.watch, cause = h.watch.Observe(r)
+	at := e.opts.Clock.Boot()
+	h.reference = h.reference.Observe(h.watch.Now(at), e.opts.Clock.Now(), at)
 	if cause == storeclock.Stepped {
 		h.steps.seen++
 	}
 	return cause
+}
+
+// ClockDoubt returns by how much the store's clock may be wrong, if it shows that time now.
+func (e *Engine) ClockDoubt(storeNow time.Time) reservation.ClockDoubt {
+	e.history.mu.Lock()
+	defer e.history.mu.Unlock()
+	return e.history.reference.Doubt(storeNow, e.opts.Clock.Now(), e.opts.Clock.Boot())
+}
+
+// EarliestNow estimates lease.Facts.Earliest outside a transaction.
+func (e *Engine) EarliestNow() time.Time {
+	now := e.StoreNow()
+	return e.ClockDoubt(now).Earliest(now)
 }
 
 // observeClockStepsLocked begins an expiry pause if another replica has counted a step. Any difference

@@ -136,7 +136,7 @@ func (s *Service) buildUpdates(ctx context.Context, m *domain.Map, all copies, q
 		return nil, nil
 	}
 	b := updateBuilder{domains: m, copies: all, room: maxUpdateBytes}
-	b.live, err = s.readLiveState(ctx, a.Now)
+	b.live, err = s.readLiveState(ctx, s.replica.Engine.EarliestNow())
 	if err != nil {
 		return nil, err
 	}

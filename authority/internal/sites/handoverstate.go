@@ -53,7 +53,7 @@ func (s *Service) attachHandoverState(ctx context.Context, state domain.State, q
 			a.Domains[i].Waits = "its keys or ordinals need a newer release at every replica of " + q.From
 			continue
 		}
-		l, err := s.buildHandoverState(ctx, state.Index(), d.Pattern, a.Now)
+		l, err := s.buildHandoverState(ctx, state.Index(), d.Pattern)
 		if err != nil {
 			return err
 		}
@@ -71,9 +71,9 @@ func (s *Service) attachHandoverState(ctx context.Context, state domain.State, q
 
 // buildHandoverState truncates to the limits. A handover never exceeds them, but a site that was
 // restored can gain a domain without one.
-func (s *Service) buildHandoverState(ctx context.Context, m *domain.Map, p domain.Pattern, now time.Time) (l Luggage, err error) {
+func (s *Service) buildHandoverState(ctx context.Context, m *domain.Map, p domain.Pattern) (l Luggage, err error) {
 	l.Pattern = p
-	alive, err := s.listLiveReservations(ctx, p, now)
+	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.EarliestNow())
 	if err != nil {
 		return l, err
 	}

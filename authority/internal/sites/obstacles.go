@@ -121,7 +121,7 @@ func (s *Service) ordinalObstacles(ctx context.Context, m *domain.Map, p domain.
 
 // anyReservationObstacles finds reservations of units, freezes and drains.
 func (s *Service) anyReservationObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) (out []Obstacle, _ error) {
-	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.StoreNow())
+	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.EarliestNow())
 	others := m.Inside(p)
 	for _, r := range alive {
 		if len(r.Within(string(p), others...)) > 0 {
@@ -141,7 +141,7 @@ func (s *Service) closedScopeObstacles(ctx context.Context, m *domain.Map, p dom
 
 // listUnitReservations lists the reservations of units in a domain that are alive.
 func (s *Service) listUnitReservations(ctx context.Context, m *domain.Map, p domain.Pattern) ([]reservation.Reservation, error) {
-	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.StoreNow())
+	alive, err := s.listLiveReservations(ctx, p, s.replica.Engine.EarliestNow())
 	return slices.DeleteFunc(alive, func(r reservation.Reservation) bool {
 		return r.Kind != reservation.Units || !m.Of(r.On).Pattern.Contains(p)
 	}), err
@@ -179,7 +179,7 @@ func tooMuchObstacle(p domain.Pattern, limit int, what string) Obstacle {
 
 // snapshotSizeObstacles reports a domain whose freezes and drains would not fit into an answer.
 func (s *Service) snapshotSizeObstacles(ctx context.Context, m *domain.Map, p domain.Pattern, own domainCopy) ([]Obstacle, error) {
-	alive, err := s.listLiveFreezesAndDrains(ctx, s.replica.Engine.StoreNow())
+	alive, err := s.listLiveFreezesAndDrains(ctx, s.replica.Engine.EarliestNow())
 	snap := liveState{reservations: alive}.snapshotOf(m, p, own)
 	switch {
 	case len(snap.Closings) > MaxClosings:
@@ -298,7 +298,7 @@ func (s *Service) keptKeyObstacles(ctx context.Context, m *domain.Map, p domain.
 			return nil, nil
 		}
 	}
-	now := s.replica.Engine.StoreNow()
+	now := s.replica.Engine.EarliestNow()
 	byTenant := map[string]keyStats{}
 	more := true
 	for more && len(byTenant) == 0 {

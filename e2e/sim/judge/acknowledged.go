@@ -113,14 +113,14 @@ func (j *Judge) weakenFacts(s scope.Scope, since time.Duration, to durability) {
 	}
 }
 
-// DropExpired drops the freezes and keys whose time has passed by the clock of either site. Call it
-// before a clock is set back.
+// DropExpired drops the freezes and keys whose time has passed by the clock of either site. For a freeze, it
+// must have passed by the true clock too. Call it before a clock is set back.
 func (j *Judge) DropExpired() {
 	for _, at := range j.listJudges() {
 		now := at.Clock()
 		for _, site := range j.listJudges() {
 			for _, c := range site.closures {
-				c.ended = c.ended || !c.ExpiresAt.IsZero() && !now.Before(c.ExpiresAt)
+				c.ended = c.ended || j.mayHaveExpired(c, now)
 			}
 			site.executions = slices.DeleteFunc(site.executions, func(e execution) bool { return !now.Before(e.keptUntil) })
 		}

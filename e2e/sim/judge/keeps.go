@@ -51,7 +51,7 @@ func (j *Judge) checkKeepEnds(g *Grant, granted []lease.Lease) {
 	next := func(l lease.Lease) bool { return l.Scope == k.Scope && !l.IsKeep() && l.Lineage == k.Lineage }
 	switch {
 	case !k.IsKeep() || k.State != lease.Ended:
-	case k.EndReason == lease.Expired, k.EndReason == lease.RanOut && k.EndedAt.Before(k.MaxUntil):
+	case k.EndReason == lease.Expired, k.EndReason == lease.RanOut && k.EndedAt.Before(k.MaxUntil), j.hasKeepRunOutEarly(g):
 		j.Break("keep", "%s, a keep, has ended before its time", g)
 	case k.EndReason == lease.Continued && !slices.ContainsFunc(granted, next):
 		j.Break("keep", "%s, a keep, has gone to no job of its pipeline", g)

@@ -19,6 +19,7 @@ func (j *Judge) trackReservations(changed []reservation.Reservation, judgeGrants
 	})
 	judgeGrants()
 	for _, r := range changed {
+		j.checkNotExpiredEarly(r)
 		if r.Kind == reservation.Units {
 			j.reservations = append(j.reservations, r)
 		}
@@ -37,7 +38,8 @@ func (j *Judge) checkReserved(g *Grant, changed []reservation.Reservation) {
 	}
 	owner := slices.ContainsFunc(changed, func(r reservation.Reservation) bool { return r.Lease == l.ID })
 	for _, r := range j.reservations {
-		if !r.ExpiresAt.After(l.AcquiredAt) || !r.Covers(l.Scope) {
+		hasExpired := !r.ExpiresAt.After(l.AcquiredAt) && j.isTrulyPast(r.ExpiresAt)
+		if hasExpired || !r.Covers(l.Scope) {
 			continue
 		}
 		mayGoFirst := owner || g.isKeepOrContinuation()
@@ -70,7 +72,8 @@ func (j *Judge) checkNoReservationAtOtherSite(g *Grant) {
 // Closure is a freeze or a drain that an operator has asked for. Its copies at both sites have its Why.
 type Closure struct {
 	reservation.Reservation
-	LiftAt time.Duration
+	LiftAt      time.Duration
+	IsScheduled bool // the operator has named its start
 
 	scheduled bool // it was pending when it was made
 	ended     bool // it has expired, or an operator has asked to lift it

@@ -9,6 +9,7 @@ import (
 
 	"github.com/forgeyard/concurrency/authority/inmemory"
 	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/e2e/sim/agenda"
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -157,6 +158,7 @@ func (p *Person) closeScopes(verb story.Verb, at string, request inmemory.Promis
 		return
 	}
 	c := s.Judge.NewClosure(sentAt + lasts)
+	c.IsScheduled = !request.StartsAt.IsZero()
 	p.callReplica(func(ctx context.Context, r *Replica) {
 		request.CommandID, request.Why = r.NewID(), c.Why
 		before := s.stored
@@ -248,11 +250,14 @@ func (p *Person) Reserve(v story.Reserve) {
 // Reservation returns the id of a reservation. It is empty if none was made.
 func (p *Person) Reservation(name string) string { return p.reservations[name] }
 
-// liftReservations ends those that last too long because the clock of the database was set back.
+// liftReservations ends those that last too long because the clock of the database is behind, or was ahead
+// when they were made.
 func (p *Person) liftReservations() {
 	db := &p.site.database
 	for _, made := range must(db.reader.Promises(context.Background(), store.PromiseFilter{Kind: reservation.Units})) {
-		if p.site.agenda.Now() > p.keepUntil[made.Why] && made.ExpiresAt.After(db.now()) {
+		now := p.site.agenda.Now()
+		hasNotExpired := made.ExpiresAt.After(db.now()) || made.ExpiresAt.After(agenda.Date(now))
+		if now > p.keepUntil[made.Why] && hasNotExpired {
 			p.callReplica(func(ctx context.Context, r *Replica) {
 				_, _, _ = r.People.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "overdue")
 			})

@@ -248,7 +248,7 @@ func (c *Coordinator) readDevicesToCheck(ctx context.Context, devices []scope.Sc
 	kinds := selectKindsOf(devices)
 	records, errRecords := c.cfg.Store.RecordsOf(ctx, devices)
 	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: kinds, Limit: math.MaxInt32})
-	reservations, errReservations := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: kinds, AsOf: c.cfg.Engine.StoreNow()})
+	reservations, errReservations := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: kinds, AsOf: c.cfg.Engine.EarliestNow()})
 	if err := errors.Join(errRecords, errLeases, errReservations); err != nil {
 		return nil, err
 	}
@@ -308,7 +308,7 @@ func (c *Coordinator) readCases(ctx context.Context, scopes []scope.Scope) ([]le
 	if len(scopes) == 0 {
 		return nil, nil
 	}
-	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: selectKindsOf(scopes), AsOf: c.cfg.Engine.StoreNow()})
+	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: selectKindsOf(scopes), AsOf: c.cfg.Engine.EarliestNow()})
 	if err != nil {
 		return nil, err
 	}

@@ -26,6 +26,9 @@ func New(core *coordinator.Core) *Coordinator {
 // StoreNow estimates the store's clock, for display.
 func (c *Coordinator) StoreNow() time.Time { return c.cfg.Engine.StoreNow() }
 
+// Facts returns the facts for a read at the present time.
+func (c *Coordinator) Facts() lease.Facts { return c.core.Facts(c.StoreNow()) }
+
 // AdminCall is the creation of a join token, or a decision about a node, a site or a domain.
 type AdminCall struct {
 	CommandID string

@@ -139,7 +139,7 @@ type deviceRecords struct {
 func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection) (deviceRecords, error) {
 	leases, errLeases := c.cfg.Store.Leases(ctx, store.LeaseFilter{Scopes: of, Limit: noLimit})
 	closed, errClosed := c.cfg.Store.ClosedAfter(ctx, of, scope.ID{}, noLimit)
-	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: of, AsOf: c.cfg.Engine.StoreNow()})
+	reservations, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: of, AsOf: c.cfg.Engine.EarliestNow()})
 	closures, errClosures := c.Closures(ctx, closed)
 	waiters, errWaiters := c.cfg.Store.Waiters(ctx, store.WaiterFilter{Scopes: of, Limit: coordinator.MaxRows})
 	out := deviceRecords{
@@ -165,7 +165,7 @@ func (c *Coordinator) readDeviceRecords(ctx context.Context, of store.Selection)
 func (r deviceRecords) stateOf(f lease.Facts, s scope.Scope) (state DeviceState, reason string) {
 	active := map[reservation.Kind]string{}
 	for _, res := range r.reservations {
-		if res.Covers(s) && res.At(f.Now).State == reservation.Active {
+		if res.Covers(s) && f.IsInForce(res) {
 			active[res.Kind] = res.String()
 		}
 	}

@@ -281,8 +281,8 @@ func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q Promi
 	if err := cmp.Or(err, input.CheckFilter("kind", q.Kind, reservation.Kinds()), errPage); err != nil {
 		return none, err
 	}
-	now, view := c.cfg.Engine.StoreNow(), ViewOf(p)
-	f := store.PromiseFilter{Scopes: of, Kind: q.Kind, Ended: q.Ended, AsOf: now, After: pg.after, Limit: pg.storeLimit()}
+	facts, view := c.Facts(), ViewOf(p)
+	f := store.PromiseFilter{Scopes: of, Kind: q.Kind, Ended: q.Ended, AsOf: facts.Earliest(), After: pg.after, Limit: pg.storeLimit()}
 	if q.Ended {
 		f.AsOf = pg.asOf
 	}
@@ -291,14 +291,14 @@ func (c *Coordinator) Reservations(ctx context.Context, p access.Person, q Promi
 		return none, err
 	}
 	found, err := buildPage(pg, rows, f.Cursor, func() (int, error) { return c.cfg.Store.CountPromises(ctx, f) })
-	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(r.At(now)) }), err
+	return page.Map(found, func(r reservation.Reservation) reservation.Reservation { return view.Reservation(facts.InEffect(r)) }), err
 }
 
 func (c *Coordinator) explainReservations(ctx context.Context, view View, x *Explanation) error {
-	now := c.cfg.Engine.StoreNow()
-	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: store.Selection{{x.Scope.String()}}, AsOf: now})
+	facts := c.Facts()
+	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Scopes: store.Selection{{x.Scope.String()}}, AsOf: facts.Earliest()})
 	for _, r := range alive {
-		x.Promises = append(x.Promises, view.Reservation(r.At(now)))
+		x.Promises = append(x.Promises, view.Reservation(facts.InEffect(r)))
 	}
 	return err
 }

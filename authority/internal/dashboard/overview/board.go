@@ -216,7 +216,7 @@ func ClosedState(c operator.Closure) State {
 func (b *Board) addReservations(all []reservation.Reservation, p access.Person) {
 	readable, view := operator.Readable(p), operator.ViewOf(p)
 	for _, r := range all {
-		if r = r.At(b.Now); r.State.Alive() && readable.Selects(r.On) {
+		if r.State.Alive() && readable.Selects(r.On) {
 			b.Reservations = append(b.Reservations, view.Reservation(r))
 		}
 	}

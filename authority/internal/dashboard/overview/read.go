@@ -61,7 +61,11 @@ func (w *Watcher) readRecords(ctx context.Context) (*records, error) {
 	errs[5] = errors.Join(w.readClosedScopes(ctx, r), w.readUsualDurations(ctx, r))
 	r.pending, errs[6] = w.coordinator.PendingForceReleases(ctx, readerOfAllTenants(), "")
 	r.nodes, errs[7] = w.coordinator.Fleet(ctx, readerOfAllTenants()) // last, so that no renewal looks older than it is
-	r.now = w.coordinator.StoreNow()
+	facts := w.coordinator.Facts()
+	r.now = facts.Now
+	for i, stored := range r.reservations {
+		r.reservations[i] = facts.InEffect(stored)
+	}
 	if err := errors.Join(errs[:]...); err != nil {
 		return nil, fmt.Errorf("read the overview: %w", err)
 	}

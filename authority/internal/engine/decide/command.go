@@ -353,7 +353,7 @@ func DrainByHolder(sc scope.Scope, r lease.Ref, id, why string) Action {
 				return ch, held
 			}
 			isOpenEndedDrain := func(d reservation.Reservation) bool {
-				return d.Kind == reservation.Drain && d.IsActiveAt(f.Now) && d.ExpiresAt.IsZero()
+				return d.Kind == reservation.Drain && f.IsInForce(d) && d.ExpiresAt.IsZero()
 			}
 			if slices.ContainsFunc(c.Promises, isOpenEndedDrain) {
 				return ch, lease.Answer{Code: lease.AlreadyEnded, Detail: "the device is drained already"}

@@ -12,7 +12,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/reservation"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/waitqueue"
 )
@@ -377,7 +376,6 @@ func (s *txState) mayTakeDevice(f lease.Facts, w waitqueue.Waiter, d *inventory.
 
 // observeDevices returns the state of the locked devices, for the free list.
 func (s *txState) observeDevices(f lease.Facts) []inventory.Observation {
-	isActive := func(r reservation.Reservation) bool { return r.IsActiveAt(f.Now) }
 	var out []inventory.Observation
 	for _, queue := range s.devices.queues {
 		for _, d := range s.devices.byQueue[queue] {
@@ -388,7 +386,7 @@ func (s *txState) observeDevices(f lease.Facts) []inventory.Observation {
 			}
 			isOpenWithoutQueue := c.Scope.State == lease.Open && c.Scope.Queued == 0
 			hasRoom := isOpenWithoutQueue && units < s.policyOf(d.Scope).Slots()
-			free := hasRoom && !slices.ContainsFunc(c.Promises, isActive)
+			free := hasRoom && !slices.ContainsFunc(c.Promises, f.IsInForce)
 			out = append(out, inventory.Observation{Device: d, Free: free && s.isSelectable(d), Epoch: c.Scope.Epoch})
 		}
 	}

@@ -122,7 +122,7 @@ func (s *txState) reservationsOf(a Action) []reservation.Reservation {
 func (s *txState) isDrainedOrFrozen(f lease.Facts, a waitqueue.Ask) bool {
 	return slices.ContainsFunc(s.reservationsOf(Action{Scope: a.Scope}), func(r reservation.Reservation) bool {
 		overridden := r.Kind == reservation.Freeze && a.Override != ""
-		return r.Kind != reservation.Units && !overridden && r.IsActiveAt(f.Now)
+		return r.Kind != reservation.Units && !overridden && f.IsInForce(r)
 	})
 }
 

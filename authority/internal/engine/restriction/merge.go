@@ -69,7 +69,7 @@ func (m Merger) mergeClosure(r reservation.Reservation, stored *reservation.Rese
 	if i := slices.IndexFunc(m.Case.Promises, func(p reservation.Reservation) bool { return p.ID == r.ID }); i >= 0 {
 		stored = &m.Case.Promises[i]
 	}
-	r = r.At(m.Facts.Stamp())
+	r = m.Facts.ToStore(r)
 	switch {
 	case r.State == reservation.Expired, stored != nil && !stored.State.Alive():
 		return lease.Change{}

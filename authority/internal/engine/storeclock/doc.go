@@ -17,6 +17,10 @@
 // by less than lock_delay may stay hidden behind a slow response. The rules therefore treat
 // deadlines up to max_ttl + lock_delay ahead as pending.
 //
+// A pause is short. For deadlines that lie further ahead, such as the end of a freeze, a Reference
+// says by how much the store's clock may be wrong, for as long as another clock contradicts it
+// (TestReference_DoubtsAClockThatAnotherContradicts).
+//
 // Not guaranteed: detection of a slew. Margin and lock delay cover it (DESIGN 4.6). The package
 // reads no clock and holds no lock.
 package storeclock

@@ -86,13 +86,13 @@ func (c *Maintenance) disconnectRefusedNodes(ctx context.Context) error {
 }
 
 // endExpiredFreezes stores the end of expired freezes. Until then every grant of their tenant loads
-// them.
+// them. The transaction decides again, by its own reading of the clocks.
 func (c *Maintenance) endExpiredFreezes(ctx context.Context) error {
 	alive, err := c.cfg.Store.Promises(ctx, store.PromiseFilter{Kind: reservation.Freeze})
 	if err != nil {
 		return fmt.Errorf("list freezes: %w", err)
 	}
-	now := c.cfg.Engine.StoreNow()
+	now := c.cfg.Engine.EarliestNow()
 	for _, r := range alive {
 		if r.At(now).State == r.State {
 			continue
