@@ -157,6 +157,9 @@ http:
     - selector: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline
       post: "/v1/offline"
       body: "*"
+    - selector: forgeyard.concurrency.v1.CancelService.ReportCancel
+      post: "/v1/report-cancel"
+      body: "*"
     - selector: forgeyard.concurrency.v1.LocalService.Settle
       post: "/v1/settle"
       body: "*"

@@ -21,6 +21,7 @@ func callAll(ctx context.Context, t *testing.T) map[string]error {
 		"Work":         h.Work(ctx, "a build"),
 		"Extend":       c.Extend(ctx, h.Key(), time.Hour),
 		"TakeOffline":  c.TakeOffline(ctx, h.Key(), "broken"),
+		"ReportCancel": c.ReportCancel(ctx, h.Key(), time.Now()),
 		"Resolve":      h.Resolve(ctx),
 		"Reopen":       h.Reopen(ctx, "fine"),
 		"WatchBlocked": c.WatchBlocked(ctx, nil, nil),

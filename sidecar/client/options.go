@@ -146,10 +146,15 @@ func Failed(exitCode int) Ending {
 // an earlier release ignores it.
 func CancelledAt(times ...time.Time) Ending {
 	return func(r *pb.LocalReleaseRequest) {
-		for _, at := range times {
-			r.CancelledAt = append(r.CancelledAt, timestamppb.New(at))
-		}
+		r.CancelledAt = append(r.CancelledAt, toTimestamps(times)...)
 	}
+}
+
+func toTimestamps(times []time.Time) (out []*timestamppb.Timestamp) {
+	for _, at := range times {
+		out = append(out, timestamppb.New(at))
+	}
+	return out
 }
 
 // NoWait lets Release return when nothing acts under the lease and the sidecar has taken over the

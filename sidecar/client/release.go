@@ -260,3 +260,17 @@ func (c *Client) detachHold(ctx context.Context, r *pb.DetachRequest, deadline b
 		}
 	}
 }
+
+// ReportCancel is CancelledAt for a hold that goes on. Another process of the user may have the hold with
+// this key. A hold that has ended is no error. A sidecar of an earlier release refuses the call.
+func (c *Client) ReportCancel(ctx context.Context, key string, times ...time.Time) error {
+	r := &pb.ReportCancelRequest{HoldKey: key, CancelledAt: toTimestamps(times)}
+	_, err := pb.NewCancelServiceClient(c.conn).ReportCancel(ctx, r)
+	switch status.Code(err) {
+	case codes.OK, codes.NotFound:
+		return nil
+	case codes.Unimplemented:
+		err = &ability.OutdatedError{Side: ability.Sidecar, Unknown: "how to report a cancel"}
+	}
+	return toCallError(ctx, err)
+}

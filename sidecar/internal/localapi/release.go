@@ -102,6 +102,17 @@ const (
 	cancelledReason = "it was open when its job was told to end; the work behind it may go on"
 )
 
+func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (*pb.ReportCancelResponse, error) {
+	key, _, err := v.findCallerTerm(ctx, r.GetHoldKey())
+	if err == nil {
+		err = v.retractCancelledStreams(ctx, key, r.GetCancelledAt())
+	}
+	if err != nil {
+		return nil, toStatus(err)
+	}
+	return &pb.ReportCancelResponse{}, nil
+}
+
 // retractCancelledStreams makes the streams unknown that were open when the work under a hold was told to
 // end. Their clients close them cleanly then, and the work on the other side may go on.
 func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key, times []*timestamppb.Timestamp) error {

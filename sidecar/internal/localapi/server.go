@@ -204,6 +204,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
+	pb.RegisterCancelServiceServer(calls, svc)
 	pb.RegisterOwnerServiceServer(calls, svc)
 	if s.cfg.Explain != nil {
 		pb.RegisterRequestServiceServer(calls, requestService{explain: s.cfg.Explain, running: make(chan struct{}, 1)})
@@ -238,6 +239,7 @@ func (s *Server) newJSONHandler(ctx context.Context, svc *service) (http.Handler
 	}}), runtime.WithRoutingErrorHandler(handleRoutingError))
 	if err := errors.Join(
 		pb.RegisterLocalServiceHandlerServer(ctx, mux, svc), pb.RegisterHoldServiceHandlerServer(ctx, mux, svc), pb.RegisterHeldDeviceServiceHandlerServer(ctx, mux, svc),
+		pb.RegisterCancelServiceHandlerServer(ctx, mux, svc),
 	); err != nil {
 		return nil, err
 	}
@@ -359,6 +361,7 @@ func (s *Server) withLocalRPC(svc *service, callers *connections, others http.Ha
 	pb.RegisterLocalServiceServer(calls, svc)
 	pb.RegisterHoldServiceServer(calls, svc)
 	pb.RegisterHeldDeviceServiceServer(calls, svc)
+	pb.RegisterCancelServiceServer(calls, svc)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == jobnet.Path && s.cfg.ListenForJob != nil {
 			svc.upgrade(w, r, jobnet.Protocol, callers, svc.serveListen)

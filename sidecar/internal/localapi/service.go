@@ -25,6 +25,7 @@ type service struct {
 	pb.UnsafeLocalServiceServer
 	pb.UnsafeHoldServiceServer
 	pb.UnsafeHeldDeviceServiceServer
+	pb.UnsafeCancelServiceServer
 	pb.UnsafeOwnerServiceServer
 	s *Server
 }

@@ -23,6 +23,96 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type ReportCancelRequest struct {
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
+	// When processes were told to end; at most 100 times. Raw connections and tunnels that were open
+	// then get an unknown outcome.
+	CancelledAt   []*timestamppb.Timestamp `protobuf:"bytes,2,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportCancelRequest) Reset() {
+	*x = ReportCancelRequest{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportCancelRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportCancelRequest) ProtoMessage() {}
+
+func (x *ReportCancelRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportCancelRequest.ProtoReflect.Descriptor instead.
+func (*ReportCancelRequest) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{0}
+}
+
+func (x *ReportCancelRequest) GetHoldKey() string {
+	if x != nil {
+		return x.HoldKey
+	}
+	return ""
+}
+
+func (x *ReportCancelRequest) GetCancelledAt() []*timestamppb.Timestamp {
+	if x != nil {
+		return x.CancelledAt
+	}
+	return nil
+}
+
+type ReportCancelResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReportCancelResponse) Reset() {
+	*x = ReportCancelResponse{}
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReportCancelResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReportCancelResponse) ProtoMessage() {}
+
+func (x *ReportCancelResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReportCancelResponse.ProtoReflect.Descriptor instead.
+func (*ReportCancelResponse) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{1}
+}
+
 type TakeOfflineRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey       string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
@@ -33,7 +123,7 @@ type TakeOfflineRequest struct {
 
 func (x *TakeOfflineRequest) Reset() {
 	*x = TakeOfflineRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -45,7 +135,7 @@ func (x *TakeOfflineRequest) String() string {
 func (*TakeOfflineRequest) ProtoMessage() {}
 
 func (x *TakeOfflineRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[0]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -58,7 +148,7 @@ func (x *TakeOfflineRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOfflineRequest.ProtoReflect.Descriptor instead.
 func (*TakeOfflineRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{0}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *TakeOfflineRequest) GetHoldKey() string {
@@ -83,7 +173,7 @@ type TakeOfflineResponse struct {
 
 func (x *TakeOfflineResponse) Reset() {
 	*x = TakeOfflineResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -95,7 +185,7 @@ func (x *TakeOfflineResponse) String() string {
 func (*TakeOfflineResponse) ProtoMessage() {}
 
 func (x *TakeOfflineResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[1]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -108,7 +198,7 @@ func (x *TakeOfflineResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOfflineResponse.ProtoReflect.Descriptor instead.
 func (*TakeOfflineResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{1}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{3}
 }
 
 type HoldRequest struct {
@@ -179,7 +269,7 @@ type HoldRequest struct {
 
 func (x *HoldRequest) Reset() {
 	*x = HoldRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -191,7 +281,7 @@ func (x *HoldRequest) String() string {
 func (*HoldRequest) ProtoMessage() {}
 
 func (x *HoldRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[2]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -204,7 +294,7 @@ func (x *HoldRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldRequest.ProtoReflect.Descriptor instead.
 func (*HoldRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{2}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{4}
 }
 
 func (x *HoldRequest) GetScope() string {
@@ -458,7 +548,7 @@ type HoldAsk struct {
 
 func (x *HoldAsk) Reset() {
 	*x = HoldAsk{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -470,7 +560,7 @@ func (x *HoldAsk) String() string {
 func (*HoldAsk) ProtoMessage() {}
 
 func (x *HoldAsk) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -483,7 +573,7 @@ func (x *HoldAsk) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldAsk.ProtoReflect.Descriptor instead.
 func (*HoldAsk) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *HoldAsk) GetScope() string {
@@ -597,7 +687,7 @@ type HoldEvent struct {
 
 func (x *HoldEvent) Reset() {
 	*x = HoldEvent{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -609,7 +699,7 @@ func (x *HoldEvent) String() string {
 func (*HoldEvent) ProtoMessage() {}
 
 func (x *HoldEvent) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[4]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -622,7 +712,7 @@ func (x *HoldEvent) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldEvent.ProtoReflect.Descriptor instead.
 func (*HoldEvent) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{4}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{6}
 }
 
 func (x *HoldEvent) GetHoldKey() string {
@@ -1019,7 +1109,7 @@ type LocalReleaseRequest struct {
 
 func (x *LocalReleaseRequest) Reset() {
 	*x = LocalReleaseRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1031,7 +1121,7 @@ func (x *LocalReleaseRequest) String() string {
 func (*LocalReleaseRequest) ProtoMessage() {}
 
 func (x *LocalReleaseRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[5]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1044,7 +1134,7 @@ func (x *LocalReleaseRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalReleaseRequest.ProtoReflect.Descriptor instead.
 func (*LocalReleaseRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{5}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *LocalReleaseRequest) GetHoldKey() string {
@@ -1105,7 +1195,7 @@ type LocalClaimRequest struct {
 
 func (x *LocalClaimRequest) Reset() {
 	*x = LocalClaimRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1117,7 +1207,7 @@ func (x *LocalClaimRequest) String() string {
 func (*LocalClaimRequest) ProtoMessage() {}
 
 func (x *LocalClaimRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[6]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1130,7 +1220,7 @@ func (x *LocalClaimRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalClaimRequest.ProtoReflect.Descriptor instead.
 func (*LocalClaimRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{6}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *LocalClaimRequest) GetHoldKey() string {
@@ -1148,7 +1238,7 @@ type LocalClaimResponse struct {
 
 func (x *LocalClaimResponse) Reset() {
 	*x = LocalClaimResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1160,7 +1250,7 @@ func (x *LocalClaimResponse) String() string {
 func (*LocalClaimResponse) ProtoMessage() {}
 
 func (x *LocalClaimResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[7]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1173,7 +1263,7 @@ func (x *LocalClaimResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalClaimResponse.ProtoReflect.Descriptor instead.
 func (*LocalClaimResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{7}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
 }
 
 type LocalSettleRequest struct {
@@ -1185,7 +1275,7 @@ type LocalSettleRequest struct {
 
 func (x *LocalSettleRequest) Reset() {
 	*x = LocalSettleRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1197,7 +1287,7 @@ func (x *LocalSettleRequest) String() string {
 func (*LocalSettleRequest) ProtoMessage() {}
 
 func (x *LocalSettleRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[8]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1210,7 +1300,7 @@ func (x *LocalSettleRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSettleRequest.ProtoReflect.Descriptor instead.
 func (*LocalSettleRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{8}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *LocalSettleRequest) GetHoldKey() string {
@@ -1239,7 +1329,7 @@ type WorkRequest struct {
 
 func (x *WorkRequest) Reset() {
 	*x = WorkRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1251,7 +1341,7 @@ func (x *WorkRequest) String() string {
 func (*WorkRequest) ProtoMessage() {}
 
 func (x *WorkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[9]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1264,7 +1354,7 @@ func (x *WorkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkRequest.ProtoReflect.Descriptor instead.
 func (*WorkRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{9}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *WorkRequest) GetHoldKey() string {
@@ -1310,7 +1400,7 @@ type WorkResponse struct {
 
 func (x *WorkResponse) Reset() {
 	*x = WorkResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1322,7 +1412,7 @@ func (x *WorkResponse) String() string {
 func (*WorkResponse) ProtoMessage() {}
 
 func (x *WorkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[10]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1335,7 +1425,7 @@ func (x *WorkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WorkResponse.ProtoReflect.Descriptor instead.
 func (*WorkResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{10}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
 }
 
 type GiveBackRequest struct {
@@ -1349,7 +1439,7 @@ type GiveBackRequest struct {
 
 func (x *GiveBackRequest) Reset() {
 	*x = GiveBackRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1361,7 +1451,7 @@ func (x *GiveBackRequest) String() string {
 func (*GiveBackRequest) ProtoMessage() {}
 
 func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[11]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1374,7 +1464,7 @@ func (x *GiveBackRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBackRequest.ProtoReflect.Descriptor instead.
 func (*GiveBackRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{11}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *GiveBackRequest) GetScope() string {
@@ -1407,7 +1497,7 @@ type GiveBackResponse struct {
 
 func (x *GiveBackResponse) Reset() {
 	*x = GiveBackResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1419,7 +1509,7 @@ func (x *GiveBackResponse) String() string {
 func (*GiveBackResponse) ProtoMessage() {}
 
 func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[12]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1432,7 +1522,7 @@ func (x *GiveBackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GiveBackResponse.ProtoReflect.Descriptor instead.
 func (*GiveBackResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{12}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *GiveBackResponse) GetGivenBack() bool {
@@ -1453,7 +1543,7 @@ type DetachRequest struct {
 
 func (x *DetachRequest) Reset() {
 	*x = DetachRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1465,7 +1555,7 @@ func (x *DetachRequest) String() string {
 func (*DetachRequest) ProtoMessage() {}
 
 func (x *DetachRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[13]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1478,7 +1568,7 @@ func (x *DetachRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachRequest.ProtoReflect.Descriptor instead.
 func (*DetachRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{13}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *DetachRequest) GetHoldKey() string {
@@ -1510,7 +1600,7 @@ type DetachResponse struct {
 
 func (x *DetachResponse) Reset() {
 	*x = DetachResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1522,7 +1612,7 @@ func (x *DetachResponse) String() string {
 func (*DetachResponse) ProtoMessage() {}
 
 func (x *DetachResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[14]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1535,7 +1625,7 @@ func (x *DetachResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DetachResponse.ProtoReflect.Descriptor instead.
 func (*DetachResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{14}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
 }
 
 type StatusRequest struct {
@@ -1546,7 +1636,7 @@ type StatusRequest struct {
 
 func (x *StatusRequest) Reset() {
 	*x = StatusRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1558,7 +1648,7 @@ func (x *StatusRequest) String() string {
 func (*StatusRequest) ProtoMessage() {}
 
 func (x *StatusRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[15]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1571,7 +1661,7 @@ func (x *StatusRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusRequest.ProtoReflect.Descriptor instead.
 func (*StatusRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{15}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
 }
 
 type StatusResponse struct {
@@ -1596,7 +1686,7 @@ type StatusResponse struct {
 
 func (x *StatusResponse) Reset() {
 	*x = StatusResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1608,7 +1698,7 @@ func (x *StatusResponse) String() string {
 func (*StatusResponse) ProtoMessage() {}
 
 func (x *StatusResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[16]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1621,7 +1711,7 @@ func (x *StatusResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StatusResponse.ProtoReflect.Descriptor instead.
 func (*StatusResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{16}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *StatusResponse) GetNode() string {
@@ -1734,7 +1824,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1746,7 +1836,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[17]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1759,7 +1849,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{17}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *WatchRequest) GetHoldKey() string {
@@ -1787,7 +1877,7 @@ type EffectsRequest struct {
 
 func (x *EffectsRequest) Reset() {
 	*x = EffectsRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1799,7 +1889,7 @@ func (x *EffectsRequest) String() string {
 func (*EffectsRequest) ProtoMessage() {}
 
 func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[18]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1812,7 +1902,7 @@ func (x *EffectsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsRequest.ProtoReflect.Descriptor instead.
 func (*EffectsRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{18}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *EffectsRequest) GetScope() string {
@@ -1845,7 +1935,7 @@ type EffectsResponse struct {
 
 func (x *EffectsResponse) Reset() {
 	*x = EffectsResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1857,7 +1947,7 @@ func (x *EffectsResponse) String() string {
 func (*EffectsResponse) ProtoMessage() {}
 
 func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[19]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1870,7 +1960,7 @@ func (x *EffectsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EffectsResponse.ProtoReflect.Descriptor instead.
 func (*EffectsResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{19}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *EffectsResponse) GetEffects() []*Effect {
@@ -1901,7 +1991,7 @@ type BeginEffectRequest struct {
 
 func (x *BeginEffectRequest) Reset() {
 	*x = BeginEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1913,7 +2003,7 @@ func (x *BeginEffectRequest) String() string {
 func (*BeginEffectRequest) ProtoMessage() {}
 
 func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[20]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1926,7 +2016,7 @@ func (x *BeginEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectRequest.ProtoReflect.Descriptor instead.
 func (*BeginEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{20}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *BeginEffectRequest) GetHoldKey() string {
@@ -2005,7 +2095,7 @@ type BeginEffectResponse struct {
 
 func (x *BeginEffectResponse) Reset() {
 	*x = BeginEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2107,7 @@ func (x *BeginEffectResponse) String() string {
 func (*BeginEffectResponse) ProtoMessage() {}
 
 func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[21]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2120,7 @@ func (x *BeginEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginEffectResponse.ProtoReflect.Descriptor instead.
 func (*BeginEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{21}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *BeginEffectResponse) GetEffect() *Effect {
@@ -2066,7 +2156,7 @@ type FinishEffectRequest struct {
 
 func (x *FinishEffectRequest) Reset() {
 	*x = FinishEffectRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2078,7 +2168,7 @@ func (x *FinishEffectRequest) String() string {
 func (*FinishEffectRequest) ProtoMessage() {}
 
 func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[22]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2091,7 +2181,7 @@ func (x *FinishEffectRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectRequest.ProtoReflect.Descriptor instead.
 func (*FinishEffectRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{22}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FinishEffectRequest) GetHoldKey() string {
@@ -2131,7 +2221,7 @@ type FinishEffectResponse struct {
 
 func (x *FinishEffectResponse) Reset() {
 	*x = FinishEffectResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2143,7 +2233,7 @@ func (x *FinishEffectResponse) String() string {
 func (*FinishEffectResponse) ProtoMessage() {}
 
 func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[23]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2156,7 +2246,7 @@ func (x *FinishEffectResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FinishEffectResponse.ProtoReflect.Descriptor instead.
 func (*FinishEffectResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{23}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FinishEffectResponse) GetEffect() *Effect {
@@ -2190,7 +2280,7 @@ type BeginKeyRequest struct {
 
 func (x *BeginKeyRequest) Reset() {
 	*x = BeginKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2202,7 +2292,7 @@ func (x *BeginKeyRequest) String() string {
 func (*BeginKeyRequest) ProtoMessage() {}
 
 func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[24]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2215,7 +2305,7 @@ func (x *BeginKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyRequest.ProtoReflect.Descriptor instead.
 func (*BeginKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{24}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *BeginKeyRequest) GetName() *IdempotencyKey {
@@ -2285,7 +2375,7 @@ type BeginKeyResponse struct {
 
 func (x *BeginKeyResponse) Reset() {
 	*x = BeginKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2387,7 @@ func (x *BeginKeyResponse) String() string {
 func (*BeginKeyResponse) ProtoMessage() {}
 
 func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[25]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2400,7 @@ func (x *BeginKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginKeyResponse.ProtoReflect.Descriptor instead.
 func (*BeginKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{25}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *BeginKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2337,7 +2427,7 @@ type CompleteKeyRequest struct {
 
 func (x *CompleteKeyRequest) Reset() {
 	*x = CompleteKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2349,7 +2439,7 @@ func (x *CompleteKeyRequest) String() string {
 func (*CompleteKeyRequest) ProtoMessage() {}
 
 func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[26]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2362,7 +2452,7 @@ func (x *CompleteKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyRequest.ProtoReflect.Descriptor instead.
 func (*CompleteKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{26}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *CompleteKeyRequest) GetName() *IdempotencyKey {
@@ -2439,7 +2529,7 @@ type CompleteKeyResponse struct {
 
 func (x *CompleteKeyResponse) Reset() {
 	*x = CompleteKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2451,7 +2541,7 @@ func (x *CompleteKeyResponse) String() string {
 func (*CompleteKeyResponse) ProtoMessage() {}
 
 func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[27]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2464,7 +2554,7 @@ func (x *CompleteKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteKeyResponse.ProtoReflect.Descriptor instead.
 func (*CompleteKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{27}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *CompleteKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2485,7 +2575,7 @@ type InspectKeyRequest struct {
 
 func (x *InspectKeyRequest) Reset() {
 	*x = InspectKeyRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2587,7 @@ func (x *InspectKeyRequest) String() string {
 func (*InspectKeyRequest) ProtoMessage() {}
 
 func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[28]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2600,7 @@ func (x *InspectKeyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyRequest.ProtoReflect.Descriptor instead.
 func (*InspectKeyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{28}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *InspectKeyRequest) GetName() *IdempotencyKey {
@@ -2543,7 +2633,7 @@ type InspectKeyResponse struct {
 
 func (x *InspectKeyResponse) Reset() {
 	*x = InspectKeyResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2555,7 +2645,7 @@ func (x *InspectKeyResponse) String() string {
 func (*InspectKeyResponse) ProtoMessage() {}
 
 func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[29]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2568,7 +2658,7 @@ func (x *InspectKeyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectKeyResponse.ProtoReflect.Descriptor instead.
 func (*InspectKeyResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{29}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *InspectKeyResponse) GetAnswer() *IdempotencyAnswer {
@@ -2587,7 +2677,7 @@ type EvidenceRequest struct {
 
 func (x *EvidenceRequest) Reset() {
 	*x = EvidenceRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2599,7 +2689,7 @@ func (x *EvidenceRequest) String() string {
 func (*EvidenceRequest) ProtoMessage() {}
 
 func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[30]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2612,7 +2702,7 @@ func (x *EvidenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceRequest.ProtoReflect.Descriptor instead.
 func (*EvidenceRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{30}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *EvidenceRequest) GetScope() string {
@@ -2631,7 +2721,7 @@ type EvidenceResponse struct {
 
 func (x *EvidenceResponse) Reset() {
 	*x = EvidenceResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2643,7 +2733,7 @@ func (x *EvidenceResponse) String() string {
 func (*EvidenceResponse) ProtoMessage() {}
 
 func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[31]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2656,7 +2746,7 @@ func (x *EvidenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EvidenceResponse.ProtoReflect.Descriptor instead.
 func (*EvidenceResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{31}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *EvidenceResponse) GetEvidence() *Evidence {
@@ -2679,7 +2769,7 @@ type LocalResolveRequest struct {
 
 func (x *LocalResolveRequest) Reset() {
 	*x = LocalResolveRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2691,7 +2781,7 @@ func (x *LocalResolveRequest) String() string {
 func (*LocalResolveRequest) ProtoMessage() {}
 
 func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[32]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2704,7 +2794,7 @@ func (x *LocalResolveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveRequest.ProtoReflect.Descriptor instead.
 func (*LocalResolveRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{32}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LocalResolveRequest) GetHoldKey() string {
@@ -2752,7 +2842,7 @@ type LocalResolveResponse struct {
 
 func (x *LocalResolveResponse) Reset() {
 	*x = LocalResolveResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2764,7 +2854,7 @@ func (x *LocalResolveResponse) String() string {
 func (*LocalResolveResponse) ProtoMessage() {}
 
 func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[33]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2777,7 +2867,7 @@ func (x *LocalResolveResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalResolveResponse.ProtoReflect.Descriptor instead.
 func (*LocalResolveResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{33}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *LocalResolveResponse) GetCode() string {
@@ -2803,7 +2893,7 @@ type WatchBlockedRequest struct {
 
 func (x *WatchBlockedRequest) Reset() {
 	*x = WatchBlockedRequest{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2815,7 +2905,7 @@ func (x *WatchBlockedRequest) String() string {
 func (*WatchBlockedRequest) ProtoMessage() {}
 
 func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[34]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2828,7 +2918,7 @@ func (x *WatchBlockedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedRequest.ProtoReflect.Descriptor instead.
 func (*WatchBlockedRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{34}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *WatchBlockedRequest) GetKinds() []string {
@@ -2847,7 +2937,7 @@ type WatchBlockedResponse struct {
 
 func (x *WatchBlockedResponse) Reset() {
 	*x = WatchBlockedResponse{}
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2859,7 +2949,7 @@ func (x *WatchBlockedResponse) String() string {
 func (*WatchBlockedResponse) ProtoMessage() {}
 
 func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[35]
+	mi := &file_forgeyard_concurrency_v1_local_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2872,7 +2962,7 @@ func (x *WatchBlockedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchBlockedResponse.ProtoReflect.Descriptor instead.
 func (*WatchBlockedResponse) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{35}
+	return file_forgeyard_concurrency_v1_local_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *WatchBlockedResponse) GetScopes() []*ClosedState {
@@ -2886,7 +2976,11 @@ var File_forgeyard_concurrency_v1_local_proto protoreflect.FileDescriptor
 
 const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\n" +
-	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"G\n" +
+	"$forgeyard/concurrency/v1/local.proto\x12\x18forgeyard.concurrency.v1\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"o\n" +
+	"\x13ReportCancelRequest\x12\x19\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12=\n" +
+	"\fcancelled_at\x18\x02 \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\"\x16\n" +
+	"\x14ReportCancelResponse\"G\n" +
 	"\x12TakeOfflineRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"\x15\n" +
@@ -3161,7 +3255,9 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x06Detach\x12'.forgeyard.concurrency.v1.DetachRequest\x1a(.forgeyard.concurrency.v1.DetachResponse\x12a\n" +
 	"\bGiveBack\x12).forgeyard.concurrency.v1.GiveBackRequest\x1a*.forgeyard.concurrency.v1.GiveBackResponse2\x7f\n" +
 	"\x11HeldDeviceService\x12j\n" +
-	"\vTakeOffline\x12,.forgeyard.concurrency.v1.TakeOfflineRequest\x1a-.forgeyard.concurrency.v1.TakeOfflineResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
+	"\vTakeOffline\x12,.forgeyard.concurrency.v1.TakeOfflineRequest\x1a-.forgeyard.concurrency.v1.TakeOfflineResponse2~\n" +
+	"\rCancelService\x12m\n" +
+	"\fReportCancel\x12-.forgeyard.concurrency.v1.ReportCancelRequest\x1a..forgeyard.concurrency.v1.ReportCancelResponseBOZMgithub.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1;concurrencyv1b\x06proto3"
 
 var (
 	file_forgeyard_concurrency_v1_local_proto_rawDescOnce sync.Once
@@ -3175,146 +3271,151 @@ func file_forgeyard_concurrency_v1_local_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_local_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_forgeyard_concurrency_v1_local_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_forgeyard_concurrency_v1_local_proto_goTypes = []any{
-	(*TakeOfflineRequest)(nil),    // 0: forgeyard.concurrency.v1.TakeOfflineRequest
-	(*TakeOfflineResponse)(nil),   // 1: forgeyard.concurrency.v1.TakeOfflineResponse
-	(*HoldRequest)(nil),           // 2: forgeyard.concurrency.v1.HoldRequest
-	(*HoldAsk)(nil),               // 3: forgeyard.concurrency.v1.HoldAsk
-	(*HoldEvent)(nil),             // 4: forgeyard.concurrency.v1.HoldEvent
-	(*LocalReleaseRequest)(nil),   // 5: forgeyard.concurrency.v1.LocalReleaseRequest
-	(*LocalClaimRequest)(nil),     // 6: forgeyard.concurrency.v1.LocalClaimRequest
-	(*LocalClaimResponse)(nil),    // 7: forgeyard.concurrency.v1.LocalClaimResponse
-	(*LocalSettleRequest)(nil),    // 8: forgeyard.concurrency.v1.LocalSettleRequest
-	(*WorkRequest)(nil),           // 9: forgeyard.concurrency.v1.WorkRequest
-	(*WorkResponse)(nil),          // 10: forgeyard.concurrency.v1.WorkResponse
-	(*GiveBackRequest)(nil),       // 11: forgeyard.concurrency.v1.GiveBackRequest
-	(*GiveBackResponse)(nil),      // 12: forgeyard.concurrency.v1.GiveBackResponse
-	(*DetachRequest)(nil),         // 13: forgeyard.concurrency.v1.DetachRequest
-	(*DetachResponse)(nil),        // 14: forgeyard.concurrency.v1.DetachResponse
-	(*StatusRequest)(nil),         // 15: forgeyard.concurrency.v1.StatusRequest
-	(*StatusResponse)(nil),        // 16: forgeyard.concurrency.v1.StatusResponse
-	(*WatchRequest)(nil),          // 17: forgeyard.concurrency.v1.WatchRequest
-	(*EffectsRequest)(nil),        // 18: forgeyard.concurrency.v1.EffectsRequest
-	(*EffectsResponse)(nil),       // 19: forgeyard.concurrency.v1.EffectsResponse
-	(*BeginEffectRequest)(nil),    // 20: forgeyard.concurrency.v1.BeginEffectRequest
-	(*BeginEffectResponse)(nil),   // 21: forgeyard.concurrency.v1.BeginEffectResponse
-	(*FinishEffectRequest)(nil),   // 22: forgeyard.concurrency.v1.FinishEffectRequest
-	(*FinishEffectResponse)(nil),  // 23: forgeyard.concurrency.v1.FinishEffectResponse
-	(*BeginKeyRequest)(nil),       // 24: forgeyard.concurrency.v1.BeginKeyRequest
-	(*BeginKeyResponse)(nil),      // 25: forgeyard.concurrency.v1.BeginKeyResponse
-	(*CompleteKeyRequest)(nil),    // 26: forgeyard.concurrency.v1.CompleteKeyRequest
-	(*CompleteKeyResponse)(nil),   // 27: forgeyard.concurrency.v1.CompleteKeyResponse
-	(*InspectKeyRequest)(nil),     // 28: forgeyard.concurrency.v1.InspectKeyRequest
-	(*InspectKeyResponse)(nil),    // 29: forgeyard.concurrency.v1.InspectKeyResponse
-	(*EvidenceRequest)(nil),       // 30: forgeyard.concurrency.v1.EvidenceRequest
-	(*EvidenceResponse)(nil),      // 31: forgeyard.concurrency.v1.EvidenceResponse
-	(*LocalResolveRequest)(nil),   // 32: forgeyard.concurrency.v1.LocalResolveRequest
-	(*LocalResolveResponse)(nil),  // 33: forgeyard.concurrency.v1.LocalResolveResponse
-	(*WatchBlockedRequest)(nil),   // 34: forgeyard.concurrency.v1.WatchBlockedRequest
-	(*WatchBlockedResponse)(nil),  // 35: forgeyard.concurrency.v1.WatchBlockedResponse
-	nil,                           // 36: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	nil,                           // 37: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	nil,                           // 38: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
-	(*Holder)(nil),                // 39: forgeyard.concurrency.v1.Holder
-	(*durationpb.Duration)(nil),   // 40: google.protobuf.Duration
-	(*RequestOptions)(nil),        // 41: forgeyard.concurrency.v1.RequestOptions
-	(*Summary)(nil),               // 42: forgeyard.concurrency.v1.Summary
-	(*Ahead)(nil),                 // 43: forgeyard.concurrency.v1.Ahead
-	(*timestamppb.Timestamp)(nil), // 44: google.protobuf.Timestamp
-	(*Effect)(nil),                // 45: forgeyard.concurrency.v1.Effect
-	(*IdempotencyKey)(nil),        // 46: forgeyard.concurrency.v1.IdempotencyKey
-	(*IdempotencyAnswer)(nil),     // 47: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Evidence)(nil),              // 48: forgeyard.concurrency.v1.Evidence
-	(*Resolution)(nil),            // 49: forgeyard.concurrency.v1.Resolution
-	(*ClosedState)(nil),           // 50: forgeyard.concurrency.v1.ClosedState
+	(*ReportCancelRequest)(nil),   // 0: forgeyard.concurrency.v1.ReportCancelRequest
+	(*ReportCancelResponse)(nil),  // 1: forgeyard.concurrency.v1.ReportCancelResponse
+	(*TakeOfflineRequest)(nil),    // 2: forgeyard.concurrency.v1.TakeOfflineRequest
+	(*TakeOfflineResponse)(nil),   // 3: forgeyard.concurrency.v1.TakeOfflineResponse
+	(*HoldRequest)(nil),           // 4: forgeyard.concurrency.v1.HoldRequest
+	(*HoldAsk)(nil),               // 5: forgeyard.concurrency.v1.HoldAsk
+	(*HoldEvent)(nil),             // 6: forgeyard.concurrency.v1.HoldEvent
+	(*LocalReleaseRequest)(nil),   // 7: forgeyard.concurrency.v1.LocalReleaseRequest
+	(*LocalClaimRequest)(nil),     // 8: forgeyard.concurrency.v1.LocalClaimRequest
+	(*LocalClaimResponse)(nil),    // 9: forgeyard.concurrency.v1.LocalClaimResponse
+	(*LocalSettleRequest)(nil),    // 10: forgeyard.concurrency.v1.LocalSettleRequest
+	(*WorkRequest)(nil),           // 11: forgeyard.concurrency.v1.WorkRequest
+	(*WorkResponse)(nil),          // 12: forgeyard.concurrency.v1.WorkResponse
+	(*GiveBackRequest)(nil),       // 13: forgeyard.concurrency.v1.GiveBackRequest
+	(*GiveBackResponse)(nil),      // 14: forgeyard.concurrency.v1.GiveBackResponse
+	(*DetachRequest)(nil),         // 15: forgeyard.concurrency.v1.DetachRequest
+	(*DetachResponse)(nil),        // 16: forgeyard.concurrency.v1.DetachResponse
+	(*StatusRequest)(nil),         // 17: forgeyard.concurrency.v1.StatusRequest
+	(*StatusResponse)(nil),        // 18: forgeyard.concurrency.v1.StatusResponse
+	(*WatchRequest)(nil),          // 19: forgeyard.concurrency.v1.WatchRequest
+	(*EffectsRequest)(nil),        // 20: forgeyard.concurrency.v1.EffectsRequest
+	(*EffectsResponse)(nil),       // 21: forgeyard.concurrency.v1.EffectsResponse
+	(*BeginEffectRequest)(nil),    // 22: forgeyard.concurrency.v1.BeginEffectRequest
+	(*BeginEffectResponse)(nil),   // 23: forgeyard.concurrency.v1.BeginEffectResponse
+	(*FinishEffectRequest)(nil),   // 24: forgeyard.concurrency.v1.FinishEffectRequest
+	(*FinishEffectResponse)(nil),  // 25: forgeyard.concurrency.v1.FinishEffectResponse
+	(*BeginKeyRequest)(nil),       // 26: forgeyard.concurrency.v1.BeginKeyRequest
+	(*BeginKeyResponse)(nil),      // 27: forgeyard.concurrency.v1.BeginKeyResponse
+	(*CompleteKeyRequest)(nil),    // 28: forgeyard.concurrency.v1.CompleteKeyRequest
+	(*CompleteKeyResponse)(nil),   // 29: forgeyard.concurrency.v1.CompleteKeyResponse
+	(*InspectKeyRequest)(nil),     // 30: forgeyard.concurrency.v1.InspectKeyRequest
+	(*InspectKeyResponse)(nil),    // 31: forgeyard.concurrency.v1.InspectKeyResponse
+	(*EvidenceRequest)(nil),       // 32: forgeyard.concurrency.v1.EvidenceRequest
+	(*EvidenceResponse)(nil),      // 33: forgeyard.concurrency.v1.EvidenceResponse
+	(*LocalResolveRequest)(nil),   // 34: forgeyard.concurrency.v1.LocalResolveRequest
+	(*LocalResolveResponse)(nil),  // 35: forgeyard.concurrency.v1.LocalResolveResponse
+	(*WatchBlockedRequest)(nil),   // 36: forgeyard.concurrency.v1.WatchBlockedRequest
+	(*WatchBlockedResponse)(nil),  // 37: forgeyard.concurrency.v1.WatchBlockedResponse
+	nil,                           // 38: forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	nil,                           // 39: forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	nil,                           // 40: forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	(*timestamppb.Timestamp)(nil), // 41: google.protobuf.Timestamp
+	(*Holder)(nil),                // 42: forgeyard.concurrency.v1.Holder
+	(*durationpb.Duration)(nil),   // 43: google.protobuf.Duration
+	(*RequestOptions)(nil),        // 44: forgeyard.concurrency.v1.RequestOptions
+	(*Summary)(nil),               // 45: forgeyard.concurrency.v1.Summary
+	(*Ahead)(nil),                 // 46: forgeyard.concurrency.v1.Ahead
+	(*Effect)(nil),                // 47: forgeyard.concurrency.v1.Effect
+	(*IdempotencyKey)(nil),        // 48: forgeyard.concurrency.v1.IdempotencyKey
+	(*IdempotencyAnswer)(nil),     // 49: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Evidence)(nil),              // 50: forgeyard.concurrency.v1.Evidence
+	(*Resolution)(nil),            // 51: forgeyard.concurrency.v1.Resolution
+	(*ClosedState)(nil),           // 52: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
-	39, // 0: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
-	40, // 1: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
-	40, // 2: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
-	3,  // 3: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
-	40, // 4: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
-	2,  // 5: forgeyard.concurrency.v1.HoldRequest.check_for:type_name -> forgeyard.concurrency.v1.HoldRequest
-	41, // 6: forgeyard.concurrency.v1.HoldRequest.options:type_name -> forgeyard.concurrency.v1.RequestOptions
-	40, // 7: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
-	40, // 8: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
-	40, // 9: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
-	42, // 10: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
-	36, // 11: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
-	40, // 12: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
-	39, // 13: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
-	40, // 14: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
-	37, // 15: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
-	43, // 16: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	40, // 17: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
-	4,  // 18: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
-	39, // 19: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
-	40, // 20: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
-	40, // 21: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
-	38, // 22: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
-	40, // 23: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
-	44, // 24: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
-	40, // 25: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	40, // 26: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	4,  // 27: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	45, // 28: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	45, // 29: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	45, // 30: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	46, // 31: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	47, // 32: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	46, // 33: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	47, // 34: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	46, // 35: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	47, // 36: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	48, // 37: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	49, // 38: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	50, // 39: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	2,  // 40: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	2,  // 41: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	5,  // 42: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	8,  // 43: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	15, // 44: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	17, // 45: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	18, // 46: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	20, // 47: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	22, // 48: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	24, // 49: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	26, // 50: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	28, // 51: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	30, // 52: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	32, // 53: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	34, // 54: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	6,  // 55: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	9,  // 56: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	13, // 57: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	11, // 58: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	0,  // 59: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
-	4,  // 60: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 61: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 62: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	4,  // 63: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	16, // 64: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	4,  // 65: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	19, // 66: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	21, // 67: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	23, // 68: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	25, // 69: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	27, // 70: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	29, // 71: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	31, // 72: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	33, // 73: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	35, // 74: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	7,  // 75: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	10, // 76: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	14, // 77: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	12, // 78: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	1,  // 79: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
-	60, // [60:80] is the sub-list for method output_type
-	40, // [40:60] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	41, // 0: forgeyard.concurrency.v1.ReportCancelRequest.cancelled_at:type_name -> google.protobuf.Timestamp
+	42, // 1: forgeyard.concurrency.v1.HoldRequest.holder:type_name -> forgeyard.concurrency.v1.Holder
+	43, // 2: forgeyard.concurrency.v1.HoldRequest.wait:type_name -> google.protobuf.Duration
+	43, // 3: forgeyard.concurrency.v1.HoldRequest.detach:type_name -> google.protobuf.Duration
+	5,  // 4: forgeyard.concurrency.v1.HoldRequest.more:type_name -> forgeyard.concurrency.v1.HoldAsk
+	43, // 5: forgeyard.concurrency.v1.HoldRequest.keep_for:type_name -> google.protobuf.Duration
+	4,  // 6: forgeyard.concurrency.v1.HoldRequest.check_for:type_name -> forgeyard.concurrency.v1.HoldRequest
+	44, // 7: forgeyard.concurrency.v1.HoldRequest.options:type_name -> forgeyard.concurrency.v1.RequestOptions
+	43, // 8: forgeyard.concurrency.v1.HoldRequest.waited:type_name -> google.protobuf.Duration
+	43, // 9: forgeyard.concurrency.v1.HoldEvent.uncertain_in:type_name -> google.protobuf.Duration
+	43, // 10: forgeyard.concurrency.v1.HoldEvent.deadline_in:type_name -> google.protobuf.Duration
+	45, // 11: forgeyard.concurrency.v1.HoldEvent.holder:type_name -> forgeyard.concurrency.v1.Summary
+	38, // 12: forgeyard.concurrency.v1.HoldEvent.base_urls:type_name -> forgeyard.concurrency.v1.HoldEvent.BaseUrlsEntry
+	43, // 13: forgeyard.concurrency.v1.HoldEvent.retry_after:type_name -> google.protobuf.Duration
+	42, // 14: forgeyard.concurrency.v1.HoldEvent.owner:type_name -> forgeyard.concurrency.v1.Holder
+	43, // 15: forgeyard.concurrency.v1.HoldEvent.kill_in:type_name -> google.protobuf.Duration
+	39, // 16: forgeyard.concurrency.v1.HoldEvent.addresses:type_name -> forgeyard.concurrency.v1.HoldEvent.AddressesEntry
+	46, // 17: forgeyard.concurrency.v1.HoldEvent.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	43, // 18: forgeyard.concurrency.v1.HoldEvent.ends_in:type_name -> google.protobuf.Duration
+	6,  // 19: forgeyard.concurrency.v1.HoldEvent.more:type_name -> forgeyard.concurrency.v1.HoldEvent
+	42, // 20: forgeyard.concurrency.v1.HoldEvent.superseded_by_holder:type_name -> forgeyard.concurrency.v1.Holder
+	43, // 21: forgeyard.concurrency.v1.HoldEvent.usual_duration:type_name -> google.protobuf.Duration
+	43, // 22: forgeyard.concurrency.v1.HoldEvent.detached_for:type_name -> google.protobuf.Duration
+	40, // 23: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
+	43, // 24: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
+	41, // 25: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
+	43, // 26: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	43, // 27: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	6,  // 28: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	47, // 29: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	47, // 30: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	47, // 31: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	48, // 32: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	49, // 33: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	48, // 34: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	49, // 35: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	48, // 36: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	49, // 37: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	50, // 38: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	51, // 39: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	52, // 40: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 41: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	4,  // 42: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	7,  // 43: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	10, // 44: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	17, // 45: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	19, // 46: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	20, // 47: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	22, // 48: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	24, // 49: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	26, // 50: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	28, // 51: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	30, // 52: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	32, // 53: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	34, // 54: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	36, // 55: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	8,  // 56: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	11, // 57: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	15, // 58: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	13, // 59: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	2,  // 60: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	0,  // 61: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
+	6,  // 62: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	6,  // 63: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	6,  // 64: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	6,  // 65: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	18, // 66: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	6,  // 67: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	21, // 68: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	23, // 69: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	25, // 70: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	27, // 71: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	29, // 72: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	31, // 73: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	33, // 74: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	35, // 75: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	37, // 76: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	9,  // 77: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	12, // 78: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	16, // 79: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	14, // 80: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	3,  // 81: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	1,  // 82: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
+	62, // [62:83] is the sub-list for method output_type
+	41, // [41:62] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }
@@ -3324,18 +3425,18 @@ func file_forgeyard_concurrency_v1_local_proto_init() {
 	}
 	file_forgeyard_concurrency_v1_idempotency_proto_init()
 	file_forgeyard_concurrency_v1_lease_proto_init()
-	file_forgeyard_concurrency_v1_local_proto_msgTypes[2].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_local_proto_msgTypes[3].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_local_proto_msgTypes[4].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[5].OneofWrappers = []any{}
+	file_forgeyard_concurrency_v1_local_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_local_proto_rawDesc), len(file_forgeyard_concurrency_v1_local_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   39,
+			NumMessages:   41,
 			NumExtensions: 0,
-			NumServices:   3,
+			NumServices:   4,
 		},
 		GoTypes:           file_forgeyard_concurrency_v1_local_proto_goTypes,
 		DependencyIndexes: file_forgeyard_concurrency_v1_local_proto_depIdxs,

@@ -1071,3 +1071,111 @@ var HeldDeviceService_ServiceDesc = grpc.ServiceDesc{
 	Streams:  []grpc.StreamDesc{},
 	Metadata: "forgeyard/concurrency/v1/local.proto",
 }
+
+const (
+	CancelService_ReportCancel_FullMethodName = "/forgeyard.concurrency.v1.CancelService/ReportCancel"
+)
+
+// CancelServiceClient is the client API for CancelService service.
+//
+// For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
+//
+// CancelService is for programs that end processes of a job.
+type CancelServiceClient interface {
+	// ReportCancel is cancelled_at of a release, for a hold that goes on. A retry does no harm.
+	ReportCancel(ctx context.Context, in *ReportCancelRequest, opts ...grpc.CallOption) (*ReportCancelResponse, error)
+}
+
+type cancelServiceClient struct {
+	cc grpc.ClientConnInterface
+}
+
+func NewCancelServiceClient(cc grpc.ClientConnInterface) CancelServiceClient {
+	return &cancelServiceClient{cc}
+}
+
+func (c *cancelServiceClient) ReportCancel(ctx context.Context, in *ReportCancelRequest, opts ...grpc.CallOption) (*ReportCancelResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReportCancelResponse)
+	err := c.cc.Invoke(ctx, CancelService_ReportCancel_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+// CancelServiceServer is the server API for CancelService service.
+// All implementations must embed UnimplementedCancelServiceServer
+// for forward compatibility.
+//
+// CancelService is for programs that end processes of a job.
+type CancelServiceServer interface {
+	// ReportCancel is cancelled_at of a release, for a hold that goes on. A retry does no harm.
+	ReportCancel(context.Context, *ReportCancelRequest) (*ReportCancelResponse, error)
+	mustEmbedUnimplementedCancelServiceServer()
+}
+
+// UnimplementedCancelServiceServer must be embedded to have
+// forward compatible implementations.
+//
+// NOTE: this should be embedded by value instead of pointer to avoid a nil
+// pointer dereference when methods are called.
+type UnimplementedCancelServiceServer struct{}
+
+func (UnimplementedCancelServiceServer) ReportCancel(context.Context, *ReportCancelRequest) (*ReportCancelResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReportCancel not implemented")
+}
+func (UnimplementedCancelServiceServer) mustEmbedUnimplementedCancelServiceServer() {}
+func (UnimplementedCancelServiceServer) testEmbeddedByValue()                       {}
+
+// UnsafeCancelServiceServer may be embedded to opt out of forward compatibility for this service.
+// Use of this interface is not recommended, as added methods to CancelServiceServer will
+// result in compilation errors.
+type UnsafeCancelServiceServer interface {
+	mustEmbedUnimplementedCancelServiceServer()
+}
+
+func RegisterCancelServiceServer(s grpc.ServiceRegistrar, srv CancelServiceServer) {
+	// If the following call panics, it indicates UnimplementedCancelServiceServer was
+	// embedded by pointer and is nil.  This will cause panics if an
+	// unimplemented method is ever invoked, so we test this at initialization
+	// time to prevent it from happening at runtime later due to I/O.
+	if t, ok := srv.(interface{ testEmbeddedByValue() }); ok {
+		t.testEmbeddedByValue()
+	}
+	s.RegisterService(&CancelService_ServiceDesc, srv)
+}
+
+func _CancelService_ReportCancel_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReportCancelRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CancelServiceServer).ReportCancel(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: CancelService_ReportCancel_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CancelServiceServer).ReportCancel(ctx, req.(*ReportCancelRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+// CancelService_ServiceDesc is the grpc.ServiceDesc for CancelService service.
+// It's only intended for direct use with grpc.RegisterService,
+// and not to be introspected or modified (even as a copy)
+var CancelService_ServiceDesc = grpc.ServiceDesc{
+	ServiceName: "forgeyard.concurrency.v1.CancelService",
+	HandlerType: (*CancelServiceServer)(nil),
+	Methods: []grpc.MethodDesc{
+		{
+			MethodName: "ReportCancel",
+			Handler:    _CancelService_ReportCancel_Handler,
+		},
+	},
+	Streams:  []grpc.StreamDesc{},
+	Metadata: "forgeyard/concurrency/v1/local.proto",
+}

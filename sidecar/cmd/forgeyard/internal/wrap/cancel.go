@@ -21,11 +21,12 @@ const (
 
 // cancellation is what a watcher knows of the signals that have told the command to end.
 type cancellation struct {
-	times      []time.Time // at which processes were told
-	interrupts []time.Time // of Ctrl-C, which reaches the command directly. An interactive one goes on after it
-	isScript   bool        // a shell was among the processes at a Ctrl-C
-	announced  bool        // the user knows for which processes the watcher waits
-	repeated   int         // signals since then
+	times          []time.Time // at which processes were told
+	interrupts     []time.Time // of Ctrl-C, which reaches the command directly. An interactive one goes on after it
+	isScript       bool        // a shell was among the processes at a Ctrl-C
+	announced      bool        // the user knows for which processes the watcher waits
+	repeated       int         // signals since then
+	isAfterFailure bool        // the first time is that of processes which a failed command had left
 }
 
 // hasGoneOnInteractively reports whether a command that exits with 0 has taken Ctrl-C as input. A script
@@ -39,8 +40,34 @@ func (c *cancellation) addTime(at time.Time) {
 	c.times = append(c.times[:min(len(c.times), maxCancelTimes-1)], at)
 }
 
-// CancelTimes returns when the command, or a part of it, was told to end. Call it after Watch.
+// CancelTimes returns when the command, or a part of it, was told to end. What a failed command has left
+// behind is such a part. Call it after Watch.
 func (w *Watcher) CancelTimes() []time.Time { return w.cancel.times }
+
+// WasCancelled reports whether the command was told to end while it ran. Call it after Watch.
+func (w *Watcher) WasCancelled() bool { return len(w.cancel.times) > 0 && !w.cancel.isAfterFailure }
+
+// WhyUnfinished says for users why the exit code does not tell the outcome of the command's work: a signal
+// has asked it to end, or it has failed while a part of it still ran. Otherwise it returns "".
+func (w *Watcher) WhyUnfinished() string {
+	if w.Asked == "" && w.cancel.isAfterFailure {
+		return DescribeExitCode(w.Group.Code()) + ", and processes that it had left behind were ended"
+	}
+	return w.Asked
+}
+
+// noteProcessesEnded records that the watcher has sent TERM or KILL. That counts as a cancel, unless the
+// command has succeeded: what it has left then, such as a tunnel, was no part of its work.
+func (w *Watcher) noteProcessesEnded(at time.Time) {
+	hasExited := w.Timeline.exited != 0
+	if hasExited && w.Group.Code() == 0 {
+		return
+	}
+	if hasExited && len(w.cancel.times) == 0 {
+		w.cancel.isAfterFailure = true
+	}
+	w.cancel.addTime(at)
+}
 
 // cancelCommand sends a signal that asks the command to end, as a terminal would.
 func (w *Watcher) cancelCommand(s syscall.Signal) {
@@ -134,7 +161,7 @@ func (w *Watcher) terminateUntold(now boottime.Instant) {
 	}
 	at := w.Clock.Now()
 	if w.Group.TerminateUntold() {
-		w.cancel.addTime(at)
+		w.noteProcessesEnded(at)
 		return
 	}
 	if w.cancel.announced {

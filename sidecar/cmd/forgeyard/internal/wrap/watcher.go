@@ -233,8 +233,8 @@ func (w *Watcher) terminateAll() {
 	}
 	w.Timeline.terminating = true
 	at := w.Clock.Now()
-	if w.Group.Terminate() && w.Timeline.isCancelled() {
-		w.cancel.addTime(at)
+	if w.Group.Terminate() {
+		w.noteProcessesEnded(at)
 	}
 }
 
@@ -248,10 +248,13 @@ func (w *Watcher) warnOfTermination(now boottime.Instant) {
 	w.say("%s %s (%s): TERM to the command, KILL in %s", w.Hold.Scopes, what, w.nonRenewalReason(), max(w.Timeline.Hold.Deadline.Sub(now), 0).Round(time.Millisecond))
 }
 
+// adviceForServices names a way that works for any program. With --scope, systemd-run would not.
+const adviceForServices = "If one is a service, it is down. To keep a service, let systemd start it, without &, nohup or -d: `systemd-run COMMAND`, with --user unless you are root"
+
 // reportLeftoverProcesses names the processes that outlive a command that has ended.
 func (w *Watcher) reportLeftoverProcesses() {
 	if names := w.Group.Names(); names != "" {
-		w.say("the command left processes behind, which are ended with it: %s. Start services with the service manager", names)
+		w.say("the command left processes behind, and they are ended now: %s. %s", names, adviceForServices)
 	}
 }
 
@@ -293,7 +296,9 @@ func (w *Watcher) killAllProcesses(now boottime.Instant) {
 		}
 	})
 	defer late.Stop()
+	at := w.Clock.Now()
 	if names := w.Group.Kill(); names != "" {
+		w.noteProcessesEnded(at)
 		w.say("KILL to %s: %s", names, w.killReason(now))
 	}
 }

@@ -115,8 +115,8 @@ func encodeArgsForComparison(args []string) string {
 // `forgeyard acquire` it returns the scope instead of the key.
 func findHoldInEnv(a *cli.App, scope string) (key, acquired string, _ error) {
 	prefix := cli.OwnPrefix
-	for i := 2; scope != "" && a.Env(prefix+"SCOPE", "") != scope; i++ {
-		prefix = cli.OwnPrefix + strconv.Itoa(i) + "_"
+	for i := 1; scope != "" && a.Env(prefix+"SCOPE", "") != scope; i++ {
+		prefix = wrap.VariablePrefix(i)
 		if a.Env(prefix+"SCOPE", "") == "" {
 			return "", "", fmt.Errorf("--scope %q: must be one that the `forgeyard run` around this command holds", scope)
 		}
@@ -178,11 +178,12 @@ const lossNoticeTimeout = time.Second
 // watchAndRecordOutcome watches the command until its end, and records the outcome.
 func (u *effectRun) watchAndRecordOutcome(c *client.Client, w *wrap.Watcher, e *client.Effect) error {
 	w.Watch()
+	wrap.ReportCancelToOuterHolds(u.app, w.CancelTimes())
 	if w.Group.Code() == wrap.ExitOfSignal+int(syscall.SIGKILL) && !w.Lost { // the sidecar kills before it tells of the loss
 		w.Lost = clock.Wait(w.Hold.Ctx, u.clock, lossNoticeTimeout) != nil
 	}
 	var ended error
-	told := w.Asked
+	told := w.WhyUnfinished()
 	if w.Lost || w.Termed {
 		ended = w.Verdict()
 		told = cmp.Or(told, ended.Error())

@@ -31,6 +31,7 @@ const effectHelpEnd = `Exit code of the command, and outcome of the effect:
   --failed     failed. Nothing was done, so the effect may be repeated
   any other    unknown. Part of the work may have been done
 A command that was ended by a signal, or because the scope was lost, has an unknown outcome.
+So has one that fails and leaves processes behind, which are ended.
 
 A later run does not repeat an unknown effect. With the policy ` + "`reconcile`" + `, it keeps the
 scope blocked until an operator reopens it. With other policies, check the service and then

@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -70,11 +69,8 @@ func takeOffline(ctx context.Context, a *cli.App, name, reason string) error {
 
 // findHoldKey finds the hold on a device in the variables of a run, or of `forgeyard acquire`.
 func findHoldKey(ctx context.Context, a *cli.App, c *client.Client, name string) (string, error) {
-	for i := 1; i <= lease.MaxScopes; i++ {
-		prefix := cli.OwnPrefix
-		if i > 1 {
-			prefix += strconv.Itoa(i) + "_"
-		}
+	for i := range lease.MaxScopes {
+		prefix := wrap.VariablePrefix(i)
 		if key := a.Env(prefix+"HOLD_KEY", ""); key != "" && a.Env(prefix+"SCOPE", "") == name {
 			return key, nil
 		}

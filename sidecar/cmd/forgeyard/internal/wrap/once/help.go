@@ -27,9 +27,9 @@ The exit code of the command decides what a retry of the request gets:
   124          unknown outcome: the command ran out of time, as timeout(1) reports it
   128+n        unknown outcome: signal n ended the command
   --unclear    unknown outcome: the codes that you list
-The outcome is also unknown if the command was told to end, or if this process or its
-machine is lost while the command runs. Such a request is not run again until an operator
-has checked it and used ` + "`forgeyard idempotency resolve`" + `.
+The outcome is also unknown if the command was told to end, if it fails and leaves processes
+behind, or if this process or its machine is lost while the command runs. Such a request is
+not run again until an operator has checked it and used ` + "`forgeyard idempotency resolve`" + `.
 
 Exit codes: that of the command, or of the one that ran before. With a last line that
 starts with "forgeyard:",

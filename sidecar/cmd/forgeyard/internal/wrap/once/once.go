@@ -175,12 +175,13 @@ func (o *onceRun) runCommandAndRecord(e *client.Execution, signals <-chan os.Sig
 // leftoverKillGrace is how long what the command left behind has between TERM and KILL.
 const leftoverKillGrace = 10 * time.Second
 
-// watchCommand blocks until no process of the command is left. It returns why the command was told
-// to end early, or "".
+// watchCommand blocks until no process of the command is left. It returns why the command, or a part of
+// it, was told to end early, or "".
 func (o *onceRun) watchCommand(g *supervise.Group, signals <-chan os.Signal) (told string) {
 	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Timeline: wrap.Timeline{Grace: cli.Period{Time: leftoverKillGrace, Given: true}}}
 	w.Watch()
-	return w.Asked
+	wrap.ReportCancelToOuterHolds(o.app, w.CancelTimes())
+	return w.WhyUnfinished()
 }
 
 // recordOutcome reports how the execution ended. Without that, the outcome is unknown as soon as

@@ -53,6 +53,8 @@ Start and end:
   scopes are released after the command, and every process that it started, has ended.
   Processes that the command leaves behind get TERM after a second, then KILL after
   --kill-grace. After a cancel, each gets one signal and as much time as the command.
+  After a cancel or a failure, their open connections have an unknown outcome. To keep
+  a service running, let systemd start it: systemd-run COMMAND.
 
 Confining the command:
   With --confine the command reaches only the providers of its scopes, also under their

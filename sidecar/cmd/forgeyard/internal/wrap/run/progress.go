@@ -290,7 +290,7 @@ func (r *scopeRun) reportScopes(parts []client.Part) {
 		if p.Token().Counter() == 1 { // the counter begins again in each generation
 			r.app.Say("%s: first use of this scope, or the first since a restore or failover of the authority. If you expected others to use it, check its name", p.Scope())
 		}
-		r.app.Say("%s: providers: %s", p.Scope(), formatProviders(p, variablePrefix(i)))
+		r.app.Say("%s: providers: %s", p.Scope(), formatProviders(p, wrap.VariablePrefix(i)))
 	}
 }
 

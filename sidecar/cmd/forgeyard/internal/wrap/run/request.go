@@ -259,14 +259,14 @@ func (r *scopeRun) recordChosenDevices(h *client.Hold) {
 
 // keepAfterFailure leaves the scopes to the sidecar for the time of --keep-on-failure, and reports
 // whether it has done so.
-func (r *scopeRun) keepAfterFailure(ctx context.Context, h *client.Hold, code int) bool {
+func (r *scopeRun) keepAfterFailure(ctx context.Context, c *client.Client, h *client.Hold, code int) bool {
 	period := r.flags.keepOnFailure.Time
-	if period == 0 || code == 0 || len(r.cancelTimes) > 0 {
+	if period == 0 || code == 0 || r.cancelled {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), wrap.OutcomeTimeout)
 	defer cancel()
-	if err := h.Work(ctx, ""); err != nil {
+	if err := r.reportEndOfWork(ctx, c, h); err != nil {
 		r.app.Say("--keep-on-failure: %s is released at once: %v", r.request, err)
 		return false
 	}
@@ -283,4 +283,14 @@ func (r *scopeRun) keepAfterFailure(ctx context.Context, h *client.Hold, code in
 	r.app.Say("  to use it: %s run --lineage %s --scope %s -- COMMAND", program, show.QuoteForShell(r.request.lineage+"/debug"), h.Scope())
 	r.app.Say("  to end it: %s release --lineage %s", program, show.QuoteForShell(r.request.lineage))
 	return true
+}
+
+// reportEndOfWork tells the sidecar what a release would, for a hold that goes on.
+func (r *scopeRun) reportEndOfWork(ctx context.Context, c *client.Client, h *client.Hold) error {
+	if len(r.cancelTimes) > 0 {
+		if err := c.ReportCancel(ctx, h.Key(), r.cancelTimes...); err != nil {
+			return err
+		}
+	}
+	return h.Work(ctx, "")
 }

@@ -67,7 +67,8 @@ type scopeRun struct {
 	parent      string          // secret: the key of the hold in which the run is nested; empty: none
 	awaited     bool            // the sidecar knows of the command, and waits for its end
 	killed      bool            // the command, because the hold had ended
-	cancelTimes []time.Time     // at which the last command was told to end
+	cancelled   bool            // the last command was told to end while it ran
+	cancelTimes []time.Time     // at which it, or a part of it, was told to end
 	result      lease.JobResult // for the history of the scope
 	unkept      error           // why the release has made no keep, if the sidecar has said so
 	releaseErr  error           // of the release
@@ -161,8 +162,8 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		return r.finishLost(err)
 	}
 	code := wrap.CodeOfWork(group, r.killed)
-	r.result = judgeCommand(err, cmp.Or(group.Code(), code), len(r.cancelTimes) > 0)
-	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, hold, code)
+	r.result = judgeCommand(err, cmp.Or(group.Code(), code), r.cancelled)
+	kept := err == nil && !isKilledExitCode(code) && r.keepAfterFailure(ctx, at.Client, hold, code)
 	if !kept && (!isKilledExitCode(code) || r.recordUnknownOutcome(ctx, at.Client, parts, code)) {
 		r.releaseHold(ctx, hold, signals, r.releaseOptions(err, code)...)
 	}
@@ -194,7 +195,10 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	}
 	w.Watch()
 	r.drainNetwork(h)
-	r.killed, r.cancelTimes = w.Killed, w.CancelTimes()
+	r.killed = w.Killed
+	r.cancelled = w.WasCancelled()
+	r.cancelTimes = w.CancelTimes()
+	wrap.ReportCancelToOuterHolds(r.app, r.cancelTimes)
 	return w.Verdict()
 }
 
@@ -405,17 +409,9 @@ func (r *scopeRun) holdVariables(parts []client.Part) map[string]string {
 	own[client.JobVariable] = string(cmp.Or(r.job, wrap.NewJob(r.app.Process)))
 	r.flags.from.addToEnv(own)
 	for i, part := range parts {
-		addScopeVariables(own, variablePrefix(i), part)
+		addScopeVariables(own, wrap.VariablePrefix(i), part)
 	}
 	return own
-}
-
-// variablePrefix begins the variables of the scope with this index.
-func variablePrefix(i int) string {
-	if i == 0 {
-		return cli.OwnPrefix
-	}
-	return cli.OwnPrefix + strconv.Itoa(i+1) + "_"
 }
 
 func addScopeVariables(own map[string]string, prefix string, p client.Part) {

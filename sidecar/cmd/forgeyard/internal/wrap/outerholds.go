@@ -1,0 +1,72 @@
+//go:build linux
+
+package wrap
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"time"
+
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
+)
+
+// ReportCancelToOuterHolds passes Watcher.CancelTimes to the holds of the run around this process, and to
+// those of `forgeyard acquire`. The ended processes may have had connections under them, and their
+// holders have not seen the signals. It prints a failure.
+func ReportCancelToOuterHolds(a *cli.App, times []time.Time) {
+	if len(times) == 0 {
+		return
+	}
+	ctx, giveUp := context.WithTimeout(context.Background(), MinOutcomeTimeout)
+	defer giveUp()
+	if err := reportCancelToOuterHolds(ctx, a, times); err != nil {
+		a.Say("the sidecar does not know that processes were ended, so their remote work may overlap with the next holder: %v. Check that it has stopped", err)
+	}
+}
+
+func reportCancelToOuterHolds(ctx context.Context, a *cli.App, times []time.Time) error {
+	keys := listInheritedKeys(a.Process)
+	acquired := UnendedLeases(a.Process)
+	if len(keys) == 0 && len(acquired) == 0 {
+		return nil
+	}
+	c, err := client.Dial(a.Env(cli.OwnPrefix+"SOCKET", a.Socket)) // a.Socket may have followed to another site
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	holds, err := ListHolds(ctx, c)
+	if err != nil {
+		return err
+	}
+	for _, id := range acquired {
+		for _, h := range AcquiredHolds(holds, id) {
+			keys = append(keys, h.GetHoldKey())
+		}
+	}
+	for _, key := range keys {
+		err = errors.Join(err, c.ReportCancel(ctx, key, times...))
+	}
+	return err
+}
+
+// listInheritedKeys returns the hold keys that a run around this process has set.
+func listInheritedKeys(p cli.Process) (keys []string) {
+	for i := range lease.MaxScopes {
+		if key := p.Env(VariablePrefix(i)+"HOLD_KEY", ""); key != "" {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}
+
+// VariablePrefix begins the variables of a run for the scope with this index.
+func VariablePrefix(i int) string {
+	if i == 0 {
+		return cli.OwnPrefix
+	}
+	return cli.OwnPrefix + strconv.Itoa(i+1) + "_"
+}
