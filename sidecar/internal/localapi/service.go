@@ -24,6 +24,7 @@ type service struct {
 	pb.UnsafeLocalServiceServer
 	pb.UnsafeHoldServiceServer
 	pb.UnsafeHeldDeviceServiceServer
+	pb.UnsafeCancelServiceServer
 	pb.UnsafeOwnerServiceServer
 	s *Server
 }
