@@ -25,6 +25,8 @@
 //
 // jobs_test.go has the guards that keep jobs apart.
 //
+// fence_test.go has the guards that tie a call to every lease of its job, and to the right provider.
+//
 // checks_test.go has the guards of `forgeyard run --check`.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.

@@ -41,7 +41,7 @@ func gatedGuards() []mutant {
 		{"a response is kept only under reconcile", gateFile, "p.Term().OnUncleanEnd == lease.ReconcileAfter", "p.Term().OnUncleanEnd != lease.CleanAfter", storyBreaks("grace-cuts-response-under-free", "I5")},
 		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.namesPolicy = true", "", story("grace-keeps-response-after-a-claim")},
 		{"a request with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", " && !HasUnackedBytes(*c)", "", "./sidecar/internal/egress -run=TestKeepsResponse"},
-		{"a raw connection is not stalled", "sidecar/internal/egress/deadlineguard.go", "return c != nil && t.permit.KeepsResponse() && !HasUnackedBytes(*c)", "return c == nil || t.permit.KeepsResponse()", "./sidecar/internal/egress/forward -run=TestConnection_IsCutWhenItsHoldIsSuspended"},
+		{"a raw connection is not stalled", "sidecar/internal/egress/deadlineguard.go", "return c != nil && lease.KeepsResponse() && !HasUnackedBytes(*c)", "return c == nil || lease.KeepsResponse()", "./sidecar/internal/egress/forward -run=TestConnection_IsCutWhenItsHoldIsSuspended"},
 		{"an effect pauses only with its own command", "sidecar/internal/egress/declared/declared.go", " && a.PartOf == life.Permit.Term().PausedCommand", "", declared + " -run=TestEffect_Outlasts"},
 	}
 }

@@ -144,8 +144,7 @@ var neededAbilities = Fields{
 	protoPackagePrefix + "HoldRequest.options": RequestOptions,
 	protoPackagePrefix + "Acquire.options":     RequestOptions,
 
-	protoPackagePrefix + "HoldRequest.confined_by":  JobFence,
-	protoPackagePrefix + "WorkRequest.cancelled_at": JobFence,
+	protoPackagePrefix + "HoldRequest.confined_by": JobFence,
 
 	protoPackagePrefix + "HoldRequest.any":      Devices,
 	protoPackagePrefix + "Acquire.any":          Devices,

@@ -14,6 +14,7 @@
 //     later run at once (FC-65).
 //   - A request that waits in AwaitVerdict passes the same checks afterwards as any other.
 //   - Admission takes no lock, does no I/O and allocates nothing.
+//   - ListJobHolds names every lease of a job, or refuses for one that the job has lost (DESIGN 4.10).
 //
 // Not guaranteed: that the gate catches a process that is paused between the third check
 // and the write. A guard at the provider does (DESIGN 2).

@@ -152,7 +152,12 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e, ok := j.index.get(id)
-	if e.Stream && e.State == effect.Unknown { // retracted while it was open
+	isRetracted := e.Stream && e.State == effect.Unknown // while it was open
+	if isRetracted && state == effect.Failed {
+		j.reconcileLocked(e, state, reason)
+		return state, reason
+	}
+	if isRetracted {
 		return e.State, e.Reason
 	}
 	if !ok || !e.Open() {

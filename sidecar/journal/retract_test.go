@@ -20,7 +20,7 @@ func TestRetractStreams_MakesUnknownOnlyWhatWasOpen(t *testing.T) {
 			e.Key, e.Stream, e.StartedAt = "", isStream, clock.Now()
 			require.NoError(t, j.Begin(t.Context(), e))
 		}
-		for _, id := range []string{"earlier", "closed", "open", "unsent"} {
+		for _, id := range []string{"earlier", "closed", "open", "unsent", "dialling"} {
 			begin(id, true)
 		}
 		begin("request", false)
@@ -40,6 +40,7 @@ func TestRetractStreams_MakesUnknownOnlyWhatWasOpen(t *testing.T) {
 		j.RetractStreams("another lease", cancel, cancel, "cancelled")
 		require.Empty(t, j.List(journal.Filter{State: effect.Unknown}))
 		j.RetractStreams(intent("").Lease, cancel, cancel, "cancelled")
+		j.Settle("dialling", effect.Failed, "not-sent", 0)
 		state, _ := j.Settle("open", effect.Succeeded, "", 0)
 		require.Equal(t, effect.Unknown, state)
 		require.Equal(t, map[string]effect.State{"closed": effect.Unknown, "open": effect.Unknown}, states(j.List(journal.Filter{Left: true})))

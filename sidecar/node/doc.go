@@ -19,6 +19,7 @@
 //	trust.go                    and relied on for a time
 //	leaseset.go                 the holds follow the authority's set
 //	losses.go                   a lease counts as lost
+//	jobs.go                     a call belongs to every lease of its job
 //	suspension.go               a hold with paused work outlasts its hard deadline
 //	delegations.go, uses.go     a scope stays on this node, which grants it and reports that
 //	releases.go, quiescence.go  a lease is released when nothing acts under it

@@ -12,6 +12,8 @@
 //     nscd or systemd-resolved runs (TestResolverDaemons_Nscd, TestResolverDaemons_SystemdResolved).
 //   - Twelve deploy scripts of the usual kinds behave the same (TestTwelveScripts).
 //   - The recipe of the guide keeps groups, sudo and rootless podman (TestIdentity).
+//   - A write belongs to every lease of its job, for each way to hold, each way to connect and each event
+//     (TestOneFence_ForceRelease, TestOneFence_Cancel, TestOneFence_LostResponse, TestOneFence_FrozenNode).
 //   - A container starts with the option that its refusal names (TestDockerOptions).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
 //

@@ -276,13 +276,18 @@ func TestOneFence_FrozenNode(t *testing.T) {
 	if f == nil {
 		return
 	}
+	require.NoError(t, f.sidecar.Stop())
+	f.run("sed", "-i", "s/grace: .*/grace: 2s/", "/etc/forgeyard/sidecar.yaml")
+	f.startSidecar()
 	jobs := map[string]*fencedJob{}
 	for _, h := range listHoldings() {
 		for _, way := range listConnectings() {
 			jobs[h.name+way.name] = f.startJob(f.t, h, way, `trap "" TERM; write /hang first; `+writesOnSignal)
 		}
 	}
-	f.signalJobs(syscall.SIGSTOP)
+	for range 3 { // a run continues the stopped processes below it, until it is stopped itself
+		f.signalJobs(syscall.SIGSTOP)
+	}
 	require.NoError(t, f.sidecar.Pause())
 	f.waitUntil("the leases have expired", func() bool { return !strings.Contains(f.run("forgeyard", "leases", "--state", "live"), "job-") })
 	<-f.sidecar.Gone() // its watchdog has killed it, because it had connections

@@ -24,9 +24,6 @@ func (v *service) Work(ctx context.Context, r *pb.WorkRequest) (*pb.WorkResponse
 	if err != nil {
 		return nil, toStatus(err)
 	}
-	if at := r.GetCancelledAt(); at != nil {
-		return &pb.WorkResponse{}, toStatus(v.retractBeforeRelease(ctx, key, at))
-	}
 	if period := r.GetPausedFor(); period != 0 {
 		v.s.cfg.Keeper.ReportPaused(key, boottime.Instant(period))
 		return &pb.WorkResponse{}, nil

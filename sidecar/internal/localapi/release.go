@@ -115,7 +115,7 @@ func (v *service) ReportCancel(ctx context.Context, r *pb.ReportCancelRequest) (
 }
 
 // retractCancelledStreams makes the streams unknown that were open when the work under a hold was told to
-// end. Their clients close them cleanly then, and the work on the other side may go on.
+// end, under each lease of its job. Their clients close them cleanly then, and the work on the other side may go on.
 func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key, times []*timestamppb.Timestamp) error {
 	if len(times) == 0 {
 		return nil
@@ -127,35 +127,17 @@ func (v *service) retractCancelledStreams(ctx context.Context, key ownership.Key
 	if err != nil {
 		return err
 	}
-	v.retractStreams(append(terms, v.listOtherLeasesOfJob(key, terms)...), times)
-	return nil
-}
-
-// retractBeforeRelease is retractCancelledStreams for the other leases of the job alone. A trap of the work
-// may release them before the hold of key ends.
-func (v *service) retractBeforeRelease(ctx context.Context, key ownership.Key, at *timestamppb.Timestamp) error {
-	terms, err := v.listTerms(ctx, key)
-	if err == nil {
-		v.retractStreams(v.listOtherLeasesOfJob(key, terms), []*timestamppb.Timestamp{at})
+	isOtherLease := func(t ownership.Term) bool {
+		return !slices.ContainsFunc(terms, func(own ownership.Term) bool { return own.Lease == t.Lease })
 	}
-	return err
-}
-
-func (v *service) listOtherLeasesOfJob(key ownership.Key, own []ownership.Term) []ownership.Term {
-	isOther := func(t ownership.Term) bool {
-		return !slices.ContainsFunc(own, func(o ownership.Term) bool { return o.Lease == t.Lease })
-	}
-	others, _ := v.s.cfg.ListJobHolds(key, isOther) // the loss of a lease has cut its streams
-	return others
-}
-
-func (v *service) retractStreams(terms []ownership.Term, times []*timestamppb.Timestamp) {
-	for _, t := range terms {
+	ofJob, _ := v.s.cfg.ListJobHolds(key, isOtherLease) // the loss of a lease has cut its streams
+	for _, t := range append(terms, ofJob...) {
 		for _, at := range times {
 			v.s.cfg.Effects.RetractStreams(t.Lease, at.AsTime().Add(-cancelLag), at.AsTime(), cancelledReason)
 		}
 	}
 	v.s.cfg.Effects.AppendOutcomes()
+	return nil
 }
 
 // listTerms returns the terms of all holds that the release of a key ends.

@@ -7,13 +7,14 @@
 package concurrencyv1
 
 import (
+	reflect "reflect"
+	sync "sync"
+	unsafe "unsafe"
+
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	durationpb "google.golang.org/protobuf/types/known/durationpb"
 	timestamppb "google.golang.org/protobuf/types/known/timestamppb"
-	reflect "reflect"
-	sync "sync"
-	unsafe "unsafe"
 )
 
 const (
@@ -27,7 +28,7 @@ type ReportCancelRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
 	// When processes were told to end; at most 100 times. Raw connections and tunnels that were open
-	// then get an unknown outcome.
+	// then get an unknown outcome, under every lease of the job.
 	CancelledAt   []*timestamppb.Timestamp `protobuf:"bytes,2,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1324,9 +1325,6 @@ type WorkRequest struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	HoldKey string                 `protobuf:"bytes,1,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
 	Work    string                 `protobuf:"bytes,2,opt,name=work,proto3" json:"work,omitempty"` // for people: the name of the command; empty: it has ended
-	// The request only reports that the work is told to end at this time. Raw connections that are open then get an
-	// unknown outcome under the other leases of the job, which the work may release before this one.
-	CancelledAt *timestamppb.Timestamp `protobuf:"bytes,3,opt,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
 	// The work is done by the processes that the caller starts from now on, and by their descendants.
 	// The sidecar kills them if they outlive the hard deadline of a hold that has ended.
 	Supervised bool `protobuf:"varint,1000,opt,name=supervised,proto3" json:"supervised,omitempty"`
@@ -1382,13 +1380,6 @@ func (x *WorkRequest) GetWork() string {
 		return x.Work
 	}
 	return ""
-}
-
-func (x *WorkRequest) GetCancelledAt() *timestamppb.Timestamp {
-	if x != nil {
-		return x.CancelledAt
-	}
-	return nil
 }
 
 func (x *WorkRequest) GetSupervised() bool {
@@ -3133,11 +3124,10 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +
 	"\x12LocalSettleRequest\x12\x19\n" +
-	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\xd9\x01\n" +
+	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x9a\x01\n" +
 	"\vWorkRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x12\n" +
-	"\x04work\x18\x02 \x01(\tR\x04work\x12=\n" +
-	"\fcancelled_at\x18\x03 \x01(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\x12\x1f\n" +
+	"\x04work\x18\x02 \x01(\tR\x04work\x12\x1f\n" +
 	"\n" +
 	"supervised\x18\xe8\a \x01(\bR\n" +
 	"supervised\x12\x1b\n" +
@@ -3377,69 +3367,68 @@ var file_forgeyard_concurrency_v1_local_proto_depIdxs = []int32{
 	40, // 23: forgeyard.concurrency.v1.HoldEvent.labels:type_name -> forgeyard.concurrency.v1.HoldEvent.LabelsEntry
 	43, // 24: forgeyard.concurrency.v1.HoldEvent.grace:type_name -> google.protobuf.Duration
 	41, // 25: forgeyard.concurrency.v1.LocalReleaseRequest.cancelled_at:type_name -> google.protobuf.Timestamp
-	41, // 26: forgeyard.concurrency.v1.WorkRequest.cancelled_at:type_name -> google.protobuf.Timestamp
-	43, // 27: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
-	43, // 28: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
-	6,  // 29: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
-	47, // 30: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	47, // 31: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	47, // 32: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
-	48, // 33: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	49, // 34: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	48, // 35: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	49, // 36: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	48, // 37: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	49, // 38: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	50, // 39: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	51, // 40: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	52, // 41: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 42: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
-	4,  // 43: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
-	7,  // 44: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
-	10, // 45: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
-	17, // 46: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
-	19, // 47: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
-	20, // 48: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
-	22, // 49: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
-	24, // 50: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
-	26, // 51: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
-	28, // 52: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
-	30, // 53: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
-	32, // 54: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
-	34, // 55: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
-	36, // 56: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
-	8,  // 57: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
-	11, // 58: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
-	15, // 59: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
-	13, // 60: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
-	2,  // 61: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
-	0,  // 62: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
-	6,  // 63: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
-	6,  // 64: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
-	6,  // 65: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
-	6,  // 66: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
-	18, // 67: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
-	6,  // 68: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
-	21, // 69: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
-	23, // 70: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
-	25, // 71: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
-	27, // 72: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
-	29, // 73: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
-	31, // 74: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
-	33, // 75: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
-	35, // 76: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
-	37, // 77: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
-	9,  // 78: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
-	12, // 79: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
-	16, // 80: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
-	14, // 81: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
-	3,  // 82: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
-	1,  // 83: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
-	63, // [63:84] is the sub-list for method output_type
-	42, // [42:63] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	43, // 26: forgeyard.concurrency.v1.DetachRequest.detach:type_name -> google.protobuf.Duration
+	43, // 27: forgeyard.concurrency.v1.StatusResponse.confirmed_ago:type_name -> google.protobuf.Duration
+	6,  // 28: forgeyard.concurrency.v1.StatusResponse.holds:type_name -> forgeyard.concurrency.v1.HoldEvent
+	47, // 29: forgeyard.concurrency.v1.EffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	47, // 30: forgeyard.concurrency.v1.BeginEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	47, // 31: forgeyard.concurrency.v1.FinishEffectResponse.effect:type_name -> forgeyard.concurrency.v1.Effect
+	48, // 32: forgeyard.concurrency.v1.BeginKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	49, // 33: forgeyard.concurrency.v1.BeginKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	48, // 34: forgeyard.concurrency.v1.CompleteKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	49, // 35: forgeyard.concurrency.v1.CompleteKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	48, // 36: forgeyard.concurrency.v1.InspectKeyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	49, // 37: forgeyard.concurrency.v1.InspectKeyResponse.answer:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	50, // 38: forgeyard.concurrency.v1.EvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	51, // 39: forgeyard.concurrency.v1.LocalResolveRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	52, // 40: forgeyard.concurrency.v1.WatchBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 41: forgeyard.concurrency.v1.LocalService.Hold:input_type -> forgeyard.concurrency.v1.HoldRequest
+	4,  // 42: forgeyard.concurrency.v1.LocalService.Acquire:input_type -> forgeyard.concurrency.v1.HoldRequest
+	7,  // 43: forgeyard.concurrency.v1.LocalService.Release:input_type -> forgeyard.concurrency.v1.LocalReleaseRequest
+	10, // 44: forgeyard.concurrency.v1.LocalService.Settle:input_type -> forgeyard.concurrency.v1.LocalSettleRequest
+	17, // 45: forgeyard.concurrency.v1.LocalService.Status:input_type -> forgeyard.concurrency.v1.StatusRequest
+	19, // 46: forgeyard.concurrency.v1.LocalService.Watch:input_type -> forgeyard.concurrency.v1.WatchRequest
+	20, // 47: forgeyard.concurrency.v1.LocalService.Effects:input_type -> forgeyard.concurrency.v1.EffectsRequest
+	22, // 48: forgeyard.concurrency.v1.LocalService.BeginEffect:input_type -> forgeyard.concurrency.v1.BeginEffectRequest
+	24, // 49: forgeyard.concurrency.v1.LocalService.FinishEffect:input_type -> forgeyard.concurrency.v1.FinishEffectRequest
+	26, // 50: forgeyard.concurrency.v1.LocalService.BeginKey:input_type -> forgeyard.concurrency.v1.BeginKeyRequest
+	28, // 51: forgeyard.concurrency.v1.LocalService.CompleteKey:input_type -> forgeyard.concurrency.v1.CompleteKeyRequest
+	30, // 52: forgeyard.concurrency.v1.LocalService.InspectKey:input_type -> forgeyard.concurrency.v1.InspectKeyRequest
+	32, // 53: forgeyard.concurrency.v1.LocalService.Evidence:input_type -> forgeyard.concurrency.v1.EvidenceRequest
+	34, // 54: forgeyard.concurrency.v1.LocalService.Resolve:input_type -> forgeyard.concurrency.v1.LocalResolveRequest
+	36, // 55: forgeyard.concurrency.v1.LocalService.WatchBlocked:input_type -> forgeyard.concurrency.v1.WatchBlockedRequest
+	8,  // 56: forgeyard.concurrency.v1.HoldService.Claim:input_type -> forgeyard.concurrency.v1.LocalClaimRequest
+	11, // 57: forgeyard.concurrency.v1.HoldService.Work:input_type -> forgeyard.concurrency.v1.WorkRequest
+	15, // 58: forgeyard.concurrency.v1.HoldService.Detach:input_type -> forgeyard.concurrency.v1.DetachRequest
+	13, // 59: forgeyard.concurrency.v1.HoldService.GiveBack:input_type -> forgeyard.concurrency.v1.GiveBackRequest
+	2,  // 60: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:input_type -> forgeyard.concurrency.v1.TakeOfflineRequest
+	0,  // 61: forgeyard.concurrency.v1.CancelService.ReportCancel:input_type -> forgeyard.concurrency.v1.ReportCancelRequest
+	6,  // 62: forgeyard.concurrency.v1.LocalService.Hold:output_type -> forgeyard.concurrency.v1.HoldEvent
+	6,  // 63: forgeyard.concurrency.v1.LocalService.Acquire:output_type -> forgeyard.concurrency.v1.HoldEvent
+	6,  // 64: forgeyard.concurrency.v1.LocalService.Release:output_type -> forgeyard.concurrency.v1.HoldEvent
+	6,  // 65: forgeyard.concurrency.v1.LocalService.Settle:output_type -> forgeyard.concurrency.v1.HoldEvent
+	18, // 66: forgeyard.concurrency.v1.LocalService.Status:output_type -> forgeyard.concurrency.v1.StatusResponse
+	6,  // 67: forgeyard.concurrency.v1.LocalService.Watch:output_type -> forgeyard.concurrency.v1.HoldEvent
+	21, // 68: forgeyard.concurrency.v1.LocalService.Effects:output_type -> forgeyard.concurrency.v1.EffectsResponse
+	23, // 69: forgeyard.concurrency.v1.LocalService.BeginEffect:output_type -> forgeyard.concurrency.v1.BeginEffectResponse
+	25, // 70: forgeyard.concurrency.v1.LocalService.FinishEffect:output_type -> forgeyard.concurrency.v1.FinishEffectResponse
+	27, // 71: forgeyard.concurrency.v1.LocalService.BeginKey:output_type -> forgeyard.concurrency.v1.BeginKeyResponse
+	29, // 72: forgeyard.concurrency.v1.LocalService.CompleteKey:output_type -> forgeyard.concurrency.v1.CompleteKeyResponse
+	31, // 73: forgeyard.concurrency.v1.LocalService.InspectKey:output_type -> forgeyard.concurrency.v1.InspectKeyResponse
+	33, // 74: forgeyard.concurrency.v1.LocalService.Evidence:output_type -> forgeyard.concurrency.v1.EvidenceResponse
+	35, // 75: forgeyard.concurrency.v1.LocalService.Resolve:output_type -> forgeyard.concurrency.v1.LocalResolveResponse
+	37, // 76: forgeyard.concurrency.v1.LocalService.WatchBlocked:output_type -> forgeyard.concurrency.v1.WatchBlockedResponse
+	9,  // 77: forgeyard.concurrency.v1.HoldService.Claim:output_type -> forgeyard.concurrency.v1.LocalClaimResponse
+	12, // 78: forgeyard.concurrency.v1.HoldService.Work:output_type -> forgeyard.concurrency.v1.WorkResponse
+	16, // 79: forgeyard.concurrency.v1.HoldService.Detach:output_type -> forgeyard.concurrency.v1.DetachResponse
+	14, // 80: forgeyard.concurrency.v1.HoldService.GiveBack:output_type -> forgeyard.concurrency.v1.GiveBackResponse
+	3,  // 81: forgeyard.concurrency.v1.HeldDeviceService.TakeOffline:output_type -> forgeyard.concurrency.v1.TakeOfflineResponse
+	1,  // 82: forgeyard.concurrency.v1.CancelService.ReportCancel:output_type -> forgeyard.concurrency.v1.ReportCancelResponse
+	62, // [62:83] is the sub-list for method output_type
+	41, // [41:62] is the sub-list for method input_type
+	41, // [41:41] is the sub-list for extension type_name
+	41, // [41:41] is the sub-list for extension extendee
+	0,  // [0:41] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_local_proto_init() }

@@ -75,9 +75,18 @@ func (w *Watcher) cancelCommand(s syscall.Signal) {
 	if s == syscall.SIGINT || s == syscall.SIGTERM { // a daemon reloads at HUP, and Java prints its threads at QUIT
 		w.Group.NoteTold(s)
 	}
+	w.reportCancel()
 	w.cancel.addTime(w.Clock.Now())
 	w.Group.Forward(s)
 	w.noteRepeatedSignal()
+}
+
+// reportCancel does not wait for the release of the hold. A trap of the command may release another lease of the
+// job before that.
+func (w *Watcher) reportCancel() {
+	if w.Hold.ReportCancel != nil {
+		w.Hold.ReportCancel(w.Clock.Now())
+	}
 }
 
 // noteRepeatedSignal lets the user end the wait for a process that ignores signals, or is in another group.
@@ -109,6 +118,9 @@ func (w *Watcher) noteInterrupt() {
 	}
 	w.cancel.interrupts = append(w.cancel.interrupts, w.Clock.Now())
 	w.cancel.isScript = w.cancel.isScript || w.Group.HasShell()
+	if w.cancel.isScript {
+		w.reportCancel()
+	}
 	w.noteRepeatedSignal()
 	if w.Timeline.exited != 0 && !w.Timeline.terminating {
 		w.Timeline.exited = 0

@@ -32,6 +32,9 @@ type Holding struct {
 	Ended  <-chan struct{} // nothing is held any more
 	// ReportPaused is client.Hold.ReportPaused without blocking. If it is nil, the command has no grace.
 	ReportPaused func(id int64)
+	// ReportCancel tells the sidecar at once that the command is told to end. It blocks only for a moment, and
+	// may be nil.
+	ReportCancel func(at time.Time)
 	// Awaited says that the sidecar confirms an early end of the lease only when the command has ended.
 	Awaited bool
 }

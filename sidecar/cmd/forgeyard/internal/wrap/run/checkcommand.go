@@ -49,7 +49,7 @@ func (r *scopeRun) runCheckCommand(ctx context.Context, at *sidecarConn, hold *c
 	}
 	group, err := r.startCommand(hold, parts, at, signals, func(s *supervise.Spec) { s.Files = files })
 	if err == nil {
-		err = r.watchCommand(group, hold, signals, at.events)
+		err = r.watchCommand(group, hold, signals, at)
 	}
 	closeFiles()
 	if err == nil && isKilledExitCode(group.Code()) && !r.recordUnknownOutcome(ctx, at.Client, parts, group.Code()) {

@@ -245,3 +245,17 @@ func judgeCommand(verdict error, code int, wasCancelled bool) lease.JobResult {
 	}
 	return lease.JobResult{Status: lease.JobSucceeded}
 }
+
+// earlyReportTimeout is how long a sidecar that does not respond may delay a signal to the command.
+const earlyReportTimeout = 250 * time.Millisecond
+
+// reportCancelEarly goes on in the background after earlyReportTimeout. It ignores a failure, because the release
+// names the same time.
+func reportCancelEarly(c *client.Client, h *client.Hold, at time.Time) {
+	wait, stopWaiting := context.WithTimeout(context.Background(), earlyReportTimeout)
+	go func() {
+		defer stopWaiting()
+		_ = c.ReportCancel(h.Context(), h.Key(), at)
+	}()
+	<-wait.Done()
+}

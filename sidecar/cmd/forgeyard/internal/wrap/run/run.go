@@ -150,7 +150,7 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 		r.releaseHold(ctx, hold, signals)
 		return r.finishNotStarted(err)
 	}
-	err = r.watchCommand(group, hold, signals, at.events)
+	err = r.watchCommand(group, hold, signals, at)
 	r.status.CommandExitCode = new(group.Code())
 	r.reportFencedRequests(parts, fencedBefore, r.countFencedRequests(hold.Context(), at.Client))
 	var unconfirmed *wrap.UnconfirmedError
@@ -183,16 +183,17 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 }
 
 // watchCommand blocks until no process of the command is left. It returns the verdict of the watcher.
-func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, events <-chan client.Event) error {
+func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-chan os.Signal, at *sidecarConn) error {
 	w := &wrap.Watcher{
 		Group: g, Clock: r.clock, Say: r.app.Say, Signals: signals,
-		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: events, Ctx: h.Context(), Ended: h.Ended()},
+		Hold:     wrap.Holding{Scopes: r.request.String(), Scope: h.Scope().String(), Epoch: h.Token(), Events: at.events, Ctx: h.Context(), Ended: h.Ended()},
 		Timeline: wrap.Timeline{Hold: h.Current(), Grace: r.flags.killGrace, Freeze: r.flags.freeze},
 	}
 	w.Hold.Awaited = r.awaited
 	w.Hold.ReportPaused = func(id int64) {
 		go func() { _ = h.ReportPaused(h.Context(), id) }() // without the report, the hold is lost at its deadline
 	}
+	w.Hold.ReportCancel = func(when time.Time) { reportCancelEarly(at.Client, h, when) }
 	w.Watch()
 	r.drainNetwork(h)
 	r.killed = w.Killed
