@@ -9,13 +9,14 @@ func fenceGuards() []mutant {
 		forwarder, proxy      = "./sidecar/internal/egress/forward -run=", "./sidecar/internal/egress/proxy -run="
 	)
 	return []mutant{
-		{"a request is in the job of its parent", jobs, "n.joinHolds(r, r.enclosing)", "", storyBreaks("grace-acquire-inside", "I3")},
+		{"a request is in the job of its caller", "sidecar/node/requests.go", "n.jobs.addRequest(r)", "", storyBreaks("grace-acquire-inside", "I3")},
+		{"a request is in the job of its parent", jobs, "n.joinHolds(r, r.enclosing)", "", node + " -run=TestJob_Has"},
 		{"a request is in the job of its confining run", jobs, "n.joinRequest(r, run.request)\n\t\tn.joinHolds", "n.joinHolds", node + " -run=TestJob_Has"},
 		{"a restart keeps the members of a job", jobs, "n.joinHolds(r, parseKeys(c.StoredJob.Members))", "", node + " -run=TestJob_Has"},
 		{"a lost lease stays with its job", jobs, "if h.mayStillBeUsed() {", "if false {", node + " -run=TestJob_Remembers"},
 		{"a lost lease of a job refuses its calls", "sidecar/gate/job.go", "if mayUse(lost) {", "if false {", forwarder + "TestLeases_OneThatWasLost"},
 		{"a call is admitted under each lease of its job", permit, "p.leases = append(p.leases, others...)", "releaseAll(others)", proxy + "TestLeases_"},
-		{"a connection gets the later leases of its job", permit, "return p.addMissingLocked()\n}\n\nfunc", "return nil\n}\n\nfunc", forwarder + "TestLeases_ALater"},
+		{"a connection gets the later leases of its job", permit, "return p.addMissingLocked()", "return nil", forwarder + "TestLeases_ALater"},
 		{"an outcome counts for each lease", "sidecar/internal/egress/effects.go", "l.settleRecord(r, state, reason, status)", "l.settleRecord(r, effect.Succeeded, reason, status)", forwarder + "TestLeases_TheLoss"},
 		{"a released lease gets the outcome so far", release, "l.endUnderLocked(lease, state, reason)", "l.endUnderLocked(lease, min(state, effect.Succeeded), reason)", forwarder + "TestLeases_ARequestThat"},
 		{"no connection outlasts the last lease that may use its provider", release, "s.HangUp()\n\t\t\t\treturn", "return", forwarder + "TestLeases_AConnectionEndsWith"},

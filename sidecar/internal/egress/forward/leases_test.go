@@ -3,6 +3,7 @@ package forward_test
 import (
 	"io"
 	"net"
+	"os"
 	"testing"
 	"time"
 
@@ -70,8 +71,9 @@ func exchange(t *testing.T, job, provider net.Conn) {
 
 func requireNothingMore(t *testing.T, provider net.Conn) {
 	t.Helper()
-	rest, _ := io.ReadAll(provider) // it may be reset
-	require.Empty(t, rest)
+	n, err := provider.Read(make([]byte, 1))
+	require.Zero(t, n)
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded)
 }
 
 func TestLeases_TheLossOfAnyCutsTheConnectionForAll(t *testing.T) {

@@ -27,11 +27,13 @@ func TestLeases_AWriteNeedsEachOfItsJob(t *testing.T) {
 	up := startRecorder(t, func(http.ResponseWriter, *http.Request) {})
 	b := setup(t, up.addr, options{})
 	other := b.addLease()
-	other.Term.State = ownership.Lost
-	b.gate.Publish(other)
-	resp, body := b.sendRequest("PUT", "/a", "plan")
-	b.requireRefusal(resp, body, "lost")
-	require.Contains(t, body, "acme/environment:other")
+	for state, code := range map[ownership.State]string{ownership.Uncertain: "uncertain", ownership.Lost: "lost"} {
+		other.Term.State = state
+		b.gate.Publish(other)
+		resp, body := b.sendRequest("PUT", "/a", "plan")
+		b.requireRefusal(resp, body, code)
+		require.Contains(t, body, "acme/environment:other")
+	}
 	up.requireNoRequest(t)
 	require.Zero(t, b.gate.InFlight(b.hold.Term.Key))
 }
