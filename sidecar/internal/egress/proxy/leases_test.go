@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -35,6 +36,9 @@ func TestLeases_AWriteNeedsEachOfItsJob(t *testing.T) {
 		require.Contains(t, body, "acme/environment:other")
 	}
 	up.requireNoRequest(t)
+	for _, e := range b.journal.List(journal.Filter{}) {
+		require.True(t, e.Refused, "it is refused before its intent")
+	}
 	require.Zero(t, b.gate.InFlight(b.hold.Term.Key))
 }
 
