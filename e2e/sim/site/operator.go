@@ -191,6 +191,13 @@ func (s *Site) promisedScopes(a lease.Answer, before domain.State) []scope.Scope
 	})
 }
 
+// expiresWithin reports whether the end of r is at most d away, by the clock of the database and by the true one.
+func (p *Person) expiresWithin(r reservation.Reservation, d time.Duration) bool {
+	from := r.ExpiresAt.Add(-d)
+	isNear := !from.After(p.site.database.now()) && !from.After(agenda.Date(p.site.agenda.Now()))
+	return !r.ExpiresAt.IsZero() && isNear
+}
+
 // liftClosures lifts the freezes and drains whose time is over. It leaves the copies that apply to
 // the other site alone, so that the judge sees one that comes back into force.
 func (p *Person) liftClosures() {
@@ -201,6 +208,10 @@ func (p *Person) liftClosures() {
 			return made.Covers(sc) && (!s.stored.InUse() || s.Serves(domain.Pattern(sc.String())))
 		}
 		if c == nil || s.agenda.Now() < c.LiftAt {
+			continue
+		}
+		// One site has to end it on time by itself. With two, the lift races with the expiry of the copies.
+		if !s.stored.InUse() && p.expiresWithin(made, time.Second) {
 			continue
 		}
 		if s.stored.InUse() && !slices.ContainsFunc(s.scopes, inForce) {
@@ -255,9 +266,7 @@ func (p *Person) Reservation(name string) string { return p.reservations[name] }
 func (p *Person) liftReservations() {
 	db := &p.site.database
 	for _, made := range must(db.reader.Promises(context.Background(), store.PromiseFilter{Kind: reservation.Units})) {
-		now := p.site.agenda.Now()
-		hasNotExpired := made.ExpiresAt.After(db.now()) || made.ExpiresAt.After(agenda.Date(now))
-		if now > p.keepUntil[made.Why] && hasNotExpired {
+		if p.site.agenda.Now() > p.keepUntil[made.Why] && !p.expiresWithin(made, 0) {
 			p.callReplica(func(ctx context.Context, r *Replica) {
 				_, _, _ = r.People.ReleaseReservation(ctx, p.who, r.NewID(), made.ID, "overdue")
 			})
