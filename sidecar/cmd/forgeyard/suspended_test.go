@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -17,7 +18,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 const (
@@ -235,15 +235,20 @@ func openFullPipe(t *testing.T) *os.File {
 	return pipe
 }
 
+func (p *program) isBlockedOnStandardError() bool {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/syscall", p.cmd.Process.Pid)) // the pattern is valid
+	return slices.ContainsFunc(threads, func(file string) bool {
+		call, _ := os.ReadFile(file) // the thread may have ended
+		return strings.HasPrefix(string(call), fmt.Sprintf("%d 0x2 ", unix.SYS_WRITE))
+	})
+}
+
 func TestRun_StartsItsCommandOnlyOnAConfirmedHold(t *testing.T) {
 	t.Parallel()
 	s := sidecartest.Start(t, withGrace(time.Hour))
 	stderr := openFullPipe(t) // -v writes between the grant and the start
 	p := startRunBy(t, []string{"sh", "-c", `exec "$@" 2>"$0"`, stderr.Name()}, s.Socket, []string{"-v"}, "echo", "ran")
-	require.Eventually(t, func() bool {
-		held, err := s.Keeper.Holds(t.Context())
-		return err == nil && len(held) == 1 && held[0].Term.State == ownership.Owned
-	}, patience, 10*time.Millisecond)
+	require.Eventually(t, p.isBlockedOnStandardError, patience, 10*time.Millisecond)
 	s.SkipToDeadline()
 	said := make(chan string, 1)
 	go func() {

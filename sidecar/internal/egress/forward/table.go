@@ -161,6 +161,7 @@ func compareMatches(a, b match) int {
 		trueFirst(a.isOwn(), b.isOwn()),
 		cmp.Compare(b.provider.strictness(), a.provider.strictness()),
 		trueFirst(a.provider.URL != anyHostURL, b.provider.URL != anyHostURL),
+		cmp.Compare(a.provider.Name, b.provider.Name),
 	)
 }
 

@@ -16,7 +16,10 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -119,4 +122,24 @@ func TestAnInterceptedConnectionBecomesATunnel(t *testing.T) {
 		require.Equal(t, "1 lines\n", string(rest))
 		require.Equal(t, effect.Succeeded, b.awaitOutcome().State)
 	}
+}
+
+func TestAnInterceptedRequestHasTheProviderWithTheLongestPath(t *testing.T) {
+	t.Parallel()
+	up := startRecorder(t, func(http.ResponseWriter, *http.Request) {})
+	routes, err := route.Compile(nil)
+	require.NoError(t, err)
+	otherTenant, err := scope.ParsePattern("other/*")
+	require.NoError(t, err)
+	at := func(path string) []*url.URL { return []*url.URL{{Scheme: "https", Host: "a.store.test", Path: path}} }
+	server := &url.URL{Scheme: "http", Host: up.addr}
+	b := setup(t, up.addr, options{aliases: at("/shop"), more: []proxy.Provider{
+		{Name: "billing", URL: server, Aliases: at("/billing"), Routes: routes},
+		{Name: "theirs", URL: server, Aliases: at("/shop/theirs"), Routes: routes, Scopes: scope.Patterns{otherTenant}},
+	}})
+	client := b.dialIntercepted()
+	require.Equal(t, http.StatusOK, client.sendRequest("PUT", "a.store.test", "/billing/plan", "").StatusCode)
+	require.Equal(t, "billing", b.awaitOutcome().Provider)
+	require.Equal(t, http.StatusOK, client.sendRequest("PUT", "a.store.test", "/shop/plan", "").StatusCode)
+	require.Equal(t, http.StatusForbidden, client.sendRequest("PUT", "a.store.test", "/shop/theirs/plan", "").StatusCode)
 }

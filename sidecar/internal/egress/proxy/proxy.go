@@ -37,6 +37,7 @@ type Proxy struct {
 	effects     egress.Effects
 	tokens      *tokenCache
 	providers   map[string]*upstream
+	byOrigin    map[origin][]*upstream
 	metrics     metrics
 	buffers     bufferPool
 	origins     *http.CrossOriginProtection
@@ -91,6 +92,7 @@ func New(cfg Config) (*Proxy, error) {
 		}
 		p.providers[provider.Name] = newUpstream(provider, p.cfg, client)
 	}
+	p.byOrigin = indexByOrigin(p.providers)
 	return p, errors.Join(errs...)
 }
 
@@ -258,6 +260,7 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: detail}
 	}
 	if _, isByName := interceptedConn(r); isByName {
+		p.chooseProviderByPath(&c, r)
 		p.chooseHoldOfJob(&c)
 	}
 	if refused := p.checkProviderScope(c); refused != nil {
@@ -292,21 +295,6 @@ func (c *call) classify(r *http.Request) *gate.Refusal {
 		delete(r.Header, "Upgrade") // an offer, which a server may ignore (RFC 9110 section 7.8)
 	}
 	return checkWellFormed(r, c.op)
-}
-
-// chooseHoldOfJob is for a request to the provider's own name, which only says to which job it belongs. If the
-// hold of its connection may not use the provider, it takes the first one of the job that may.
-func (p *Proxy) chooseHoldOfJob(c *call) {
-	if !p.cfg.Gate.SharesJob(c.key) {
-		return
-	}
-	holds, lost := p.cfg.Gate.ListJobHolds(c.key, c.upstream.mayBeUsedBy)
-	if lost != nil {
-		holds = append(holds, lost.Term)
-	}
-	if len(holds) > 0 {
-		c.job, c.key = c.key, holds[0].Key
-	}
 }
 
 // checkProviderScope keeps a job that holds staging from calling the provider of prod.
