@@ -14,6 +14,8 @@
 //   - The recipe of the guide keeps groups, sudo and rootless podman (TestIdentity).
 //   - A write belongs to every lease of its job, for each way to hold, each way to connect and each event
 //     (TestOneFence_ForceRelease, TestOneFence_Cancel, TestOneFence_LostResponse, TestOneFence_FrozenNode).
+//   - Leases that a job acquires itself do not disturb it, and fence it with any client
+//     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
 //

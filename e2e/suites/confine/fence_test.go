@@ -24,7 +24,11 @@ import (
 // This file crosses the ways to hold, the ways to connect and the events. For each lease of a job it asks whether
 // its loss stops a write, and whether an unknown outcome blocks it.
 
-const daemonSocket = "/run/shop.sock"
+const (
+	daemonSocket = "/run/shop.sock"
+	// forceRelease is a script that ends the lease on the scope $0.
+	forceRelease = `forgeyard force-release $0 --reason hangs --epoch "$(forgeyard explain $0 -o json | jq -r 'first(.. | .epoch? // empty)')"`
+)
 
 // holding is a way in which a job has its scopes.
 type holding struct {
@@ -216,7 +220,7 @@ func TestOneFence_ForceRelease(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				j := f.startJob(t, h, way, `trap "" TERM; write /done first; touch written; `+writesOnSignal)
 				j.awaitFile("written")
-				f.run("sh", "-ec", `forgeyard force-release $0 --reason hangs --epoch "$(forgeyard explain $0 -o json | jq -r 'first(.. | .epoch? // empty)')"`, j.scopes[i])
+				f.run("sh", "-ec", forceRelease, j.scopes[i])
 				j.waitUntil("the sidecar knows of the loss", func() bool { return f.hasSidecarLost(j.scopes[i]) })
 				j.requireStaleWriteIsStopped()
 			})

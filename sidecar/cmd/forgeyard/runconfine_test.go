@@ -275,3 +275,13 @@ func TestConfineOutlivesARestartOfTheSidecar(t *testing.T) {
 		require.Equal(t, "/after\n/nested", p.output())
 	})
 }
+
+func TestConfineRefusesALeaseAtAnotherSidecar(t *testing.T) {
+	eachRunner(t, func(t *testing.T, r runner) {
+		own, other := sidecartest.Start(t, sidecartest.Options{}), sidecartest.Start(t, sidecartest.Options{})
+		openSocket(t, other)
+		p := r.startConfined(own, `FORGEYARD_SOCKET=`+other.Socket+` $run acme/environment:other echo ran || echo $?`)
+		require.Equal(t, "117", p.output())
+		require.Contains(t, p.stderr(), "could not fence the job's connections")
+	})
+}
