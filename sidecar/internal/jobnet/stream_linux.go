@@ -31,7 +31,8 @@ type Stream struct {
 	*net.UnixConn
 	sending sync.Mutex
 	unread  []byte
-	socket  *os.File // that has come with unread
+	sockets map[int]*os.File // that have come with unread, by the number of their line
+	lines   int              // that were read
 }
 
 // OpenStream connects to the socket of a sidecar, and sends the request. The end of ctx closes the stream only
@@ -97,8 +98,9 @@ func (s *Stream) ReceiveWithSocket(message any) (*os.File, error) {
 	if err == nil {
 		err = json.Unmarshal(line, message)
 	}
-	socket := s.socket
-	s.socket = nil
+	socket := s.sockets[s.lines]
+	delete(s.sockets, s.lines)
+	s.lines++
 	if err != nil {
 		socket.Close()
 		return nil, err
@@ -150,8 +152,18 @@ func (s *Stream) readMore() error {
 	}
 	s.unread = append(s.unread, text[:n]...)
 	if socket := ParseSocket(oob[:oobn]); socket != nil {
-		s.socket.Close()
-		s.socket = socket
+		s.keepSocket(socket)
 	}
 	return nil
+}
+
+// keepSocket gives a socket to the line of the last byte. A read ends with the bytes that carry a descriptor, but
+// can begin with earlier messages (unix(7)).
+func (s *Stream) keepSocket(socket *os.File) {
+	line := s.lines + bytes.Count(s.unread[:len(s.unread)-1], []byte("\n"))
+	if s.sockets == nil {
+		s.sockets = map[int]*os.File{}
+	}
+	s.sockets[line].Close()
+	s.sockets[line] = socket
 }
