@@ -236,7 +236,8 @@ func (b bench) effects() storedRecord[lease.Evidence] {
 }
 
 var journalOnly = withReason("only the journal of its sidecar decides by it",
-	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf")
+	"Effect.Refused", "Effect.Declared", "Effect.Stream", "Effect.Observed", "Effect.Repeats", "Effect.Incomplete", "Effect.CopyOf",
+	"Effect.Container", "Effect.EngineSocket")
 
 func (b bench) waiters() storedRecord[waitqueue.Waiter] {
 	batch := func(w waitqueue.Waiter) store.Batch { return store.Batch{Scopes: w.Scopes(), Waiters: []string{w.ID}} }

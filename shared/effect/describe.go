@@ -27,6 +27,8 @@ func (e Effect) DescribeUnknown() string {
 		return write + " has no reported outcome"
 	case e.hasCause(CauseConnection):
 		return "the connection to " + provider + strings.TrimPrefix(operation, ConnectOperation) + " did not end cleanly, so its work may still be running"
+	case e.hasCause(CauseContainer):
+		return write + " did not finish under its lease, so it was killed or may still be running"
 	case e.hasCause(CauseNoResponse):
 		return write + " got no response, so it may have been applied"
 	case e.Status == 0:

@@ -66,6 +66,10 @@ type Effect struct {
 	// CopyOf is the effect of the same call under another lease of the job. What a retry or a probe finds out
 	// about that one settles this one too.
 	CopyOf string `json:"copy_of,omitempty"`
+	// Container is the id of a container that the job runs in the foreground, at the engine behind EngineSocket.
+	// The next sidecar kills it if this one ends first.
+	Container    string `json:"container,omitempty"`
+	EngineSocket string `json:"engine_socket,omitempty"`
 	// UnknownCause counts only while State is Unknown. It is set from the start of each attempt, because a
 	// restart can end the effect at any time. Empty: not recorded, as by releases before 0.5.
 	UnknownCause UnknownCause `json:"unknown_cause,omitempty"`
@@ -78,6 +82,7 @@ type UnknownCause string
 const (
 	CauseNoResponse UnknownCause = "no-response" // the only attempt of a write was sent, and got no response
 	CauseConnection UnknownCause = "connection"  // a raw connection did not end cleanly
+	CauseContainer  UnknownCause = "container"   // a container or an exec in the foreground was not seen to finish
 	CauseOther      UnknownCause = "other"
 )
 

@@ -54,11 +54,16 @@ func (q Quiescence) describeCounts() string {
 	return text
 }
 
-// firstEffect returns the effect that a reason names: the oldest write, or else the killed command.
+// firstEffect returns the effect that a reason names: the oldest container, which an operator has to look for. Else
+// it is the oldest write, or the killed command.
 func firstEffect(effects []effect.Effect) effect.Effect {
 	writes := filter(effects, func(e effect.Effect) bool { return !e.IsKilledCommand() })
 	if len(writes) == 0 {
 		return effects[0]
+	}
+	containers := filter(writes, func(e effect.Effect) bool { return e.UnknownCause == effect.CauseContainer })
+	if len(containers) > 0 {
+		writes = containers
 	}
 	return slices.MinFunc(writes, func(a, b effect.Effect) int {
 		return cmp.Or(a.StartedAt.Compare(b.StartedAt), strings.Compare(a.ID, b.ID))

@@ -69,6 +69,16 @@ func TestBlockReason_NamesTheEffectAndItsSetting(t *testing.T) {
 	}
 }
 
+func TestBlockReason_NamesAContainerBeforeItsConnections(t *testing.T) {
+	t.Parallel()
+	container := newUnknownWrite("E2", 0)
+	container.Provider, container.Operation, container.UnknownCause = "docker", "container tool (0123456789ab)", effect.CauseContainer
+	b := setup(t)
+	b.registerNodes("a", "b")
+	b.releaseWithEffects(b.acquireAndClaim("a", "L1"), newUnknownWrite("E1", 0), container)
+	require.Contains(t, b.acquireLease("b", "L2").Detail, "container tool (0123456789ab) at docker did not finish under its lease")
+}
+
 func TestBlockReason_FollowsTheReportsOfASilentNode(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

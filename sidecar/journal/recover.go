@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/shared/effect"
@@ -19,6 +20,9 @@ type Damage struct {
 
 // Damage says what Open found damaged.
 func (j *Journal) Damage() Damage { return j.damage }
+
+// ListInterrupted returns the effects that the previous process has left open, with the outcome that Open gave them.
+func (j *Journal) ListInterrupted() []effect.Effect { return slices.Clone(j.interrupted) }
 
 // openOrReplaceStore opens the store, or a new one in the place of a damaged one.
 func (j *Journal) openOrReplaceStore() (k recoveredState, err error) {
@@ -50,6 +54,7 @@ func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 	var writes []*write
 	for _, e := range j.index.listOpenEffects() {
 		e = j.endInterruptedEffect(e)
+		j.interrupted = append(j.interrupted, e)
 		if isSettled(e.State) { // the authority may know it as open, and the mark of that report may be lost
 			j.index.reported[e.ID] = struct{}{}
 			writes = append(writes, &write{effect: effect.Effect{ID: e.ID}, mark: markReported})

@@ -31,6 +31,8 @@ func unsentFields() map[string]string {
 		".Left.Incomplete.":            "only the journal reads it",
 		".Left.Repeats.":               "only the journal reads it",
 		".Left.CopyOf.":                "only the journal reads it",
+		".Left.Container.":             "only the journal reads it",
+		".Left.EngineSocket.":          "only the journal reads it",
 
 		".Answer.Session.":       "only a registration has one, and that has its own message",
 		".Answer.Reservation.":   "only operators read it",

@@ -1214,7 +1214,7 @@ type Effect struct {
 	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	SettledAt      *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=settled_at,json=settledAt,proto3" json:"settled_at,omitempty"`
 	RequestDigest  []byte                 `protobuf:"bytes,15,opt,name=request_digest,json=requestDigest,proto3" json:"request_digest,omitempty"`
-	// With the state unknown: no-response, connection (a raw one did not end cleanly) or other. Absent
+	// With the state unknown: no-response, connection (a raw one did not end cleanly), container or other. Absent
 	// if a release before 0.5 has recorded the effect.
 	UnknownCause  *string `protobuf:"bytes,1000,opt,name=unknown_cause,json=unknownCause,proto3,oneof" json:"unknown_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
