@@ -104,6 +104,7 @@ func (s *Sidecar) buildComponents() error {
 		IsOwnPort:   s.isOwnPort,
 		Named:       s.buildNamedProviders(to.http, read),
 		Stale:       s.staleWrites,
+		Interrupted: s.journal.ListInterrupted(),
 	})
 	return err
 }

@@ -71,12 +71,23 @@ func HasUnackedBytes(c syscall.Conn) bool {
 
 // HasPeerClosed reports whether the other end has closed its half, also if this process has not read up to there.
 func HasPeerClosed(c syscall.Conn) bool {
-	events, err := withSocketFD(c, func(fd int) (int, error) {
+	events, err := pollHangUp(c)
+	return err == nil && events&unix.POLLRDHUP != 0
+}
+
+// HasEnded reports whether both halves of a connection have ended. A unix socket tells a peer that has closed it
+// from one that has only ended its half.
+func HasEnded(c syscall.Conn) bool {
+	events, err := pollHangUp(c)
+	return errors.Is(err, net.ErrClosed) || events&unix.POLLHUP != 0
+}
+
+func pollHangUp(c syscall.Conn) (events int, _ error) {
+	return withSocketFD(c, func(fd int) (int, error) {
 		polled := []unix.PollFd{{Fd: int32(fd), Events: unix.POLLRDHUP}}
 		_, err := unix.Poll(polled, 0)
 		return int(polled[0].Revents), err
 	})
-	return err == nil && events&unix.POLLRDHUP != 0
 }
 
 // HasUnreadData reports whether the kernel has data of a connection that this process has not read.

@@ -19,6 +19,9 @@ const quietTimeout = 2 * time.Second
 type Stream struct {
 	// HangUp asks it to end. It must not block.
 	HangUp func()
+	// IsAbandoned reports whether no part of the job uses it any more. It then ends with any of its leases. It
+	// may be nil.
+	IsAbandoned func() bool
 	// IsIdle reports whether the provider has all that was written, and no end is due.
 	IsIdle func() bool
 	// Judge returns the outcome so far.
@@ -31,7 +34,8 @@ func (l *RunningEffect) EndAtRelease(ctx context.Context, s Stream) (cancel func
 	call, _ := l.Permit.loadLeases()
 	return l.Permit.WatchLeases(func(lease gate.Permit) func() {
 		return call.Gate.OnRelease(lease.Key(), func() {
-			if !l.Permit.canOutlast(lease) {
+			isAbandoned := s.IsAbandoned != nil && s.IsAbandoned()
+			if isAbandoned || !l.Permit.canOutlast(lease) {
 				s.HangUp()
 				return
 			}

@@ -20,7 +20,7 @@ const MaxNames = 64
 // IdleTime is how long a connection that stays open must have carried nothing, before a release may pass it.
 const IdleTime = 250 * time.Millisecond
 
-// ConnectRequest is a connection that a confined job has begun. With Lookup it is a question about a name.
+// ConnectRequest is a connection that a confined job has begun. With Lookup or ListsSockets it is a question.
 type ConnectRequest struct {
 	HoldKeys  []string `json:"hold_keys"`         // of the run, in the order of its scopes
 	Namespace uint64   `json:"network_namespace"` // of the run, as Namespace returns it
@@ -34,6 +34,11 @@ type ConnectRequest struct {
 
 	// Lookup is a name that the run cannot resolve. The one response has Addresses, IsProxied or neither.
 	Lookup string `json:"lookup,omitempty"`
+
+	// ListsSockets asks where the unix:// providers are, of all scopes. The one response has SocketPatterns.
+	ListsSockets bool `json:"lists_sockets,omitempty"`
+	// SocketPaths are set in place of To. They match such patterns, and all lead to the socket that the job has dialled.
+	SocketPaths []string `json:"socket_paths,omitempty"`
 }
 
 // Name is a host that the job may mean by an address.
@@ -49,14 +54,22 @@ type Name struct {
 // ConnectStep is what a ConnectResponse reports.
 type ConnectStep string
 
-// The run answers these two with SendSocket.
+// The run answers these two with SendSocket. For a unix:// provider, it connects the new socket itself.
 const (
-	NeedsSocket ConnectStep = "needs-socket" // the sidecar dials with a new TCP socket of the run's network
+	NeedsSocket ConnectStep = "needs-socket" // the sidecar dials with a new socket of the run's network
 	Connected   ConnectStep = "connected"    // the provider has accepted; the sidecar takes the job's connection
 )
 
 // Forwarded follows Connected. The stream then lasts as long as the connection.
 const Forwarded ConnectStep = "forwarded"
+
+// Only a connection to a unix socket has these. Its stream also lasts as long as its containers, and the run kills
+// those that have not ended when the stream does.
+const (
+	Drained         ConnectStep = "drained"          // the connection has ended, or a flush is complete
+	ContainerBegins ConnectStep = "container-begins" // the job is about to start Container in the foreground
+	ContainerEnded  ConnectStep = "container-ended"
+)
 
 // These end the stream. The first four are what the network has said. A later release may add some: treat
 // them as Rejected.
@@ -72,16 +85,21 @@ const (
 // ConnectResponse is a message of the sidecar.
 type ConnectResponse struct {
 	Step   ConnectStep `json:"step,omitempty"`
-	Target string      `json:"target,omitempty"` // host:port, as the sidecar understands it
+	Target string      `json:"target,omitempty"` // host:port or a path, as the sidecar understands it
 	Text   string      `json:"text,omitempty"`   // for users: how it is fenced, or why it has failed
 
 	Addresses []netip.Addr `json:"addresses,omitempty"`  // that the sidecar finds for the name of a Lookup
 	IsProxied bool         `json:"is_proxied,omitempty"` // an HTTP proxy resolves that name
+
+	SocketPatterns []string `json:"socket_patterns,omitempty"` // for filepath.Glob
+	Container      string   `json:"container,omitempty"`       // its id
 }
 
 // RunMessage is what the run sends after its request.
 type RunMessage struct {
-	// Flush asks the sidecar to end the stream as soon as the provider has all that the job has sent. Each
-	// other message comes with a socket.
+	// Flush asks the sidecar to end the stream, or to send Drained, as soon as the provider has all that the job
+	// has sent.
 	Flush bool `json:"flush,omitempty"`
+	// Failure says why the run has no socket for NeedsSocket. Each other message comes with a socket.
+	Failure string `json:"failure,omitempty"`
 }

@@ -10,7 +10,8 @@
 // The sidecar responds with "ok" or with the reason, and closes the connection.
 //
 // The run of a confined job sends "POST /connect" in the same way, once for each connection. A Stream then
-// carries the messages of connect.go, and the job's socket. Package forward is the sidecar's side.
+// carries the messages of connect.go, and the job's socket. For a unix:// provider it also carries the socket
+// to that. Package forward is the sidecar's side.
 //
 // # Guarantees
 //

@@ -63,15 +63,18 @@ type connection struct {
 	stopped  atomic.Bool // the sidecar has ended it, because it stops
 	lingered atomic.Bool // the caller had closed it before the release, and the provider has not
 
+	isAttached atomic.Bool    // it carries the input and output of a process in the foreground
+	followers  sync.WaitGroup // of such processes
+
 	mu       sync.Mutex
 	caller   socketConn // of a confined job, nil before it is accepted
 	provider socketConn // nil before the dial has ended
 }
 
 // forwardFenced admits the connection, records the intent, dials, copies both directions and records the
-// outcome.
+// outcome. Then it waits for the containers that the job has started on it.
 func (f *Forwarder) forwardFenced(from caller, w destination) {
-	permit, refused := egress.Call{Gate: f.cfg.Gate, Hold: w.callerKey(), MayUse: w.mayBeUsedBy}.Admit()
+	permit, refused := f.admit(w)
 	if refused != nil {
 		f.recordAndReject(from, w, refused)
 		return
@@ -82,6 +85,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 		return
 	}
 	c := &connection{f: f, dest: w, life: life, permit: permit, caller: from.connectedSocket()}
+	defer c.followers.Wait()
 	isAccepted, err := c.dialAndForward(from)
 	state, reason := c.classifyOutcome(err)
 	if c.written == 0 {
@@ -96,6 +100,14 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	}
 	_ = cleanCloseConn{c.caller}.CloseWrite() // it may have ended, or was cut
 	c.caller.Close()
+}
+
+func (f *Forwarder) admit(w destination) (*egress.Permit, *gate.Refusal) {
+	return egress.Call{Gate: f.cfg.Gate, Hold: w.callerKey(), MayUse: w.mayBeUsedBy}.Admit()
+}
+
+func (f *Forwarder) guardDeadline(permit *egress.Permit, cut func()) *egress.GuardedConn {
+	return egress.DeadlineGuard{Gate: f.cfg.Gate, Clock: f.cfg.Clock, Watchdog: f.cfg.Watchdog}.Guard(permit, cut)
 }
 
 // explainFailedDial names the end of the hold if that has cut the dial.
@@ -123,7 +135,7 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
-	defer egress.DeadlineGuard{Gate: c.f.cfg.Gate, Clock: c.f.cfg.Clock, Watchdog: c.f.cfg.Watchdog}.Guard(c.permit, c.resetBothSides).Release()
+	defer c.f.guardDeadline(c.permit, c.resetBothSides).Release()
 	defer c.life.EndAtRelease(c.ctx, egress.Stream{HangUp: c.closeAtRelease, IsIdle: c.isDelivered, Judge: c.classifySoFar})()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
@@ -157,6 +169,9 @@ func (c *connection) loadCaller() socketConn {
 	defer c.mu.Unlock()
 	return c.caller
 }
+
+// isCallerGone is for a connection that was accepted.
+func (c *connection) isCallerGone() bool { return egress.HasEnded(c.loadCaller()) }
 
 // cancelIfNotAccepted ends a connection of a confined job that has sent nothing yet. Otherwise it returns the
 // caller's side.
@@ -235,11 +250,19 @@ func (c *connection) closeAtStop() {
 }
 
 func (c *connection) copyUntilDelivered() error {
-	caller := observedCaller{cleanCloseConn{c.caller}, c.observer}
+	source := c.caller
+	if c.dest.network == "unix" {
+		source = attachReader{c.caller, c}
+	}
+	caller := observedCaller{cleanCloseConn{source}, c.observer}
 	provider := observedProvider{c.provider, c.observer}
 	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, caller, provider, c.permit, c.resetBothSides)
 	c.written = written
-	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, cmp.Or(err, c.observer.hangUpError()))
+	err = cmp.Or(err, c.observer.hangUpError())
+	if c.isAttached.Load() { // the output has ended, and the rest of the input may never be read
+		return err
+	}
+	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, err)
 }
 
 // classifyOutcome takes the error with which the connection has ended. A cancel of the job is judged
@@ -247,6 +270,7 @@ func (c *connection) copyUntilDelivered() error {
 func (c *connection) classifyOutcome(err error) (effect.State, string) {
 	var refused *gate.Refusal
 	end, isEndedByJob := c.findProviderEnd(err)
+	isEndedByProvider := errors.Is(err, egress.ErrClosedWithoutResponse) || egress.IsPeerClosed(err)
 	switch {
 	case c.written == 0 && err == nil:
 		return effect.Succeeded, ""
@@ -256,6 +280,8 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 		return effect.Failed, "not-sent: " + egress.Cause(err)
 	case c.stopped.Load():
 		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
+	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
+		return effect.Succeeded, ""
 	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
 		return effect.Succeeded, ""
 	case errors.Is(err, egress.ErrClosedWithoutResponse):
@@ -276,6 +302,8 @@ func (c *connection) classifySoFar() (effect.State, string) {
 	switch {
 	case caller == nil:
 		return effect.Failed, "not-sent: released"
+	case c.isAttached.Load():
+		return effect.Succeeded, ""
 	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
 		return effect.Unknown, givenUpReason
 	case egress.HasPeerClosed(caller) && !c.isDelivered():

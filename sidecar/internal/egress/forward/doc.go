@@ -49,6 +49,12 @@
 // reaches its own machine through a pattern (TestRead_GivesAJobItsOwnMachine). A connection to a provider that is
 // ReadOnly is no effect (TestAReadOnlyProviderLeavesNoEffect).
 //
+// It also reaches a unix:// provider at its real path, with a socket that its run has connected
+// (TestJobSocket_NeverUsesTheRightsOfTheSidecar). A container that a job runs in the foreground of such a provider
+// is an effect of its own. It is killed when a lease ends (TestForeground_IsKilledWithItsLease), or by the next
+// sidecar (TestForeground_IsKilledByTheNextSidecar). What cannot be ended is unknown
+// (TestForeground_NamesWhatItCannotEnd).
+//
 // If a provider has a Take, connections of the holder's user go there instead. Package
 // proxy then admits each request on them
 // (sidecar/internal/egress/proxy: TestAnImagePushStaysBehindTheGate).

@@ -17,6 +17,7 @@ import (
 	"go.uber.org/zap"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/tracing"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -34,7 +35,10 @@ type Config struct {
 	Node      string
 	Providers []Provider
 	// Named are the names of the HTTP providers, with connect:// URLs. Only confined jobs reach them so.
-	Named      []Provider
+	Named []Provider
+	// Interrupted are the effects that the previous process has left open. Serve kills their containers.
+	Interrupted []effect.Effect
+
 	Gate       *gate.Gate
 	Stale      *stale.Counter // nil: stale writes are not counted
 	Journal    Journal
@@ -61,6 +65,7 @@ type Forwarder struct {
 	forConnect *providerTable // the connect:// providers
 	named      *providerTable // all that have an address on the network
 	addresses  *addressBook   // of the names in named
+	sockets    *socketTable   // the unix:// providers
 	effects    egress.Effects
 	running    sync.WaitGroup
 	ending     context.Context // connections are asked to end
@@ -95,6 +100,7 @@ func New(cfg Config) (*Forwarder, error) {
 	f.forConnect = newProviderTable(slices.DeleteFunc(slices.Clone(cfg.Providers), func(p Provider) bool { return !p.isForConnect() }))
 	f.named = newProviderTable(listNamed(cfg))
 	f.addresses = newAddressBook(f.named, cfg.Clock)
+	f.sockets = newSocketTable(cfg.Providers)
 	if cfg.Listen == nil {
 		f.cfg.Listen = net.Listen
 	}
@@ -120,6 +126,11 @@ func listNamed(cfg Config) []Provider {
 func (f *Forwarder) Serve(ctx context.Context) error {
 	for key := range f.cfg.Gate.View().Holds { // of the process before this one
 		f.Addresses(key)
+	}
+	for _, e := range f.cfg.Interrupted {
+		if e.Container != "" {
+			f.start(func() { f.killInterruptedContainer(e) })
+		}
 	}
 	<-ctx.Done()
 	f.mu.Lock()

@@ -23,6 +23,18 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 		defer cancel()
 		job.receiveFromRun()
 	}()
+	switch {
+	case r.ListsSockets:
+		job.send(jobnet.ConnectResponse{SocketPatterns: f.sockets.patterns})
+	case len(r.SocketPaths) > 0:
+		f.serveJobSocket(job, uid, r)
+	default:
+		f.serveJobAddress(ctx, job, uid, r)
+	}
+}
+
+// serveJobAddress serves a lookup, or a connection over TCP.
+func (f *Forwarder) serveJobAddress(ctx context.Context, job *jobCaller, uid uint32, r jobnet.ConnectRequest) {
 	w := newConnectDestination(nil)
 	w.address = r.To.String()
 	holds, refused := f.findJobHolds(uid, r.HoldKeys)
@@ -38,7 +50,7 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 		return
 	}
 	if f.start(job.serve) { // else the run asks the next sidecar
-		job.awaitEnd()
+		job.awaitEnd(job.measureProgress)
 	}
 }
 

@@ -30,26 +30,32 @@ func setupForJobs(t *testing.T) *bench {
 
 // beginConnection asks as the user uid for the address of a tcp:// URL.
 func (b *bench) beginConnection(uid int, url string) run {
-	fds, err := unix.Socketpair(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
-	require.NoError(b.t, err)
-	var ends [2]*jobnet.Stream
-	for i, fd := range fds {
-		file := os.NewFile(uintptr(fd), "stream")
-		c, err := net.FileConn(file)
-		require.NoError(b.t, err)
-		file.Close()
-		require.NoError(b.t, c.SetDeadline(time.Now().Add(patience)))
-		b.t.Cleanup(func() { c.Close() })
-		ends[i] = &jobnet.Stream{UnixConn: c.(*net.UnixConn)}
-	}
-	request := jobnet.ConnectRequest{
-		HoldKeys: []string{b.hold.Term.Key.Secret()}, Namespace: jobnet.Namespace(), To: netip.MustParseAddrPort(strings.TrimPrefix(url, "tcp://")),
-	}
+	return b.askAsRun(uid, jobnet.ConnectRequest{To: netip.MustParseAddrPort(strings.TrimPrefix(url, "tcp://"))})
+}
+
+// askAsRun adds the hold to a request, and sends it.
+func (b *bench) askAsRun(uid int, request jobnet.ConnectRequest) run {
+	request.HoldKeys, request.Namespace = []string{b.hold.Term.Key.Secret()}, jobnet.Namespace()
+	own, other := newSocketPair(b.t, unix.SOCK_STREAM)
 	go func() {
-		defer ends[1].Close()
-		b.forward.ServeJob(ends[1], uint32(uid), request)
+		defer other.Close()
+		b.forward.ServeJob(&jobnet.Stream{UnixConn: other}, uint32(uid), request)
 	}()
-	return run{ends[0], b.t}
+	return run{&jobnet.Stream{UnixConn: own}, b.t}
+}
+
+func newSocketPair(t *testing.T, kind int) (_, _ *net.UnixConn) {
+	fds, err := unix.Socketpair(unix.AF_UNIX, kind|unix.SOCK_CLOEXEC, 0)
+	require.NoError(t, err)
+	var ends [2]*net.UnixConn
+	for i, fd := range fds {
+		c, err := jobnet.ToConn[*net.UnixConn](os.NewFile(uintptr(fd), "socket"))
+		require.NoError(t, err)
+		require.NoError(t, c.SetDeadline(time.Now().Add(patience)))
+		t.Cleanup(func() { c.Close() })
+		ends[i] = c
+	}
+	return ends[0], ends[1]
 }
 
 func (r run) expect(step jobnet.ConnectStep) jobnet.ConnectResponse {

@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -27,11 +28,11 @@ type jobCaller struct {
 	run    *jobnet.Stream
 	target jobTarget
 
-	ctx     context.Context // ends with the stream, and when the sidecar stops
-	sockets chan *os.File   // from the run; nil for one that was lost
-	flush   chan struct{}   // closed when the run waits for what the job has sent
-	ended   chan struct{}   // closed when the connection has ended, and the run was told why
-	end     func()          // closes ended
+	ctx     context.Context   // ends with the stream, and when the sidecar stops
+	sockets chan passedSocket // from the run
+	flush   chan struct{}     // closed when the run waits for what the job has sent
+	ended   chan struct{}     // closed when the connection has ended, and the run was told why
+	end     func()            // closes ended
 
 	// Only serve uses these two.
 	chosen       *reading // nil until the greeting was read
@@ -45,9 +46,15 @@ type jobCaller struct {
 var _ caller = (*jobCaller)(nil)
 
 func newJobCaller(ctx context.Context, f *Forwarder, run *jobnet.Stream) *jobCaller {
-	j := &jobCaller{f: f, run: run, ctx: ctx, sockets: make(chan *os.File), flush: make(chan struct{}), ended: make(chan struct{})}
+	j := &jobCaller{f: f, run: run, ctx: ctx, sockets: make(chan passedSocket), flush: make(chan struct{}), ended: make(chan struct{})}
 	j.end = sync.OnceFunc(func() { close(j.ended) })
 	return j
+}
+
+// passedSocket is the run's response to a step.
+type passedSocket struct {
+	file    *os.File // nil if it was lost, or after a failure
+	failure string
 }
 
 // jobConn is the job's side of a connection.
@@ -144,7 +151,7 @@ func (j *jobCaller) loadSockets() (conn *jobConn, provider socketConn) {
 // readGreeting takes the job's connection, waits until one side speaks or ctx ends, and sets chosen. provider
 // may be nil.
 func (j *jobCaller) readGreeting(ctx context.Context, provider socketConn) error {
-	socket, err := j.requestSocket(ctx, jobnet.Connected)
+	socket, err := j.requestTCPSocket(ctx, jobnet.Connected)
 	if err != nil {
 		return err
 	}
@@ -169,19 +176,27 @@ func (j *jobCaller) readGreeting(ctx context.Context, provider socketConn) error
 	return nil
 }
 
-// requestSocket sends a step that the run answers with a TCP socket.
+// requestTCPSocket sends a step that the run answers with a TCP socket.
+func (j *jobCaller) requestTCPSocket(ctx context.Context, step jobnet.ConnectStep) (*os.File, error) {
+	socket, err := j.requestSocket(ctx, step)
+	if err != nil {
+		return nil, err
+	}
+	if err := jobnet.CheckTCPSocket(socket); err != nil {
+		socket.Close()
+		return nil, err
+	}
+	return socket, nil
+}
+
 func (j *jobCaller) requestSocket(ctx context.Context, step jobnet.ConnectStep) (*os.File, error) {
 	j.send(jobnet.ConnectResponse{Step: step})
 	select {
 	case socket := <-j.sockets:
-		if socket == nil {
-			return nil, errors.New("the sidecar has too many open files")
+		if socket.file == nil {
+			return nil, errors.New(cmp.Or(socket.failure, "the sidecar has too many open files"))
 		}
-		if err := jobnet.CheckTCPSocket(socket); err != nil {
-			socket.Close()
-			return nil, err
-		}
-		return socket, nil
+		return socket.file, nil
 	case <-j.ctx.Done():
 		return nil, errRunEnded
 	case <-ctx.Done():
@@ -204,7 +219,7 @@ func (j *jobCaller) receiveFromRun() {
 			continue
 		}
 		select {
-		case j.sockets <- socket:
+		case j.sockets <- passedSocket{socket, message.Failure}:
 		case <-j.ctx.Done():
 			socket.Close()
 			return
@@ -213,7 +228,7 @@ func (j *jobCaller) receiveFromRun() {
 }
 
 // awaitEnd blocks until the connection or the stream has ended, or until a flush is complete.
-func (j *jobCaller) awaitEnd() {
+func (j *jobCaller) awaitEnd(measureProgress func() (received uint64, isDelivered bool)) {
 	select {
 	case <-j.ended:
 		return
@@ -224,7 +239,7 @@ func (j *jobCaller) awaitEnd() {
 	timer := j.f.cfg.Clock.NewTimer(jobnet.IdleTime)
 	defer timer.Stop()
 	for {
-		before, _ := j.measureProgress()
+		before, _ := measureProgress()
 		select {
 		case <-j.ended:
 			return
@@ -232,7 +247,7 @@ func (j *jobCaller) awaitEnd() {
 			return
 		case <-timer.C():
 		}
-		if received, isDelivered := j.measureProgress(); isDelivered && received == before {
+		if received, isDelivered := measureProgress(); isDelivered && received == before {
 			return
 		}
 		timer.Reset(jobnet.IdleTime)

@@ -22,6 +22,7 @@ const (
 	byCheckedAddress            // if the sidecar finds that address for the name too, and otherwise by the name
 	byName                      // the address means nothing, or an HTTP proxy resolves the name
 	fromJobNetwork              // with a socket that the run has made
+	withJobRights               // with a unix socket that the run has connected
 )
 
 // jobRoute is the part of a destination that only confined jobs have.
@@ -44,6 +45,8 @@ func (w destination) dialForJob(ctx context.Context, control socketControl) (soc
 		return w.dialCheckedAddress(ctx, control)
 	case fromJobNetwork:
 		return w.dialFromJobNetwork(ctx, control)
+	case withJobRights:
+		return w.dialWithJobRights(ctx)
 	case byName:
 	}
 	return w.dialFromSidecar(ctx, w.address, control)
@@ -68,7 +71,7 @@ func (w destination) dialCheckedAddress(ctx context.Context, control socketContr
 }
 
 func (w destination) dialFromJobNetwork(ctx context.Context, control socketControl) (socketConn, error) {
-	socket, err := w.job.run.requestSocket(ctx, jobnet.NeedsSocket)
+	socket, err := w.job.run.requestTCPSocket(ctx, jobnet.NeedsSocket)
 	if err != nil {
 		return nil, err
 	}
@@ -84,6 +87,14 @@ func (w destination) dialFromJobNetwork(ctx context.Context, control socketContr
 		return nil, err
 	}
 	return jobnet.ToConn[*net.TCPConn](socket)
+}
+
+func (w destination) dialWithJobRights(ctx context.Context) (socketConn, error) {
+	c, err := w.job.run.requestUnixSocket(ctx, jobnet.NeedsSocket)
+	if err != nil {
+		return nil, err
+	}
+	return c, nil
 }
 
 // classifyDialError returns what the job's own connect would have found.

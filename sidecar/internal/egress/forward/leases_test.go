@@ -42,12 +42,7 @@ func (b *bench) listStates() (states []effect.State) {
 // setupConsole returns a bench whose clock runs, and a function that opens a connection.
 func setupConsole(t *testing.T, scopes ...string) (_ *bench, connect func() (job, provider *net.TCPConn)) {
 	url, accepted := device(t)
-	p := forward.Provider{Name: "console", URL: url}
-	for _, text := range scopes {
-		pattern, err := scope.ParsePattern(text)
-		require.NoError(t, err)
-		p.Scopes = append(p.Scopes, pattern)
-	}
+	p := forward.Provider{Name: "console", URL: url, Scopes: parsePatterns(t, scopes...)}
 	b := setupWith(t, p, nil)
 	b.stop()
 	b.clock = clock.System()
@@ -58,6 +53,15 @@ func setupConsole(t *testing.T, scopes ...string) (_ *bench, connect func() (job
 		exchange(t, job, provider)
 		return job, provider
 	}
+}
+
+func parsePatterns(t *testing.T, texts ...string) (patterns scope.Patterns) {
+	for _, text := range texts {
+		pattern, err := scope.ParsePattern(text)
+		require.NoError(t, err)
+		patterns = append(patterns, pattern)
+	}
+	return patterns
 }
 
 func exchange(t *testing.T, job, provider net.Conn) {

@@ -45,7 +45,7 @@ type Provider struct {
 }
 
 // Schemes are how the URL of a Provider starts.
-func Schemes() []string { return []string{"tcp://", "unix://", connectScheme} }
+func Schemes() []string { return []string{"tcp://", unixScheme, connectScheme} }
 
 // placeholder matches {name}, the name of the scope, and {labels.NAME}, a label of the device.
 var placeholder = regexp.MustCompile(`\{(name|labels\.([a-z][a-z0-9_]*))\}`)
@@ -133,7 +133,7 @@ func expandURL(template string, t ownership.Term) (full string, err error) {
 
 // parseAddress reads the URL with its placeholders replaced.
 func (p Provider) parseAddress(full string) (network, address string, err error) {
-	if path, ok := strings.CutPrefix(full, "unix://"); ok {
+	if path, ok := strings.CutPrefix(full, unixScheme); ok {
 		if !filepath.IsAbs(path) || filepath.Clean(path) != path {
 			return "", "", fmt.Errorf("url %q: must read unix:///path", p.URL)
 		}

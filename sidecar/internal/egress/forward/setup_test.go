@@ -55,8 +55,7 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
 	b := &bench{t: t, dir: dir, gate: gate.New(clock.System()), clock: sidecartest.PatientClock()}
-	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(dir, "journal.db"), Clock: clock.System(), Log: zaptest.NewLogger(t), Commit: commit, FlushEvery: time.Hour})
-	require.NoError(t, err)
+	b.openJournal(commit)
 	t.Cleanup(func() { b.journal.Close() })
 	sc, err := scope.Parse("acme/device:pixel-7")
 	require.NoError(t, err)
@@ -69,6 +68,17 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	b.start(p)
 	t.Cleanup(func() { b.stop() })
 	return b
+}
+
+func (b *bench) openJournal(commit func(func() error) error) {
+	var err error
+	b.journal, err = journal.Open(journal.Config{Path: filepath.Join(b.dir, "journal.db"), Clock: clock.System(), Log: zaptest.NewLogger(b.t), Commit: commit, FlushEvery: time.Hour})
+	require.NoError(b.t, err)
+}
+
+func (b *bench) reopenJournal() {
+	require.NoError(b.t, b.journal.Close())
+	b.openJournal(nil)
 }
 
 func setupPatient(t *testing.T, url string) *bench { return setup(t, url, nil) }
@@ -89,8 +99,8 @@ func (b *bench) start(p forward.Provider) {
 	var err error
 	b.stale = stale.NewCounter()
 	b.forward, err = forward.New(forward.Config{
-		Stale: b.stale,
-		Node:  "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: b.clock,
+		Stale: b.stale, Interrupted: b.journal.ListInterrupted(),
+		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: b.clock,
 		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
 	})
 	require.NoError(b.t, err)

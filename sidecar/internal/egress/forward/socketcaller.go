@@ -1,0 +1,119 @@
+package forward
+
+import (
+	"context"
+	"errors"
+	"net"
+	"sync/atomic"
+
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+// This file serves a connection that a confined job has made to the real path of a unix:// provider. The run
+// has accepted it. It also connects to the provider, so the rights of the job count, and not those of the sidecar.
+
+var errNoUnixStream = errors.New("the descriptor is no unix socket of the type SOCK_STREAM")
+
+// socketCaller is such a connection.
+type socketCaller struct {
+	*jobCaller
+	socket atomic.Pointer[jobSocket] // nil until the run has passed it
+}
+
+var _ caller = (*socketCaller)(nil)
+
+// jobSocket is the job's side of a connection.
+type jobSocket struct {
+	*net.UnixConn
+	onClose  func()
+	received atomic.Uint64
+}
+
+func (s *jobSocket) Read(b []byte) (int, error) {
+	n, err := s.UnixConn.Read(b)
+	s.received.Add(uint64(n))
+	return n, err
+}
+
+func (s *jobSocket) Close() error {
+	defer s.onClose()
+	return s.UnixConn.Close()
+}
+
+// serveJobSocket returns when the connection has ended, and each container that the job has started on it. So a
+// stream that ends earlier tells the run that the sidecar has died.
+func (f *Forwarder) serveJobSocket(job *jobCaller, uid uint32, r jobnet.ConnectRequest) {
+	from := &socketCaller{jobCaller: job}
+	w := destination{address: r.SocketPaths[0]}
+	holds, refused := f.findJobHolds(uid, r.HoldKeys)
+	if refused == nil {
+		w, refused = f.sockets.chooseDestination(holds, r.SocketPaths)
+	}
+	if refused != nil {
+		f.recordAndReject(from, w, refused)
+		return
+	}
+	w.job = &jobRoute{key: holds[0].Key, way: withJobRights, run: job}
+	served := make(chan struct{})
+	isStarted := f.start(func() {
+		defer close(served)
+		f.serveCaller(from, w)
+	})
+	if !isStarted { // the run asks the next sidecar
+		return
+	}
+	job.awaitEnd(from.measureProgress)
+	job.send(jobnet.ConnectResponse{Step: jobnet.Drained})
+	<-served
+}
+
+func (s *socketCaller) accept(ctx context.Context, w destination, provider socketConn) (socketConn, error) {
+	c, err := s.requestUnixSocket(ctx, jobnet.Connected)
+	if err != nil {
+		return nil, err
+	}
+	s.send(jobnet.ConnectResponse{Step: jobnet.Forwarded, Target: w.address, Text: w.describeFencing()})
+	s.mu.Lock()
+	s.provider = provider
+	s.mu.Unlock()
+	socket := &jobSocket{UnixConn: c, onClose: s.end}
+	s.socket.Store(socket)
+	return socket, nil
+}
+
+// reject also closes a socket that was accepted just before a cut.
+func (s *socketCaller) reject(w destination, why *gate.Refusal, cause error) {
+	s.jobCaller.reject(w, why, cause)
+	if socket := s.socket.Load(); socket != nil {
+		socket.Close()
+	}
+}
+
+// measureProgress is that of jobCaller for a unix socket.
+func (s *socketCaller) measureProgress() (received uint64, isDelivered bool) {
+	socket := s.socket.Load()
+	if socket == nil {
+		return 0, false
+	}
+	_, provider := s.loadSockets()
+	return socket.received.Load(), !egress.HasUnreadData(socket) && !egress.HasUnackedBytes(provider)
+}
+
+// requestUnixSocket sends a step that the run answers with a connected unix socket.
+func (j *jobCaller) requestUnixSocket(ctx context.Context, step jobnet.ConnectStep) (*net.UnixConn, error) {
+	socket, err := j.requestSocket(ctx, step)
+	if err != nil {
+		return nil, err
+	}
+	c, err := jobnet.ToConn[*net.UnixConn](socket)
+	if err != nil {
+		return nil, err
+	}
+	if c.LocalAddr().Network() != "unix" { // a datagram would carry the credentials of the sidecar
+		c.Close()
+		return nil, errNoUnixStream
+	}
+	return c, nil
+}
