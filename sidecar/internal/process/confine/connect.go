@@ -182,17 +182,24 @@ func (n *Network) ListReachedHosts() []string {
 	return lines
 }
 
-// askForAddresses returns what the sidecar knows of a name that does not resolve here.
-func (n *Network) askForAddresses(ctx context.Context, name string) (found jobnet.ConnectResponse) {
-	stream, err := n.openStream(ctx, jobnet.ConnectRequest{Lookup: name})
+// askForAddresses returns what the sidecar knows of a name that does not resolve here. After a failure, the job
+// gets that of its own lookup.
+func (n *Network) askForAddresses(ctx context.Context, name string) jobnet.ConnectResponse {
+	found, err := n.askQuestion(ctx, jobnet.ConnectRequest{Lookup: name})
 	if errors.Is(err, jobnet.ErrOlderSidecar) { // it resolves every name itself
 		return jobnet.ConnectResponse{IsProxied: n.hasHostName(name)}
 	}
+	return found
+}
+
+// askQuestion sends a request that has one response.
+func (n *Network) askQuestion(ctx context.Context, r jobnet.ConnectRequest) (response jobnet.ConnectResponse, _ error) {
+	stream, err := n.openStream(ctx, r)
 	if err != nil {
-		return found
+		return response, err
 	}
 	defer stream.Close()
 	defer context.AfterFunc(ctx, func() { stream.Close() })()
-	_ = stream.Receive(&found) // the job then gets the failure of its own lookup
-	return found
+	err = stream.Receive(&response)
+	return response, err
 }

@@ -9,7 +9,9 @@
 //     which dials. Then the Network refuses the connection, or completes it and passes the sidecar its socket.
 //   - Lookups go to the name servers of the machine. The Network notes which names lead to an address.
 //
-// Unix sockets with a path need none of this. docs/internals/details/runs.md has the steps and the limits.
+// Unix sockets with a path stay reachable. A listener is mounted over that of each unix:// provider. The Network
+// connects to the real socket, and passes both to the sidecar. docs/internals/details/runs.md has the steps and
+// the limits.
 //
 // Tests whose names begin with TestConfine start the whole command forgeyard, and are in its package.
 //
@@ -29,6 +31,12 @@
 //     says otherwise (TestConfineDeliversWhatTheJobSentLast, TestDrainGivesUpAndSaysSo).
 //   - Each connection is dialled anew, so the relay outlives a restart of the sidecar
 //     (TestConfineOutlivesARestartOfTheSidecar).
+//   - A job reaches a unix:// provider only with the rights of the process that connects
+//     (TestCredentials_ConnectWithTheRightsOfAnotherUser), and is fenced there also after the daemon has restarted
+//     (e2e/suites/confine: TestUnixProvider_IsFencedAfterItsDaemonStartsOrRestarts).
+//   - If the sidecar dies, the job's containers in the foreground are killed
+//     (TestSocketCall_KillsTheContainersOfASidecarThatHasDied).
+//   - The log names an engine that is no provider once (TestSocketCall_ToAnEngineThatIsNoProviderIsExplainedOnce).
 //   - The command keeps its user and gains no capability (TestConfineKeepsTheProcessAsItIs).
 //   - Check names why a machine allows no namespace, and what to do
 //     (TestEachRefusalNamesItsCause, TestConfineRefusesBeforeItWaits).
@@ -36,8 +44,7 @@
 // # Not guaranteed
 //
 // That a hostile job stays inside. Root can enter the namespace of the machine, and every user can ask a
-// daemon behind a unix socket, such as Docker's, to connect for it. Sockets that the command inherits
-// keep working.
+// daemon behind a unix socket to connect for it. Sockets that the command inherits keep working.
 //
 // That each blocked attempt is explained: the kernel drops captured packets under load.
 package confine

@@ -32,12 +32,14 @@ const (
 	gatewaySocketsRequest setupRequest = "gateway-sockets" // the same for the gateway
 	nameServerRequest     setupRequest = "name-server"     // a UDP socket for queries
 	resolvedRequest       setupRequest = "resolved"        // the listener that stands for systemd-resolved
+	daemonRequest         setupRequest = "daemon"          // the listener that stands for the socket whose path follows
 	programsRequest       setupRequest = "programs"        // of watchPrograms; without a descriptor that has failed
 )
 
 // These come with a text.
 const (
 	noGatewayRequest setupRequest = "no-gateway" // why providers are not reachable under their names
+	mountsRequest    setupRequest = "mounts"     // the job has a mount namespace; its text is empty
 	noticeRequest    setupRequest = "notice"     // for the job's log
 	failedRequest    setupRequest = "failed"     // why the command will not start
 	readyRequest     setupRequest = "ready"      // the last one; its text is empty
@@ -106,7 +108,7 @@ func setUpNamespace(ctx context.Context, run runConn, p plan) (*gateway, error) 
 		_ = run.Offer(ctx, at) // the response to readyRequest says whether one is missing that is needed
 	}
 	mounts := newMounter()
-	for _, err := range []error{mounts.mountForSSH(), mounts.mountForResolvers(run)} {
+	for _, err := range append(mounts.mountForDaemons(run, p), mounts.mountForSSH(), mounts.mountForResolvers(run)) {
 		if err != nil {
 			_ = run.tell(noticeRequest, err.Error())
 		}

@@ -17,6 +17,7 @@ import (
 
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/runsupervisor"
 )
 
 // admitTimeout bounds a handshake with the job. Its kernel responds at once, unless a packet is lost.
@@ -119,8 +120,11 @@ func (h *handshaker) close() {
 	h.rawIPv6.Close()
 }
 
-// errSupervisorEnded says that the job has ended, or is about to.
-var errSupervisorEnded = errors.New("the supervisor of the job has ended")
+var (
+	// errSupervisorEnded says that the job has ended, or is about to.
+	errSupervisorEnded = errors.New("the supervisor of the job has ended")
+	errNoGateway       = errors.New("the job has no gateway")
+)
 
 // socketSource asks the job's supervisor for TCP sockets of one namespace. Package runsupervisor has the protocol.
 type socketSource struct {
@@ -140,17 +144,34 @@ func (s *socketSource) setSupervisor(ctx context.Context, file *os.File) error {
 }
 
 func (s *socketSource) newSocket(family int) (*os.File, error) {
+	errno, socket, err := s.ask(string(rune(family)))
+	if err == nil && socket == nil {
+		return nil, fmt.Errorf("make a socket: %w", cmp.Or(errno, unix.EMFILE))
+	}
+	return socket, err
+}
+
+// coverFile is that of mounter for a job that has started.
+func (s *socketSource) coverFile(path, source string) error {
+	errno, _, err := s.ask(runsupervisor.FormatMountRequest(source, path))
+	if err == nil && errno != 0 {
+		return errno
+	}
+	return err
+}
+
+func (s *socketSource) ask(request string) (unix.Errno, *os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if err := s.supervisor.Send(string(rune(family)), nil); err != nil {
-		return nil, errSupervisorEnded
+	if s.supervisor.UnixConn == nil {
+		return 0, nil, errNoGateway
+	}
+	if err := s.supervisor.Send(request, nil); err != nil {
+		return 0, nil, errSupervisorEnded
 	}
 	response, socket, err := s.supervisor.Receive()
-	switch {
-	case err != nil || response == "":
-		return nil, errSupervisorEnded
-	case socket == nil:
-		return nil, fmt.Errorf("make a socket: %w", cmp.Or(unix.Errno(response[0]), unix.EMFILE))
+	if err != nil || response == "" {
+		return 0, nil, errSupervisorEnded
 	}
-	return socket, nil
+	return unix.Errno(response[0]), socket, nil
 }

@@ -13,12 +13,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// mounter covers files for the thread that calls Enter. That gets a mount namespace only if there are any.
+// mounter covers files for the job.
 type mounter struct {
-	enterNamespace func() error
+	enterNamespace func() error // nil outside Enter
+	coverFile      func(path, source string) error
 }
 
-func newMounter() mounter { return mounter{enterNamespace: sync.OnceValue(enterMountNamespace)} }
+// newMounter is for the thread that calls Enter. That gets a mount namespace only if it needs one.
+func newMounter() mounter {
+	enterNamespace := sync.OnceValue(enterMountNamespace)
+	return mounter{enterNamespace: enterNamespace, coverFile: func(path, source string) error {
+		if err := enterNamespace(); err != nil {
+			return fmt.Errorf("no mount namespace: %w", err)
+		}
+		return unix.Mount(source, path, "", unix.MS_BIND, "")
+	}}
+}
 
 // enterMountNamespace keeps this thread's mounts from the machine. Those of the machine still arrive.
 func enterMountNamespace() error {
@@ -26,13 +36,6 @@ func enterMountNamespace() error {
 		return err
 	}
 	return unix.Mount("", "/", "", unix.MS_REC|unix.MS_SLAVE, "")
-}
-
-func (m mounter) coverFile(path, source string) error {
-	if err := m.enterNamespace(); err != nil {
-		return fmt.Errorf("no mount namespace: %w", err)
-	}
-	return unix.Mount(source, path, "", unix.MS_BIND, "")
 }
 
 func (m mounter) hideFile(path string) error { return m.coverFile(path, os.DevNull) }
@@ -73,18 +76,40 @@ func (m mounter) mountOwnCopy(path string) error {
 	})
 }
 
-// mountListener covers a unix socket with a new one, to which every user may connect.
-func (m mounter) mountListener(path string) (l *net.UnixListener, err error) {
+// mountListener covers a unix socket with a new one.
+func (m mounter) mountListener(path string, setRights func(name string) error) (l *net.UnixListener, err error) {
 	err = m.coverWithNew(path, func(name string) error {
 		if l, err = net.ListenUnix("unix", &net.UnixAddr{Name: name}); err != nil {
 			return err
 		}
-		return os.Chmod(name, 0o666)
+		return setRights(name)
 	})
 	if err != nil && l != nil {
 		l.Close()
 	}
 	return l, err
+}
+
+func allowEveryUser(name string) error { return os.Chmod(name, 0o666) }
+
+// copyRights makes a socket refuse the users that the one at path refuses. Where that is not possible, it allows
+// every user.
+func copyRights(path, name string) error {
+	var original unix.Stat_t
+	if err := unix.Stat(path, &original); err != nil {
+		return err
+	}
+	if unix.Access(path, unix.W_OK) != nil {
+		return os.Chmod(name, 0)
+	}
+	if err := unix.Chmod(name, original.Mode&0o777); err != nil {
+		return err
+	}
+	aclBytes, _ := unix.Getxattr(path, "system.posix_acl_access", nil) // it fails if there is none
+	if aclBytes > 0 || unix.Chown(name, int(original.Uid), int(original.Gid)) != nil {
+		return allowEveryUser(name)
+	}
+	return nil
 }
 
 func isSocket(path string) bool {

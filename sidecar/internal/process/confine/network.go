@@ -27,6 +27,7 @@ type Config struct {
 	Inherited []netip.AddrPort // that the environment names; relayed if one of Sidecars has them
 	// Sidecars each list the addresses of this user's holds.
 	Sidecars []func(context.Context) ([]netip.AddrPort, error)
+	Env      []string // of the job; it names the sockets of container engines
 	// HasRemovedProxy says that the job would use an HTTP proxy if it were not confined.
 	HasRemovedProxy bool
 	Clock           clock.Clock
@@ -54,18 +55,24 @@ type Network struct {
 	resolver   *resolver
 	watcher    *watcher
 	relay      *relay
+	sockets    *socketRelay
 
 	ctx              context.Context // ends with the job
 	endJob, endRelay context.CancelFunc
 	running          sync.WaitGroup
 
 	mu      sync.Mutex
-	reached map[string]string // by host:port, how its connections are fenced
+	reached map[string]string // by host:port or path, how its connections are fenced
 }
 
 func New(cfg Config) (*Network, error) {
 	n, err := newNetwork(cfg)
 	if err != nil {
+		return nil, err
+	}
+	if err := n.sockets.planCovers(); err != nil {
+		unix.Close(n.plan.FD)
+		n.Close()
 		return nil, err
 	}
 	n.plan.Sidecar = slices.Concat(cfg.Addresses, cfg.Inherited)
@@ -116,6 +123,7 @@ func (n *Network) assemble() {
 	var untilClose context.Context
 	untilClose, n.endRelay = context.WithCancel(context.Background())
 	n.relay = newRelay(untilClose, n.cfg, n.explainer)
+	n.sockets = newSocketRelay(n)
 }
 
 // isListed reports whether a provider has this very name, at any port.
@@ -160,6 +168,7 @@ func (n *Network) Serve() {
 	n.running.Go(func() {
 		err := n.awaitReady()
 		if err == nil && n.setup.Send(control.Accepted, nil) == nil {
+			n.sockets.watchSockets()
 			err = n.awaitReady() // it ends with the execve, or with the reason why that has failed
 		}
 		n.setup.Close()
@@ -173,23 +182,33 @@ func (n *Network) Serve() {
 // overtake it. It returns early when holdEnded is closed.
 func (n *Network) Drain(holdEnded <-chan struct{}) {
 	n.endJob()
-	if n.watcher.isIdle() || n.awaitAttempts(holdEnded) {
+	pending := n.sockets.listPending(func(c *socketCall) signal { return c.drained })
+	if !n.watcher.isIdle() {
+		pending = append(pending, n.watcher.done())
+	}
+	if n.awaitEach(pending, holdEnded) {
 		n.flush(holdEnded, func(netip.AddrPort) bool { return true })
 	}
 }
 
-// awaitAttempts waits for the connections that the sidecar has, and reports whether they have ended.
-func (n *Network) awaitAttempts(giveUp <-chan struct{}) bool {
+// awaitEach waits for connections that the run passes to the sidecar, and reports whether all channels were closed.
+func (n *Network) awaitEach(pending []<-chan struct{}, giveUp <-chan struct{}) bool {
+	if len(pending) == 0 {
+		return true
+	}
 	timer := n.cfg.Clock.NewTimer(control.FlushTimeout)
 	defer timer.Stop()
-	select {
-	case <-n.watcher.done():
-		return true
-	case <-timer.C():
-		n.reportUnread()
-	case <-giveUp:
+	for _, done := range pending {
+		select {
+		case <-done:
+		case <-timer.C():
+			n.reportUnread()
+			return false
+		case <-giveUp:
+			return false
+		}
 	}
-	return false
+	return true
 }
 
 // flush waits for the connections that the relay copies.
@@ -205,12 +224,14 @@ func (n *Network) reportUnread() {
 	})
 }
 
-// Close resets the connections that are left. It returns when everything is in the log.
+// Close resets the connections that are left, and kills the containers that the sidecar has not ended. It returns
+// when everything is in the log.
 func (n *Network) Close() {
 	n.endJob()
 	n.endRelay()
 	<-n.watcher.done()
 	n.running.Wait()
+	n.sockets.close()
 	n.relay.close()
 	n.handshaker.close()
 }

@@ -30,6 +30,9 @@ type plan struct {
 	Interface   jobInterface
 	NameServers []netip.Addr
 	Sysctls     map[string]string
+	Sockets     []string // of daemons, to be covered
+	// WatchesSockets asks for a mount namespace, in which the run can cover further sockets later.
+	WatchesSockets bool
 	// WatchesPrograms asks for a notice when the job starts a program that needs other user ids.
 	WatchesPrograms bool
 }

@@ -70,7 +70,7 @@ func (r *relay) addListener(ctx context.Context, at netip.AddrPort, file *os.Fil
 	}
 	l := &listener{File: file, at: at, sidecar: sidecar, connections: map[*socket]chan struct{}{}}
 	r.listeners[at] = l
-	r.running.Go(func() { r.acceptLoop(l) })
+	r.running.Go(func() { r.acceptLoop(file, func(fd int) error { return r.acceptPending(l, fd) }) })
 	return true, nil
 }
 
@@ -111,11 +111,11 @@ func (r *relay) checkListeners() error {
 	return nil
 }
 
-// acceptLoop runs until the listener is closed.
-func (r *relay) acceptLoop(l *listener) {
-	raw, err := l.SyscallConn()
+// acceptLoop runs until the listener is closed. acceptPending ends with EAGAIN.
+func (r *relay) acceptLoop(listener *os.File, acceptPending func(fd int) error) {
+	raw, err := listener.SyscallConn()
 	for err == nil {
-		err = raw.Read(func(fd uintptr) bool { return !errors.Is(r.acceptPending(l, int(fd)), unix.EAGAIN) })
+		err = raw.Read(func(fd uintptr) bool { return !errors.Is(acceptPending(int(fd)), unix.EAGAIN) })
 		if err == nil {
 			err = clock.Wait(r.ctx, r.cfg.Clock, acceptPause)
 		}

@@ -68,6 +68,10 @@ func (n *Network) handleSetupRequest(request setupRequest, text string, file *os
 		return n.serveNames(file)
 	case resolvedRequest:
 		return n.serveListener(file, n.resolver.serveResolved)
+	case daemonRequest:
+		return n.sockets.addListener(text, file)
+	case mountsRequest:
+		n.sockets.hasMountNamespace = true
 	case controlRequest:
 		return n.serveListener(file, n.serveOffers)
 	default:
@@ -156,6 +160,9 @@ func (n *Network) serveOffers(conn net.Conn) {
 	for text, file, err := c.Receive(); err == nil; text, file, err = c.Receive() {
 		address, isFlush := strings.CutPrefix(text, control.FlushRequest)
 		switch {
+		case isFlush && address == control.UnixSockets:
+			n.awaitEach(n.sockets.listPending(func(c *socketCall) signal { return c.passed }), n.ctx.Done())
+			respond(c, nil)
 		case isFlush:
 			n.flush(n.ctx.Done(), func(at netip.AddrPort) bool { return at.String() == address })
 			respond(c, nil)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"runtime"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -16,6 +17,16 @@ import (
 // enter those of its job. So the supervisor of a confined job makes TCP sockets for the run. There is one
 // connection of type SOCK_SEQPACKET for each namespace. A request is one byte, the address family. The
 // response is one byte, 0 with the socket, or else the errno.
+//
+// For the same reason it mounts a file for the run. That request is of FormatMountRequest, and its response has
+// no socket.
+
+// mountRequest begins such a request. It is no address family.
+const mountRequest = "mount\x00"
+
+// FormatMountRequest asks to cover path with the file source. Send it only to a supervisor with a mount
+// namespace of its own.
+func FormatMountRequest(source, path string) string { return mountRequest + source + "\x00" + path }
 
 // ConfinedArguments returns the command line of an inner supervisor that also makes sockets. inner are the
 // arguments after InnerCommand. gateway is the descriptor of that namespace, for which the process needs
@@ -58,16 +69,26 @@ func RunConfined(args, env []string) (code int, err error) {
 // serveSockets returns when the run has closed the connection.
 func serveSockets(run int) {
 	defer unix.Close(run)
-	family := make([]byte, 1)
+	request := make([]byte, 2*unix.PathMax)
 	for {
-		n, err := unix.Read(run, family)
+		n, err := unix.Read(run, request)
 		if errors.Is(err, unix.EINTR) {
 			continue
 		}
-		if n <= 0 || sendSocket(run, int(family[0])) != nil {
+		if n <= 0 || serveRequest(run, string(request[:n])) != nil {
 			return
 		}
 	}
+}
+
+func serveRequest(run int, request string) error {
+	paths, isMount := strings.CutPrefix(request, mountRequest)
+	if !isMount {
+		return sendSocket(run, int(request[0]))
+	}
+	source, path, _ := strings.Cut(paths, "\x00")
+	errno, _ := errors.AsType[unix.Errno](unix.Mount(source, path, "", unix.MS_BIND, "")) // 0 after a success
+	return unix.Sendmsg(run, []byte{byte(errno)}, nil, nil, unix.MSG_NOSIGNAL)
 }
 
 func sendSocket(run, family int) error {

@@ -29,6 +29,9 @@ const Accepted = "ok"
 // FlushRequest and an address ask the relay to respond when the sidecar has what was sent there.
 const FlushRequest = "flush "
 
+// UnixSockets stands in a FlushRequest for the real paths of all unix:// providers.
+const UnixSockets = "unix"
+
 // KeyRequest asks the relay for a hold key of its run. The response is Accepted, a space and that key.
 const KeyRequest = "key"
 
@@ -105,12 +108,9 @@ func Expose(ctx context.Context, addresses []netip.AddrPort) error {
 	return nil
 }
 
-// Flush blocks until the relay has passed on what was sent to these addresses, so that a release does not
-// overtake it. The relay logs a failure. Outside a confined job it does nothing.
+// Flush blocks until the relay has passed on what was sent to these addresses and to unix sockets, so that a
+// release does not overtake it. The relay logs a failure. Outside a confined job it does nothing.
 func Flush(ctx context.Context, addresses []netip.AddrPort) {
-	if len(addresses) == 0 {
-		return
-	}
 	c, err := dialRelay()
 	if err != nil {
 		return
@@ -119,8 +119,9 @@ func Flush(ctx context.Context, addresses []netip.AddrPort) {
 	ctx, cancel := context.WithTimeout(ctx, 2*FlushTimeout) // the relay may be paused
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { c.Close() })()
+	_ = c.Request(FlushRequest+UnixSockets, nil) // the release must not depend on it
 	for _, at := range addresses {
-		_ = c.Request(FlushRequest+at.String(), nil) // the release must not depend on it
+		_ = c.Request(FlushRequest+at.String(), nil)
 	}
 }
 

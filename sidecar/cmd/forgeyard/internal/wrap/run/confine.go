@@ -68,7 +68,7 @@ func (r *scopeRun) startInNetwork(supervisor wrap.Supervisor, parts []client.Par
 		cfg.Sidecars = append(cfg.Sidecars, func(ctx context.Context) ([]netip.AddrPort, error) { return listHoldAddresses(ctx, place.At) })
 	}
 	direct := wrap.RemoveOuterProxies(env, slices.Concat(cfg.Addresses, cfg.Inherited))
-	cfg.HasRemovedProxy = len(direct) < len(env)
+	cfg.Env, cfg.HasRemovedProxy = env, len(direct) < len(env)
 	var err error
 	if r.network, err = confine.New(cfg); err != nil {
 		return nil, fmt.Errorf("--confine: %w", err)

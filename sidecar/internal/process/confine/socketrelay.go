@@ -1,0 +1,293 @@
+//go:build linux
+
+package confine
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
+)
+
+// A network namespace does not hide the unix sockets in the file system. So the job gets a listener of the run
+// mounted over the socket of each unix:// provider, and of each container engine.
+
+const (
+	// listTimeout is how long a run waits for a sidecar that restarts, before it starts its command.
+	listTimeout = 30 * time.Second
+	// sidecarPause is between two attempts to reach that sidecar.
+	sidecarPause = 100 * time.Millisecond
+)
+
+var errNoCover = errors.New("the run has not asked for this listener, or has too many open files")
+
+// socketRelay has the listeners that cover sockets, and their connections.
+type socketRelay struct {
+	network *Network
+
+	// These are set before the job starts.
+	paths             socketPaths
+	isSidecarOlder    bool
+	hasMountNamespace bool
+
+	mu     sync.Mutex // held over each accept(2), so that a connection is in the kernel's queue or in calls
+	covers map[string]*cover
+	calls  map[*socketCall]struct{}
+}
+
+// cover stands for one socket of the machine. The mutex of the relay guards its last two fields.
+type cover struct {
+	path     string
+	inode    *os.File // is kept open, so that a later socket has another number
+	listed   []string // the paths by which providers name it
+	listener *os.File // nil if it is not mounted
+}
+
+func newSocketRelay(n *Network) *socketRelay {
+	return &socketRelay{network: n, covers: map[string]*cover{}, calls: map[*socketCall]struct{}{}}
+}
+
+// planCovers asks the sidecar for its providers, and adds the sockets that exist to the plan.
+func (r *socketRelay) planCovers() error {
+	n := r.network
+	patterns, err := r.askForPatterns()
+	r.isSidecarOlder = errors.Is(err, jobnet.ErrOlderSidecar)
+	if err != nil && !r.isSidecarOlder {
+		return fmt.Errorf("ask the sidecar for its unix:// providers: %w", err)
+	}
+	r.paths = newSocketPaths(patterns, n.cfg.Socket, n.cfg.Env)
+	n.plan.Sockets = r.addNewSockets()
+	n.plan.WatchesSockets = len(patterns) > 0
+	return nil
+}
+
+func (r *socketRelay) askForPatterns() ([]string, error) {
+	n := r.network
+	ctx, cancel := context.WithTimeout(n.ctx, listTimeout)
+	defer cancel()
+	for {
+		response, err := n.askQuestion(ctx, jobnet.ConnectRequest{ListsSockets: true})
+		if err == nil || errors.Is(err, jobnet.ErrOlderSidecar) {
+			return response.SocketPatterns, err
+		}
+		if clock.Wait(ctx, n.cfg.Clock, sidecarPause) != nil {
+			return nil, err
+		}
+	}
+}
+
+// addNewSockets returns the paths of the sockets that need a listener. It returns each socket only once.
+func (r *socketRelay) addNewSockets() (paths []string) {
+	for path, listed := range r.paths.findSockets() {
+		inode, err := os.OpenFile(path, unix.O_PATH, 0)
+		if err != nil { // it is gone
+			continue
+		}
+		found := &cover{path: path, inode: inode, listed: listed}
+		unused := r.keepCover(found)
+		if unused != found {
+			paths = append(paths, path)
+		}
+		if unused != nil {
+			r.closeCover(unused)
+		}
+	}
+	return paths
+}
+
+// keepCover keeps one cover for each path. It returns the one that is not needed, or nil.
+func (r *socketRelay) keepCover(found *cover) (unused *cover) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	former := r.covers[found.path]
+	if former != nil && isSameFile(former.inode, found.inode) {
+		former.listed = found.listed
+		return found
+	}
+	r.covers[found.path] = found
+	return former
+}
+
+func isSameFile(a, b *os.File) bool {
+	infoA, errA := a.Stat()
+	infoB, errB := b.Stat()
+	return errA == nil && errB == nil && os.SameFile(infoA, infoB)
+}
+
+// mountForDaemons runs in the namespace. Its errors may be nil.
+func (m mounter) mountForDaemons(run runConn, p plan) (errs []error) {
+	for _, path := range p.Sockets {
+		l, err := m.mountListener(path, func(name string) error { return copyRights(path, name) })
+		if err == nil {
+			err = run.Request(string(daemonRequest)+" "+path, l)
+			l.Close()
+		}
+		errs = append(errs, explainUncovered(path, err))
+	}
+	if !p.WatchesSockets {
+		return errs
+	}
+	err := m.enterNamespace()
+	if err == nil {
+		err = run.tell(mountsRequest, "")
+	}
+	return append(errs, explainUnwatched(err))
+}
+
+// explainUncovered returns nil if the socket is covered, or gone.
+func explainUncovered(path string, err error) error {
+	if err == nil || errors.Is(err, fs.ErrNotExist) && !isSocket(path) {
+		return nil
+	}
+	return fmt.Errorf("connections to %s bypass the sidecar, because the job cannot get a mount there: %w", path, err)
+}
+
+func explainUnwatched(err error) error {
+	if err == nil {
+		return nil
+	}
+	return fmt.Errorf("a unix:// provider whose daemon starts or restarts during this job will not be fenced: %w", err)
+}
+
+// addListener takes over the file, which may be nil.
+func (r *socketRelay) addListener(path string, listener *os.File) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	c := r.covers[path]
+	if c == nil || listener == nil {
+		listener.Close()
+		return errNoCover
+	}
+	c.listener = listener
+	relay := r.network.relay
+	relay.running.Go(func() { relay.acceptLoop(listener, func(fd int) error { return r.acceptPending(c, fd) }) })
+	return nil
+}
+
+// watchSockets covers the sockets that appear until the job ends. Linux removes a mount when the file below it is
+// deleted (mount_namespaces(7)), as by a daemon that restarts.
+func (r *socketRelay) watchSockets() {
+	if !r.hasMountNamespace {
+		return
+	}
+	n := r.network
+	fd, err := unix.InotifyInit1(unix.IN_CLOEXEC | unix.IN_NONBLOCK)
+	if err != nil {
+		n.cfg.Say("--confine: %v", explainUnwatched(fmt.Errorf("inotify: %w", err)))
+		return
+	}
+	n.readUntilJobEnds(os.NewFile(uintptr(fd), "inotify"), func(events *os.File) {
+		buffer := make([]byte, 4<<10)
+		for {
+			r.watchFolders(fd)
+			for _, path := range r.addNewSockets() {
+				r.coverLater(path)
+			}
+			if _, err := events.Read(buffer); err != nil {
+				return
+			}
+		}
+	})
+}
+
+// watchFolders repeats until no folder is new, because one can appear before its parent is watched.
+func (r *socketRelay) watchFolders(inotify int) {
+	var watched []string
+	for folders := r.paths.listFolders(); !slices.Equal(folders, watched); folders = r.paths.listFolders() {
+		for _, folder := range folders {
+			// It fails for a folder that is gone, or that this user may not read.
+			_, _ = unix.InotifyAddWatch(inotify, folder, unix.IN_CREATE|unix.IN_MOVED_TO|unix.IN_ONLYDIR)
+		}
+		watched = folders
+	}
+}
+
+// coverLater copies no rights, because a daemon sets them after it has made its socket.
+func (r *socketRelay) coverLater(path string) {
+	n := r.network
+	l, err := mounter{coverFile: n.handshaker.inJob.coverFile}.mountListener(path, allowEveryUser)
+	var listener *os.File
+	if err == nil {
+		defer l.Close()
+		listener, err = l.File()
+	}
+	if err == nil {
+		err = r.addListener(path, listener)
+	}
+	if why := explainUncovered(path, err); why != nil && !errors.Is(err, errSupervisorEnded) {
+		n.explainer.sayOnce("uncovered sockets", path, "--confine: "+why.Error())
+	}
+}
+
+// acceptPending serves the connections in the kernel's queue. It ends with EAGAIN.
+func (r *socketRelay) acceptPending(c *cover, fd int) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for {
+		accepted, _, err := unix.Accept4(fd, unix.SOCK_CLOEXEC)
+		if err != nil {
+			return err
+		}
+		call := newSocketCall(r.network, c, os.NewFile(uintptr(accepted), "socket"))
+		r.calls[call] = struct{}{}
+		r.network.relay.running.Go(func() {
+			call.serve()
+			r.mu.Lock()
+			defer r.mu.Unlock()
+			delete(r.calls, call)
+		})
+	}
+}
+
+// acceptQueued takes the connections that acceptLoop has not seen yet. It returns the listener, or nil.
+func (r *socketRelay) acceptQueued(c *cover) *os.File {
+	r.mu.Lock()
+	listener := c.listener
+	r.mu.Unlock()
+	if listener != nil {
+		_ = jobnet.WithFD(listener, func(fd int) error { return r.acceptPending(c, fd) }) // acceptLoop retries after a failure
+	}
+	return listener
+}
+
+func (r *socketRelay) listCovers() []*cover {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return slices.Collect(maps.Values(r.covers))
+}
+
+// listPending returns one signal of each connection that the job has made. Its connect has returned at once, so
+// it may have sent its data and ended before the sidecar knows of it.
+func (r *socketRelay) listPending(choose func(*socketCall) signal) (pending []<-chan struct{}) {
+	for _, c := range r.listCovers() {
+		r.acceptQueued(c)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for call := range r.calls {
+		pending = append(pending, choose(call).done)
+	}
+	return pending
+}
+
+func (r *socketRelay) closeCover(c *cover) {
+	r.acceptQueued(c).Close()
+	c.inode.Close()
+}
+
+// close leaves it to the relay to wait for the connections.
+func (r *socketRelay) close() {
+	for _, c := range r.listCovers() {
+		r.closeCover(c)
+	}
+}
