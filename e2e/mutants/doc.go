@@ -25,6 +25,8 @@
 //
 // jobs_test.go has the guards that keep jobs apart.
 //
+// containers_test.go has the guards of containers in the foreground, and of a job's rights at a unix socket.
+//
 // checks_test.go has the guards of `forgeyard run --check`.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.

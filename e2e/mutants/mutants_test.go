@@ -44,7 +44,7 @@ func TestPrograms_HaveDistinctNames(t *testing.T) {
 
 // everyMutant has a guard once for each test that must find it.
 func everyMutant() []mutant {
-	return slices.Concat(all(), core(), featureGuards(), graceGuards(), gatedGuards(), resetGuards(), coverGuards(), jobGuards(), leftoverGuards(), survivorGuards(), checkGuards(), siteRules(), furtherSiteRules(), snapshotRules())
+	return slices.Concat(all(), core(), featureGuards(), graceGuards(), gatedGuards(), resetGuards(), coverGuards(), jobGuards(), containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), siteRules(), furtherSiteRules(), snapshotRules())
 }
 
 // listGuards returns each guard once.

@@ -13,6 +13,8 @@
 //   - Twelve deploy scripts of the usual kinds behave the same (TestTwelveScripts).
 //   - The recipe of the guide keeps groups, sudo and rootless podman (TestIdentity).
 //   - A container starts with the option that its refusal names (TestDockerOptions).
+//   - A container in the foreground ends with its lease or blocks the scope, and ordinary uses of Docker leave it
+//     free (TestForeground_EndsWithTheLeaseOrBlocksTheScope, TestForeground_OrdinaryUsesLeaveTheScopeFree).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
 //
 // # Not guaranteed
