@@ -27,6 +27,8 @@
 //
 // fence_test.go has the guards that tie a call to every lease of its job, and to the right provider.
 //
+// containers_test.go has the guards of containers in the foreground, and of a job's rights at a unix socket.
+//
 // checks_test.go has the guards of `forgeyard run --check`.
 //
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.

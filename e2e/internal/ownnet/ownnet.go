@@ -75,6 +75,3 @@ func OpenIn[T any](namespace string, open func() (T, error)) (result T, err erro
 	<-done
 	return result, err
 }
-
-// The main thread never enters another network, so /proc/self/ns/net names that of the test.
-func init() { runtime.LockOSThread() }

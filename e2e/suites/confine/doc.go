@@ -17,6 +17,8 @@
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).
+//   - A container in the foreground ends with its lease or blocks the scope, and ordinary uses of Docker leave it
+//     free (TestForeground_EndsWithTheLeaseOrBlocksTheScope, TestForeground_OrdinaryUsesLeaveTheScopeFree).
 //   - Many connections at once all succeed, and leave nothing behind (TestManyConnections).
 //
 // # Not guaranteed

@@ -64,6 +64,7 @@ func listConnectings() []connecting {
 		{name: "name", provider: "api", url: "api.shop.test:9002"},
 		{name: "pattern", provider: "shop", url: "web1.shop.test:9003"},
 		{name: "address", provider: "all", url: "192.0.2.10:9004"},
+		{name: "unix socket", provider: "daemon", url: "--unix-socket " + daemonSocket + " daemon"},
 	}
 }
 

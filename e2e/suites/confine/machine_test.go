@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -177,3 +178,6 @@ func (m *machine) waitUntil(what string, done func() bool) {
 	m.t.Helper()
 	require.True(m.t, poll.Until(waitTimeout, pollInterval, done), "timeout while waiting until %s", what)
 }
+
+// The main thread stays in the network of the machine, so that machineNetwork names that.
+func init() { runtime.LockOSThread() }
