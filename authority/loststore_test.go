@@ -53,7 +53,7 @@ func TestRecover_DistrustsTheMarkerOfAnAccidentalStart(t *testing.T) {
 	})
 }
 
-func TestRecover_KeepsAManualRecoveryThroughFurtherLosses(t *testing.T) {
+func TestRecover_KeepsRevocationsAndNeedsAnOperatorAfterEachLoss(t *testing.T) {
 	onBothStores(t, func(t *testing.T, kind string) {
 		s := newTestSite(t, kind, "")
 		loseAndRecover := func() Recovery {
@@ -77,6 +77,6 @@ func TestRecover_KeepsAManualRecoveryThroughFurtherLosses(t *testing.T) {
 		})
 		require.NoError(t, e.EndManualRecovery(t.Context(), *e.DataLoss()))
 		s.stop()
-		require.False(t, loseAndRecover().NeedsOperator, "after the operator has ended it")
+		require.True(t, loseAndRecover().NeedsOperator, "after the operator has ended the recovery before")
 	})
 }

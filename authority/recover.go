@@ -33,16 +33,16 @@ import (
 type Recovery struct {
 	Generation epoch.Generation
 	Draining   int // leases that end early now
-	Closed     int // scopes that an operator must reconcile
+	Closed     int // scopes that are closed now; an idle one closes at its first use
 
 	Pause time.Duration // no lease is granted for so long
 
-	NeedsOperator bool // no closed scope opens by itself
+	NeedsOperator bool // no closed scope opens by itself; false only on a store without store.DataLosses
 }
 
 // Recover handles a data loss that an operator declares
-// (DESIGN 5.8): the generation rises, every lease drains, reconciling scopes
-// close. Replicas that run notice it and pause. On the embedded store no
+// (DESIGN 5.8): the generation rises, every lease drains, and each scope whose policy is not
+// free stays closed until an operator opens it or ends the recovery. Replicas that run notice it and pause. On the embedded store no
 // authority may run. An empty store takes over the authority that the restore marker
 // names. Without a current marker it is refused with ErrDecisionsLost. The store of another
 // authority is refused too.
@@ -61,14 +61,7 @@ func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (R
 			return Recovery{}, fmt.Errorf("%w: %w", ErrDecisionsLost, err)
 		}
 	}
-	marker, _ := savedmarker.Read(path) // a store that is not empty needs none
-	e := newRecoveryEngine(s, cfg, log)
-	var st store.Standing
-	if engine.HasManualRecovery(cfg.Store.restrictionMarker(marker.Authority), log) {
-		st, err = e.RecoverManually(ctx, reason, 0)
-	} else {
-		st, err = e.Recover(ctx, reason)
-	}
+	st, err := newRecoveryEngine(s, cfg, log).Recover(ctx, reason)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -171,8 +164,7 @@ var ErrDecisionsLost = errors.New("the store was replaced, and its revocations m
 const unknownRaises = 1000
 
 // RecoverWithRevocations is Recover for an empty store if no restore marker has the decisions of the lost
-// one. It first revokes the named nodes, in all tenants. Each scope whose policy is not free then stays
-// closed until an operator opens it. After an error it can be called again.
+// one. It first revokes the named nodes, in all tenants. After an error it can be called again.
 func RecoverWithRevocations(ctx context.Context, cfg Config, reason string, revoked []string, log *zap.Logger) (Recovery, error) {
 	for _, name := range revoked {
 		if !identity.ValidName(name) {
@@ -200,7 +192,7 @@ func RecoverWithRevocations(ctx context.Context, cfg Config, reason string, revo
 	if err := saveRestrictions(ctx, s, cfg.Store, marker.Authority, log); err != nil {
 		return Recovery{}, fmt.Errorf("save the revocations beside the restore marker file: %w", err)
 	}
-	st, err := newRecoveryEngine(s, cfg, log).RecoverManually(ctx, reason, known+unknownRaises)
+	st, err := newRecoveryEngine(s, cfg, log).RecoverAbove(ctx, reason, known+unknownRaises)
 	if err != nil {
 		return Recovery{}, err
 	}
@@ -213,7 +205,7 @@ func RecoverWithRevocations(ctx context.Context, cfg Config, reason string, revo
 func refuseUsedStore(ctx context.Context, s fullstore.Store, markerPath string) error {
 	loss, err := s.ReadDataLoss(ctx)
 	if err == nil && loss.IsManual() {
-		return errors.New("the store is not empty, because `recover --revoked` has run before. Nothing was changed. " +
+		return errors.New("the store is not empty, because it has been recovered or restored before. Nothing was changed. " +
 			"Start the replicas, and revoke further nodes with `forgeyard nodes revoke`")
 	}
 	refusal := errors.New("the store is not empty, so no node was revoked. If a replica has started on the empty store, revoked nodes can get leases. " +
@@ -235,7 +227,7 @@ func saveRestrictions(ctx context.Context, s fullstore.Store, cfg StoreConfig, a
 	if err != nil {
 		return err
 	}
-	if err := engine.SaveManualRecovery(cfg.restrictionMarker(cmp.Or(authorityID, ownID)), refused, log); err != nil {
+	if err := engine.SaveRefusedNodes(cfg.restrictionMarker(cmp.Or(authorityID, ownID)), refused, log); err != nil {
 		return err
 	}
 	return giveToFolderOwner(path + savedmarker.RestrictionsSuffix)

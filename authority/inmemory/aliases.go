@@ -86,6 +86,7 @@ type (
 	NodeDecision = operator.NodeDecision
 	PersonClaim  = operator.PersonClaim
 	Promise      = operator.Promise
+	Reopening    = operator.Reopening
 	Extension    = operator.Extension
 	KeyFinding   = operator.KeyFinding
 	KeyQuery     = operator.KeyQuery

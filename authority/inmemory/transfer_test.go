@@ -343,6 +343,7 @@ func TestS7_AHandoverWaitsForWhatNodesReportAfterARestore(t *testing.T) {
 	east.db.Restore(backup, memory.Dump)
 	east.up()
 	c.pass(6 * time.Second)
+	east.endRecovery()
 	require.NoError(t, east.handOver(acme, "west"))
 	c.pass(3 * time.Second)
 	require.Equal(t, sites.Restored, east.domain(acme).Left.Obstacles[0].Kind)

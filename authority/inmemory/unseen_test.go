@@ -21,13 +21,23 @@ func (s *site) report(n *session) {
 	require.NoError(s.t, db.NodeReported(s.t.Context(), n.caller.Node, n.caller.Tenants, s.clock.Now()))
 }
 
-// restoreBesideADeadNode returns after the pause, with the node that has reported.
-func (s *site) restoreBesideADeadNode() *session {
-	s.register(s.Replica, "dead")
-	n := s.node("alive")
+// restore puts a dump of the present database back, and returns at the start of the pause.
+func (s *site) restore() {
 	s.down()
 	s.db.Restore(s.db.Snapshot(), memory.Dump)
 	s.up()
+}
+
+func (s *site) endRecovery() {
+	require.NoError(s.t, s.People.EndRecovery(s.t.Context(), admin(), inmemory.Reopening{Seen: "nothing else runs"}))
+}
+
+// restoreBesideADeadNode returns after the pause and the end of the recovery, with the node that has reported.
+func (s *site) restoreBesideADeadNode() *session {
+	s.register(s.Replica, "dead")
+	n := s.node("alive")
+	s.restore()
+	s.endRecovery()
 	s.of.pass(s.History().Pause + time.Second)
 	s.report(n)
 	s.of.pass(pollTime)

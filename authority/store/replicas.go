@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
@@ -67,7 +68,7 @@ type Recovered struct {
 
 // DataLosses keeps whose reports are missing since the last data loss (DESIGN 5.9). Every store of this
 // module implements it, and returns the same value in Standing. Without it, a scope that the store has
-// never granted waits for no node.
+// never granted waits for no node, and no restore waits for an operator.
 type DataLosses interface {
 	// ReadDataLoss returns nil if the store has never lost data.
 	ReadDataLoss(ctx context.Context) (*lease.DataLoss, error)
@@ -80,11 +81,24 @@ type DataLosses interface {
 // then excuses none.
 func NewDataLoss(inc Incarnation, st Standing, earlier time.Time) *lease.DataLoss {
 	d := &lease.DataLoss{At: st.Now.UTC().Truncate(time.Microsecond), AllTenants: true}
-	d.NeedsOperator = inc.NeedsOperator || st.DataLoss.IsManual()
+	isRestore := !st.Failover
+	d.NeedsOperator = isRestore || inc.NeedsOperator || st.DataLoss.IsManual()
 	if earlier.IsZero() {
 		d.StoredUntil = inc.StoredUntil
 	}
 	return d
+}
+
+// DeferIdleScopes notes in a new data loss that Incarnation.Forget has not got the idle scopes, so that each
+// is closed at its first use. A scope is idle if it is open, nobody holds it or waits for it, and it is no
+// device: a reset takes time, so it must begin before a job asks. raised is the new generation, sites is what
+// the store has of them, and why is the argument of Forget.
+func DeferIdleScopes(d *lease.DataLoss, raised epoch.Generation, sites domain.State, why string) {
+	d.Cause = why
+	d.Generation = raised
+	for _, row := range sites.Rows {
+		d.Generation = max(d.Generation, row.Generation+1)
+	}
 }
 
 // EarliestOpenLoss returns the time of the earliest data loss that still waits for a report, or zero.

@@ -205,8 +205,11 @@ type Incarnation struct {
 	// Recover is the reason to assume a data loss although nothing shows one; empty: do not assume
 	// one (Enlist only).
 	Recover string
-	// NeedsOperator is lease.DataLoss.NeedsOperator (Enlist only).
+	// NeedsOperator sets lease.DataLoss.NeedsOperator even after a failover (Enlist only).
 	NeedsOperator bool
+	// FailedOverTo is a new timeline that this process has seen begin, and that lacks only its last commits.
+	// A data loss on it is a failover, and no restore (Enlist only).
+	FailedOverTo Identity
 	// Joins gives a new row the membership Joining. Doubt is the reason to start as if no other replica
 	// were live and nothing were known of the database. Recovered names the history on which a recovery
 	// is complete, so that its timeline is no data loss. Only a store with Recovery gets these (Enlist only).
@@ -218,7 +221,8 @@ type Incarnation struct {
 	// StoredUntil is lease.DataLoss.StoredUntil (Enlist only).
 	StoredUntil time.Time
 	// Forget decides what a data loss does to everything that the store still has. It runs in the
-	// transaction of the raise, which excludes all others, and may get the scopes in pages. nil: nothing (Enlist only).
+	// transaction of the raise, which excludes all others, and may get the scopes in pages. A store that calls
+	// DeferIdleScopes leaves those out. nil: nothing (Enlist only).
 	Forget func(l Loaded, why string) (Changes, error)
 }
 
@@ -239,6 +243,7 @@ type Standing struct {
 	Identity   Identity
 	Raised     bool             // the generation rose: no other replica was live, or data may have been lost
 	Cut        bool             // data may have been lost since the store was last in use (Enlist only)
+	Failover   bool             // with Cut: it is known to be a failover, and no restore (Enlist only)
 	CutAt      time.Time        // time of the last data loss, whichever replica saw it; long ago: never (Enlist only)
 	DataLoss   *lease.DataLoss  // see DataLosses (Enlist only)
 	Pausing    bool             // no replica has called EndPause since then (Enlist only)

@@ -2,13 +2,13 @@ package mutants_test
 
 // unseenScopeRules keep a scope closed that only the lost part of a history has granted.
 func unseenScopeRules() []mutant {
-	const unseen, sweeper = "shared/lease/dataloss.go", "authority/internal/replica/sweeper/"
+	const unseen, sweeper = "shared/lease/unseen.go", "authority/internal/replica/sweeper/"
 	return []mutant{
 		{"I6: an unseen scope waits for the nodes", "authority/internal/engine/decide/decider.go", "st.closeUnseenScopes(f)", "", storyBreaks("restore-and-unseen-scope", "I6")},
 		{"I6: a tenant is awaited while one of its nodes is", sweeper + "unseen.go", "tenants = append(tenants, w.Tenants...)", "_ = w", storyBreaks("restore-and-unseen-scope", "I6")},
 		{"an unseen scope opens without an operator", sweeper + "reports.go", "c.narrowDataLoss(ctx, loss), ", "", storyBreaks("restore-and-new-scope", "expect")},
 		{"reports count after the clock was set back", sweeper + "unseen.go", "next.ReportsFrom = now.Truncate(time.Microsecond)", "_ = time.Second", storyBreaks("restore-and-a-clock-that-is-set-back", "expect")},
-		{"an unseen scope stays open after an operator has opened it", unseen, "r.Epoch == 0 && r.State == Open", "r.State == Open", rules + " -run=TestCloseUnseen"},
+		{"an unseen scope stays open after an operator has opened it", unseen, " || !f.predatesDataLoss(r)", "", rules + " -run=TestCloseUnseen"},
 		{"I6: no report opens a scope after the loss of the marker", "shared/lease/dataloss.go", "if f.AwaitsOperator(c.Scope) {", "if false {", rules + " -run=TestAwaitsOperator"},
 		{"I6: no node opens a scope after the loss of the marker", unseen, "r.State != Blocked || !f.AwaitsOperator(r)", "true", rules + " -run=TestAwaitsOperator"},
 		{"I6: a receipt keeps a scope from reopening by earlier reports", "shared/lease/dataloss.go", "c.Scope.Epoch != rec.Epoch", "false", rules + " -run=TestReopenAfterCut"},
@@ -20,6 +20,18 @@ func unseenScopeRules() []mutant {
 		{"S16: a freeze that a data loss has dropped was not lifted", sitesFolder + "copysend.go", " && !l.hasLostData", "", storyBreaks("sites-lost-freeze-is-not-lifted", "acknowledged")},
 		{"S7: a handover waits for the nodes of unseen scopes", sitesFolder + "obstacles.go", "if hasScopesOfTenant(m, p, tenant) {", "if false {", inMemoryTest("TestS7_AHandoverWaitsForTheNodes")},
 		{"I9: no pause keeps the request of a node that has rebooted", "authority/internal/coordinator/nodes/session.go", "History().Pause == 0", "History().Pause >= 0", storyBreaks("failover-and-a-node-that-reboots", "I9")},
+	}
+}
+
+// restoreRules keep scopes closed after a restore, although it rewrites no idle one.
+func restoreRules() []mutant {
+	const contract, unseen = "authority/store/replicas.go", "shared/lease/unseen.go"
+	return []mutant{
+		{"I6: a restore needs an operator", contract, "isRestore := !st.Failover", "isRestore := false", storyBreaks("restore-forgets-a-new-node", "I6")},
+		{"I6: a timeline that lacks more than a log has is a restore", "authority/internal/engine/recovery/checkin.go", "return w.Log.reachesBackTo(own.Commits)", "return own.Commits >= 0", storyBreaks("failover-that-loses-too-much", "expect")},
+		{"I6: an idle scope closes at its first use", unseen, " || r.Epoch.Generation() < first", " && first >= 0", storyBreaks("restore-and-idle-scope", "I6")},
+		{"I6: an idle scope closes in a domain that is ahead", contract, "d.Generation = max(d.Generation, row.Generation+1)", "_ = row", inMemoryTest("TestRestore_ClosesTheIdleScopesOfASite")},
+		{"I6: no tenant is freed during the pause", "authority/internal/replica/sweeper/unseen.go", " || c.cfg.Engine.History().MayLackLeases", "", inMemoryTest("TestRestore_WaitsForANodeThatConnects")},
 	}
 }
 

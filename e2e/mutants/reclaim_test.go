@@ -34,7 +34,7 @@ func reclaimRules() []mutant {
 		{"a clock step makes no node dead before a failover", "authority/internal/engine/dataloss.go", "if e.wasClockSteppedLately() {", "if false {", storyBreaks("reports-after-a-clock-step", "I6")},
 		{"a node that was only cut off before a failover is waited for", "authority/internal/engine/dataloss.go", "storedUntil.Add(-longestCutOff)", "storedUntil", storyBreaks("reports-of-a-node-that-was-cut-off", "I6")},
 		{"nobody waits for a node that was dead before a failover", "authority/internal/coordinator/evidence.go", " && !w.wasDeadBefore(r)", "", story("reports-of-a-node-that-was-dead")},
-		{"a scope that a failover has lost waits for no dead node", "shared/lease/dataloss.go", "r.ForgottenAt = f.DataLoss.At", "", story("reports-on-a-scope-that-was-lost")},
+		{"a scope that a failover has lost waits for no dead node", "shared/lease/unseen.go", "r.ForgottenAt = f.DataLoss.At", "", story("reports-on-a-scope-that-was-lost")},
 		{"a node that was alive at a failover is waited for", "authority/internal/coordinator/evidence.go", "s.ExpiresAt.Before(loss.StoredUntil)", "s.ExpiresAt.Before(loss.At)", storyBreaks("reports-of-a-node-that-died-too", "I6")},
 		{"a node with a damaged cache gives no final report", "sidecar/node/node.go", " && !s.LostCache", "", storyBreaks("reports-after-a-damaged-cache", "I6")},
 		{"the end of a lease removes its marks", "shared/lease/marks.go", "l.Marks = l.Marks.without(exclusiveMarks...)", "", rules + " -run=TestRules_WriteEachMark"},

@@ -75,7 +75,7 @@ func siteRows() []string {
 	faults := slices.Concat(story.SiteFaults(), authorityFaults, draw.NodeFaults(), story.FailoverFaults())
 	results := []string{
 		site.OwnTakeOver, site.CopiedTakeOver, site.RefusedJoin, site.ForgetfulRestore, site.MachineRestore, sim.Followed, sim.CameBack,
-		story.FailoverRecovered, story.FailoverLostData, story.SomeOlderReplicas, story.OnlyOlderReplicas,
+		story.FailoverRecovered, story.FailoverLostData, story.RecoveryEnded, story.SomeOlderReplicas, story.OnlyOlderReplicas,
 	}
 	return slices.Concat(story.Names(faults), results, story.Actions())
 }

@@ -1,6 +1,7 @@
 package lease_test
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -32,6 +33,56 @@ func TestCloseUnseen_ClosesOnlyWhatAnAwaitedNodeMayHaveUsed(t *testing.T) {
 		require.Equal(t, tc.closes, b.c.Scope.State == lease.Blocked, name)
 		require.Equal(t, tc.closes, b.c.Scope.ForgottenAt.Equal(start), name)
 	}
+}
+
+func TestCloseUnseen_ClosesAnIdleScopeUntilItHasANewEpoch(t *testing.T) {
+	t.Parallel()
+	const first = 5 // generation after the data loss
+	grantIn := func(g epoch.Epoch) func(*testbed) {
+		return func(b *testbed) { b.c.Scope.Epoch = g<<epoch.CounterBits + 1 }
+	}
+	serveIn := func(g epoch.Generation) func(*testbed) {
+		row := domain.Row{Claim: domain.Claim{Pattern: domain.Rest, Site: "east", Generation: g}}
+		return func(b *testbed) { b.facts.Domains = domain.State{Site: "east", Rows: []domain.Row{row}}.Index() }
+	}
+	allReported := func(b *testbed) { b.facts.DataLoss.AllTenants = false }
+	for name, tc := range map[string]struct {
+		change func(*testbed)
+		closes bool
+	}{
+		"it was granted before":            {func(*testbed) {}, true},
+		"it was granted since":             {grantIn(first), false},
+		"the store has closed all at once": {func(b *testbed) { b.facts.DataLoss.Generation = 0 }, false},
+		"every node has reported":          {allReported, false},
+		"its domain has risen since":       {serveIn(first - 1), true},
+		"its domain is behind the others":  {serveIn(first - 2), false},
+		"it needs a reset all the same": {func(b *testbed) {
+			allReported(b)
+			b.policy.OnUncleanEnd = lease.CleanAfter
+		}, true},
+	} {
+		b := setup(t)
+		b.facts.DataLoss = &lease.DataLoss{At: start, Cause: "a dump", Generation: first, AllTenants: true}
+		grantIn(first - 2)(b)
+		tc.change(b)
+		b.applyChange(b.facts.CloseUnseen(b.policy, b.c.Scope), lease.Answer{})
+		require.Equal(t, tc.closes, b.c.Scope.State == lease.Blocked, name)
+		require.Equal(t, tc.closes, strings.Contains(b.c.Scope.Reason, "a dump"), name)
+	}
+}
+
+func TestReopensBy_ExpectsTheReportsAfterALateEndOfTheRecovery(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.facts.DataLoss = &lease.DataLoss{At: start, AllTenants: true, EndedAt: start.Add(time.Hour)}
+	b.advanceClock(time.Hour)
+	b.applyChange(b.facts.CloseUnseen(b.policy, b.c.Scope), lease.Answer{})
+	_, isExpected := b.facts.ReopensBy(b.policy, b.c.Scope)
+	require.True(t, isExpected)
+
+	b.advanceClock(time.Minute)
+	_, isExpected = b.facts.ReopensBy(b.policy, b.c.Scope)
+	require.False(t, isExpected)
 }
 
 func TestReopenAfterCut_OpensAnUnseenDeviceUnlessAReceiptHasCome(t *testing.T) {

@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/cmdline"
+	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/telemetry"
 )
 
@@ -21,11 +22,12 @@ empty one replaces it. That then takes over the authority in the restore marker 
 Authorities detect a restored copy or a new timeline automatically.
 
 The command raises the generation, so that all earlier fencing tokens are stale. It ends
-all leases early, and closes the scopes with the policy reconcile. Replicas may keep
-running. An authority with the embedded store must be stopped first.
+all leases early. Each scope whose policy is not free stays closed until an operator
+reopens it, or runs "forgeyard reopen --end-recovery". Replicas may keep running. An
+authority with the embedded store must be stopped first.
 
 An empty store needs --revoked if the restore marker file is missing, is a copy, or is
-older than an hour. Each scope whose policy is not free then waits for an operator.`
+older than an hour.`
 
 // noNodes is the value of --revoked that names no node. An empty one could be an unset variable.
 const noNodes = "none"
@@ -93,14 +95,11 @@ func recoverStore(ctx context.Context, cfg authority.Config, reason string, revo
 func printRecovery(out io.Writer, r authority.Recovery, revoked []string) {
 	fmt.Fprintf(out, "generation %d: all former tokens are lower than the new ones\n", r.Generation)
 	fmt.Fprintf(out, "leases that are ending: %d; no lease is granted for %s\n", r.Draining, r.Pause)
-	if !r.NeedsOperator {
-		fmt.Fprintf(out, "closed scopes: %d. They reopen when their nodes have reported everything, or when an operator reopens them. List them with `forgeyard blocked`\n", r.Closed)
-		return
-	}
 	if len(revoked) > 0 {
 		fmt.Fprintf(out, "revoked nodes: %s\n", strings.Join(revoked, ", "))
 	}
 	fmt.Fprintln(out, "each scope whose policy is not free stays closed. Start the replicas, repeat freezes and drains, and open it with `forgeyard reopen`")
+	fmt.Fprintln(out, "when you have checked all of them, end the recovery:\n  "+lease.EndRecoveryCommand)
 }
 
 func newSwitchoverCommand(l *configLoader) *cobra.Command {

@@ -25,7 +25,6 @@ import (
 	"github.com/forgeyard/concurrency/authority/internal/monitor/audit/chain"
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/device"
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/idempotency"
 	"github.com/forgeyard/concurrency/shared/identity"
@@ -219,8 +218,7 @@ func PublicErrorText(err error) string {
 	return err.Error()
 }
 
-// Scope reads a scope in its effective state: a takeover closes it without changing its record
-// (S10), and a data loss closes an unseen one only with its next transaction.
+// Scope reads a scope in its effective state. See decide.EffectiveRecord.
 func (c *Core) Scope(ctx context.Context, s scope.Scope) (store.ScopeView, error) {
 	view, err := c.cfg.Store.Scope(ctx, s)
 	if err != nil {
@@ -228,18 +226,28 @@ func (c *Core) Scope(ctx context.Context, s scope.Scope) (store.ScopeView, error
 	}
 	view.Record.Scope = s
 	f := c.Facts(c.cfg.Engine.StoreNow())
-	if f.Domains == nil && !f.DataLoss.IsOpen() {
-		return view, nil
-	}
-	if view.Record.State == "" { // it has no row
+	hasNoRow := view.Record.State == ""
+	if hasNoRow && (f.Domains != nil || f.DataLoss.IsOpen()) {
 		view.Record.State = lease.Open
 	}
-	p := c.cfg.Policies.Find(s).Policy
-	if closed := f.CloseUnseen(p, view.Record).Scope; closed != nil && !device.IsQueue(s) {
-		view.Record = *closed
-	}
-	view.Record = f.Seen(p, view.Record)
+	view.Record = decide.EffectiveRecord(f, c.cfg.Policies.Find(s).Policy, view.Record)
 	return view, nil
+}
+
+// SelectIdleClosed returns those of the stored records whose scopes a data loss closes at their next use,
+// as they will be then.
+func (c *Core) SelectIdleClosed(stored []lease.Record) (closed []lease.Record) {
+	f := c.Facts(c.cfg.Engine.StoreNow())
+	if f.DataLoss == nil {
+		return nil
+	}
+	for _, rec := range stored {
+		effective := decide.EffectiveRecord(f, c.cfg.Policies.Find(rec.Scope).Policy, rec)
+		if rec.State == lease.Open && effective.Forgotten {
+			closed = append(closed, effective)
+		}
+	}
+	return closed
 }
 
 // CheckOwnedHere fails with a *domain.RefusedError that names the owner of another site's scope. Check the

@@ -74,6 +74,8 @@ type frame struct {
 	view
 	Health doctor.Report
 	Site   sites.Notice
+
+	Recovery operator.RecoveryState
 }
 
 // publicHandler serves a page that needs no session.
@@ -146,6 +148,7 @@ func (d *Dashboard) prepareResponse(w http.ResponseWriter, r *request, v view) (
 	if f.Solo = f.Solo || r.Secret == ""; !f.Solo {
 		f.Health, _ = d.Doctor.Latest(r.Person) // without a report, the footer has only the link
 		f.Site = d.Sites.Notice(r.Person)
+		f.Recovery = d.Operator.RecoveryState(r.Person)
 	}
 	var page bytes.Buffer
 	if err := d.templates[v.Template].Execute(&page, f); err != nil {

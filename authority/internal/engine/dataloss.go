@@ -44,6 +44,7 @@ func (e *Engine) NarrowDataLoss(ctx context.Context, d lease.DataLoss, tenants [
 // EndManualRecovery stores that the scopes which d closes need no operator any more.
 func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error {
 	d.NeedsOperator = false
+	d.EndedAt = e.StoreNow().UTC().Truncate(time.Microsecond)
 	if err := e.store.UpdateDataLoss(ctx, d); err != nil {
 		return fmt.Errorf("end the recovery: %w", err)
 	}
@@ -56,7 +57,6 @@ func (e *Engine) EndManualRecovery(ctx context.Context, d lease.DataLoss) error 
 	if e.DataLoss().IsManual() {
 		return fmt.Errorf("%w: the database has lost data again, so the recovery has not ended", store.ErrConflict)
 	}
-	e.restrictions.learnManualRecovery(false)
 	return nil
 }
 

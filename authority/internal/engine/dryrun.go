@@ -53,9 +53,10 @@ func (d *DryRun) Clone() *DryRun {
 // Session returns the session with an id, or the zero one.
 func (d *DryRun) Session(id string) lease.Session { return d.sessions[id] }
 
-// IsOpen reports whether a scope is neither blocked nor quarantined. A takeover blocks it without a record.
+// IsOpen reports whether a scope is neither blocked nor quarantined. A takeover or a data loss can block it
+// without a record.
 func (d *DryRun) IsOpen(sc scope.Scope) bool {
-	return d.facts.Seen(d.decider.Policies(sc), d.Scopes[sc]).State == lease.Open
+	return decide.EffectiveRecord(d.facts, d.decider.Policies(sc), d.Scopes[sc]).State == lease.Open
 }
 
 // Run decides the actions as one transaction, and applies the changes to the copy. It serves the queues

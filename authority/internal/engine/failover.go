@@ -67,7 +67,7 @@ func (e *Engine) advanceRecovery(ctx context.Context, r store.Roster) (err error
 	}
 	switch {
 	case p.Failure != "":
-		return e.declareFailoverLost(ctx, p)
+		return e.declareFailoverLost(ctx, r, p)
 	case !p.Complete || err != nil:
 		return cmp.Or(err, ErrRecovering)
 	}
@@ -87,20 +87,36 @@ func (m *membership) advanceWait(r store.Roster, now boottime.Instant) recovery.
 	return recovery.Wait{Watched: watch.advance(now, m.cfg.Sweep()), Absent: m.timeSinceRoster(now)}
 }
 
-// declareFailoverLost ends a recovery as a data loss.
-func (e *Engine) declareFailoverLost(ctx context.Context, p recovery.Progress) error {
+// failedRecovery is a recovery that ends as a data loss.
+type failedRecovery struct {
+	recovery.Progress
+	failedOverTo store.Identity // store.Incarnation.FailedOverTo
+}
+
+// declareFailoverLost ends a recovery as a data loss. It counts as a restore, unless a log shows that little is lost.
+func (e *Engine) declareFailoverLost(ctx context.Context, r store.Roster, p recovery.Progress) error {
 	m := e.members
-	m.failed = p
+	m.failed = failedRecovery{Progress: p}
+	othersHaveLoggedLoss := !p.Partial.StoredUntil.IsZero()
+	if othersHaveLoggedLoss || m.isLossInLog() {
+		m.failed.failedOverTo = r.Identity
+	}
 	m.applyEvent(recovery.GaveUp)
 	defer m.applyEvent(recovery.DeclarationFailed) // no effect if a new generation has ended that state
 	why := fmt.Errorf("the failover cannot be recovered: %s", p.Failure)
 	return e.registerAfterDataLoss(ctx, why, e.highestGeneration(), 0)
 }
 
+func (m *membership) isLossInLog() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.hasLoggedLoss
+}
+
 // failedRecovery returns the recovery whose data loss is being declared, or the zero value.
-func (m *membership) failedRecovery() recovery.Progress {
+func (m *membership) failedRecovery() failedRecovery {
 	if m == nil || m.currentState() != recovery.DeclaringLoss {
-		return recovery.Progress{}
+		return failedRecovery{}
 	}
 	return m.failed
 }
@@ -127,6 +143,7 @@ func (e *Engine) sealLog(r store.Roster) {
 	}
 	m.state = m.state.After(recovery.FailedOver)
 	m.sealedAt = now
+	m.hasLoggedLoss = false
 	m.waited = stopwatch{}
 	m.waitedForReplay = stopwatch{}
 	m.log.Abandon(now)
@@ -152,6 +169,9 @@ func (e *Engine) checkIn(ctx context.Context, seen store.Roster) (store.Roster, 
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		witness := recovery.Witness{Peers: &m.peers, Log: &m.log, LostDomains: lostDomains, Now: e.opts.Clock.Boot()}
+		if recovery.OwesCheckIn(m.cfg, r) {
+			m.hasLoggedLoss = witness.HasAllLostCommits(m.cfg, r)
+		}
 		after, changed, checkInErr = witness.CheckIn(m.cfg, r)
 		return changed
 	})

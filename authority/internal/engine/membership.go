@@ -36,12 +36,14 @@ type membership struct {
 	wasMember  bool
 	sealedAt   boottime.Instant // when it has seen the failover, while its state is sealed
 
+	hasLoggedLoss bool // its log had all its lost commits at its check-in, while its state is sealed
+
 	// The lock of a raise guards these.
 	application     recovery.Application
-	waited          stopwatch         // for the admission, or for the check-ins
-	waitedForReplay stopwatch         // since the last replica has checked in
-	failed          recovery.Progress // of the recovery, in the state DeclaringLoss
-	checkedIn       []recovery.Lost   // as last read during a recovery
+	waited          stopwatch       // for the admission, or for the check-ins
+	waitedForReplay stopwatch       // since the last replica has checked in
+	failed          failedRecovery  // in the state DeclaringLoss
+	checkedIn       []recovery.Lost // as last read during a recovery
 }
 
 // newMembership returns nil if the replica takes no part.

@@ -60,19 +60,13 @@ func (e *Engine) incarnation() store.Incarnation {
 // Recover handles a data loss that an operator declares. It replaces Start in a process that does
 // nothing else.
 func (e *Engine) Recover(ctx context.Context, reason string) (store.Standing, error) {
-	return e.declareDataLoss(ctx, e.incarnation(), reason)
+	return e.RecoverAbove(ctx, reason, 0)
 }
 
-// RecoverManually is Recover for an empty store about whose predecessor nothing reliable is known. The
-// generation rises above highest, and only an operator opens the scopes that close.
-func (e *Engine) RecoverManually(ctx context.Context, reason string, highest epoch.Generation) (store.Standing, error) {
+// RecoverAbove is Recover for a store whose predecessor may have reached the generation highest.
+func (e *Engine) RecoverAbove(ctx context.Context, reason string, highest epoch.Generation) (store.Standing, error) {
 	inc := e.incarnation()
-	inc.NeedsOperator = true
 	inc.Witness = highest
-	return e.declareDataLoss(ctx, inc, reason)
-}
-
-func (e *Engine) declareDataLoss(ctx context.Context, inc store.Incarnation, reason string) (store.Standing, error) {
 	inc.Recover = reason
 	inc.Joins = false
 	st, err := e.enlistWithStore(ctx, inc)
@@ -82,7 +76,7 @@ func (e *Engine) declareDataLoss(ctx context.Context, inc store.Incarnation, rea
 	return st, nil
 }
 
-// enlistWithStore registers with the store, which applies a data loss to all scopes in the same transaction.
+// enlistWithStore registers with the store, which applies a data loss in the same transaction.
 func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (store.Standing, error) {
 	var reason string
 	var leases, scopes int
@@ -90,7 +84,7 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	failed := e.members.failedRecovery()
 	inc.MayReclaim = failed.Partial.MayReclaim && e.domains.Last().Domains == ""
 	inc.StoredUntil = e.findDeadNodeCutoff(failed.Partial.StoredUntil)
-	inc.NeedsOperator = inc.NeedsOperator || e.restrictions.isRecoveryManual()
+	inc.FailedOverTo = failed.failedOverTo
 	inc.Forget = func(l store.Loaded, why string) (store.Changes, error) {
 		f := e.buildFacts(l, lease.Pause{Whole: true})
 		if failed.Failure != "" && known.System == l.Identity.System {
@@ -105,8 +99,11 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 	}
 	st, err := e.store.Enlist(ctx, inc)
 	if err == nil && st.Cut {
+		if reason == "" && st.DataLoss != nil { // every scope was idle
+			reason = st.DataLoss.Cause
+		}
 		e.opts.Log.Error("the database has lost data: leases drain, and scopes with the policy reconcile close",
-			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes))
+			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes), zap.Bool("needs_operator", st.DataLoss.IsManual()))
 	}
 	return st, err
 }
@@ -138,7 +135,6 @@ func (e *Engine) registerReplica(ctx context.Context, inc store.Incarnation, cau
 	e.restrictions.beginMergeIfLost(st, cause, checkedIn)
 	e.members.beginGeneration(st.Generation)
 	e.applyReplicaStatus(st, asked, cause)
-	e.restrictions.learnManualRecovery(e.DataLoss().IsManual())
 	e.restrictions.rewriteMarkerIfDue()
 	if err := e.domains.RefreshIfChanged(ctx, st.Domains); err != nil {
 		return err

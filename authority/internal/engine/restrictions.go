@@ -36,8 +36,6 @@ type RestrictionMarker interface {
 type RestrictionRecord struct {
 	restriction.Fact
 	MergedLoss time.Time `json:"merged_loss,omitzero"` // History.LostAt
-	// NeedsOperator is set where lease.DataLoss.NeedsOperator has changed.
-	NeedsOperator *bool `json:"needs_operator,omitempty"`
 }
 
 // Restrictions has the revocations, freezes, blocks and other facts that a replica writes again after a
@@ -53,8 +51,6 @@ type Restrictions struct {
 	mu    sync.Mutex // never held during a call of the store, or while waiting for the disk
 	known restriction.Set
 	merge mergeQueue
-
-	needsOperator bool // as the last data loss did
 
 	records      int  // in the marker
 	isUnsynced   bool // the disk may lack some of them
@@ -88,9 +84,6 @@ func loadRestrictions(marker RestrictionMarker, log *zap.Logger) *Restrictions {
 		k.known.Put(r.Fact)
 		if !r.MergedLoss.IsZero() {
 			k.merge.mergedLoss = r.MergedLoss
-		}
-		if r.NeedsOperator != nil {
-			k.needsOperator = *r.NeedsOperator
 		}
 	}
 	return k
@@ -221,49 +214,16 @@ func (k *Restrictions) listRecords() []RestrictionRecord {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	records := append(toRecords(k.known.List()), RestrictionRecord{MergedLoss: k.merge.mergedLoss})
-	if k.needsOperator {
-		records = append(records, RestrictionRecord{NeedsOperator: new(true)})
-	}
 	k.records = len(records)
 	return records
 }
 
-// SaveManualRecovery adds to a marker that these nodes are refused, and that closed scopes wait for an
-// operator. Call it before RecoverManually, because the restore marker that it writes says that these
-// restrictions are complete.
-func SaveManualRecovery(marker RestrictionMarker, refused []store.Node, log *zap.Logger) error {
+// SaveRefusedNodes adds to a marker that these nodes are refused. Call it before Recover, because the restore
+// marker that it writes says that these restrictions are complete.
+func SaveRefusedNodes(marker RestrictionMarker, refused []store.Node, log *zap.Logger) error {
 	k := loadRestrictions(marker, log)
 	k.known.Learn(restriction.Rows{Nodes: refused})
-	k.needsOperator = true
 	return marker.Replace(k.listRecords)
-}
-
-// HasManualRecovery reports whether closed scopes waited for an operator when the marker was last written.
-func HasManualRecovery(marker RestrictionMarker, log *zap.Logger) bool {
-	return loadRestrictions(marker, log).isRecoveryManual()
-}
-
-// isRecoveryManual reports whether a further data loss needs an operator, even if the store has forgotten that.
-func (k *Restrictions) isRecoveryManual() bool {
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	return k.needsOperator
-}
-
-// learnManualRecovery records whether the last data loss needs an operator.
-func (k *Restrictions) learnManualRecovery(needsOperator bool) {
-	if !k.isKeeping {
-		return
-	}
-	k.mu.Lock()
-	defer k.mu.Unlock()
-	if k.needsOperator == needsOperator {
-		return
-	}
-	k.needsOperator = needsOperator
-	if !k.needsRewrite {
-		k.appendLocked([]RestrictionRecord{{NeedsOperator: &needsOperator}})
-	}
 }
 
 // The bounds of one refresh. The next one continues.
@@ -291,7 +251,6 @@ func (k *Restrictions) Maintain(ctx context.Context) (hasMerged bool, err error)
 			return false, err
 		}
 	}
-	k.learnManualRecovery(k.engine.DataLoss().IsManual())
 	if now := k.engine.opts.Clock.Boot(); !now.Before(k.refresh.dueAt) {
 		k.refresh.dueAt = now.Add(max(k.engine.opts.Live, minLive))
 		err = k.learnFromStore(ctx)

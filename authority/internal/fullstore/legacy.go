@@ -91,7 +91,7 @@ type consequence struct {
 
 func listConsequences() []consequence {
 	return []consequence{
-		{DataLosses, "after a data loss, a scope that the store has never granted waits for no node"},
+		{DataLosses, "after a data loss, a scope that the store has never granted waits for no node, and no restore waits for an operator"},
 		{ServedTime, "each start begins the expiry pause anew"},
 		{ResetHooks, "no declared reset hook is known"},
 		{LeaseMarks, "the history of a scope has no rejected writes"},

@@ -12,12 +12,13 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 )
 
-// restoreStore simulates data loss. What the nodes held has ended, and they came again.
+// restoreStore simulates a data loss whose recovery an operator ends at once. What the nodes held has ended, and they came again.
 func (b *bench) restoreStore(nodes ...*sidecar) {
 	b.t.Helper()
 	_, err := b.engine.Recover(b.t.Context(), "a dump was put back")
 	require.NoError(b.t, err)
 	require.NoError(b.t, b.chores.Sweep(b.t.Context()))
+	require.NoError(b.t, b.engine.EndManualRecovery(b.t.Context(), *b.engine.DataLoss()))
 	for _, s := range nodes {
 		s.open()
 		require.Equal(b.t, "resumed", s.register().GetCode())

@@ -138,7 +138,7 @@ func (s *Service) checkHandoverMayBegin(
 	if err != nil {
 		return "", err
 	}
-	finders := []obstacleFinder{s.closedScopeObstacles, keys, size}
+	finders := []obstacleFinder{s.recoveryObstacles, s.closedScopeObstacles, keys, size}
 	if !dropReservations {
 		finders = append(finders, s.reservationObstacles)
 	}

@@ -66,13 +66,21 @@ func (s *Service) findersForTarget(ctx context.Context, site string, running boo
 	return keys, size, nil
 }
 
+// recoveryObstacles finds a recovery that only an operator ends. It keeps idle scopes closed, which no list has.
+func (s *Service) recoveryObstacles(_ context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+	if !s.replica.Engine.DataLoss().IsManual() {
+		return nil, nil
+	}
+	const advice = " was restored, and its scopes wait for an operator; end that with `forgeyard reopen --end-recovery`"
+	return []Obstacle{{Kind: Restored, Name: string(p), Detail: m.Site + advice}}, nil
+}
+
 // dataLossObstacles makes a handover wait while nodes may report leases and keys that the store has lost.
 // The next owner would not hear of them.
-func (s *Service) dataLossObstacles(_ context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
+func (s *Service) dataLossObstacles(ctx context.Context, m *domain.Map, p domain.Pattern) ([]Obstacle, error) {
 	loss := s.replica.Engine.DataLoss()
 	if loss.IsManual() {
-		const advice = " has lost its store, and its scopes wait for an operator; end that with `forgeyard reopen --end-recovery`"
-		return []Obstacle{{Kind: Restored, Name: string(p), Detail: m.Site + advice}}, nil
+		return s.recoveryObstacles(ctx, m, p)
 	}
 	isPausing := s.cache.Last().Pausing || s.replica.Engine.History().PauseCause == storeclock.DataLoss
 	affectsAllTenants := loss.IsOpen() && loss.AllTenants

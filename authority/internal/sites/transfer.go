@@ -216,7 +216,7 @@ func (s *Service) findStateOfOtherSites(ctx context.Context, m *domain.Map) (all
 		if r.Site == m.Site {
 			continue
 		}
-		found, err := collectObstacles(ctx, m, r.Pattern,
+		found, err := collectObstacles(ctx, m, r.Pattern, s.dataLossObstacles,
 			s.leaseObstacles, s.closedScopeObstacles, s.anyReservationObstacles, s.ordinalObstacles, s.keptKeyObstacles)
 		if err != nil {
 			return nil, err

@@ -76,6 +76,7 @@ func decideGeneration(f Found, inc store.Incarnation, last Record, first bool) (
 	announced := st.Switchover && f.Stored.System == st.Identity.System && f.Stored.Timeline != st.Identity.Timeline
 	cut, isDataLoss := f.detectDataLoss(inc, c, announced)
 	st.Cut = isDataLoss
+	st.Failover = isDataLoss && f.isFailover(inc, c)
 	st.Longest = f.silenceWithMarker(last).Longest(inc, st.Now, st.Cut || c.doubt != "")
 	switch {
 	case st.Cut:
@@ -115,6 +116,17 @@ func (f Found) detectDataLoss(inc store.Incarnation, c markerComparison, announc
 	isExplained := intact && !isCertain
 	hasHistory := f.wasUsed() || isOlderCopy || isRequested
 	return isSuspected, isSuspected && hasHistory && !isExplained
+}
+
+// isFailover reports whether a data loss is known to be a failover. A restore to a point in time makes a new
+// timeline too. So a replica must also know that the timeline lacks few of its commits, or none.
+func (f Found) isFailover(inc store.Incarnation, c markerComparison) bool {
+	isNewTimeline := f.Stored.System == f.Identity.System && f.Stored.Timeline != f.Identity.Timeline
+	if !isNewTimeline || inc.Recover != "" {
+		return false
+	}
+	markerHasNoLoss := c.former != 0 && c.older == "" && c.doubt == ""
+	return markerHasNoLoss || inc.FailedOverTo == f.Identity
 }
 
 // nextReclaimsIn allows no reclaims during the pause after an earlier data loss that has allowed none. A node

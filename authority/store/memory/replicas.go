@@ -10,6 +10,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 )
 
 // switchoverWindow is how long PrepareSwitchover holds.
@@ -199,6 +200,7 @@ func (c *call) registerReplica(inc store.Incarnation, commits int64) (store.Stan
 	}
 	if d.Standing.Cut {
 		d.Standing.DataLoss = store.NewDataLoss(inc, d.Standing, since)
+		store.DeferIdleScopes(d.Standing.DataLoss, d.Standing.Generation, c.authority.sites.state, d.Why)
 		c.clearReportTimes()
 	}
 	if d.Authority != c.AuthorityID() {
@@ -240,8 +242,13 @@ func (c *call) commitDataLoss(inc store.Incarnation, d enlist.Decision) (since t
 	if !st.Cut || inc.Forget == nil {
 		return since, c.decideAndCommit(store.Batch{}, l, func(store.Loaded) (store.Changes, error) { return store.Changes{}, nil })
 	}
+	isHeld := map[scope.Scope]bool{}
+	for _, held := range c.held.rows {
+		isHeld[held.Scope] = true
+	}
 	for sc, rec := range c.scopes.rows {
-		if rec.Epoch > 0 || rec.Forgotten {
+		isInUse := isHeld[sc] || rec.Queued > 0
+		if isInUse || rec.State != lease.Open || sc.Kind() == scope.Device {
 			c.loadScope(&l, sc.ID(), sc)
 		}
 	}

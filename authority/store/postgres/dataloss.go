@@ -1,9 +1,9 @@
 package postgres
 
 import (
-	"bytes"
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -14,7 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
-// dataLossTimeout bounds the handling of a data loss. It reads every scope that was ever granted
+// dataLossTimeout bounds the handling of a data loss. It reads every scope that is not idle
 // and every lease that has not ended, under a lock that blocks grants.
 const dataLossTimeout = time.Minute
 
@@ -41,15 +41,20 @@ func (s *Store) UpdateDataLoss(ctx context.Context, d lease.DataLoss) error {
 	return translateError(err)
 }
 
-// applyDataLoss makes the changes of a data loss to all scopes, leases and sessions, and adds the rest
-// to writes. st has the data loss before this one.
+// applyDataLoss makes the changes of a data loss to leases and the scopes that are not idle, and adds the
+// rest to writes. st has the data loss before this one.
 func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *pgx.Batch, st store.Standing, inc store.Incarnation, why string) (*lease.DataLoss, error) {
 	openCut, err := s.forgetScopes(ctx, conn, st, inc, why)
 	if err != nil {
 		return nil, err
 	}
+	sites, err := sqlread.ScanSites(decoder{conn.QueryRow(ctx, sqlread.SitesQuery)})
+	if err != nil {
+		return nil, translateError(err)
+	}
 	since := store.EarliestOpenLoss(st.DataLoss, openCut)
 	loss := store.NewDataLoss(inc, st, since)
+	store.DeferIdleScopes(loss, st.Generation, sites, why)
 	writes.Queue(updateDataLoss, loss.At, sqlread.EncodeDataLoss(*loss))
 	writes.Queue(`UPDATE node SET reported_at = NULL WHERE reported_at IS NOT NULL`)
 	if !since.IsZero() {
@@ -61,20 +66,23 @@ func (s *Store) applyDataLoss(ctx context.Context, conn *pgxpool.Conn, writes *p
 // forgetScopes writes what inc.Forget decides, and returns the earliest OpenCut. The caller holds the lock
 // on the scopes, so only heartbeats can hold a session.
 func (s *Store) forgetScopes(ctx context.Context, conn *pgxpool.Conn, st store.Standing, inc store.Incarnation, why string) (since time.Time, _ error) {
-	for after, more := []byte{}, inc.Forget != nil; more; {
-		l, err := loadDataLossPage(ctx, conn, after)
+	if inc.Forget == nil {
+		return since, nil
+	}
+	rows, _ := conn.Query(ctx, sqlread.BusyScopeIDsQuery) // its error is that of the rows
+	ids, err := pgx.CollectRows(rows, pgx.RowTo[[]byte])
+	if err != nil {
+		return since, translateError(err)
+	}
+	for part := range slices.Chunk(ids, dataLossPage) {
+		l, err := loadDataLossPage(ctx, conn, part)
 		if err != nil {
 			return since, err
-		}
-		for id := range l.Scopes {
-			if bytes.Compare(id[:], after) > 0 {
-				after = id[:]
-			}
 		}
 		if first := l.OpenCut(); since.IsZero() || !first.IsZero() && first.Before(since) {
 			since = first
 		}
-		more, l.Now, l.Generation, l.Identity = len(l.Scopes) == dataLossPage, st.Now, st.Generation, st.Identity
+		l.Now, l.Generation, l.Identity = st.Now, st.Generation, st.Identity
 		changes, err := inc.Forget(l, why)
 		if err != nil {
 			return since, err
@@ -88,17 +96,14 @@ func (s *Store) forgetScopes(ctx context.Context, conn *pgxpool.Conn, st store.S
 	return since, nil
 }
 
-// loadDataLossPage loads the scopes after an id that were ever granted or closed by a data loss, and locks the sessions of their leases.
-func loadDataLossPage(ctx context.Context, conn *pgxpool.Conn, after []byte) (store.Loaded, error) {
-	const (
-		page = ` FROM scope WHERE id > $1 AND (epoch > 0 OR forgotten) ORDER BY id LIMIT $2`
-		held = ` FROM lease l WHERE l.state <> 'ended' AND l.scope_id = ANY(ARRAY(SELECT id` + page + `))`
-	)
+// loadDataLossPage loads scopes by their ids, and locks the sessions of their leases.
+func loadDataLossPage(ctx context.Context, conn *pgxpool.Conn, ids [][]byte) (store.Loaded, error) {
+	const held = ` FROM lease l WHERE l.state <> 'ended' AND l.scope_id = ANY($1)`
 	p := &pgx.Batch{}
 	p.Queue(`SELECT set_config('idle_in_transaction_session_timeout', '60s', true)`)
-	p.Queue(`SELECT `+sqlread.RecordColumns+`, revision`+page, after, dataLossPage)
-	p.Queue(`SELECT `+sqlread.LeaseColumns+held+` ORDER BY l.epoch`, after, dataLossPage)
-	p.Queue(`SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id IN (SELECT l.session`+held+`) ORDER BY s.id FOR UPDATE OF s`, after, dataLossPage)
+	p.Queue(`SELECT `+sqlread.RecordColumns+`, revision FROM scope WHERE id = ANY($1)`, ids)
+	p.Queue(`SELECT `+sqlread.LeaseColumns+held+` ORDER BY l.epoch`, ids)
+	p.Queue(`SELECT `+sqlread.SessionColumns+` FROM session s WHERE s.id IN (SELECT l.session`+held+`) ORDER BY s.id FOR UPDATE OF s`, ids)
 	results := conn.SendBatch(ctx, p)
 	l, err := readDataLossRecords(results)
 	return l, cmp.Or(err, translateError(results.Close()))

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/authority/store/internal/sqlread"
 	"github.com/forgeyard/concurrency/authority/store/storetest"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
@@ -112,6 +113,21 @@ func TestNoQueryReadsWhatHasEnded(t *testing.T) {
 	require.InDelta(t, 5000, read(`SELECT count(*) FROM lease WHERE node <> ''`), 0)
 	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {
 		require.Less(t, read(q.Text+` LIMIT 10`, q.Args...), 500.0, q.Text)
+	}
+}
+
+func TestDataLoss_ReadsNoIdleScope(t *testing.T) {
+	t.Parallel()
+	conn := connectToMigrated(t)
+	_, err := conn.Exec(t.Context(), `INSERT INTO scope (id, name, epoch, state, reason)
+		SELECT sha256(i::text::bytea), 'acme/environment:' || i, 1, 'open', '' FROM generate_series(1, 5000) i`)
+	require.NoError(t, err)
+	_, err = conn.Exec(t.Context(), `ANALYZE scope; BEGIN; `+fmt.Sprintf(txSettingsFormat, 0))
+	require.NoError(t, err)
+	var plan string
+	require.NoError(t, conn.QueryRow(t.Context(), `EXPLAIN (FORMAT JSON) `+sqlread.BusyScopeIDsQuery).Scan(&plan))
+	for _, index := range []string{"scope_closed", "scope_queued", "scope_device"} {
+		require.Contains(t, plan, index)
 	}
 }
 

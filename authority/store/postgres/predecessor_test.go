@@ -4,8 +4,11 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/authority/store"
 )
 
 func TestEpoch3_EachQuickRestartOfTheOnlyReplicaRaisesTheGeneration(t *testing.T) {
@@ -80,4 +83,29 @@ func TestTheRosterNamesAPredecessorOnlyWhenItHasEnded(t *testing.T) {
 	require.Empty(t, readEnded())
 	require.NoError(t, first.Close())
 	require.Equal(t, "I1", readEnded())
+}
+
+func TestEnlist_RejectsAnEarlierReleaseWhileIdleScopesAreClosed(t *testing.T) {
+	t.Parallel()
+	r := newRestorable(t)
+	registerAsEarlierRelease := func(id string) error {
+		_, err := r.conn.Exec(t.Context(), `SELECT set_config('forgeyard.registers', 'on', true);
+			INSERT INTO incarnation (id, renewed_at, knows_sites) VALUES ('`+id+`', now(), true)`)
+		return err
+	}
+	s, _ := r.start("I1")
+	require.NoError(t, registerAsEarlierRelease("before"))
+
+	st, err := s.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test"})
+	require.NoError(t, err)
+	require.ErrorContains(t, registerAsEarlierRelease("during"), "would grant scopes that must stay closed")
+
+	loss := *st.DataLoss
+	loss.NeedsOperator, loss.AllTenants, loss.Tenants = false, false, []string{"acme"}
+	require.NoError(t, s.UpdateDataLoss(t.Context(), loss))
+	require.Error(t, registerAsEarlierRelease("awaited"))
+
+	loss.Tenants = nil
+	require.NoError(t, s.UpdateDataLoss(t.Context(), loss))
+	require.NoError(t, registerAsEarlierRelease("after"))
 }

@@ -246,8 +246,9 @@ func readCountedStatus(r pgx.BatchResults) (countedStatus, error) {
 const mayServe = `membership IN ('', 'member')`
 
 // markRegistration lets a transaction count a commit of a replica that may not serve. The trigger of
-// 00027_membership.sql rejects that otherwise.
-const markRegistration = `SELECT set_config('forgeyard.registers', 'on', true)`
+// 00027_membership.sql rejects that otherwise. That of 00040_idle_scopes.sql knows an older release by the
+// lack of the second setting.
+const markRegistration = `SELECT set_config('forgeyard.registers', 'on', true), set_config('forgeyard.closes_idle_scopes', 'on', true)`
 
 // rosterQuery has a row for each replica, or one without a replica.
 const rosterQuery = `SELECT ` + statusColumns + `, a.system_id, a.timeline, coalesce(i.id, ''), coalesce(i.membership, ''), coalesce(i.joins, 0),

@@ -27,8 +27,8 @@ func updateDataLoss(ctx context.Context, tx writeTx, d lease.DataLoss) error {
 	return translateError(err)
 }
 
-// applyDataLoss writes the changes that a data loss makes to all scopes, leases and sessions. st has the
-// data loss before this one.
+// applyDataLoss writes the changes that a data loss makes to leases, sessions and the scopes that are not
+// idle. st has the data loss before this one.
 func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing, inc store.Incarnation, why string) (*lease.DataLoss, error) {
 	l, err := loadForDataLoss(ctx, tx, st)
 	if err != nil {
@@ -53,17 +53,24 @@ func (s *Store) applyDataLoss(ctx context.Context, tx writeTx, st store.Standing
 			return nil, err
 		}
 	}
+	sites, err := sqlread.ScanSites(decoder{tx.QueryRowContext(ctx, sqlread.SitesQuery)})
+	if err != nil {
+		return nil, translateError(err)
+	}
 	loss := store.NewDataLoss(inc, st, since)
+	store.DeferIdleScopes(loss, st.Generation, sites, why)
 	return loss, updateDataLoss(ctx, tx, *loss)
 }
 
-// loadForDataLoss loads the scopes that were ever granted or closed by a data loss, with their holders.
+const busyScopes = `SELECT ` + sqlread.RecordColumns + ` FROM scope WHERE id IN (` + sqlread.BusyScopeIDsQuery + `)`
+
+// loadForDataLoss loads the scopes that are not idle, with their holders.
 func loadForDataLoss(ctx context.Context, tx writeTx, st store.Standing) (store.Loaded, error) {
 	l := store.Loaded{
 		Now: st.Now, Generation: st.Generation, Identity: st.Identity,
 		Scopes: map[scope.ID]lease.Record{}, Leases: map[scope.ID][]lease.Lease{},
 	}
-	rows, err := tx.QueryContext(ctx, `SELECT `+sqlread.RecordColumns+` FROM scope WHERE epoch > 0 OR forgotten`)
+	rows, err := tx.QueryContext(ctx, busyScopes)
 	records, err := collectRows(rows, err, sqlread.ScanRecord)
 	if err != nil {
 		return l, err

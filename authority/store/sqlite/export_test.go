@@ -18,7 +18,7 @@ func (s *Store) Waited() int64 { return s.write.Stats().WaitCount }
 func Queries() []string {
 	out := append(writerStatements(), effectsOfScope, unsettledAnywhere, unsettledByID, dueScopesQuery,
 		surveyLeases, surveyUnsettled, surveyCalls, surveyWaiters, surveyReservations, surveySessions, namedSessions, surveyClosed, namedScopes, reservationsOnScopes,
-		declaredHooksQuery)
+		declaredHooksQuery, busyScopes)
 	for _, q := range storetest.QueriesOfWhatIsAlive(listDialect()) {
 		out = append(out, q.Text)
 	}

@@ -190,7 +190,8 @@ func testTransactionLoadsIdentity(t *testing.T, b *Bench) {
 func dataLossCases() []Case {
 	return []Case{
 		{"data loss/the awaited tenants outlive a start, but no further data loss", testAwaitedTenantsAreStored},
-		{"data loss/a further one needs an operator until that has ended", testManualRecoveryOutlivesDataLoss},
+		{"data loss/each restore needs an operator", testRestoreNeedsOperator},
+		{"data loss/only idle scopes are left to their first use", testOnlyIdleScopesAreDeferred},
 		{"data loss/only the first of two open ones is short", testOnlyFirstDataLossIsShort},
 		{"data loss/a second one keeps waiting for a node that has stopped, without a closed scope", testOpenDataLossKeepsEndedSessions},
 	}
@@ -247,16 +248,44 @@ func testOpenDataLossKeepsEndedSessions(t *testing.T, b *Bench) {
 	require.Len(t, listed, 1)
 }
 
-func testManualRecoveryOutlivesDataLoss(t *testing.T, b *Bench) {
+func testRestoreNeedsOperator(t *testing.T, b *Bench) {
 	db := requireOptional[store.DataLosses](t, b.Store)
-	_, err := b.Store.Enlist(t.Context(), store.Incarnation{ID: "I1", Live: time.Minute, Recover: "a test", NeedsOperator: true})
-	require.NoError(t, err)
-	second := b.declareDataLoss(t, time.Time{})
-	require.True(t, second.NeedsOperator)
+	first := b.declareDataLoss(t, time.Time{})
+	require.True(t, first.NeedsOperator)
 
-	second.NeedsOperator = false
-	require.NoError(t, db.UpdateDataLoss(t.Context(), second))
-	require.False(t, b.declareDataLoss(t, time.Time{}).NeedsOperator)
+	first.NeedsOperator = false
+	require.NoError(t, db.UpdateDataLoss(t.Context(), first))
+	require.True(t, b.declareDataLoss(t, time.Time{}).NeedsOperator)
+}
+
+func testOnlyIdleScopesAreDeferred(t *testing.T, b *Bench) {
+	requireOptional[store.DataLosses](t, b.Store)
+	s := b.openSession(t, "n1", MaxTTL)
+	board, err := scope.New("acme", scope.Device, "board")
+	require.NoError(t, err)
+	held := b.acquireAndClaim(t, scopeNamed(t, "held"), s)
+	idle := lease.Record{Scope: scopeNamed(t, "idle"), Epoch: held.Epoch, State: lease.Open}
+	busy := []lease.Record{
+		{Scope: scopeNamed(t, "blocked"), Epoch: held.Epoch, State: lease.Blocked},
+		{Scope: scopeNamed(t, "queued"), Epoch: held.Epoch, State: lease.Open, Queued: 1},
+		{Scope: board, Epoch: held.Epoch, State: lease.Open},
+	}
+	for _, r := range append(busy, idle) {
+		b.writeChanges(t, store.Batch{Scopes: []scope.Scope{r.Scope}}, store.Changes{Scopes: []lease.Record{r}})
+	}
+
+	loss := b.declareDataLoss(t, time.Time{})
+	readRecord := func(sc scope.Scope) lease.Record {
+		view, err := b.Store.Scope(t.Context(), sc)
+		require.NoError(t, err)
+		return view.Record
+	}
+	require.True(t, readRecord(held.Scope).Forgotten)
+	for _, r := range busy {
+		require.True(t, readRecord(r.Scope).Forgotten, r.Scope)
+	}
+	closesAtFirstUse := loss.Generation > idle.Epoch.Generation()
+	require.Equal(t, !closesAtFirstUse, readRecord(idle.Scope).Forgotten)
 }
 
 func clockStepCases() []Case {

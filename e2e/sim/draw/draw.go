@@ -50,6 +50,8 @@ func Story(seed uint64) story.Story {
 	a.drawFeature("lowered ordinals", 15, func() { a.drawMistypedOrdinal("") })
 	a.drawFeature("unlisted devices", 50, a.varyInventory)
 	a.drawFeature("new device", 25, a.useNewDevice)
+	a.drawFeature("forgotten node", 10, a.loseNode)
+	a.drawFeature("early end of recoveries", 40, a.endRecoveriesEarly)
 	a.addLine(Length, story.Fill{Scope: a.scopes[0].Name, Grants: Grants, Calls: Calls})
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines

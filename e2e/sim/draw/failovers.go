@@ -153,6 +153,34 @@ func (a *generator) loseScope() {
 	next := a.extraJob(at+6*time.Second+a.drawDuration(), name)
 	next.On = a.nodes[slices.IndexFunc(a.nodes, isOther)].Name
 	a.addJob(next)
+	if a.OneIn(2) { // the copy has the scope as idle
+		earlier := a.extraJob(at-4*time.Second, name)
+		earlier.On = next.On
+		a.addJob(earlier)
+	}
+}
+
+// loseNode draws a node that joins after the copy of a restore, and goes down during a call.
+func (a *generator) loseNode() {
+	const young, name = "young", "environment:forgotten"
+	t := a.drawTarget()
+	at := min(t.at, a.busy-2*time.Minute)
+	a.addLine(0, story.Scope{Name: name})
+	a.addLine(at, story.Dump{Authority: t.authority.Name})
+	a.addLine(at+time.Second, story.Node{Name: young, Authority: t.authority.Name})
+	a.addLine(at+2*time.Second, story.Run{Job: "forgotten", On: young, Scopes: []string{name}, Calls: 1, Each: 30 * time.Second})
+	a.addLine(at+4*time.Second, story.PowerCut{Node: young, For: time.Minute + a.drawDuration()})
+	a.addLine(at+5*time.Second, story.Restore{Authority: t.authority.Name})
+	a.addLine(at+6*time.Second, story.Run{Job: "successor", On: t.job.On, Scopes: []string{name}, Wait: 2 * time.Minute, Patient: true})
+}
+
+// endRecoveriesEarly lets the operator end the recovery from each restore at once, during its pause.
+func (a *generator) endRecoveriesEarly() {
+	for _, line := range slices.Clone(a.lines) {
+		if v, ok := line.Do.(story.Restore); ok {
+			a.addLine(line.At, story.EndRecovery{Authority: v.Authority})
+		}
+	}
 }
 
 // drawMistypedOrdinal draws a build with an ordinal that is far too high, its lowering, and a new generation, in

@@ -53,6 +53,7 @@ func Sites(seed uint64) story.Story {
 	a.drawFeature("work alone", 25, a.drawWorkBeforeJoin)
 	a.drawAuthorityFeatures()
 	a.drawFeature("unlisted devices", 50, a.varyInventory)
+	a.drawFeature("early end of recoveries", 40, a.endRecoveriesEarly)
 	slices.SortStableFunc(a.lines, func(x, y story.Line) int { return cmp.Compare(x.At, y.At) })
 	return a.lines
 }

@@ -73,6 +73,8 @@ type Grant struct {
 	givenBack          bool       // its pipeline has given the scope back
 	result             durability // of the lease, and of what its release says
 
+	isOfUnknownNode bool // the database has lost it, and its node too
+
 	isUnlisted   bool // see classifyName
 	maySkipReset bool
 	wasReset     bool // a reset hook has succeeded under it

@@ -29,8 +29,9 @@ func (j *Judge) Wiped(node string, files Places) {
 
 // Restored notes that the database has these leases and sessions now, and no others.
 //
-// I6 is not promised for a node that only the lost part of the history knew. Nobody can wait for it.
-func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
+// Nobody can wait for a node that only the lost part of the history knew. I6 is not promised for the grants
+// to such a node that a failover has lost. After a restore it is, until an operator ends the recovery.
+func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session, isFailover bool) {
 	j.reservations = nil // the database may have lost them
 	for _, of := range j.scopes {
 		of.held = nil
@@ -40,11 +41,22 @@ func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
 			if stored >= 0 && leases[stored].State != lease.Ended {
 				of.held = append(of.held, g)
 			}
-			if stored < 0 {
-				g.lost |= database
-				g.excused = g.excused || !knowsNode
+			if stored >= 0 {
+				continue
 			}
+			isLostByFailover := isFailover && g.lost&database == 0
+			g.lost |= database
+			g.isOfUnknownNode = g.isOfUnknownNode || !knowsNode
+			g.excused = g.excused || (isLostByFailover && !knowsNode)
 		}
+	}
+}
+
+// NoteRecoveryEnd notes that an operator ends a recovery, and so answers for the nodes that the database
+// does not know. The authority must still wait for the others.
+func (j *Judge) NoteRecoveryEnd() {
+	for _, g := range j.grants {
+		g.excused = g.excused || g.isOfUnknownNode
 	}
 }
 

@@ -72,17 +72,18 @@ func (s *Site) restoreSnapshot(copied memory.Snapshot, how memory.Method, copied
 	if how == memory.Failover && s.old < len(s.replicas) {
 		db.promotion = &promotion{copiedAt: copiedAt, lostAt: records.CutAt}
 	} else {
-		s.judgeDataLoss(copiedAt)
+		s.judgeDataLoss(copiedAt, how)
 	}
 	s.dropStaleDomainMarkers()
 	s.setStoredDomains(records.State)
 	s.loseUnanswered()
 }
 
-func (s *Site) judgeDataLoss(copiedAt time.Duration) {
+func (s *Site) judgeDataLoss(copiedAt time.Duration, how memory.Method) {
 	db, ctx := &s.database, context.Background()
 	s.Judge.SuspendLost(copiedAt)
-	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
+	leases := must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true}))
+	s.Judge.Restored(leases, must(db.reader.Sessions(ctx)), how == memory.Failover)
 }
 
 // judgePromotion tells the judge how a failover has ended. Call it after each registration of a replica.
@@ -95,7 +96,7 @@ func (s *Site) judgePromotion() {
 	db.promotion = nil
 	if !must(db.reader.ReadSites(ctx)).CutAt.Equal(p.lostAt) {
 		s.notes.Count(story.FailoverLostData)
-		s.judgeDataLoss(p.copiedAt)
+		s.judgeDataLoss(p.copiedAt, memory.Failover)
 		return
 	}
 	s.notes.Count(story.FailoverRecovered)

@@ -28,6 +28,8 @@ type Person struct {
 	revocations  map[string]*revocation   // by node
 	reservations map[string]string        // ids, by their names in the story
 	keepUntil    map[string]time.Duration // of reservations, by the same
+
+	hasSeenRecovery bool // at the last visit
 }
 
 func newOperator(s *Site, as story.Authority) *Person {
@@ -55,6 +57,7 @@ func (p *Person) doOnCallRound() {
 	for _, closed := range p.site.database.listClosedScopes() {
 		p.callReplica(func(ctx context.Context, r *Replica) { p.reconcileScope(ctx, r, closed.Scope) })
 	}
+	p.endOldRecovery()
 	p.openUncheckedDomains()
 	p.readmitNodes()
 	p.liftReservations()

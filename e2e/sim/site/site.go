@@ -181,6 +181,8 @@ func (s *Site) Do(verb story.Verb) {
 		s.takeDump()
 	case story.Restore:
 		s.restoreDump(v)
+	case story.EndRecovery:
+		s.Person.endNextRecovery(false)
 	default:
 		s.doAsSite(verb)
 	}

@@ -38,6 +38,7 @@ const (
 	LeaseReclaimed      = "lease reclaimed"
 	LostGrantReclaimed  = "lost grant reclaimed"
 	RestrictionRestored = "restriction restored"
+	RecoveryEnded       = "recovery ended"
 )
 
 // Authorities with replicas of an older release.
@@ -52,5 +53,5 @@ func FailoverFaults() []Verb { return []Verb{Failover{}, ReplaceReplica{}, CutOf
 // Failovers lists the names under which they and their results are counted.
 func Failovers() []string {
 	return append(Names(FailoverFaults()), FailoverRecovered, FailoverReplayed, FailoverLostData, LeaseReclaimed, LostGrantReclaimed,
-		LateReplicaAwaited, StopDelayed, RestrictionRestored, SomeOlderReplicas, OnlyOlderReplicas)
+		LateReplicaAwaited, StopDelayed, RestrictionRestored, RecoveryEnded, SomeOlderReplicas, OnlyOlderReplicas)
 }

@@ -157,6 +157,9 @@ type (
 		// of a change of the domains since the dump, because nothing else can show it.
 		Machines bool
 	}
+	// EndRecovery is `reopen --end-recovery`, as soon as a data loss needs an operator. Without it, the
+	// operator on call ends a recovery at the second visit.
+	EndRecovery struct{ Authority string }
 )
 
 // What the person on call does to holders and waiters.

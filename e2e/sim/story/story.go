@@ -35,7 +35,7 @@ type Verb any
 // Verbs lists the whole language.
 func Verbs() []Verb {
 	return slices.Concat([]Verb{
-		Authority{}, Scope{}, Node{}, Run{}, Dump{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{},
+		Authority{}, Scope{}, Node{}, Run{}, Dump{}, EndRecovery{}, Fill{}, Expect{}, Join{}, ExpectOwner{}, WayBack{},
 	}, actionVerbs(), inventoryVerbs(), Faults(), FailoverFaults(), SiteFaults())
 }
 
@@ -67,7 +67,7 @@ func Subject(v Verb) string { return reflect.ValueOf(v).Field(0).String() }
 // Lasts reports whether a verb is a fault, and for how long it disturbs.
 func Lasts(verb Verb) (d time.Duration, fault bool) {
 	switch v := verb.(type) {
-	case Authority, Scope, Node, Run, Reserve, Dump, Fill, Expect, Join, ExpectOwner, WayBack, FreezeScopes, Drain, LowerOrdinal, GiveBack, ListDevice, UnlistDevice:
+	case Authority, Scope, Node, Run, Reserve, Dump, EndRecovery, Fill, Expect, Join, ExpectOwner, WayBack, FreezeScopes, Drain, LowerOrdinal, GiveBack, ListDevice, UnlistDevice:
 		return 0, false
 	case Delay:
 		d = v.By

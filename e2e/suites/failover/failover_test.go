@@ -190,7 +190,7 @@ func (f *fleet) requireHarmless(fail incident) {
 }
 
 func (f *fleet) listBlockedScopes() (names []string) {
-	out, err := f.runCommand("concurrency", "blocked", "-o", "json")
+	out, err := f.runCommand("concurrency", "blocked", "--scope", "*", "-o", "json") // with the idle ones
 	require.NoError(f.t, err)
 	var list struct{ Scopes *[]struct{ Scope string } }
 	require.NoError(f.t, json.Unmarshal(out, &list))

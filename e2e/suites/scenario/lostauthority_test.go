@@ -57,7 +57,7 @@ func TestRunbook_TheAuthorityIsGone(t *testing.T) {
 				d.loseStore(fate)
 				began := time.Now()
 				d.recoverByRunbook(fate)
-				d.checkGrants(fate, began)
+				d.checkGrants(began)
 				d.checkWrites()
 			})
 		}
@@ -274,15 +274,13 @@ func (d *lostStore) recoverByRunbook(fate markerFate) {
 	d.lateLink.Heal()
 }
 
-func (d *lostStore) checkGrants(fate markerFate, began time.Time) {
+func (d *lostStore) checkGrants(began time.Time) {
 	d.retryCommand(d.runLine(d.runner, cutOffScope, "4m"))
 	firstGrant := time.Since(began)
 	reopen, listBlocked, endRecovery := d.nextRunbookCommand("reopen "+hotfixScope), d.nextRunbookCommand("blocked"), d.nextRunbookCommand("--end-recovery")
 	require.Empty(d.t, d.commands)
-	if fate != markerKept {
-		d.requireBlocked(hotfixScope)
-		d.retryCommand(reopen)
-	}
+	d.requireBlocked(hotfixScope)
+	d.retryCommand(reopen)
 	d.mustRun(d.runLine(d.runner, hotfixScope, "1m"))
 	hotfix := time.Since(began)
 	d.t.Logf("max_ttl %s: first grant after %s, hotfix after %s", d.session.TTL, firstGrant.Round(100*time.Millisecond), hotfix.Round(100*time.Millisecond))
@@ -293,13 +291,11 @@ func (d *lostStore) checkGrants(fate markerFate, began time.Time) {
 	require.Regexp(d.t, `node-7 +revoked`, d.mustRun("forgeyard nodes"))
 	out, err := d.runShell(d.runLine(d.stolen, "acme/custom:stolen", "2s"))
 	require.Error(d.t, err, out)
-	if fate != markerKept {
-		d.requireBlocked(deadScope)
-		d.requireBlocked(untouchedScope)
-		doctor, _ := d.runShell("forgeyard doctor")
-		require.Contains(d.t, doctor, "--end-recovery")
-		d.mustRun(endRecovery)
-	}
+	d.requireBlocked(deadScope)
+	d.requireBlocked(untouchedScope)
+	doctor, _ := d.runShell("forgeyard doctor")
+	require.Contains(d.t, doctor, "--end-recovery")
+	require.Contains(d.t, d.mustRun(endRecovery), untouchedScope)
 	d.retryCommand(d.runLine(d.runner, untouchedScope, "1m"))
 	d.retryCommand(d.runLine(d.runner, deadScope, "1m"))
 }
@@ -324,7 +320,7 @@ func (d *lostStore) requireBlocked(scope string) {
 	d.t.Helper()
 	out, err := d.runShell(d.runLine(d.runner, scope, "1m"))
 	require.EqualError(d.t, err, "exit status 118", out)
-	require.Contains(d.t, out, "an operator must check this scope")
+	require.Contains(d.t, out, "an operator must reopen this scope")
 }
 
 // checkWrites lets the node that was cut off come back, and waits for the end of the former jobs.

@@ -160,6 +160,14 @@ func (m *failoverBench) listClosedScopes() map[string]bool {
 	return closed
 }
 
+// endRecovery ends a recovery, which must have waited for an operator.
+func (m *failoverBench) endRecovery() {
+	m.t.Helper()
+	out, err := m.runForgeyard("reopen", "--end-recovery", "--seen", "no other node has worked")
+	require.NoError(m.t, err, "%s", out)
+	require.Contains(m.t, string(out), "the recovery has ended")
+}
+
 // waitUntilOpen waits until a scope that the cut has closed is open again: every node has said
 // what it left.
 func (m *failoverBench) waitUntilOpen(scope string) {
@@ -172,7 +180,7 @@ func (m *failoverBench) waitUntilOpen(scope string) {
 
 // cutHistory runs what makes the store forget, and proves what must hold after
 // it: nobody acts for the longest ttl, every old token is refused, reconciling
-// scopes are closed and reopen when their nodes have accounted for them.
+// scopes are closed, and reopen when the recovery has ended and their nodes have accounted for them.
 func (m *failoverBench) cutHistory(known, forgotten *pb.HoldEvent, free string, replace func()) {
 	t := m.t
 	before := m.readGeneration()
@@ -182,6 +190,7 @@ func (m *failoverBench) cutHistory(known, forgotten *pb.HoldEvent, free string, 
 	t.Logf("generation %d -> %d without anybody's doing; first grant %s after the cut (nobody before %s)", before, m.readGeneration(), time.Since(m.cut).Round(time.Millisecond), longestTTL+shortDelay)
 	require.Greater(t, m.readGeneration(), before)
 	require.Equal(t, uint64(m.readGeneration()), next.GetEpoch()>>40)
+	m.endRecovery()
 	for _, old := range []*pb.HoldEvent{known, forgotten} {
 		require.Equal(t, http.StatusPreconditionFailed, m.sendWrite(old), "the gate of the old holder")
 		out, err := m.runForgeyard("concurrency", "force-release", old.GetScope(), "--epoch", strconv.FormatUint(old.GetEpoch(), 10), "--reason", "stale")
@@ -217,7 +226,8 @@ func (m *failoverBench) promoteStandby(standby *pgtest.Server) {
 	m.moveTo(standby)
 }
 
-// promoteWithoutReplica also kills the only replica, which knew what the standby lacks.
+// promoteWithoutReplica also kills the only replica, which knew what the standby lacks. Nothing
+// then tells the failover from a restore.
 func (m *failoverBench) promoteWithoutReplica(standby *pgtest.Server) {
 	require.NoError(m.t, m.authority.Kill())
 	m.promoteStandby(standby)

@@ -129,6 +129,7 @@ func (r *run) fromBackup(dice *rand.Rand, owner *site, pattern string, putBack f
 	owner.handsOver(pattern)
 	defer r.startLastingHolders(s)()
 	r.startPartitioned(dice, func() { putBack(s, pickRandom(dice, r.backups[s])) })
+	s.endRecovery()
 }
 
 func (r *run) onPostgres() *site {

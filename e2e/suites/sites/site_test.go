@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -195,6 +196,20 @@ func (s *site) backUp() (b backup) {
 func (s *site) restore(b backup) {
 	s.putBack(b)
 	s.start()
+}
+
+// endRecovery does what the runbook says: it waits out the pause, during which a receipt can show a
+// further data loss.
+func (s *site) endRecovery() {
+	s.w.Helper()
+	s.w.retryUntilSuccess(func() error {
+		status, err := s.tryCommand("status", "-o", "json")
+		if err == nil && !strings.Contains(status, `"time_pause": false`) {
+			return errors.New("the pause after the restore has not ended")
+		}
+		return err
+	})
+	s.retryCommand("reopen", "--end-recovery", "--seen", "the jobs can be repeated")
 }
 
 // rebuild is restore on new machines, which remember nothing. A person says that history was lost.

@@ -73,6 +73,8 @@ func TestS11_ASiteWorksAloneThroughARestartAndARestore(t *testing.T) {
 
 		w.healLink()
 		require.Equal(w, "east", w.waitForAgreement(acme)[acme].Site, "there is nothing to merge")
+		w.east.requireRejection("--end-recovery", w.east.handoverArgs(acme)...)
+		w.east.endRecovery()
 		w.east.handsOver(acme)
 		require.Greater(w, w.west.requireGrant(prod).generation(), alone.generation())
 	})

@@ -156,3 +156,41 @@ func TestEvidence_AdvisesToWaitDuringThePause(t *testing.T) {
 	_, printed, _ = forgeyard(t, "evidence", "acme/custom:early", "--config", serveService(t, awaitingReports{}))
 	require.Contains(t, printed, "--without n1")
 }
+
+// restored is an authority whose recovery waits for an operator.
+type restored struct{ closing }
+
+func (restored) GetStatus(context.Context, *pb.GetStatusRequest) (*pb.GetStatusResponse, error) {
+	return &pb.GetStatusResponse{IdleScopesClosed: true, RecoveryNeedsOperator: true}, nil
+}
+
+func (restored) ReopenScopes(context.Context, *pb.ReopenScopesRequest) (*pb.ReopenScopesResponse, error) {
+	return &pb.ReopenScopesResponse{RecoveryEnd: &pb.RecoveryEnd{
+		WasNeeded:   true,
+		Opening:     &pb.ScopeNames{Names: []string{"acme/custom:early"}, Total: 3},
+		Staying:     &pb.ScopeNames{Names: []string{"acme/custom:unclean"}, Total: 1},
+		SilentNodes: []string{"n1"},
+	}}, nil
+}
+
+func TestBlocked_SaysThatItLeavesOutIdleScopes(t *testing.T) {
+	t.Parallel()
+	config := serveService(t, restored{})
+	_, _, said := forgeyard(t, "concurrency", "blocked", "--config", config)
+	require.Contains(t, said, "idle and new scopes are closed too")
+	require.Contains(t, said, "--end-recovery")
+	require.Contains(t, said, "also opens the idle scopes")
+
+	_, _, said = forgeyard(t, "concurrency", "blocked", "--scope", "acme/*", "--config", config)
+	require.NotContains(t, said, "idle")
+}
+
+func TestEndRecovery_SaysWhatItOpens(t *testing.T) {
+	t.Parallel()
+	code, out, said := forgeyard(t, "concurrency", "reopen", "--end-recovery", "--seen", "fine", "--config", serveService(t, restored{}))
+	require.Zero(t, code, said)
+	require.Equal(t, "the recovery has ended: every idle or new scope opens when the nodes of its tenant have reported\n"+
+		"blocked scopes that open then too: acme/custom:early and 2 more\n"+
+		"scopes that stay closed for now, see `forgeyard blocked`: acme/custom:unclean\n"+
+		"nodes that have not reported yet: n1\n", out)
+}

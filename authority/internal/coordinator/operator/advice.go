@@ -86,7 +86,7 @@ func adviseHolder(x Explanation) []string {
 	case x.Site.Unseen:
 		return adviseAfterTakeover(x)
 	case x.State == string(lease.Blocked) && x.Manual:
-		return adviseAfterLostStore(x)
+		return adviseAfterRestore(x)
 	case x.Reset != nil:
 		return adviseAwaitingReset(x)
 	case x.State == string(lease.Blocked):
@@ -322,13 +322,17 @@ func adviseQuarantined(x Explanation) []string {
 	}
 }
 
-// adviseAfterLostStore is for a scope that only an operator can open after a data loss.
-func adviseAfterLostStore(x Explanation) []string {
-	return []string{
+// adviseAfterRestore is for a scope that only an operator can open after a data loss.
+func adviseAfterRestore(x Explanation) []string {
+	out := []string{
 		describeBlock(x),
-		"The store and its restore marker were lost. The scope may have been blocked, quarantined or frozen, and it does not reopen by itself.",
+		"The database was restored, and may have forgotten whole nodes with their jobs. So the scope does not reopen by itself.",
 		adviseReopen(x, "Check the provider"),
 	}
+	if !x.MayReopen {
+		return out
+	}
+	return append(out, "An administrator who has checked all scopes can end the recovery: "+lease.EndRecoveryCommand)
 }
 
 // adviseReopen returns the one step that the reader has the right to take. first is what an operator

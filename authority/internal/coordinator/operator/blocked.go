@@ -3,6 +3,7 @@ package operator
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -145,18 +146,14 @@ const noLimit = math.MaxInt32
 // closureLeases is how far back the last holder is looked for, past reconcilers and resets.
 const closureLeases = 4
 
-// Blocked lists the scopes that are not open, by name. on is a scope or a pattern; empty: all.
+// Blocked lists the scopes that are not open, by name. on is a scope or a pattern. If it is empty, the list
+// has all scopes but the idle ones that a data loss keeps closed: there can be millions of those.
 func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r page.Request) (page.Of[Closure], error) {
 	var none page.Of[Closure]
-	of, _, err := parseScopeSelection(p, on, "")
+	closed, err := c.listClosed(ctx, p, on)
 	if err != nil {
 		return none, err
 	}
-	closed, err := c.cfg.Store.Closed(ctx, noLimit)
-	if err != nil {
-		return none, err
-	}
-	closed = slices.DeleteFunc(closed, func(rec lease.Record) bool { return !of.Selects(rec.Scope.String()) })
 	records, err := page.Slice(page.Named("blocked", on), r.Within(0, coordinator.MaxRows), closed,
 		func(rec lease.Record) string { return rec.Scope.String() }, strings.Compare)
 	if err != nil {
@@ -164,6 +161,32 @@ func (c *Coordinator) Blocked(ctx context.Context, p access.Person, on string, r
 	}
 	rows, err := c.Closures(ctx, records.Rows)
 	return page.Map(page.Of[Closure]{Rows: rows, Next: records.Next, Total: records.Total}, ViewOf(p).redactClosure), err
+}
+
+// listClosed reads the idle scopes first, so that it misses none that is closed between the two reads.
+func (c *Coordinator) listClosed(ctx context.Context, p access.Person, on string) ([]lease.Record, error) {
+	of, one, err := parseScopeSelection(p, on, "")
+	if err != nil {
+		return nil, err
+	}
+	var idle []lease.Record
+	if on != "" {
+		idle, err = c.listIdleClosed(ctx, of, one)
+		if err != nil {
+			return nil, err
+		}
+	}
+	stored, err := c.cfg.Store.Closed(ctx, noLimit)
+	if err != nil {
+		return nil, err
+	}
+	byScope := map[scope.Scope]lease.Record{}
+	for _, rec := range slices.Concat(idle, stored) {
+		if of.Selects(rec.Scope.String()) {
+			byScope[rec.Scope] = rec
+		}
+	}
+	return slices.Collect(maps.Values(byScope)), nil
 }
 
 func (v View) redactClosure(c Closure) Closure {

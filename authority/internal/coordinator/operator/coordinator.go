@@ -63,6 +63,7 @@ type Status struct {
 	LeasesDraining int
 	ScopesBlocked  int
 	Pause          time.Duration // what is left of the expiry pause for the longest session
+	Recovery       RecoveryState
 }
 
 // Status counts nodes, leases and closed scopes. It loads no lease.
@@ -74,7 +75,7 @@ func (c *Coordinator) Status(ctx context.Context, p access.Person) (Status, erro
 	h := c.cfg.Engine.History()
 	st := Status{
 		AuthorityID: c.cfg.Sealer.Authority, Incarnation: c.cfg.Incarnation, Generation: h.Generation,
-		Store: c.cfg.StoreKind, Software: c.cfg.Software, Pause: h.Pause,
+		Store: c.cfg.StoreKind, Software: c.cfg.Software, Pause: h.Pause, Recovery: c.RecoveryState(p),
 	}
 	for _, n := range nodes {
 		if n.Connected {

@@ -17,7 +17,7 @@ func TestEndRecovery_NeedsAnAdministratorOfAllTenants(t *testing.T) {
 	t.Parallel()
 	replicatest.OnBothStores(t, func(t *testing.T, db replicatest.Database) {
 		ctx, s := t.Context(), db.Open(t, clock.System())
-		_, err := s.Enlist(ctx, store.Incarnation{ID: "recover", Live: time.Second, Recover: "the store is lost", NeedsOperator: true})
+		_, err := s.Enlist(ctx, store.Incarnation{ID: "recover", Live: time.Second, Recover: "the store is lost"})
 		require.NoError(t, err)
 		r := replicatest.Start(t, replicatest.Config{Store: s, Clock: clock.System()})
 		checked := operator.Reopening{Seen: "nothing else was blocked"}

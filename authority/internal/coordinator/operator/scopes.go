@@ -50,7 +50,7 @@ func (c *Coordinator) Scopes(ctx context.Context, p access.Person, pattern strin
 		return none, err
 	}
 	found := page.Map(records, func(rec lease.Record) ListedScope { return ListedScope{Scope: rec.Scope, Waiting: rec.Queued} })
-	err = c.addScopeStates(ctx, of, found.Rows)
+	err = c.addScopeStates(ctx, of, found.Rows, c.core.SelectIdleClosed(records.Rows))
 	if err != nil {
 		return none, fmt.Errorf("read the state of the scopes: %w", err)
 	}
@@ -81,8 +81,9 @@ func (c *Coordinator) readScopePage(ctx context.Context, of store.Selection, lis
 	return page.Cut(list, rows, r.Limit, total, nameOf), err
 }
 
-// addScopeStates completes the rows. of selects at least their scopes.
-func (c *Coordinator) addScopeStates(ctx context.Context, of store.Selection, rows []ListedScope) error {
+// addScopeStates completes the rows. of selects at least their scopes. idle are those of them that are
+// closed although their records are open.
+func (c *Coordinator) addScopeStates(ctx context.Context, of store.Selection, rows []ListedScope, idle []lease.Record) error {
 	if len(rows) == 0 {
 		return nil
 	}
@@ -98,6 +99,9 @@ func (c *Coordinator) addScopeStates(ctx context.Context, of store.Selection, ro
 	records, err := c.readDeviceRecords(ctx, of)
 	if err != nil {
 		return err
+	}
+	for _, rec := range idle {
+		records.closed[rec.Scope] = Closure{Record: rec}
 	}
 	last, err := c.cfg.Store.LastLeases(ctx, scopes, 1)
 	if err != nil {
@@ -135,6 +139,10 @@ func (c *Coordinator) FindScopes(ctx context.Context, p access.Person, q ScopeQu
 		return found, err
 	}
 	found.Records, found.Total, err = c.cfg.Store.FindScopes(ctx, Readable(p).And(cmp.Or(q.Pattern, "*")), q.Text, q.Limit)
+	for _, closed := range c.core.SelectIdleClosed(found.Records) {
+		at := slices.IndexFunc(found.Records, func(r lease.Record) bool { return r.Scope == closed.Scope })
+		found.Records[at] = closed
+	}
 	return found, err
 }
 

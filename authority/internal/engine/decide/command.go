@@ -73,6 +73,7 @@ type Action struct {
 	evidence        bool   // load the evidence and the unsettled leases of the scope
 	freeze          string // id of the freeze that is changed
 	allReservations bool   // load every reservation of the scopes
+	mergesOrdinal   bool   // see mergesOnlyOrdinals
 
 	others      []scope.Scope // the scopes after Scope, if the action has several
 	waiter      string        // id of the request that the action is about

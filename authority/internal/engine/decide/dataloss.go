@@ -40,7 +40,7 @@ func (s *txState) applyWitnesses(f lease.Facts, witnesses []Witness) error {
 }
 
 // Forget handles a data loss (DESIGN 5.8). It applies the data-loss rule to every scope that the
-// store still has, under the raised generation.
+// store has loaded, under the raised generation.
 func Forget(f lease.Facts, l store.Loaded, policyOf func(scope.Scope) lease.Policy, why string) (store.Changes, error) {
 	st := newState(Decider{Policies: policyOf}, l)
 	byScope := func(a, b lease.Record) int { return a.Scope.Compare(b.Scope) }
@@ -109,6 +109,7 @@ func Merge(fact restriction.Fact, stored restriction.Stored) Action {
 		s.queues.awaitMerge = true
 		return s.mergeFact(restriction.Merger{Facts: f}, a, fact, stored)
 	}
+	a.mergesOrdinal = fact.Ordinal != nil
 	return a
 }
 
@@ -144,20 +145,39 @@ func (s *txState) mergeFact(m restriction.Merger, a Action, fact restriction.Fac
 	return lease.Answer{Code: lease.Done}
 }
 
-// closeUnseenScopes closes the locked scopes that only the lost part of the history may know, before any
+// mergesOnlyOrdinals reports whether a transaction leaves idle scopes idle. A replica merges thousands of
+// ordinals after a data loss, and that neither grants nor opens a scope.
+func mergesOnlyOrdinals(cmds []Command) bool {
+	doesMore := func(c Command) bool { return !c.Action.mergesOrdinal }
+	return len(cmds) > 0 && !slices.ContainsFunc(cmds, doesMore)
+}
+
+// closeUnseenScopes closes the locked scopes that the lost part of the history may have granted, before any
 // rule sees them.
 func (s *txState) closeUnseenScopes(f lease.Facts) {
-	if !f.DataLoss.IsOpen() {
+	if f.DataLoss == nil {
 		return
 	}
-	byScope := func(a, b lease.Record) int { return a.Scope.Compare(b.Scope) }
-	for _, rec := range slices.SortedFunc(maps.Values(s.loaded.Scopes), byScope) {
+	var closings []lease.Change
+	for _, rec := range s.loaded.Scopes {
 		if device.IsQueue(rec.Scope) { // nobody holds it
 			continue
 		}
-		ch := f.CloseUnseen(s.policyOf(rec.Scope), rec)
-		if ch.Scope != nil {
-			s.applyChange(Action{Scope: rec.Scope}, ch, lease.Case{Scope: *ch.Scope})
+		if ch := f.CloseUnseen(s.policyOf(rec.Scope), rec); ch.Scope != nil {
+			closings = append(closings, ch)
 		}
 	}
+	slices.SortFunc(closings, func(a, b lease.Change) int { return a.Scope.Scope.Compare(b.Scope.Scope) })
+	for _, ch := range closings {
+		s.applyChange(Action{Scope: ch.Scope.Scope}, ch, lease.Case{Scope: *ch.Scope})
+	}
+}
+
+// EffectiveRecord returns a record as the next transaction would see it. A takeover closes a scope without
+// changing its row (S10), and a data loss closes an idle one only with that transaction.
+func EffectiveRecord(f lease.Facts, p lease.Policy, rec lease.Record) lease.Record {
+	if closed := f.CloseUnseen(p, rec).Scope; closed != nil && !device.IsQueue(rec.Scope) {
+		rec = *closed
+	}
+	return f.Seen(p, rec)
 }

@@ -106,7 +106,9 @@ func (d Decider) Run(f lease.Facts, cmds []Command, loaded store.Loaded) (store.
 		return store.Changes{}, Outcome{}, err
 	}
 	st := newState(d, loaded)
-	st.closeUnseenScopes(f)
+	if !mergesOnlyOrdinals(cmds) {
+		st.closeUnseenScopes(f)
+	}
 	out := Outcome{Results: make([]Result, len(cmds))}
 	stored := map[int][]byte{}
 	index := 0 // into Batch.Commands, which has only the commands with an ID

@@ -83,6 +83,13 @@ func OwesCheckIn(c Config, r store.Roster) bool {
 	return isAwaited(own) && !hasCheckedIn(own)
 }
 
+// HasAllLostCommits reports whether the log reaches back to the end of the stored history. A timeline that
+// lacks more may be a restore to a point in time. Call it before CheckIn, which changes the row.
+func (w Witness) HasAllLostCommits(c Config, r store.Roster) bool {
+	own, _ := FindReplica(r, c.Replica)
+	return w.Log.reachesBackTo(own.Commits)
+}
+
 // CheckIn returns the roster with the check-in of this replica, if it owes one, and the changed row.
 func (w Witness) CheckIn(c Config, r store.Roster) (after store.Roster, changed []store.ReplicaRow, err error) {
 	if !OwesCheckIn(c, r) {

@@ -162,8 +162,11 @@ func (l *Log) listAfter(stored int64) (lost Lost, complete bool) {
 	for _, d := range l.decisions {
 		lost.Decisions = append(lost.Decisions, d.value)
 	}
-	return lost, stored >= l.droppedUpTo
+	return lost, l.reachesBackTo(stored)
 }
+
+// reachesBackTo reports whether the log has every commit after the stored ones.
+func (l *Log) reachesBackTo(stored int64) bool { return stored >= l.droppedUpTo }
 
 func putInMap[K comparable, V any](m *map[K]V, k K, v V) {
 	if *m == nil {

@@ -47,7 +47,7 @@ func (d *Doctor) readAwaitedNodes(ctx context.Context, f *facts) {
 func addAwaitedNodeFindings(f *facts, v *verdict) {
 	v.err = f.awaitedErr
 	if f.rules.DataLoss.IsManual() {
-		v.addFinding(Warning, "The store and its restore marker were lost. Each scope whose policy is not free waits for an operator, also a new one.").
+		v.addFinding(Warning, "The database was restored, and the recovery has not been ended. Each scope whose policy is not free waits for an operator, also an idle or new one.").
 			setAdvice("Reopen the scopes that you need. When you have checked the others, end the recovery.", cliPrefix+`reopen --end-recovery --seen "what you checked"`)
 	}
 	for _, w := range f.awaited {

@@ -103,7 +103,7 @@ func TestADataLossIsOneChatMessage(t *testing.T) {
 		chat := Endpoint{name: "slack", format: formatSlack, url: f.endpoint.url, patterns: []string{"*"}}
 		f.applyEndpoints(f.endpoint, chat)
 		for i := range scopes {
-			f.node.Release(f.node.Hold(fmt.Sprint("acme/environment:preview-", i), "web"))
+			f.node.Release(f.node.Hold(fmt.Sprint("acme/device:board-", i), "web")) // an idle device closes at once
 		}
 		_, err := f.Engine.Recover(t.Context(), "restored")
 		require.NoError(t, err)
@@ -114,7 +114,7 @@ func TestADataLossIsOneChatMessage(t *testing.T) {
 		f.endpoint = chat
 		got := deliverAll[slackMessage](f)
 		require.Len(t, got, 1)
-		require.Regexp(t, "^30 scopes were blocked\n```\n(acme/environment:preview-\\d+\n){10}and 20 more\nCause of the first: .*restored.*\nNext: .*forgeyard blocked\n```\n<https://forgeyard.test/blocked\\|", got[0].Text)
+		require.Regexp(t, "^30 scopes were blocked\n```\n(acme/device:board-\\d+\n){10}and 20 more\nCause of the first: .*restored.*\nNext: .*forgeyard blocked\n```\n<https://forgeyard.test/blocked\\|", got[0].Text)
 	})
 }
 

@@ -174,10 +174,10 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 		if _, known := complete[of]; !known {
 			complete[of] = coordinator.AllReported(all, r, c.core.LongestLostLease())
 		}
-		reported := complete[of]
-		if r.Epoch == 0 { // the next transaction would close it again
-			reported = !c.cfg.Engine.DataLoss().Awaits(of.tenant)
+		if c.cfg.Engine.DataLoss().Awaits(of.tenant) { // the next transaction would close it again
+			continue
 		}
+		reported := complete[of] || r.Epoch == 0
 		if r.State == lease.Blocked && reported && !owed[r.Scope] {
 			settled = append(settled, r)
 		}

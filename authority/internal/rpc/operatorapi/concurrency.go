@@ -42,6 +42,7 @@ func (s *ConcurrencyService) GetStatus(ctx context.Context, _ *pb.GetStatusReque
 		AuthorityId: st.AuthorityID, Incarnation: st.Incarnation, Generation: uint32(st.Generation),
 		Store: st.Store, Software: st.Software, NodesConnected: int32(st.NodesConnected), SessionsAlive: int32(st.SessionsAlive),
 		LeasesLive: int32(st.LeasesLive), LeasesDraining: int32(st.LeasesDraining), ScopesBlocked: int32(st.ScopesBlocked),
+		IdleScopesClosed: st.Recovery.ClosesIdleScopes, RecoveryNeedsOperator: st.Recovery.NeedsOperator,
 		TimePause: st.Pause > 0, TimePauseRemaining: durationpb.New(st.Pause), Abilities: ability.List(),
 	}, nil
 }

@@ -80,10 +80,7 @@ func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesReq
 		})
 	}
 	if r.GetEndRecovery() {
-		if err := s.Coordinator.EndRecovery(ctx, p, decision); err != nil {
-			return nil, rpc.ToStatus(err)
-		}
-		return &pb.ReopenScopesResponse{}, nil
+		return s.endRecovery(ctx, p, decision)
 	}
 	answers, err := s.Coordinator.Reopen(ctx, p, decision)
 	if err != nil {
@@ -94,6 +91,27 @@ func (s *BlockedService) ReopenScopes(ctx context.Context, r *pb.ReopenScopesReq
 		out.Scopes = append(out.Scopes, &pb.ReopenedScope{Scope: a.Scope, Open: a.Open(), Answer: wire.ToAnswer(a.Answer, a.Replayed, now)})
 	}
 	return out, nil
+}
+
+func (s *BlockedService) endRecovery(ctx context.Context, p access.Person, decision operator.Reopening) (*pb.ReopenScopesResponse, error) {
+	end, err := s.Coordinator.PreviewRecoveryEnd(ctx, p)
+	if err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	if err := s.Coordinator.EndRecovery(ctx, p, decision); err != nil {
+		return nil, rpc.ToStatus(err)
+	}
+	return &pb.ReopenScopesResponse{RecoveryEnd: &pb.RecoveryEnd{
+		WasNeeded:   end.IsNeeded,
+		Opening:     toScopeNames(end.Opening),
+		Resetting:   toScopeNames(end.Resetting),
+		Staying:     toScopeNames(end.Staying),
+		SilentNodes: end.SilentNodes,
+	}}, nil
+}
+
+func toScopeNames(all []string) *pb.ScopeNames {
+	return &pb.ScopeNames{Names: all[:min(len(all), operator.MaxReopened)], Total: int32(len(all))}
 }
 
 // GetEvidence implements the service.

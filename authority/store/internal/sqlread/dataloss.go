@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"time"
 
+	"github.com/forgeyard/concurrency/authority/store"
+	"github.com/forgeyard/concurrency/shared/domain"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -28,6 +30,25 @@ func ScanDataLoss(r Row) (*lease.DataLoss, error) {
 	}
 	return d, nil
 }
+
+// SitesQuery selects what ScanSites reads.
+const SitesQuery = `SELECT domains, coalesce((SELECT body FROM site_state WHERE version = domains), '') FROM authority`
+
+// ScanSites reads the row of SitesQuery.
+func ScanSites(r Row) (domain.State, error) {
+	var version, body string
+	if err := r.Decode(&version, &body); err != nil {
+		return domain.State{}, err
+	}
+	return store.DecodeSites(version, body)
+}
+
+// BusyScopeIDsQuery selects the ids of the scopes that are not idle (store.DeferIdleScopes). Each part has
+// a partial index with the same condition, so idle scopes cost nothing.
+const BusyScopeIDsQuery = `SELECT scope_id FROM lease WHERE state <> 'ended'
+	UNION SELECT id FROM scope WHERE state <> 'open'
+	UNION SELECT id FROM scope WHERE queued > 0
+	UNION SELECT id FROM scope WHERE name LIKE '%/device:%'`
 
 // EncodeDataLoss returns the text of the column data_loss.
 func EncodeDataLoss(d lease.DataLoss) string {

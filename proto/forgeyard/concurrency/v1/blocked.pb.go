@@ -28,8 +28,8 @@ type ReopenScopesRequest struct {
 	Seen      string                 `protobuf:"bytes,3,opt,name=seen,proto3" json:"seen,omitempty"`                            // What the person has checked, for the audit log.
 	// After a failover or a restore: silent nodes whose reports are not waited for.
 	WithoutNodes []string `protobuf:"bytes,4,rep,name=without_nodes,json=withoutNodes,proto3" json:"without_nodes,omitempty"`
-	// After the loss of the store and its restore marker: the remaining scopes need no operator any
-	// more, and open as after any data loss. It needs an administrator of all tenants, and no scopes.
+	// After a restore or `recover`: the remaining scopes need no operator any more, and open as
+	// after a failover. It needs an administrator of all tenants, and no scopes.
 	EndRecovery   bool `protobuf:"varint,1000,opt,name=end_recovery,json=endRecovery,proto3" json:"end_recovery,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -164,7 +164,8 @@ func (x *CheckedScope) GetResolutions() []*Resolution {
 
 type ReopenScopesResponse struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
-	Scopes        []*ReopenedScope       `protobuf:"bytes,1,rep,name=scopes,proto3" json:"scopes,omitempty"` // In the order of the request.
+	Scopes        []*ReopenedScope       `protobuf:"bytes,1,rep,name=scopes,proto3" json:"scopes,omitempty"`                                 // In the order of the request.
+	RecoveryEnd   *RecoveryEnd           `protobuf:"bytes,1000,opt,name=recovery_end,json=recoveryEnd,proto3" json:"recovery_end,omitempty"` // Set in the response to end_recovery.
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -206,6 +207,143 @@ func (x *ReopenScopesResponse) GetScopes() []*ReopenedScope {
 	return nil
 }
 
+func (x *ReopenScopesResponse) GetRecoveryEnd() *RecoveryEnd {
+	if x != nil {
+		return x.RecoveryEnd
+	}
+	return nil
+}
+
+// RecoveryEnd says what the end of a recovery opens. Every idle scope opens with those in opening.
+type RecoveryEnd struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	WasNeeded     bool                   `protobuf:"varint,1,opt,name=was_needed,json=wasNeeded,proto3" json:"was_needed,omitempty"`      // False if no recovery has waited for an operator. The other fields are empty then.
+	Opening       *ScopeNames            `protobuf:"bytes,2,opt,name=opening,proto3" json:"opening,omitempty"`                            // The blocked scopes that open when the nodes have reported.
+	Resetting     *ScopeNames            `protobuf:"bytes,3,opt,name=resetting,proto3" json:"resetting,omitempty"`                        // The blocked scopes that open after their reset.
+	Staying       *ScopeNames            `protobuf:"bytes,4,opt,name=staying,proto3" json:"staying,omitempty"`                            // The scopes that a holder, an unclean end or a quarantine keeps closed.
+	SilentNodes   []string               `protobuf:"bytes,5,rep,name=silent_nodes,json=silentNodes,proto3" json:"silent_nodes,omitempty"` // The nodes whose reports are missing.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *RecoveryEnd) Reset() {
+	*x = RecoveryEnd{}
+	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *RecoveryEnd) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*RecoveryEnd) ProtoMessage() {}
+
+func (x *RecoveryEnd) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use RecoveryEnd.ProtoReflect.Descriptor instead.
+func (*RecoveryEnd) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_blocked_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *RecoveryEnd) GetWasNeeded() bool {
+	if x != nil {
+		return x.WasNeeded
+	}
+	return false
+}
+
+func (x *RecoveryEnd) GetOpening() *ScopeNames {
+	if x != nil {
+		return x.Opening
+	}
+	return nil
+}
+
+func (x *RecoveryEnd) GetResetting() *ScopeNames {
+	if x != nil {
+		return x.Resetting
+	}
+	return nil
+}
+
+func (x *RecoveryEnd) GetStaying() *ScopeNames {
+	if x != nil {
+		return x.Staying
+	}
+	return nil
+}
+
+func (x *RecoveryEnd) GetSilentNodes() []string {
+	if x != nil {
+		return x.SilentNodes
+	}
+	return nil
+}
+
+// ScopeNames is a group of scopes.
+type ScopeNames struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Names         []string               `protobuf:"bytes,1,rep,name=names,proto3" json:"names,omitempty"`  // The first 1000, sorted by name.
+	Total         int32                  `protobuf:"varint,2,opt,name=total,proto3" json:"total,omitempty"` // The number of all.
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScopeNames) Reset() {
+	*x = ScopeNames{}
+	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScopeNames) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScopeNames) ProtoMessage() {}
+
+func (x *ScopeNames) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScopeNames.ProtoReflect.Descriptor instead.
+func (*ScopeNames) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_blocked_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *ScopeNames) GetNames() []string {
+	if x != nil {
+		return x.Names
+	}
+	return nil
+}
+
+func (x *ScopeNames) GetTotal() int32 {
+	if x != nil {
+		return x.Total
+	}
+	return 0
+}
+
 // ReopenedScope is the answer for one scope.
 type ReopenedScope struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -218,7 +356,7 @@ type ReopenedScope struct {
 
 func (x *ReopenedScope) Reset() {
 	*x = ReopenedScope{}
-	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[5]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -230,7 +368,7 @@ func (x *ReopenedScope) String() string {
 func (*ReopenedScope) ProtoMessage() {}
 
 func (x *ReopenedScope) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[3]
+	mi := &file_forgeyard_concurrency_v1_blocked_proto_msgTypes[5]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -243,7 +381,7 @@ func (x *ReopenedScope) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReopenedScope.ProtoReflect.Descriptor instead.
 func (*ReopenedScope) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_blocked_proto_rawDescGZIP(), []int{3}
+	return file_forgeyard_concurrency_v1_blocked_proto_rawDescGZIP(), []int{5}
 }
 
 func (x *ReopenedScope) GetScope() string {
@@ -282,9 +420,21 @@ const file_forgeyard_concurrency_v1_blocked_proto_rawDesc = "" +
 	"\fCheckedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12F\n" +
-	"\vresolutions\x18\x03 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\"W\n" +
+	"\vresolutions\x18\x03 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\"\xa2\x01\n" +
 	"\x14ReopenScopesResponse\x12?\n" +
-	"\x06scopes\x18\x01 \x03(\v2'.forgeyard.concurrency.v1.ReopenedScopeR\x06scopes\"s\n" +
+	"\x06scopes\x18\x01 \x03(\v2'.forgeyard.concurrency.v1.ReopenedScopeR\x06scopes\x12I\n" +
+	"\frecovery_end\x18\xe8\a \x01(\v2%.forgeyard.concurrency.v1.RecoveryEndR\vrecoveryEnd\"\x93\x02\n" +
+	"\vRecoveryEnd\x12\x1d\n" +
+	"\n" +
+	"was_needed\x18\x01 \x01(\bR\twasNeeded\x12>\n" +
+	"\aopening\x18\x02 \x01(\v2$.forgeyard.concurrency.v1.ScopeNamesR\aopening\x12B\n" +
+	"\tresetting\x18\x03 \x01(\v2$.forgeyard.concurrency.v1.ScopeNamesR\tresetting\x12>\n" +
+	"\astaying\x18\x04 \x01(\v2$.forgeyard.concurrency.v1.ScopeNamesR\astaying\x12!\n" +
+	"\fsilent_nodes\x18\x05 \x03(\tR\vsilentNodes\"8\n" +
+	"\n" +
+	"ScopeNames\x12\x14\n" +
+	"\x05names\x18\x01 \x03(\tR\x05names\x12\x14\n" +
+	"\x05total\x18\x02 \x01(\x05R\x05total\"s\n" +
 	"\rReopenedScope\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04open\x18\x02 \x01(\bR\x04open\x128\n" +
@@ -304,27 +454,33 @@ func file_forgeyard_concurrency_v1_blocked_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_blocked_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_blocked_proto_msgTypes = make([]protoimpl.MessageInfo, 4)
+var file_forgeyard_concurrency_v1_blocked_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_forgeyard_concurrency_v1_blocked_proto_goTypes = []any{
 	(*ReopenScopesRequest)(nil),  // 0: forgeyard.concurrency.v1.ReopenScopesRequest
 	(*CheckedScope)(nil),         // 1: forgeyard.concurrency.v1.CheckedScope
 	(*ReopenScopesResponse)(nil), // 2: forgeyard.concurrency.v1.ReopenScopesResponse
-	(*ReopenedScope)(nil),        // 3: forgeyard.concurrency.v1.ReopenedScope
-	(*Resolution)(nil),           // 4: forgeyard.concurrency.v1.Resolution
-	(*Answer)(nil),               // 5: forgeyard.concurrency.v1.Answer
+	(*RecoveryEnd)(nil),          // 3: forgeyard.concurrency.v1.RecoveryEnd
+	(*ScopeNames)(nil),           // 4: forgeyard.concurrency.v1.ScopeNames
+	(*ReopenedScope)(nil),        // 5: forgeyard.concurrency.v1.ReopenedScope
+	(*Resolution)(nil),           // 6: forgeyard.concurrency.v1.Resolution
+	(*Answer)(nil),               // 7: forgeyard.concurrency.v1.Answer
 }
 var file_forgeyard_concurrency_v1_blocked_proto_depIdxs = []int32{
 	1, // 0: forgeyard.concurrency.v1.ReopenScopesRequest.scopes:type_name -> forgeyard.concurrency.v1.CheckedScope
-	4, // 1: forgeyard.concurrency.v1.CheckedScope.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	3, // 2: forgeyard.concurrency.v1.ReopenScopesResponse.scopes:type_name -> forgeyard.concurrency.v1.ReopenedScope
-	5, // 3: forgeyard.concurrency.v1.ReopenedScope.answer:type_name -> forgeyard.concurrency.v1.Answer
-	0, // 4: forgeyard.concurrency.v1.BlockedService.ReopenScopes:input_type -> forgeyard.concurrency.v1.ReopenScopesRequest
-	2, // 5: forgeyard.concurrency.v1.BlockedService.ReopenScopes:output_type -> forgeyard.concurrency.v1.ReopenScopesResponse
-	5, // [5:6] is the sub-list for method output_type
-	4, // [4:5] is the sub-list for method input_type
-	4, // [4:4] is the sub-list for extension type_name
-	4, // [4:4] is the sub-list for extension extendee
-	0, // [0:4] is the sub-list for field type_name
+	6, // 1: forgeyard.concurrency.v1.CheckedScope.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	5, // 2: forgeyard.concurrency.v1.ReopenScopesResponse.scopes:type_name -> forgeyard.concurrency.v1.ReopenedScope
+	3, // 3: forgeyard.concurrency.v1.ReopenScopesResponse.recovery_end:type_name -> forgeyard.concurrency.v1.RecoveryEnd
+	4, // 4: forgeyard.concurrency.v1.RecoveryEnd.opening:type_name -> forgeyard.concurrency.v1.ScopeNames
+	4, // 5: forgeyard.concurrency.v1.RecoveryEnd.resetting:type_name -> forgeyard.concurrency.v1.ScopeNames
+	4, // 6: forgeyard.concurrency.v1.RecoveryEnd.staying:type_name -> forgeyard.concurrency.v1.ScopeNames
+	7, // 7: forgeyard.concurrency.v1.ReopenedScope.answer:type_name -> forgeyard.concurrency.v1.Answer
+	0, // 8: forgeyard.concurrency.v1.BlockedService.ReopenScopes:input_type -> forgeyard.concurrency.v1.ReopenScopesRequest
+	2, // 9: forgeyard.concurrency.v1.BlockedService.ReopenScopes:output_type -> forgeyard.concurrency.v1.ReopenScopesResponse
+	9, // [9:10] is the sub-list for method output_type
+	8, // [8:9] is the sub-list for method input_type
+	8, // [8:8] is the sub-list for extension type_name
+	8, // [8:8] is the sub-list for extension extendee
+	0, // [0:8] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_blocked_proto_init() }
@@ -339,7 +495,7 @@ func file_forgeyard_concurrency_v1_blocked_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_blocked_proto_rawDesc), len(file_forgeyard_concurrency_v1_blocked_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   4,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

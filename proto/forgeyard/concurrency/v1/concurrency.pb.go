@@ -75,8 +75,12 @@ type GetStatusResponse struct {
 	TimePauseRemaining *durationpb.Duration `protobuf:"bytes,11,opt,name=time_pause_remaining,json=timePauseRemaining,proto3" json:"time_pause_remaining,omitempty"`
 	Software           string               `protobuf:"bytes,12,opt,name=software,proto3" json:"software,omitempty"`   // The program and its build.
 	Abilities          []string             `protobuf:"bytes,13,rep,name=abilities,proto3" json:"abilities,omitempty"` // What this version can do beyond the first release.
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// True while a data loss keeps idle and new scopes closed too, unless their policy is free.
+	// scopes_blocked counts such a scope only after its first use.
+	IdleScopesClosed      bool `protobuf:"varint,1000,opt,name=idle_scopes_closed,json=idleScopesClosed,proto3" json:"idle_scopes_closed,omitempty"`
+	RecoveryNeedsOperator bool `protobuf:"varint,1001,opt,name=recovery_needs_operator,json=recoveryNeedsOperator,proto3" json:"recovery_needs_operator,omitempty"` // True after a restore or `recover`, until an operator ends the recovery.
+	unknownFields         protoimpl.UnknownFields
+	sizeCache             protoimpl.SizeCache
 }
 
 func (x *GetStatusResponse) Reset() {
@@ -198,6 +202,20 @@ func (x *GetStatusResponse) GetAbilities() []string {
 		return x.Abilities
 	}
 	return nil
+}
+
+func (x *GetStatusResponse) GetIdleScopesClosed() bool {
+	if x != nil {
+		return x.IdleScopesClosed
+	}
+	return false
+}
+
+func (x *GetStatusResponse) GetRecoveryNeedsOperator() bool {
+	if x != nil {
+		return x.RecoveryNeedsOperator
+	}
+	return false
 }
 
 type ListLeasesRequest struct {
@@ -4468,7 +4486,7 @@ var File_forgeyard_concurrency_v1_concurrency_proto protoreflect.FileDescriptor
 const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\n" +
 	"*forgeyard/concurrency/v1/concurrency.proto\x12\x18forgeyard.concurrency.v1\x1a%forgeyard/concurrency/v1/health.proto\x1a*forgeyard/concurrency/v1/idempotency.proto\x1a$forgeyard/concurrency/v1/lease.proto\x1a#forgeyard/concurrency/v1/node.proto\x1a*forgeyard/concurrency/v1/reservation.proto\x1a\x1egoogle/protobuf/duration.proto\x1a\x1fgoogle/protobuf/timestamp.proto\"\x12\n" +
-	"\x10GetStatusRequest\"\xf5\x03\n" +
+	"\x10GetStatusRequest\"\xdd\x04\n" +
 	"\x11GetStatusResponse\x12!\n" +
 	"\fauthority_id\x18\x01 \x01(\tR\vauthorityId\x12 \n" +
 	"\vincarnation\x18\x02 \x01(\tR\vincarnation\x12\x1e\n" +
@@ -4487,7 +4505,9 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	" \x01(\bR\ttimePause\x12K\n" +
 	"\x14time_pause_remaining\x18\v \x01(\v2\x19.google.protobuf.DurationR\x12timePauseRemaining\x12\x1a\n" +
 	"\bsoftware\x18\f \x01(\tR\bsoftware\x12\x1c\n" +
-	"\tabilities\x18\r \x03(\tR\tabilities\"\xdc\x01\n" +
+	"\tabilities\x18\r \x03(\tR\tabilities\x12-\n" +
+	"\x12idle_scopes_closed\x18\xe8\a \x01(\bR\x10idleScopesClosed\x127\n" +
+	"\x17recovery_needs_operator\x18\xe9\a \x01(\bR\x15recoveryNeedsOperator\"\xdc\x01\n" +
 	"\x11ListLeasesRequest\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x12\n" +
 	"\x04node\x18\x02 \x01(\tR\x04node\x12\x14\n" +

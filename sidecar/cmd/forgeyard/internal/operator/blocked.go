@@ -2,7 +2,6 @@ package operator
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,7 +27,8 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cmdline.NoArgs,
 		Long: "List the scopes that stay closed until an operator reopens them, the most urgent first.\n" +
 			"CALLS are requests with an unknown outcome. The commands that reopen the scopes follow on\n" +
-			"standard error.",
+			"standard error.\n\n" +
+			"After a data loss, the scopes that nobody has used since are listed only with --scope.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, c.ListBlocked)
@@ -41,14 +41,9 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 					if n := len(list.GetScopes()) - len(urgent); n > 0 {
 						a.Say("not listed, because their reset hooks need no operator: %d. See `forgeyard devices`", n)
 					}
-					if left := reportsDueIn(cmd.Context(), c, formatWithoutFlag(urgent...) != ""); left > 0 {
-						a.Say("the nodes report their unfinished requests in %s, and scopes without any then reopen automatically. List them again after that", left)
-						return nil
-					}
-					printUnknownCallAdvice(a, urgent)
-					if int(list.GetTotal()) <= len(list.GetScopes()) { // the pattern would also match scopes that were not printed
-						printReopenCleanAdvice(a, cmp.Or(r.GetScope(), "*"), urgent)
-					}
+					status, _ := c.GetStatus(cmd.Context(), &pb.GetStatusRequest{}) // without it, only some advice is missing
+					isComplete := int(list.GetTotal()) <= len(list.GetScopes())
+					printBlockedAdvice(a, r.GetScope(), urgent, isComplete, status)
 				}
 				return err
 			})
@@ -59,17 +54,26 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-// reportsDueIn returns what is left of the pause after a data loss, if a scope waits for reports. Every node
-// counts as silent until then, also a connected one. It returns 0 if the status cannot be read.
-func reportsDueIn(ctx context.Context, c pb.ConcurrencyServiceClient, hasSilentNodes bool) time.Duration {
-	if !hasSilentNodes {
-		return 0
+// printBlockedAdvice prints the next steps. filter is the value of --scope, and isComplete says that the
+// last page was read. status may be nil.
+func printBlockedAdvice(a *cli.App, filter string, scopes []*pb.ClosedState, isComplete bool, status *pb.GetStatusResponse) {
+	if filter == "" && status.GetIdleScopesClosed() {
+		a.Say("%s", describeRecovery(status))
+		a.Say("`forgeyard reopen` with a pattern also opens the idle scopes that match. List them first: forgeyard blocked --scope '*'")
 	}
-	status, err := c.GetStatus(ctx, &pb.GetStatusRequest{})
-	if err != nil {
-		return 0
+	if status.GetRecoveryNeedsOperator() {
+		a.Say("when you have checked all scopes: %s", lease.EndRecoveryCommand)
 	}
-	return status.GetTimePauseRemaining().AsDuration().Round(time.Second)
+	left := pauseLeft(status)
+	if left > 0 && formatWithoutFlag(scopes...) != "" {
+		then := show.Yes(status.GetRecoveryNeedsOperator(), "", ", and scopes without any then reopen automatically")
+		a.Say("the nodes report their unfinished requests in %s%s. List them again after that", left, then)
+		return
+	}
+	printUnknownCallAdvice(a, scopes)
+	if isComplete { // the pattern would also match scopes that were not printed
+		printReopenCleanAdvice(a, cmp.Or(filter, "*"), scopes)
+	}
 }
 
 func compareByUrgency(a, b *pb.ClosedState) int {
@@ -209,7 +213,7 @@ func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duratio
 		}
 	}
 	if reportsDue > 0 {
-		g.Line("\nThe nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", reportsDue)
+		g.Line("\nThe nodes report their unfinished requests in %s. Run this command again after that.", reportsDue)
 		return
 	}
 	var calls []*pb.Effect

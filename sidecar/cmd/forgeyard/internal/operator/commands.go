@@ -92,6 +92,9 @@ func newStatusCommand(a *cli.App) *cobra.Command {
 					g.Row("leases live", r.GetLeasesLive())
 					g.Row("leases draining", r.GetLeasesDraining())
 					g.Row("scopes closed", r.GetScopesBlocked())
+					if text := describeRecovery(r); text != "" {
+						g.Row("recovery", text)
+					}
 					g.Row("expiry pause", show.Yes(r.GetTimePause(), "yes, for "+show.Span(r.GetTimePauseRemaining()), "no"))
 				})
 			})

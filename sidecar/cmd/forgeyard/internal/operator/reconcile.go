@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"context"
 	"fmt"
 	"strings"
 	"time"
@@ -32,6 +33,24 @@ func newEvidenceCommand(a *cli.App) *cobra.Command {
 				})
 			})
 		}}
+}
+
+// reportsDueIn returns what is left of the pause after a data loss, if a scope waits for reports. It returns
+// 0 if the status cannot be read.
+func reportsDueIn(ctx context.Context, c pb.ConcurrencyServiceClient, hasSilentNodes bool) time.Duration {
+	if !hasSilentNodes {
+		return 0
+	}
+	status, err := c.GetStatus(ctx, &pb.GetStatusRequest{})
+	if err != nil {
+		return 0
+	}
+	return pauseLeft(status)
+}
+
+// pauseLeft returns for how long every node still counts as silent after a data loss, also a connected one.
+func pauseLeft(status *pb.GetStatusResponse) time.Duration {
+	return status.GetTimePauseRemaining().AsDuration().Round(time.Second)
 }
 
 func newReconcileCommand(a *cli.App) *cobra.Command {

@@ -51,7 +51,9 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"several holders. `forgeyard blocked` prints that command. Add --epoch if the scope may have been\n" +
 			"reopened and blocked again since your check.\n\n" +
 			"A pattern matches only scopes that had no request in flight. Each scope succeeds or fails\n" +
-			"separately. The exit code is 118 if one of them stays closed.",
+			"separately. The exit code is 118 if one of them stays closed.\n\n" +
+			"After a restore of the authority, every scope whose policy is not free is blocked. Reopen those\n" +
+			"that you need first. When you have checked the others, give --end-recovery and no scope.",
 		Example: "  forgeyard reopen acme/environment:prod --outcome failed --seen 'no deployment 42 at the provider'\n" +
 			"  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -76,24 +78,12 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
 	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`, with * as a wildcard")
-	cmd.Flags().BoolVar(&r.endsRecovery, "end-recovery", false, "after the loss of the store and its restore marker, let all other scopes open without an operator")
+	cmd.Flags().BoolVar(&r.endsRecovery, "end-recovery", false, "after a restore or recover, let all other scopes open without an operator, and list them")
 	_ = cmd.MarkFlagRequired("seen")
 	for _, other := range []string{"effect", "outcome", "epoch", "closed-before", "without"} {
 		cmd.MarkFlagsMutuallyExclusive("end-recovery", other)
 	}
 	return cmd
-}
-
-func endRecovery(ctx context.Context, a *cli.App, seen string) error {
-	return a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-		got, err := pb.NewBlockedServiceClient(conn).ReopenScopes(ctx, &pb.ReopenScopesRequest{CommandId: ulid.Make().String(), Seen: seen, EndRecovery: true})
-		if err != nil {
-			return err
-		}
-		return a.Print(got, func(g *show.Grid) {
-			g.Line("the recovery has ended: scopes open when their nodes have reported, or after their reset. `forgeyard blocked` lists the others")
-		})
-	})
 }
 
 func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, args []string) error {
