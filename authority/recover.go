@@ -40,12 +40,12 @@ type Recovery struct {
 	NeedsOperator bool // no closed scope opens by itself; false only on a store without store.DataLosses
 }
 
-// Recover handles a data loss that an operator declares
-// (DESIGN 5.8): the generation rises, every lease drains, and each scope whose policy is not
-// free stays closed until an operator opens it or ends the recovery. Replicas that run notice it and pause. On the embedded store no
-// authority may run. An empty store takes over the authority that the restore marker
-// names. Without a current marker it is refused with ErrDecisionsLost. The store of another
-// authority is refused too.
+// Recover handles a data loss that an operator declares (DESIGN 5.8). The generation rises, and every lease
+// drains. Each scope whose policy is not free stays closed until an operator opens it or ends the recovery.
+// Replicas that run notice it and pause. On the embedded store no authority may run.
+//
+// An empty store takes over the authority that the restore marker names. Without a current marker it is
+// refused with ErrDecisionsLost. The store of another authority is refused too.
 func Recover(ctx context.Context, cfg Config, reason string, log *zap.Logger) (Recovery, error) {
 	s, isEmpty, err := openStoreToRecover(ctx, cfg)
 	if err != nil {

@@ -171,11 +171,11 @@ func (c *Maintenance) reopenSettled(ctx context.Context, closed []lease.Record, 
 	complete := map[tenantDataLoss]bool{}
 	for _, r := range closed {
 		of := dataLossOf(r)
-		if _, known := complete[of]; !known {
-			complete[of] = coordinator.AllReported(all, r, c.core.LongestLostLease())
-		}
 		if c.cfg.Engine.DataLoss().Awaits(of.tenant) { // the next transaction would close it again
 			continue
+		}
+		if _, known := complete[of]; !known {
+			complete[of] = coordinator.AllReported(all, r, c.core.LongestLostLease())
 		}
 		reported := complete[of] || r.Epoch == 0
 		if r.State == lease.Blocked && reported && !owed[r.Scope] {
