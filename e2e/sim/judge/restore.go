@@ -27,11 +27,19 @@ func (j *Judge) Wiped(node string, files Places) {
 	}
 }
 
-// Restored notes that the database has these leases and sessions now, and no others.
-//
-// Nobody can wait for a node that only the lost part of the history knew. I6 is not promised for the grants
-// to such a node that a failover has lost. After a restore it is, until an operator ends the recovery.
-func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session, isFailover bool) {
+// Restored notes that the database has these leases and sessions now, and no others. Nobody can wait for a
+// node that only the lost part of the history knew, so I6 needs an operator until NoteRecoveryEnd.
+func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
+	j.noteDataLoss(leases, sessions, false)
+}
+
+// NoteLossyFailover is Restored for a failover. I6 is not promised for the grants that it has lost together
+// with their node.
+func (j *Judge) NoteLossyFailover(leases []lease.Lease, sessions []lease.Session) {
+	j.noteDataLoss(leases, sessions, true)
+}
+
+func (j *Judge) noteDataLoss(leases []lease.Lease, sessions []lease.Session, isFailover bool) {
 	j.reservations = nil // the database may have lost them
 	for _, of := range j.scopes {
 		of.held = nil

@@ -83,7 +83,12 @@ func (s *Site) judgeDataLoss(copiedAt time.Duration, how memory.Method) {
 	db, ctx := &s.database, context.Background()
 	s.Judge.SuspendLost(copiedAt)
 	leases := must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true}))
-	s.Judge.Restored(leases, must(db.reader.Sessions(ctx)), how == memory.Failover)
+	sessions := must(db.reader.Sessions(ctx))
+	if how == memory.Failover {
+		s.Judge.NoteLossyFailover(leases, sessions)
+	} else {
+		s.Judge.Restored(leases, sessions)
+	}
 }
 
 // judgePromotion tells the judge how a failover has ended. Call it after each registration of a replica.
