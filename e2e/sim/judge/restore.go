@@ -27,10 +27,19 @@ func (j *Judge) Wiped(node string, files Places) {
 	}
 }
 
-// Restored notes that the database has these leases and sessions now, and no others.
-//
-// I6 is not promised for a node that only the lost part of the history knew. Nobody can wait for it.
+// Restored notes that the database has these leases and sessions now, and no others. Nobody can wait for a
+// node that only the lost part of the history knew, so I6 needs an operator until NoteRecoveryEnd.
 func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
+	j.noteDataLoss(leases, sessions, false)
+}
+
+// NoteLossyFailover is Restored for a failover. I6 is not promised for the grants that it has lost together
+// with their node.
+func (j *Judge) NoteLossyFailover(leases []lease.Lease, sessions []lease.Session) {
+	j.noteDataLoss(leases, sessions, true)
+}
+
+func (j *Judge) noteDataLoss(leases []lease.Lease, sessions []lease.Session, isFailover bool) {
 	j.reservations = nil // the database may have lost them
 	for _, of := range j.scopes {
 		of.held = nil
@@ -40,11 +49,22 @@ func (j *Judge) Restored(leases []lease.Lease, sessions []lease.Session) {
 			if stored >= 0 && leases[stored].State != lease.Ended {
 				of.held = append(of.held, g)
 			}
-			if stored < 0 {
-				g.lost |= database
-				g.excused = g.excused || !knowsNode
+			if stored >= 0 {
+				continue
 			}
+			isLostByFailover := isFailover && g.lost&database == 0
+			g.lost |= database
+			g.isOfUnknownNode = g.isOfUnknownNode || !knowsNode
+			g.excused = g.excused || (isLostByFailover && !knowsNode)
 		}
+	}
+}
+
+// NoteRecoveryEnd notes that an operator ends a recovery, and so answers for the nodes that the database
+// does not know. The authority must still wait for the others.
+func (j *Judge) NoteRecoveryEnd() {
+	for _, g := range j.grants {
+		g.excused = g.excused || g.isOfUnknownNode
 	}
 }
 

@@ -72,17 +72,23 @@ func (s *Site) restoreSnapshot(copied memory.Snapshot, how memory.Method, copied
 	if how == memory.Failover && s.old < len(s.replicas) {
 		db.promotion = &promotion{copiedAt: copiedAt, lostAt: records.CutAt}
 	} else {
-		s.judgeDataLoss(copiedAt)
+		s.judgeDataLoss(copiedAt, how)
 	}
 	s.dropStaleDomainMarkers()
 	s.setStoredDomains(records.State)
 	s.loseUnanswered()
 }
 
-func (s *Site) judgeDataLoss(copiedAt time.Duration) {
+func (s *Site) judgeDataLoss(copiedAt time.Duration, how memory.Method) {
 	db, ctx := &s.database, context.Background()
 	s.Judge.SuspendLost(copiedAt)
-	s.Judge.Restored(must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true})), must(db.reader.Sessions(ctx)))
+	leases := must(db.reader.Leases(ctx, store.LeaseFilter{Ended: true}))
+	sessions := must(db.reader.Sessions(ctx))
+	if how == memory.Failover {
+		s.Judge.NoteLossyFailover(leases, sessions)
+	} else {
+		s.Judge.Restored(leases, sessions)
+	}
 }
 
 // judgePromotion tells the judge how a failover has ended. Call it after each registration of a replica.
@@ -95,7 +101,7 @@ func (s *Site) judgePromotion() {
 	db.promotion = nil
 	if !must(db.reader.ReadSites(ctx)).CutAt.Equal(p.lostAt) {
 		s.notes.Count(story.FailoverLostData)
-		s.judgeDataLoss(p.copiedAt)
+		s.judgeDataLoss(p.copiedAt, memory.Failover)
 		return
 	}
 	s.notes.Count(story.FailoverRecovered)
