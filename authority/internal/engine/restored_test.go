@@ -71,10 +71,10 @@ func TestFC98_ADataLossReachesEveryPageOfScopes(t *testing.T) {
 	conn, err := pgx.Connect(t.Context(), url)
 	require.NoError(t, err)
 	defer conn.Close(context.Background())
-	_, err = conn.CopyFrom(t.Context(), pgx.Identifier{"scope"}, []string{"id", "name", "epoch", "state", "reason"}, pgx.CopyFromSlice(old, func(i int) ([]any, error) {
+	_, err = conn.CopyFrom(t.Context(), pgx.Identifier{"scope"}, []string{"id", "name", "epoch", "state", "reason", "queued"}, pgx.CopyFromSlice(old, func(i int) ([]any, error) {
 		sc := environmentScope(t, fmt.Sprint("old-", i))
 		id := sc.ID()
-		return []any{id[:], sc.String(), 1, "open", ""}, nil
+		return []any{id[:], sc.String(), 1, "open", "", 1}, nil // an idle scope would be left to its first use
 	}))
 	require.NoError(t, err)
 
