@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -152,7 +153,8 @@ func TestConfineReachesProvidersUnderTheirRealNames(t *testing.T) {
 				"GET example.com:8443 token: false", "GET eu.mirror.test:8080 token: false", "own server",
 				"refused", "refused", "refused", "refused",
 			}, strings.Split(strings.TrimSpace(out), "\n"), log)
-			require.ElementsMatch(t, []string{"plans", "first", "second", "db", "ipv6", "tls"}, m.listSucceededProviders())
+			forBothScopes := slices.Repeat([]string{"plans", "first", "second", "ipv6", "tls"}, 2)
+			require.ElementsMatch(t, append(forBothScopes, "db"), m.listSucceededProviders())
 
 			reasons := []string{
 				`would skip the limit to the path "/v1". Set ` + "`intercept: true`",
