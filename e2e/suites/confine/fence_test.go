@@ -290,6 +290,7 @@ func TestOneFence_FrozenNode(t *testing.T) {
 			jobs[h.name+way.name] = f.startJob(f.t, h, way, `trap "" TERM; write /hang first; `+writesOnSignal)
 		}
 	}
+	t.Cleanup(func() { f.signalJobs(syscall.SIGCONT) }) // after a failure, so that they can end
 	for range 3 { // a run continues the stopped processes below it, until it is stopped itself
 		f.signalJobs(syscall.SIGSTOP)
 	}
