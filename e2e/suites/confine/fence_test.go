@@ -291,7 +291,7 @@ func TestOneFence_FrozenNode(t *testing.T) {
 		}
 	}
 	t.Cleanup(func() { f.signalJobs(syscall.SIGCONT) }) // after a failure, so that they can end
-	for range 3 { // a run continues the stopped processes below it, until it is stopped itself
+	for range 3 {                                       // a run continues the stopped processes below it, until it is stopped itself
 		f.signalJobs(syscall.SIGSTOP)
 	}
 	require.NoError(t, f.sidecar.Pause())
