@@ -205,7 +205,8 @@ func TestSocketCall_ToAnEngineThatIsNoProviderIsExplainedOnce(t *testing.T) {
 func TestCredentials_ConnectWithTheRightsOfAnotherUser(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
-		t.Skip("needs root")
+		require.Empty(t, os.Getenv("CI"), "this test needs root")
+		t.Skip("needs root to connect as another user")
 	}
 	const allowedGroup = 70100
 	dir := newShortFolder(t)
