@@ -64,7 +64,7 @@ func (c *Client) Inspect(ctx context.Context, p Process) (State, error) {
 			StartedAt string
 		}
 	}
-	isFound, err := c.call(ctx, http.MethodGet, "/containers/"+url.PathEscape(p.ID)+"/json", &container)
+	isFound, err := c.sendRequest(ctx, http.MethodGet, "/containers/"+url.PathEscape(p.ID)+"/json", &container)
 	if err != nil {
 		return State{}, err
 	}
@@ -80,7 +80,7 @@ func (c *Client) inspectExec(ctx context.Context, id string) (State, error) {
 		Pid         int
 		ContainerID string
 	}
-	isFound, err := c.call(ctx, http.MethodGet, "/exec/"+url.PathEscape(id)+"/json", &exec)
+	isFound, err := c.sendRequest(ctx, http.MethodGet, "/exec/"+url.PathEscape(id)+"/json", &exec)
 	if err != nil {
 		return State{}, err
 	}
@@ -91,7 +91,7 @@ func (c *Client) inspectExec(ctx context.Context, id string) (State, error) {
 // has no such call for an exec.
 func (c *Client) Kill(ctx context.Context, id string) error {
 	// The engine responds after the exit, or with 409 if the container does not run.
-	_, killErr := c.call(ctx, http.MethodPost, "/containers/"+url.PathEscape(id)+"/kill", nil)
+	_, killErr := c.sendRequest(ctx, http.MethodPost, "/containers/"+url.PathEscape(id)+"/kill", nil)
 	state, err := c.Inspect(ctx, Process{ID: id})
 	switch {
 	case err == nil && !state.IsRunning:
@@ -104,8 +104,8 @@ func (c *Client) Kill(ctx context.Context, id string) error {
 	return ErrStillRunning
 }
 
-// call decodes the response into result, unless that is nil. A path without a version suits every engine.
-func (c *Client) call(ctx context.Context, method, path string, result any) (isFound bool, _ error) {
+// sendRequest decodes the response into result, unless that is nil. A path without a version suits every engine.
+func (c *Client) sendRequest(ctx context.Context, method, path string, result any) (isFound bool, _ error) {
 	request, err := http.NewRequestWithContext(ctx, method, "http://engine"+path, nil)
 	if err != nil {
 		return false, err

@@ -75,7 +75,7 @@ type foreground struct {
 	before  dockerapi.State // when the job attached
 	life    *egress.RunningEffect
 
-	// Only follow uses these.
+	// Only followProcess uses these.
 	wasRunning bool
 	isDetached bool // link has ended
 	isLeft     bool // the container may still run after its effect has ended
@@ -84,18 +84,18 @@ type foreground struct {
 // followIfForeground returns when the intent is durable. It leaves a process alone that runs already.
 func (c *connection) followIfForeground(process dockerapi.Process) error {
 	p := &foreground{link: c, engine: c.dest.newEngineClient(), process: process}
-	isForeground, err := p.begin()
+	isForeground, err := p.beginEffect()
 	if !isForeground {
 		p.engine.Close()
 		return err
 	}
 	c.isAttached.Store(true)
 	p.tellRun(jobnet.ContainerBegins)
-	c.followers.Go(p.follow)
+	c.followers.Go(p.followProcess)
 	return nil
 }
 
-func (p *foreground) begin() (isForeground bool, err error) {
+func (p *foreground) beginEffect() (isForeground bool, err error) {
 	c := p.link
 	p.before, err = p.engine.Inspect(c.ctx, p.process)
 	if err != nil || p.before.IsGone || p.before.IsRunning {
@@ -143,8 +143,8 @@ func (p *foreground) tellRun(step jobnet.ConnectStep) {
 	}
 }
 
-// follow returns when the effect has its outcome. A release waits for that.
-func (p *foreground) follow() {
+// followProcess returns when the effect has its outcome. A release waits for that.
+func (p *foreground) followProcess() {
 	defer p.life.Done()
 	defer p.engine.Close()
 	state, reason := p.awaitOutcome()
@@ -183,14 +183,14 @@ func (p *foreground) awaitOutcome() (effect.State, string) {
 	for {
 		p.awaitNextCheck(allowed)
 		isOverdue := allowed.Err() != nil
-		now, err := p.inspect(calls, isOverdue || p.isDetached)
+		now, err := p.inspectProcess(calls, isOverdue || p.isDetached)
 		switch {
 		case err == nil && p.hasEnded(now):
 			return effect.Succeeded, ""
 		case err == nil && !now.IsRunning && (isOverdue || p.isDetached):
 			return effect.Failed, "it was not started"
 		case isOverdue:
-			return p.kill(calls, err)
+			return p.killProcess(calls, err)
 		}
 	}
 }
@@ -211,8 +211,8 @@ func (p *foreground) awaitNextCheck(allowed context.Context) {
 	}
 }
 
-// inspect can wait for a start that is on its way.
-func (p *foreground) inspect(ctx context.Context, waitsForStart bool) (dockerapi.State, error) {
+// inspectProcess can wait for a start that is on its way.
+func (p *foreground) inspectProcess(ctx context.Context, waitsForStart bool) (dockerapi.State, error) {
 	now, err := p.engine.Inspect(ctx, p.process)
 	isUnstarted := err == nil && !now.IsRunning && !p.hasEnded(now)
 	if isUnstarted && waitsForStart {
@@ -228,8 +228,8 @@ func (p *foreground) hasEnded(now dockerapi.State) bool {
 	return now.IsGone || wasStarted && !now.IsRunning
 }
 
-// kill takes the error of the last inspection, which is nil if the process runs.
-func (p *foreground) kill(ctx context.Context, inspectErr error) (effect.State, string) {
+// killProcess takes the error of the last inspection, which is nil if the process runs.
+func (p *foreground) killProcess(ctx context.Context, inspectErr error) (effect.State, string) {
 	switch {
 	case p.process.IsExec && inspectErr != nil:
 		return effect.Unknown, "its command may still run, because the engine does not tell: " + egress.Cause(inspectErr)

@@ -144,7 +144,7 @@ func (s *socketSource) setSupervisor(ctx context.Context, file *os.File) error {
 }
 
 func (s *socketSource) newSocket(family int) (*os.File, error) {
-	errno, socket, err := s.ask(string(rune(family)))
+	errno, socket, err := s.sendRequest(string(rune(family)))
 	if err == nil && socket == nil {
 		return nil, fmt.Errorf("make a socket: %w", cmp.Or(errno, unix.EMFILE))
 	}
@@ -153,14 +153,14 @@ func (s *socketSource) newSocket(family int) (*os.File, error) {
 
 // coverFile is that of mounter for a job that has started.
 func (s *socketSource) coverFile(path, source string) error {
-	errno, _, err := s.ask(runsupervisor.FormatMountRequest(source, path))
+	errno, _, err := s.sendRequest(runsupervisor.FormatMountRequest(source, path))
 	if err == nil && errno != 0 {
 		return errno
 	}
 	return err
 }
 
-func (s *socketSource) ask(request string) (unix.Errno, *os.File, error) {
+func (s *socketSource) sendRequest(request string) (unix.Errno, *os.File, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.supervisor.UnixConn == nil {
