@@ -177,11 +177,14 @@ func (n *jobs) onHoldEnding(h *hold) {
 		if h.mayStillBeUsed() {
 			n.addLostLease(member, h)
 		} else {
-			n.removeLostLeases(member, func(lost EndedTerm) bool { return lost.Key == h.term.Key.Secret() })
+			n.removeLostLeases(member, h.hasEndedAs)
 		}
 		n.publishLeases(member)
 	}
 }
+
+// hasEndedAs reports whether lost is the term of h.
+func (h *hold) hasEndedAs(lost EndedTerm) bool { return lost.Key == h.term.Key.Secret() }
 
 // mayStillBeUsed reports whether a part of the job may go on as if it had a hold that has ended.
 func (h *hold) mayStillBeUsed() bool {
@@ -216,7 +219,7 @@ func (n *jobs) onReleasedByCaller(h *hold) {
 }
 
 func (n *jobs) addLostLease(r *request, h *hold) {
-	if !slices.ContainsFunc(r.lostLeases, func(lost EndedTerm) bool { return lost.Key == h.term.Key.Secret() }) {
+	if !slices.ContainsFunc(r.lostLeases, h.hasEndedAs) {
 		r.lostLeases = append(r.lostLeases, toEndedTerm(h.term))
 		n.storeRequest(r)
 	}

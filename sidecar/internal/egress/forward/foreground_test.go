@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
@@ -36,13 +35,6 @@ func setupEngine(t *testing.T) *engineBench {
 	t.Cleanup(func() { engine.Exit(containerID) })
 	p := forward.Provider{Name: "console", URL: "unix://" + engine.Path}
 	return &engineBench{setupWith(t, p, nil), engine, p}
-}
-
-// restartWithTimeouts is for a test that waits for a timer of the forwarder.
-func (b *engineBench) restartWithTimeouts() {
-	b.stop()
-	b.clock = clock.System()
-	b.start(b.provider)
 }
 
 func (b *engineBench) lendEngineSocket(r run) {
@@ -120,7 +112,7 @@ func (b *bench) awaitContainerOutcome() {
 func TestForeground_GoesOnWithoutItsClientWhileTheLeaseLasts(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
-	b.restartWithTimeouts()
+	b.restartWithTimeouts(b.provider)
 	r, job := b.attach(attachRequest)
 	r.expect(jobnet.ContainerBegins)
 	job.Close()
@@ -135,7 +127,7 @@ func TestForeground_GoesOnWithoutItsClientWhileTheLeaseLasts(t *testing.T) {
 func TestForeground_NeedsNoResponseToItsInput(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
-	b.restartWithTimeouts()
+	b.restartWithTimeouts(b.provider)
 	_, job := b.attach(attachRequest)
 	write(t, job, strings.Repeat("input ", 100))
 	b.engine.Exit(containerID)
@@ -148,7 +140,7 @@ func TestForeground_NeedsNoResponseToItsInput(t *testing.T) {
 func TestForeground_ThatNeverStartsHasFailed(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
-	b.restartWithTimeouts()
+	b.restartWithTimeouts(b.provider)
 	r, job := b.sendRequest(attachRequest)
 	b.lendEngineSocket(r)
 	read(t, job, len(sidecartest.Attached))
@@ -197,7 +189,7 @@ func TestForeground_NamesWhatItCannotEnd(t *testing.T) {
 func TestForeground_EndsWithAnInnerLeaseIfItsClientIsGone(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
-	b.restartWithTimeouts()
+	b.restartWithTimeouts(b.provider)
 	inner := b.addLease("acme/environment:prod")
 	_, job := b.attach(attachRequest)
 	job.Close()
@@ -209,7 +201,7 @@ func TestForeground_EndsWithAnInnerLeaseIfItsClientIsGone(t *testing.T) {
 func TestForeground_OutlastsAnInnerLeaseWhileItsClientIsAttached(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
-	b.restartWithTimeouts()
+	b.restartWithTimeouts(b.provider)
 	inner := b.addLease("acme/environment:prod")
 	_, job := b.attach(attachRequest)
 	require.NoError(t, job.CloseWrite()) // as a client without input does

@@ -9,7 +9,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
@@ -45,9 +44,7 @@ func setupConsole(t *testing.T, scopes ...string) (_ *bench, connect func() (job
 	url, accepted := device(t)
 	p := forward.Provider{Name: "console", URL: url, Scopes: parsePatterns(t, scopes...)}
 	b := setupWith(t, p, nil)
-	b.stop()
-	b.clock = clock.System()
-	b.start(p)
+	b.restartWithTimeouts(p)
 	return b, func() (job, provider *net.TCPConn) {
 		job = b.dial()
 		provider = <-accepted

@@ -224,3 +224,10 @@ func write(t *testing.T, to io.Writer, text string) {
 	_, err := to.Write([]byte(text))
 	require.NoError(t, err)
 }
+
+// restartWithTimeouts is for a test that waits for a timer of the forwarder.
+func (b *bench) restartWithTimeouts(p forward.Provider) {
+	b.stop()
+	b.clock = clock.System()
+	b.start(p)
+}
