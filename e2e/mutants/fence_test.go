@@ -22,7 +22,7 @@ func fenceGuards() []mutant {
 		{"a released lease gets the outcome so far", release, "l.endUnderLocked(lease, state, reason)", "l.endUnderLocked(lease, min(state, effect.Succeeded), reason)", forwarder + "TestLeases_ARequestThat"},
 		{"no connection outlasts the last lease that may use its provider", release, "s.HangUp()\n\t\t\t\treturn", "return", forwarder + "TestLeases_AConnectionEndsWith"},
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
-		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "return w.checkListedHostsAt(host, port)", "return nil", forwarder + "TestSelectTarget_"},
+		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "if stated.dest.provider.isAnyHost() {", "if false {", forwarder + "TestSelectTarget_"},
 	}
 }
 

@@ -12,9 +12,9 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// This file chooses the provider for a connection of a confined job. The job has dialled an address, which
-// several names can share. Each name gives one reading of the connection. If the greeting of HTTP or TLS has
-// one of these names, that reading counts. Otherwise the strictest one does.
+// This file chooses the provider of a connection. Several names can share an address, and chooseProvider gives one
+// reading of the connection for each name. A name that the caller has stated decides, as in CONNECT or in the
+// greeting of HTTP or TLS. Otherwise the strictest reading does.
 
 // jobTarget is all that is known of a connection before its first byte.
 type jobTarget struct {
@@ -38,39 +38,48 @@ type reading struct {
 
 func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
 
-// readName returns the reading for one name.
+// chooseProvider returns the reading for the spellings of one host. Every way to connect over the network asks it.
+func (t *providerTable) chooseProvider(holds []ownership.Term, spellings []string, port int) reading {
+	matches := t.listMatches(holds, spellings, port)
+	w := newConnectDestination(nil)
+	w.hold, w.address = holds[0], net.JoinHostPort(spellings[0], strconv.Itoa(port))
+	if len(matches) == 0 || matches[0].isAnyHostOfOthers() {
+		return reading{dest: w, isUnlisted: true}
+	}
+	m := matches[0]
+	w.address = net.JoinHostPort(m.host, strconv.Itoa(port))
+	if refused := m.check(holds); refused != nil {
+		return reading{dest: w, refused: refused}
+	}
+	w.hold, w.provider, w.peers = *m.hold, m.provider, m.listPeers(matches)
+	return reading{dest: w}
+}
+
+// readName returns the reading for one name, with the route of the job.
 func (t jobTarget) readName(name jobnet.Name) reading {
 	spellings := name.Spellings
 	if !t.isPlaceholder {
 		spellings = append(slices.Clip(spellings), t.to.Addr().String())
 	}
-	port := strconv.Itoa(int(t.to.Port()))
-	matches := t.providers.listMatches(t.holds, spellings, int(t.to.Port()))
-	w := newConnectDestination(nil)
-	w.hold, w.address = t.holds[0], net.JoinHostPort(spellings[0], port)
-	if len(matches) == 0 || matches[0].isAnyHostOfOthers() {
-		return reading{dest: w, isUnlisted: true}
+	r := t.providers.chooseProvider(t.holds, spellings, int(t.to.Port()))
+	if !r.isAllowed() {
+		return r
 	}
-	m := matches[0]
-	w.address = net.JoinHostPort(m.host, port)
-	if refused := m.check(t.holds); refused != nil {
-		return reading{dest: w, refused: refused}
+	r.dest.job = &jobRoute{key: t.holds[0].Key, address: t.to, way: t.chooseWay(r.dest)}
+	if r.dest.job.way != fromJobNetwork {
+		return r
 	}
-	w.hold, w.provider, w.peers = *m.hold, m.provider, m.listPeers(matches)
-	w.job = &jobRoute{key: t.holds[0].Key, address: t.to, way: t.chooseWay(m)}
-	if w.job.way != fromJobNetwork {
-		return reading{dest: w}
+	if err := t.checkFromJobNetwork(r.dest, name); err != nil {
+		r.refused = &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
 	}
-	if err := t.checkFromJobNetwork(w, name); err != nil {
-		return reading{dest: w, refused: &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}}
-	}
-	return reading{dest: w}
+	return r
 }
 
 // chooseWay lets a job reach what is near it with a socket of its own network. So it gains nothing that it
 // could not reach unconfined.
-func (t jobTarget) chooseWay(m match) way {
-	p := m.provider
+func (t jobTarget) chooseWay(w destination) way {
+	p := w.provider
+	host, _, _ := net.SplitHostPort(w.address) // chooseProvider has joined it
 	mayBeNear := p.Take == nil && !t.isPlaceholder && !(p.ReadOnly && p.isPattern())
 	isNear := t.isNeighbour
 	if t.isOnMachine {
@@ -81,7 +90,7 @@ func (t jobTarget) chooseWay(m match) way {
 		return fromJobNetwork
 	case t.isPlaceholder || p.HTTPProxy != nil:
 		return byName
-	case p.isAnyHost() || isAddress(m.host):
+	case p.isAnyHost() || isAddress(host):
 		return byAddress
 	}
 	return byCheckedAddress
@@ -119,9 +128,9 @@ func (t jobTarget) chooseBeforeGreeting() reading {
 	return strictest
 }
 
-// choose returns the reading that counts. greeted is the host in the greeting, or "". leadsThere reports whether
-// a name has the dialled address.
-func (t jobTarget) choose(greeted string, leadsThere func(host string) bool) reading {
+// chooseByGreeting returns the reading that counts. greeted is the host in the greeting, or "". leadsThere reports
+// whether a name has the dialled address.
+func (t jobTarget) chooseByGreeting(greeted string, leadsThere func(host string) bool) reading {
 	strictest := findStrictest(t.readAll())
 	if !isHostName(greeted) {
 		return strictest

@@ -61,7 +61,7 @@ func TestChoose_TakesTheGreetedNameOrElseTheStrictest(t *testing.T) {
 		for range 2 { // the order of the configuration decides nothing
 			slices.Reverse(providers)
 			target := newTarget(t, providers, "192.0.2.10:443", strings.Fields(c.lookedUp)...)
-			require.Equal(t, c.want, describeReading(target.choose(c.greeted, func(string) bool { return true })), "%+v", c)
+			require.Equal(t, c.want, describeReading(target.chooseByGreeting(c.greeted, func(string) bool { return true })), "%+v", c)
 		}
 	}
 }

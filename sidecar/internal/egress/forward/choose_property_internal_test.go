@@ -100,7 +100,7 @@ func TestChoose_FollowsTheRuleForRandomProviders(t *testing.T) {
 		choose := func(greeted string) int {
 			random.Shuffle(len(providers), func(i, j int) { providers[i], providers[j] = providers[j], providers[i] })
 			target := newTarget(t, providers, drawnAddress+":443", lookedUp...)
-			return classifyReading(target.choose(greeted, func(string) bool { return true }))
+			return classifyReading(target.chooseByGreeting(greeted, func(string) bool { return true }))
 		}
 		what := fmt.Sprintf("seed %d: %+v, looked up %v", seed, drawn, lookedUp)
 

@@ -64,33 +64,30 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 	}
 	w.address = net.JoinHostPort(host, strconv.Itoa(port))
 	holds := []ownership.Term{w.hold}
-	matches := w.targets.listMatches(holds, []string{host}, port)
-	own := slices.IndexFunc(matches, match.isOwn)
-	if own < 0 {
+	if !slices.ContainsFunc(w.targets.listMatches(holds, []string{host}, port), match.isOwn) {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
 	}
-	w.provider, w.peers = matches[own].provider, matches[own].listPeers(matches)
-	if refused := matches[0].check(holds); refused != nil || !w.provider.isAnyHost() {
-		return refused
+	stated := w.targets.chooseProvider(holds, []string{host}, port)
+	readings := []reading{stated}
+	if stated.dest.provider.isAnyHost() {
+		readings = append(readings, w.readListedHostsAt(host, port)...)
 	}
-	return w.checkListedHostsAt(host, port)
+	strictest := findStrictest(readings)
+	w.provider, w.peers = stated.dest.provider, stated.dest.peers
+	w.provider.ReadOnly = strictest.dest.provider.ReadOnly
+	return strictest.refused
 }
 
-// checkListedHostsAt keeps an address from leading past the provider of a name that has it.
-func (w *destination) checkListedHostsAt(host string, port int) *gate.Refusal {
+// readListedHostsAt keeps an address from leading past the provider of a name that has it.
+func (w *destination) readListedHostsAt(host string, port int) (readings []reading) {
 	address, err := netip.ParseAddr(host)
 	if err != nil || w.addresses == nil {
 		return nil
 	}
-	holds := []ownership.Term{w.hold}
 	for _, listed := range w.addresses.listHosts(netip.AddrPortFrom(address, uint16(port))) {
-		m := w.targets.listMatches(holds, []string{listed}, port)[0]
-		if refused := m.check(holds); refused != nil {
-			return refused
-		}
-		w.provider.ReadOnly = w.provider.ReadOnly && m.provider.ReadOnly
+		readings = append(readings, w.targets.chooseProvider([]ownership.Term{w.hold}, []string{listed}, port))
 	}
-	return nil
+	return readings
 }
 
 // dialRefusal tells the caller why a dial failed.

@@ -172,7 +172,7 @@ func (j *jobCaller) readGreeting(ctx context.Context, provider socketConn) error
 		_ = tcp.SetReadDeadline(time.Time{})
 	}
 	leadsThere := func(host string) bool { return j.f.addresses.hasAddress(j.ctx, host, j.target.to.Addr()) }
-	j.chosen = new(j.target.choose(greeted, leadsThere))
+	j.chosen = new(j.target.chooseByGreeting(greeted, leadsThere))
 	return nil
 }
 

@@ -55,7 +55,7 @@ func (w destination) dialForJob(ctx context.Context, control socketControl) (soc
 // dialCheckedAddress does not trust the run that a name has an address. The sidecar may have rights on the
 // network that the job has not.
 func (w destination) dialCheckedAddress(ctx context.Context, control socketControl) (socketConn, error) {
-	host, _, _ := net.SplitHostPort(w.address) // readName has joined it
+	host, _, _ := net.SplitHostPort(w.address) // chooseProvider has joined it
 	addresses, err := lookUpHost(ctx, host)
 	if slices.Contains(addresses, w.job.address.Addr()) {
 		return w.dialFromSidecar(ctx, w.job.address.String(), control)

@@ -1,7 +1,6 @@
 package forward
 
 import (
-	"cmp"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -48,8 +47,7 @@ type socketMatch struct {
 	path string
 }
 
-// listMatches returns the providers that have one of the paths of a socket, the one that decides first. That is
-// one that the holds may use, and then the strictest.
+// listMatches returns the providers that have one of the paths of a socket, the one that decides first.
 func (t *socketTable) listMatches(holds []ownership.Term, paths []string) []socketMatch {
 	var matches []socketMatch
 	for _, path := range paths {
@@ -62,13 +60,7 @@ func (t *socketTable) listMatches(holds []ownership.Term, paths []string) []sock
 			}
 		}
 	}
-	slices.SortFunc(matches, func(a, b socketMatch) int {
-		return cmp.Or(
-			trueFirst(a.isOwn(), b.isOwn()),
-			cmp.Compare(b.provider.strictness(), a.provider.strictness()),
-			cmp.Compare(a.provider.Name, b.provider.Name),
-		)
-	})
+	slices.SortFunc(matches, func(a, b socketMatch) int { return compareEquallyNarrow(a.match, b.match) })
 	return matches
 }
 

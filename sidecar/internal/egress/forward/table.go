@@ -83,7 +83,6 @@ type match struct {
 }
 
 // listMatches returns the providers that have one of the spellings of a host, the one that decides first.
-// That is the narrowest. Of equally narrow ones it is one that the holds may use, and then the strictest.
 func (t *providerTable) listMatches(holds []ownership.Term, spellings []string, port int) []match {
 	var matches []match
 	templated := t.listTemplated(holds)
@@ -155,9 +154,14 @@ func findHold(holds []ownership.Term, p Provider) *ownership.Term {
 	return nil
 }
 
+// compareMatches puts the narrower provider first.
 func compareMatches(a, b match) int {
+	return cmp.Or(cmp.Compare(b.provider.narrowness(), a.provider.narrowness()), compareEquallyNarrow(a, b))
+}
+
+// compareEquallyNarrow puts a provider first that the holds may use, and then the stricter one.
+func compareEquallyNarrow(a, b match) int {
 	return cmp.Or(
-		cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),
 		trueFirst(a.isOwn(), b.isOwn()),
 		cmp.Compare(b.provider.strictness(), a.provider.strictness()),
 		trueFirst(a.provider.URL != anyHostURL, b.provider.URL != anyHostURL),
