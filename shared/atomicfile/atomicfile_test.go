@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 func TestAFileIsReplacedWithItsMode(t *testing.T) {
@@ -38,9 +39,7 @@ func TestAFileIsReplacedWithItsMode(t *testing.T) {
 
 func TestRootReplacesTheFileOfADaemon(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file away")
-	}
+	exectest.NeedRoot(t, "to give a file away")
 	path := filepath.Join(t.TempDir(), "key.pem")
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	require.NoError(t, os.Chown(path, 12345, 54321))

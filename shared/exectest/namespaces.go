@@ -8,6 +8,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// NeedRoot skips a test unless it runs as root. Where CI is set it fails instead. what says why, as in
+// "to act as another user".
+func NeedRoot(t testing.TB, what string) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		require.Empty(t, os.Getenv("CI"), "this test needs root %s", what)
+		t.Skipf("needs root %s", what)
+	}
+}
+
 // NeedNamespaces skips a test that makes network namespaces as root and as another user, where it
 // cannot. Where CI is set it fails instead.
 func NeedNamespaces(t testing.TB) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/identity"
 )
 
@@ -259,9 +260,7 @@ func TestACertificateIsRenewedAtTwoThirdsOfItsLife(t *testing.T) {
 // Root rotates the CA of an authority that runs as somebody else.
 func TestTheOwnerOfAReplacedFileIsKept(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file away")
-	}
+	exectest.NeedRoot(t, "to give a file away")
 	dir := t.TempDir()
 	ca, err := identity.NewCA(time.Now(), "forgeyard")
 	require.NoError(t, err)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/places"
 )
 
@@ -21,9 +22,7 @@ func TestNoSidecarNamesTheCommandThatStartsOne(t *testing.T) {
 // A file of another user is needed, which only root can make.
 func TestAForeignFileIsSaidToBeOfItsUser(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can make a file of another user")
-	}
+	exectest.NeedRoot(t, "to make a file of another user")
 	dir := t.TempDir()
 	foreign, link := filepath.Join(dir, "foreign"), filepath.Join(dir, "link")
 	require.NoError(t, os.Mkdir(foreign, 0o700))

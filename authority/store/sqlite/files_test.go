@@ -13,6 +13,7 @@ import (
 	"github.com/forgeyard/concurrency/authority/store"
 	"github.com/forgeyard/concurrency/authority/store/sqlite"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // openStore opens the store at the paths of the documentation below dir and uses it once.
@@ -65,9 +66,7 @@ func TestAMissingFolderOfTheOutsideMemoryIsNotMadeAgain(t *testing.T) {
 // can open.
 func TestFilesThatRootMakesBelongToTheOwnerOfTheFolder(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		t.Skip("only root can give a file to another user")
-	}
+	exectest.NeedRoot(t, "to give a file away")
 	dir := t.TempDir()
 	require.NoError(t, os.Mkdir(dir+"/lib", 0o700))
 	require.NoError(t, os.Chown(dir+"/lib", 65532, 65533))

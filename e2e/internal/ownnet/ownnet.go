@@ -13,6 +13,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // Enter runs the test again in a process with its own namespaces, and reports whether this is that
@@ -25,12 +26,7 @@ func Enter(t *testing.T, programs func() (string, error)) bool {
 		require.NoError(t, err, "%s", out)
 		return true
 	}
-	if os.Geteuid() != 0 {
-		if os.Getenv("CI") != "" {
-			t.Fatal("network namespaces need root, and CI=true makes this test required")
-		}
-		t.Skip("network namespaces need root")
-	}
+	exectest.NeedRoot(t, "for network namespaces")
 	bin, err := programs()
 	require.NoError(t, err)
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=30m")

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/history"
 	"github.com/forgeyard/concurrency/e2e/promise"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // TestTorture is one run: SEED decides the schedule, FOR how long it lasts.
@@ -183,12 +184,7 @@ func inOwnNamespaces(t *testing.T, prepare func(*testing.T)) bool {
 		require.NoError(t, syscall.Mount("none", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""))
 		return true
 	}
-	if os.Geteuid() != 0 {
-		if os.Getenv("CI") != "" {
-			t.Fatal("network namespaces need root, and CI=true makes this test required")
-		}
-		t.Skip("network namespaces need root")
-	}
+	exectest.NeedRoot(t, "for network namespaces")
 	prepare(t)
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=60m")
 	cmd.Env = append(os.Environ(), mark+"=1")

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // The pages on deployment, backup, upgrade and certificates are run as printed: each shell block,
@@ -17,12 +19,7 @@ import (
 // so testdata/systemctl starts the ExecStart of the unit as its User, and waits for READY=1.
 func TestEveryCommandOfTheDeploymentPageWorks(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		if os.Getenv("CI") != "" {
-			t.Fatal("the deployment page is for root, and CI=true makes this test required")
-		}
-		t.Skip("the deployment page is for root")
-	}
+	exectest.NeedRoot(t, "as the deployment page does")
 	repository, err := filepath.Abs("../../..")
 	require.NoError(t, err)
 	for store, other := range map[string]string{"With Postgres": "With the embedded store", "With the embedded store": "With Postgres"} {

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // distDir is where `make packages` has written to.
@@ -38,12 +39,7 @@ func rerunInNamespaces(t *testing.T) bool {
 		runProgram(t, "ip", "link", "set", "lo", "up")
 		return true
 	}
-	if os.Geteuid() != 0 {
-		if os.Getenv("CI") != "" {
-			t.Fatal("installing packages needs root, and CI makes this test required")
-		}
-		t.Skip("installing packages needs root")
-	}
+	exectest.NeedRoot(t, "to install packages")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^"+t.Name()+"$", "-test.v", "-test.timeout=20m")
 	cmd.Env = append(os.Environ(), mark+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNET | syscall.CLONE_NEWNS}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // functions are for the script of a job. talk sends one line on a raw connection, which stays open.
@@ -61,10 +62,7 @@ func newSiteWithProviders(t *testing.T, more ...cluster.Provider) *site {
 // startContainer runs a script as process 1 of a container. Flags such as --net give it further namespaces.
 func (j *job) startContainer(script string, flags ...string) *job {
 	j.t.Helper()
-	if os.Geteuid() != 0 {
-		require.Empty(j.t, os.Getenv("CI"), "namespaces need root, and CI=true makes this test required")
-		j.t.Skip("namespaces need root")
-	}
+	exectest.NeedRoot(j.t, "for namespaces")
 	return j.start("unshare", append(flags, "--pid", "--fork", "--kill-child", "--mount-proc", "bash", "-ec", script)...)
 }
 

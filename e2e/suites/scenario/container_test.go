@@ -17,16 +17,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // TestI5_AFrozenContainerIsSilentBeforeTheNextGrant: a container is paused in the middle of an
 // upload, with the sidecar, which is its process 1, and the job.
 func TestI5_AFrozenContainerIsSilentBeforeTheNextGrant(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
-		t.Skip("PID namespaces need root")
-	}
+	exectest.NeedRoot(t, "for a PID namespace")
 	b, rounds := startBench(t, "sqlite"), 1
 	if os.Getenv("LONG") != "" {
 		rounds = 20

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"github.com/forgeyard/concurrency/shared/exectest"
 )
 
 // Disk is a file system that treats a rename as XFS does: the new name can be on the disk
@@ -23,10 +25,7 @@ type Disk struct {
 // New mounts an empty file system for the time of the test. It skips the test where it may not.
 func New(t *testing.T) Disk {
 	t.Helper()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "mounting a file system needs root, and CI=true makes this test required")
-		t.Skip("mounting a file system needs root")
-	}
+	exectest.NeedRoot(t, "to mount a file system")
 	d := Disk{Root: t.TempDir(), t: t, image: filepath.Join(t.TempDir(), "image")}
 	require.NoError(t, os.WriteFile(d.image, nil, 0o600))
 	require.NoError(t, os.Truncate(d.image, 16<<20))

@@ -39,10 +39,7 @@ func needCgroup(t *testing.T) way {
 
 func needRoot(t *testing.T) {
 	t.Helper()
-	if os.Getuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to act as another user")
-	}
+	exectest.NeedRoot(t, "to act as another user")
 }
 
 // start is startRun in this way. The run has said so when it returns.

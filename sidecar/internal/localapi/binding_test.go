@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
 	"os/exec"
 	"syscall"
 	"testing"
@@ -176,10 +175,7 @@ func sleeper(t *testing.T) *exec.Cmd {
 // A process in a container names itself by a number that means another process here.
 func TestFC12_HoldTakenInAContainerEndsWithItsProcess(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to make a namespace for processes")
-	}
+	exectest.NeedRoot(t, "to make a namespace for processes")
 	s := sidecartest.Start(t, slow())
 	p := startController(t, s, "/v1/acquire", `{"scope":"acme/environment:prod","pid":1}`, contained)
 	owned := p.event()
@@ -194,10 +190,7 @@ func TestFC12_HoldTakenInAContainerEndsWithItsProcess(t *testing.T) {
 // such a process here.
 func TestFC12_AProcessOutsideOfTheContainerIsRefused(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to make a namespace for processes")
-	}
+	exectest.NeedRoot(t, "to make a namespace for processes")
 	s := sidecartest.Start(t, slow())
 	worker := sleeper(t)
 	p := startController(t, s, "/v1/acquire", fmt.Sprintf(`{"scope":"acme/environment:prod","pid":%d}`, worker.Process.Pid), contained)

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 )
 
@@ -113,10 +114,7 @@ func TestFC66_AnAttemptEndsUnknownWithItsProcess(t *testing.T) {
 // process has that number here.
 func TestFC66_AnAttemptThatWasBegunInAContainerEndsWithItsProcess(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to make a namespace for processes")
-	}
+	exectest.NeedRoot(t, "to make a namespace for processes")
 	s := sidecartest.Start(t, slow())
 	p := startController(t, s, "/v1/keys/begin", keyed("k", `,"pid":1`), contained)
 	require.True(t, p.out.Scan())

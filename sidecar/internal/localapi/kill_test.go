@@ -1,7 +1,6 @@
 package localapi_test
 
 import (
-	"os"
 	"os/exec"
 	"runtime"
 	"testing"
@@ -43,10 +42,7 @@ func TestTheCommandOfAnInvisibleCallerIsReported(t *testing.T) {
 func TestTheCommandOfAnotherUserIsReported(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
-	if os.Getuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to act as another user")
-	}
+	exectest.NeedRoot(t, "to act as another user")
 	shell := exec.Command("sh", "-c", "sleep 1000 & wait")
 	require.NoError(t, shell.Start())
 	caller := node.Binding{PID: shell.Process.Pid}

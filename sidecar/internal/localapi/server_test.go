@@ -197,10 +197,7 @@ func TestFC27_LossTellsByWhomAndWhy(t *testing.T) {
 func TestHoldsOfAnotherUserAreSeenByRootAndUsedByNobodyElse(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
-	if os.Getuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to start a process of another user")
-	}
+	exectest.NeedRoot(t, "to start a process of another user")
 	s := sidecartest.Start(t, slow())
 	require.NoError(t, os.Chmod(filepath.Dir(s.Socket), 0o755))
 	require.NoError(t, os.Chmod(s.Socket, 0o666))

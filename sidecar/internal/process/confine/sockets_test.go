@@ -18,6 +18,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
@@ -204,10 +205,7 @@ func TestSocketCall_ToAnEngineThatIsNoProviderIsExplainedOnce(t *testing.T) {
 
 func TestCredentials_ConnectWithTheRightsOfAnotherUser(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root to connect as another user")
-	}
+	exectest.NeedRoot(t, "to connect as another user")
 	const allowedGroup = 70100
 	dir := newShortFolder(t)
 	daemon := listenUnix(t, filepath.Join(dir, "daemon"))
@@ -220,12 +218,12 @@ func TestCredentials_ConnectWithTheRightsOfAnotherUser(t *testing.T) {
 	for group := range 20 {
 		user.groups = append(user.groups, 70010+group)
 	}
-	_, err := user.connect(path)
+	_, err := user.connectSocket(path)
 	require.ErrorIs(t, err, unix.EACCES)
 
 	user.groups = append(user.groups, allowedGroup)
 	for _, caller := range []credentials{user, readOwnCredentials()} {
-		socket, err := caller.connect(path)
+		socket, err := caller.connectSocket(path)
 		require.NoError(t, err)
 		accepted, err := daemon.AcceptUnix()
 		require.NoError(t, err)

@@ -128,10 +128,7 @@ func hideProcess(pid int) error {
 }
 
 func TestState_IsUnknownForAHiddenProcess(t *testing.T) {
-	if os.Getuid() != 0 { // not parallel: the end of another test's child can hide one from the list
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("needs root for a mount namespace")
-	}
+	exectest.NeedRoot(t, "for a mount namespace") // not parallel: the end of another test's child can hide one from the list
 	_, p := startChild(t)
 	self, err := observe.Identify(os.Getpid())
 	require.NoError(t, err)

@@ -70,10 +70,7 @@ func atoi(text string) int {
 func contained(t *testing.T, what string) *exec.Cmd {
 	t.Helper()
 	exectest.SkipIfShort(t)
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
-		t.Skip("PID namespaces need root")
-	}
+	exectest.NeedRoot(t, "for a PID namespace")
 	cmd := exec.CommandContext(t.Context(), os.Args[0], "argument")
 	cmd.Env = append(os.Environ(), job+"="+what)
 	cmd.Stderr = os.Stderr

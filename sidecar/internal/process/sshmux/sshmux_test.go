@@ -151,10 +151,7 @@ func TestExecIfWrapper_KeepsSIGTERMIgnored(t *testing.T) {
 }
 
 func TestAddAnsibleVariable_WorksForEachUserOfAJobOfRoot(t *testing.T) {
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "this test needs root")
-		t.Skip("only a job of root can change its user")
-	}
+	exectest.NeedRoot(t, "for a job that changes its user")
 	home, err := os.MkdirTemp("/tmp", "home") // t.TempDir is too long for a socket
 	require.NoError(t, err)
 	defer os.RemoveAll(home)

@@ -26,10 +26,7 @@ func printForeground() int {
 func TestWithoutATerminalAProcessInAPIDNamespaceIsNotInTheForeground(t *testing.T) {
 	t.Parallel()
 	exectest.SkipIfShort(t)
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
-		t.Skip("PID namespaces need root")
-	}
+	exectest.NeedRoot(t, "for a PID namespace")
 	cmd := exec.CommandContext(t.Context(), os.Args[0])
 	cmd.Env = append(os.Environ(), asForegroundProbe+"=1")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}

@@ -36,10 +36,7 @@ func TestTheSwitchIsTriedOnAChild(t *testing.T) {
 
 func TestProcess1OfAContainerIsNotKilled(t *testing.T) {
 	t.Parallel()
-	if os.Geteuid() != 0 {
-		require.Empty(t, os.Getenv("CI"), "PID namespaces need root, and CI=true makes this test required")
-		t.Skip("PID namespaces need root")
-	}
+	exectest.NeedRoot(t, "for a PID namespace")
 	require.Equal(t, watchdog.ErrFirstProcess.Error(), tried(t, &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWPID}))
 }
 
