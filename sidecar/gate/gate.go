@@ -52,16 +52,18 @@ type Permit struct {
 
 // Admit lets a mutation pass or says why not. A nil Refusal means that the
 // caller must call Done on the Permit, once. Check the user of the caller first: a refusal names the holder.
-func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) { return g.admit(key, Permit.Check, false) }
+func (g *Gate) Admit(key ownership.Key) (Permit, *Refusal) {
+	return g.admitIf(key, Permit.Check, false)
+}
 
 // AdmitOrDefer is Admit for a request that can wait. It also returns a Permit if the refusal is one for which
 // the request MayWait. That Permit lets the caller read the request: its checks fail until the hold is
 // confirmed, and it does not count as admitted.
 func (g *Gate) AdmitOrDefer(key ownership.Key) (Permit, *Refusal) {
-	return g.admit(key, Permit.Check, true)
+	return g.admitIf(key, Permit.Check, true)
 }
 
-func (g *Gate) admit(key ownership.Key, check func(Permit) *Refusal, canWait bool) (Permit, *Refusal) {
+func (g *Gate) admitIf(key ownership.Key, check func(Permit) *Refusal, canWait bool) (Permit, *Refusal) {
 	h := g.findHold(key)
 	if h == nil {
 		return Permit{}, g.missingHoldRefusal(key)

@@ -36,8 +36,8 @@ func (g *Gate) ListJobHolds(key ownership.Key, mayUse func(ownership.Term) bool)
 // AdmitRunning admits a call that has begun under another lease of the job. It passes while CheckRunning does, as if
 // it had begun at the grant. Call Done on the Permit.
 func (g *Gate) AdmitRunning(key ownership.Key) (Permit, *Refusal) {
-	return g.admit(key, func(p Permit) *Refusal {
-		if t := p.Term(); t.State == ownership.Owned || t.State == ownership.Uncertain {
+	return g.admitIf(key, func(p Permit) *Refusal {
+		if p.Term().State.IsHeld() {
 			return p.CheckRunning()
 		}
 		return p.Check()
@@ -58,7 +58,7 @@ func (g *Gate) findJob(key ownership.Key) *node.JobLeases {
 
 // isHeldOrLost is false for a hold whose grant or release is published a moment after or before its job.
 func isHeldOrLost(s ownership.State) bool {
-	return s == ownership.Owned || s == ownership.Uncertain || s == ownership.Lost
+	return s.IsHeld() || s == ownership.Lost
 }
 
 func lostInJobRefusal(lost *ownership.Term, named ownership.Key) *Refusal {

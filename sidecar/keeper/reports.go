@@ -109,7 +109,7 @@ func (b *beatTraces) observeReport(r *node.Report) {
 	switch t := r.Term; {
 	case t.State == ownership.Owned && r.From != ownership.Uncertain && t.Trace != "":
 		b.hold, b.parent, b.fresh = t.Key, t.Trace, true
-	case t.Key == b.hold && t.State != ownership.Owned && t.State != ownership.Uncertain:
+	case t.Key == b.hold && !t.State.IsHeld():
 		b.hold, b.parent, b.fresh = ownership.Key{}, "", false
 	}
 }

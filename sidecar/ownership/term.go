@@ -27,6 +27,9 @@ const (
 	Lost        State = "lost"
 )
 
+// IsHeld reports whether a hold is granted, and neither released nor lost.
+func (s State) IsHeld() bool { return s == Owned || s == Uncertain }
+
 // Reason says why a hold is Uncertain or Lost.
 type Reason string
 

@@ -281,6 +281,6 @@ func (w *watch) noteSurvivorContact(since time.Duration) {
 func (w *watch) holdsLease(g *judge.Grant) bool {
 	return slices.ContainsFunc(w.node.Keys(), func(key ownership.Key) bool {
 		n, _ := w.node.Notice(key)
-		return n.Lease == g.LeaseID() && (n.State == ownership.Owned || n.State == ownership.Uncertain)
+		return n.Lease == g.LeaseID() && n.State.IsHeld()
 	})
 }

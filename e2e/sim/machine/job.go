@@ -448,7 +448,7 @@ func (j *Job) endHolds(e node.Event, how string) {
 // isHeld reports whether no hold of a request has ended or is being released.
 func (p *process) isHeld(key ownership.Key) bool {
 	n, known := p.node.Notice(key)
-	return known && !slices.ContainsFunc(listTerms(&n), func(t ownership.Term) bool { return !isHeldState(t.State) })
+	return known && !slices.ContainsFunc(listTerms(&n), func(t ownership.Term) bool { return !t.State.IsHeld() })
 }
 
 // acknowledgeSuccess follows the write of the release, or its response.

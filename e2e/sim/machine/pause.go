@@ -7,7 +7,6 @@ import (
 	"github.com/forgeyard/concurrency/e2e/sim/story"
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/sidecar/node"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // pause is what a job does with its command under session.grace, as `forgeyard run` does.
@@ -146,8 +145,6 @@ type dependencies struct {
 	attempts  []*attempt     // inside it, that were in progress when it was paused
 }
 
-func isHeldState(s ownership.State) bool { return s == ownership.Owned || s == ownership.Uncertain }
-
 // followSuspensions notes which holds end inside and around a suspended one. It must see the gate as it
 // was before w.
 func (p *process) followSuspensions(w *node.Work) {
@@ -170,8 +167,8 @@ func (p *process) followSuspensions(w *node.Work) {
 // listEndingGrants returns the grants of those holds of a job that w ends.
 func (p *process) listEndingGrants(j *Job, w *node.Work) (ending []*judge.Grant) {
 	for i, g := range j.grants {
-		ends := func(e node.Entry) bool { return e.Term.Key == j.keys[i] && !isHeldState(e.Term.State) }
-		if isHeldState(p.gate.Term(j.keys[i]).State) && slices.ContainsFunc(w.Publish, ends) {
+		ends := func(e node.Entry) bool { return e.Term.Key == j.keys[i] && !e.Term.State.IsHeld() }
+		if p.gate.Term(j.keys[i]).State.IsHeld() && slices.ContainsFunc(w.Publish, ends) {
 			ending = append(ending, g)
 		}
 	}

@@ -33,8 +33,11 @@ func (e *StatusError) Error() string {
 // Client calls one engine.
 type Client struct{ transport *http.Transport }
 
+// Dialer connects to an engine.
+type Dialer func(context.Context) (net.Conn, error)
+
 // NewClient calls dial for the first call, and again only if the engine has closed that connection.
-func NewClient(dial func(context.Context) (net.Conn, error)) *Client {
+func NewClient(dial Dialer) *Client {
 	dialContext := func(ctx context.Context, _, _ string) (net.Conn, error) { return dial(ctx) }
 	return &Client{&http.Transport{DialContext: dialContext, MaxConnsPerHost: 1}}
 }
@@ -102,6 +105,20 @@ func (c *Client) Kill(ctx context.Context, id string) error {
 		return err
 	}
 	return ErrStillRunning
+}
+
+// KillIfRunning is Kill for a caller that has no client. It takes at most KillTimeout.
+func KillIfRunning(ctx context.Context, dial Dialer, id string) (wasKilled bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, KillTimeout)
+	defer cancel()
+	c := NewClient(dial)
+	defer c.Close()
+	state, err := c.Inspect(ctx, Process{ID: id})
+	if err != nil || !state.IsRunning {
+		return false, err
+	}
+	err = c.Kill(ctx, id)
+	return err == nil, err
 }
 
 // sendRequest decodes the response into result, unless that is nil. A path without a version suits every engine.

@@ -61,8 +61,7 @@ func (p *Permit) canOutlast(lease gate.Permit) bool {
 }
 
 func isOtherValidLease(t, released ownership.Term) bool {
-	isValid := t.State == ownership.Owned || t.State == ownership.Uncertain
-	return isValid && t.Lease != released.Lease
+	return t.State.IsHeld() && t.Lease != released.Lease
 }
 
 func (p *Permit) countWrites() uint64 {

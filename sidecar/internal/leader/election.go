@@ -237,7 +237,7 @@ func (e *election) endIfLostLocked() {
 	var why string
 	t := e.gate.Term(l.key)
 	switch {
-	case t.State != ownership.Owned && t.State != ownership.Uncertain:
+	case !t.State.IsHeld():
 		why = "its hold has ended"
 		if t.Reason != ownership.NoReason {
 			why += " (" + string(t.Reason) + ")"

@@ -46,7 +46,7 @@ func (v *service) termToEvent(t ownership.Term, own bool) *pb.HoldEvent {
 	if t.Place != nil {
 		setQueuePosition(e, *t.Place)
 	}
-	if t.State == ownership.Owned || t.State == ownership.Uncertain || t.State == ownership.Releasing {
+	if t.State.IsHeld() || t.State == ownership.Releasing {
 		e.UncertainIn, e.KillIn, e.DeadlineIn = remainingDuration(t.UncertainAt, now), remainingDuration(t.KillAt, now), remainingDuration(t.Deadline, now)
 		e.KillAtBoottime, e.DeadlineAtBoottime = int64(t.KillAt), int64(t.Deadline)
 		e.Fence, e.Warning = string(t.Grant.Fence), t.Grant.Warning

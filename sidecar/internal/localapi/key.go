@@ -100,7 +100,7 @@ func (v *service) parseBeginKeyRequest(ctx context.Context, r *pb.BeginKeyReques
 	if err != nil {
 		return out, err
 	}
-	if s := held.Term.State; s != ownership.Owned && s != ownership.Uncertain {
+	if s := held.Term.State; !s.IsHeld() {
 		return out, &inputError{"hold_key", string(s), "must be that of a scope that is owned"}
 	}
 	out.HoldKey, out.Lineage = key.Secret(), cmp.Or(out.Lineage, held.Lineage)

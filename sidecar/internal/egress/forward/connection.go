@@ -74,7 +74,7 @@ type connection struct {
 // forwardFenced admits the connection, records the intent, dials, copies both directions and records the
 // outcome. Then it waits for the containers that the job has started on it.
 func (f *Forwarder) forwardFenced(from caller, w destination) {
-	permit, refused := f.admit(w)
+	permit, refused := f.admitConnection(w)
 	if refused != nil {
 		f.recordAndReject(from, w, refused)
 		return
@@ -102,7 +102,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	c.caller.Close()
 }
 
-func (f *Forwarder) admit(w destination) (*egress.Permit, *gate.Refusal) {
+func (f *Forwarder) admitConnection(w destination) (*egress.Permit, *gate.Refusal) {
 	return egress.Call{Gate: f.cfg.Gate, Hold: w.callerKey(), MayUse: w.mayBeUsedBy}.Admit()
 }
 

@@ -59,12 +59,10 @@ func (w destination) tellRun(response jobnet.ConnectResponse) {
 	}
 }
 
-// newEngineClient has the same rights as the connections of the caller. Its first call opens a connection that
-// stays usable after the job's run was killed.
-func (w destination) newEngineClient() *dockerapi.Client {
-	return dockerapi.NewClient(func(ctx context.Context) (net.Conn, error) {
-		return w.dial(ctx, func(string, string, syscall.RawConn) error { return nil })
-	})
+// dialEngine has the same rights as the connections of the caller. Its connection stays usable after the job's run
+// was killed.
+func (w destination) dialEngine(ctx context.Context) (net.Conn, error) {
+	return w.dial(ctx, func(string, string, syscall.RawConn) error { return nil })
 }
 
 // foreground is a process that must not outlive a lease of its job.
@@ -83,7 +81,7 @@ type foreground struct {
 
 // followIfForeground returns when the intent is durable. It leaves a process alone that runs already.
 func (c *connection) followIfForeground(process dockerapi.Process) error {
-	p := &foreground{link: c, engine: c.dest.newEngineClient(), process: process}
+	p := &foreground{link: c, engine: dockerapi.NewClient(c.dest.dialEngine), process: process}
 	isForeground, err := p.beginEffect()
 	if !isForeground {
 		p.engine.Close()
@@ -111,7 +109,7 @@ func (p *foreground) beginEffect() (isForeground bool, err error) {
 	} else {
 		p.process.ID = p.before.ContainerID // another container may get its name
 	}
-	permit, refused := c.f.admit(c.dest)
+	permit, refused := c.f.admitConnection(c.dest)
 	if refused != nil {
 		c.f.effects.Refuse(p.newEffect(name), refused)
 		return false, refused
@@ -246,11 +244,8 @@ func (p *foreground) killProcess(ctx context.Context, inspectErr error) (effect.
 // killInterruptedContainer kills a container that the previous process has followed. The run of its job does
 // that too, unless it has died as well. This needs the rights of the sidecar. The outcome stays unknown.
 func (f *Forwarder) killInterruptedContainer(e effect.Effect) {
-	ctx, cancel := context.WithTimeout(f.ending, dockerapi.KillTimeout)
-	defer cancel()
-	engine := destination{network: "unix", address: e.EngineSocket}.newEngineClient()
-	defer engine.Close()
-	if err := engine.Kill(ctx, e.Container); err != nil {
+	engine := destination{network: "unix", address: e.EngineSocket}
+	if _, err := dockerapi.KillIfRunning(f.ending, engine.dialEngine, e.Container); err != nil {
 		f.cfg.Log.Warn("a container of a job may still run after the restart; check it with `docker ps`",
 			zap.Stringer("scope", e.Scope), zap.String("node", f.cfg.Node), zap.String("container", e.Container), zap.Error(err))
 	}

@@ -173,7 +173,7 @@ func (f *Forwarder) Addresses(key ownership.Key) map[string]string {
 
 func (f *Forwarder) heldTerm(key ownership.Key) (ownership.Term, bool) {
 	t := f.cfg.Gate.Term(key)
-	return t, t.State == ownership.Owned || t.State == ownership.Uncertain
+	return t, t.State.IsHeld()
 }
 
 // closeListenersOnCut closes the listeners of a hold that has ended. After a loss those for HTTP

@@ -165,7 +165,7 @@ func TestLeases_ARequestThatTheJobHasGivenUpIsUnknownForTheReleasedOne(t *testin
 	job, provider := connect()
 	write(t, job, "ALTER TABLE orders ADD COLUMN placed_at timestamptz NOT NULL DEFAULT now();")
 	read(t, provider, 10)
-	<-time.After(2 * time.Second) // a job that closes at once has only said goodbye
+	b.skipped.Add(int64(2 * time.Second)) // a job that closes at once has only said goodbye
 	require.NoError(t, job.Close())
 	_, err := io.Copy(io.Discard, provider)
 	require.NoError(t, err)

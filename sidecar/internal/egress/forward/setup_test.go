@@ -6,6 +6,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/zap/zaptest"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/exectest"
@@ -32,7 +34,8 @@ const patience = time.Minute
 
 // bench is one forwarder with a real gate, a real journal and one hold.
 type bench struct {
-	clock   clock.Clock // of the forwarder
+	clock   clock.Clock   // of the forwarder
+	skipped *atomic.Int64 // nanoseconds by which its readings are ahead
 	t       *testing.T
 	dir     string
 	gate    *gate.Gate
@@ -54,7 +57,7 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	dir, err := os.MkdirTemp("", "fy-forward-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	b := &bench{t: t, dir: dir, gate: gate.New(clock.System()), clock: sidecartest.PatientClock()}
+	b := &bench{t: t, dir: dir, gate: gate.New(clock.System()), clock: sidecartest.PatientClock(), skipped: new(atomic.Int64)}
 	b.openJournal(commit)
 	t.Cleanup(func() { b.journal.Close() })
 	sc, err := scope.Parse("acme/device:pixel-7")
@@ -100,7 +103,7 @@ func (b *bench) start(p forward.Provider) {
 	b.stale = stale.NewCounter()
 	b.forward, err = forward.New(forward.Config{
 		Stale: b.stale, Interrupted: b.journal.ListInterrupted(),
-		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: b.clock,
+		Node: "n1", Providers: []forward.Provider{p}, Gate: b.gate, Journal: b.journal, Clock: skippingClock{b.clock, b.skipped},
 		Log: zaptest.NewLogger(b.t), Registerer: prometheus.NewRegistry(), TTL: 15 * time.Second, Dir: filepath.Join(b.dir, "sockets"),
 	})
 	require.NoError(b.t, err)
@@ -230,4 +233,14 @@ func (b *bench) restartWithTimeouts(p forward.Provider) {
 	b.stop()
 	b.clock = clock.System()
 	b.start(p)
+}
+
+// skippingClock lets a test pass time without a wait. Its timers do not notice that.
+type skippingClock struct {
+	clock.Clock
+	skipped *atomic.Int64
+}
+
+func (c skippingClock) Boot() boottime.Instant {
+	return c.Clock.Boot().Add(time.Duration(c.skipped.Load()))
 }

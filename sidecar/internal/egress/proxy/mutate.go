@@ -216,11 +216,11 @@ func (p *Proxy) readmitWrite(
 	if err := content.limitMemory(p.cfg, maxWaitingBody); err != nil {
 		return nil, p.refuseForDisk(err, refused.Term)
 	}
-	return p.readmit(r, waiting, refused)
+	return p.readmitRequest(r, waiting, refused)
 }
 
-// readmit waits until the hold is confirmed or has ended, the caller leaves, or the proxy stops.
-func (p *Proxy) readmit(r *http.Request, waiting *egress.WaitingRequest, refused *gate.Refusal) (*egress.Permit, *gate.Refusal) {
+// readmitRequest waits until the hold is confirmed or has ended, the caller leaves, or the proxy stops.
+func (p *Proxy) readmitRequest(r *http.Request, waiting *egress.WaitingRequest, refused *gate.Refusal) (*egress.Permit, *gate.Refusal) {
 	p.cfg.Log.Info("a request waits for the authority", zap.Stringer("scope", refused.Term.Scope), zap.String("node", p.cfg.Node),
 		zap.Stringer("epoch", refused.Term.Epoch))
 	ctx, cancel := context.WithCancel(r.Context())

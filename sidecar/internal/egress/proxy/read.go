@@ -42,7 +42,7 @@ func (p *Proxy) handleGatedRead(w http.ResponseWriter, r *http.Request, c call) 
 	permit, refused := read.Admit()
 	if refused.MayWait() {
 		waiting := p.newWaitingRequest(read)
-		permit, refused = p.readmit(r, &waiting, refused)
+		permit, refused = p.readmitRequest(r, &waiting, refused)
 	}
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)

@@ -76,8 +76,8 @@ func (c credentials) isSameAs(other credentials) bool {
 	return c.uid == other.uid && c.gid == other.gid && slices.Equal(c.groups, other.groups)
 }
 
-// connect does not block. It fails with EAGAIN while the queue of the listener is full (connect(2)).
-func (c credentials) connect(path string) (*os.File, error) {
+// connectSocket does not block. It fails with EAGAIN while the queue of the listener is full (connect(2)).
+func (c credentials) connectSocket(path string) (*os.File, error) {
 	fd, err := unix.Socket(unix.AF_UNIX, unix.SOCK_STREAM|unix.SOCK_CLOEXEC|unix.SOCK_NONBLOCK, 0)
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)

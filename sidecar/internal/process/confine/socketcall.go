@@ -76,7 +76,7 @@ func (c *socketCall) stopWaits() {
 // dialDaemon connects to the real socket, with the rights of the process that has connected to its cover.
 func (c *socketCall) dialDaemon(ctx context.Context) (*net.UnixConn, error) {
 	for {
-		socket, err := c.caller.connect(c.path)
+		socket, err := c.caller.connectSocket(c.path)
 		if err == nil {
 			return jobnet.ToConn[*net.UnixConn](socket)
 		}
@@ -162,27 +162,16 @@ func (c *socketCall) sendDaemonSocket(stream *jobnet.Stream) {
 
 // killContainers does the work of a sidecar that has died, or does not respond. Their outcome is unknown there.
 func (c *socketCall) killContainers() {
+	dial := func(ctx context.Context) (net.Conn, error) { return c.dialDaemon(ctx) }
 	for id := range c.containers {
-		if err := c.killContainer(id); err != nil {
+		wasKilled, err := dockerapi.KillIfRunning(context.Background(), dial, id)
+		if err != nil {
 			c.cfg.Say("container %.12s may still run without a fence: %v. Run `docker kill %.12s`", id, err, id)
 		}
+		if wasKilled {
+			c.cfg.Say("killed container %.12s, because the sidecar no longer follows it", id)
+		}
 	}
-}
-
-func (c *socketCall) killContainer(id string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), dockerapi.KillTimeout)
-	defer cancel()
-	engine := dockerapi.NewClient(func(ctx context.Context) (net.Conn, error) { return c.dialDaemon(ctx) })
-	defer engine.Close()
-	state, err := engine.Inspect(ctx, dockerapi.Process{ID: id})
-	if err != nil || !state.IsRunning {
-		return err
-	}
-	if err := engine.Kill(ctx, id); err != nil {
-		return err
-	}
-	c.cfg.Say("killed container %.12s, because the sidecar no longer follows it", id)
-	return nil
 }
 
 // relayUnfenced copies a connection to an engine that is no provider.

@@ -15,7 +15,8 @@ import (
 
 // ReportCancelToOuterHolds passes Watcher.CancelTimes to the holds of the run around this process, and to
 // those of `forgeyard acquire`. The ended processes may have had connections under them, and their
-// holders have not seen the signals. It prints a failure.
+// holders have not seen the signals. A nested run needs this too, because its own hold may be at the sidecar of
+// another site. It prints a failure.
 func ReportCancelToOuterHolds(a *cli.App, times []time.Time) {
 	if len(times) == 0 {
 		return
