@@ -18,8 +18,14 @@ type JobLeases struct {
 // StoredJob is what a request knows of its job, as it survives a restart.
 type StoredJob struct {
 	Members string      `json:"members,omitempty"` // secret: the keys of their holds, between spaces
-	Lost    []EndedTerm `json:"lost,omitempty"`
+	Lost    []LostLease `json:"lost,omitempty"`
 	HasLeft bool        `json:"has_left,omitempty"`
+}
+
+// LostLease is a lease that a part of a job may still count on.
+type LostLease struct {
+	EndedTerm
+	DetachedBy ownership.Job `json:"detached_by,omitempty"` // empty: its hold was not detached
 }
 
 // jobs knows which requests fence each other's calls: one that lies inside another, and a detached one with
@@ -43,7 +49,7 @@ type jobKey struct {
 // jobState is what jobs knows of one request.
 type jobState struct {
 	members     holdSet     // the first holds of the other requests
-	lostLeases  []EndedTerm // of itself and of those
+	lostLeases  []LostLease // of itself and of those
 	jobLeases   *JobLeases  // as the gate has them; nil: it has only one
 	runsAs      Binding     // its key in jobs.runs
 	wasRun      bool        // it has supervised a command
@@ -77,7 +83,24 @@ func (n *jobs) addRequest(r *request) {
 		}
 	}
 	n.joinByJobID(r)
+	r.inheritLostLeases()
 }
+
+// inheritLostLeases gives a new request the losses of detached holds, of which it would have been a member.
+func (r *request) inheritLostLeases() {
+	for _, first := range r.members.oldestFirst() {
+		for _, lost := range first.request.lostLeases {
+			isOfItsJob := r.UID == first.request.UID && areOneJob(r.Job, lost.DetachedBy)
+			isKnown := slices.ContainsFunc(r.lostLeases, func(own LostLease) bool { return own.Key == lost.Key })
+			if isOfItsJob && !isKnown {
+				r.lostLeases = append(r.lostLeases, lost)
+			}
+		}
+	}
+}
+
+// areOneJob is false if a job is unknown.
+func areOneJob(a, b ownership.Job) bool { return a.Includes(b) || b.Includes(a) }
 
 // onBindingChanged follows a request that has begun to supervise a command, or that was detached.
 func (n *jobs) onBindingChanged(r *request) {
@@ -169,11 +192,12 @@ func (n *jobs) onHoldsOpened(r *request) {
 
 // onHoldEnding follows each step of the end of a hold.
 func (n *jobs) onHoldEnding(h *hold) {
-	isAlone := len(h.request.members) == 0 && len(h.request.holds) == 1
-	if isAlone || !h.wasOwned() {
+	r := h.request
+	staysAlone := len(r.members) == 0 && len(r.holds) == 1 && !r.isDetached()
+	if staysAlone || !h.wasOwned() {
 		return
 	}
-	for _, member := range h.request.listJob() {
+	for _, member := range r.listJob() {
 		if h.mayStillBeUsed() {
 			n.addLostLease(member, h)
 		} else {
@@ -184,7 +208,7 @@ func (n *jobs) onHoldEnding(h *hold) {
 }
 
 // hasEndedAs reports whether lost is the term of h.
-func (h *hold) hasEndedAs(lost EndedTerm) bool { return lost.Key == h.term.Key.Secret() }
+func (h *hold) hasEndedAs(lost LostLease) bool { return lost.Key == h.term.Key.Secret() }
 
 // mayStillBeUsed reports whether a part of the job may go on as if it had a hold that has ended.
 func (h *hold) mayStillBeUsed() bool {
@@ -213,19 +237,24 @@ func (n *jobs) onReleasedByCaller(h *hold) {
 		return
 	}
 	for _, member := range h.request.listJob() {
-		n.removeLostLeases(member, func(lost EndedTerm) bool { return lost.Scope == h.term.Scope })
+		n.removeLostLeases(member, func(lost LostLease) bool { return lost.Scope == h.term.Scope })
 		n.publishLeases(member)
 	}
 }
 
 func (n *jobs) addLostLease(r *request, h *hold) {
-	if !slices.ContainsFunc(r.lostLeases, h.hasEndedAs) {
-		r.lostLeases = append(r.lostLeases, toEndedTerm(h.term))
-		n.storeRequest(r)
+	if slices.ContainsFunc(r.lostLeases, h.hasEndedAs) {
+		return
 	}
+	lost := LostLease{EndedTerm: toEndedTerm(h.term)}
+	if h.request.isDetached() {
+		lost.DetachedBy = h.request.Job
+	}
+	r.lostLeases = append(r.lostLeases, lost)
+	n.storeRequest(r)
 }
 
-func (n *jobs) removeLostLeases(r *request, selects func(EndedTerm) bool) {
+func (n *jobs) removeLostLeases(r *request, selects func(LostLease) bool) {
 	if slices.ContainsFunc(r.lostLeases, selects) {
 		r.lostLeases = slices.DeleteFunc(r.lostLeases, selects)
 		n.storeRequest(r)

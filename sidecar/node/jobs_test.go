@@ -127,6 +127,30 @@ func TestJob_RemembersALossUntilItHasReleasedThatScope(t *testing.T) {
 	}
 }
 
+func TestJob_PassesTheLossOfAnAcquireOnToItsLaterSteps(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	acquired, its := b.acquireWith(withScope("db"), withDetach, withJob("ci/a"))
+	b.loseLease(its)
+	step, _ := b.acquireWith(withScope("web"), withJob("ci/a/1"))
+	ofOtherJob, _ := b.acquireWith(withScope("api"), withJob("ci/b"))
+	require.Equal(t, []string{"web", "lost db"}, b.describeJob(step))
+	require.Equal(t, []string{"api"}, b.describeJob(ofOtherJob))
+	b.applyEvent(node.Release{Hold: acquired})
+	require.Equal(t, []string{"web"}, b.describeJob(step))
+}
+
+func TestJob_PassesALossOnToANestedRunAfterARestart(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	run, own := b.acquireForCommand(withJob("ci/a"))
+	_, its := b.acquireWith(withScope("db"), withDetach, withParent(run), withJob("ci/a/1"))
+	b.loseLease(its, own)
+	b.restartWith(own)
+	nested, _ := b.acquireWith(withScope("web"), withParent(run), withJob("ci/a/1"))
+	require.Equal(t, []string{"web", "prod", "lost db"}, b.describeJob(nested))
+}
+
 func TestJob_RemembersTheLossOfAProgramThatMayBePaused(t *testing.T) {
 	t.Parallel()
 	b := setup(t)

@@ -294,7 +294,7 @@ func (r *request) isInside(outer *hold) bool {
 // isOfAnotherJob reports whether r and o are known to be of different jobs.
 func (r *request) isOfAnotherJob(o *request) bool {
 	bothKnown := r.Job != "" && o.Job != ""
-	return bothKnown && !r.Job.Includes(o.Job) && !o.Job.Includes(r.Job)
+	return bothKnown && !areOneJob(r.Job, o.Job)
 }
 
 // isStepOf reports whether r is of the job that has left o detached. If o has no job, as after
