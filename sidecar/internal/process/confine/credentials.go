@@ -82,7 +82,7 @@ func (c credentials) connectSocket(path string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a socket: %w", err)
 	}
-	connect := func() error { return unix.Connect(fd, &unix.SockaddrUnix{Name: path}) }
+	connect := func() error { return connectToPath(fd, path) }
 	if c.isSameAs(readOwnCredentials()) {
 		err = connect()
 	} else {
@@ -93,6 +93,19 @@ func (c credentials) connectSocket(path string) (*os.File, error) {
 		return nil, fmt.Errorf("connect as user %d: %w", c.uid, err)
 	}
 	return os.NewFile(uintptr(fd), "socket"), nil
+}
+
+// connectToPath also takes a path that is too long for an address, as one behind a symbolic link can be.
+func connectToPath(fd int, path string) error {
+	if len(path) < len(unix.RawSockaddrUnix{}.Path) {
+		return unix.Connect(fd, &unix.SockaddrUnix{Name: path})
+	}
+	file, err := unix.Open(path, unix.O_PATH|unix.O_CLOEXEC, 0)
+	if err != nil {
+		return err
+	}
+	defer unix.Close(file)
+	return unix.Connect(fd, &unix.SockaddrUnix{Name: fmt.Sprintf("/proc/self/fd/%d", file)})
 }
 
 // callInThread calls f in a thread that has these credentials meanwhile.

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -201,6 +202,17 @@ func TestSocketCall_ToAnEngineThatIsNoProviderIsExplainedOnce(t *testing.T) {
 	}
 	require.Contains(t, <-f.log, "add `{name: docker, url: \"unix://"+f.engine.Path+"\"}`")
 	require.Empty(t, f.log)
+}
+
+func TestCredentials_ConnectToAPathThatIsTooLongForAnAddress(t *testing.T) {
+	t.Parallel()
+	dir := newShortFolder(t)
+	daemon := listenUnix(t, filepath.Join(dir, "daemon"))
+	long := filepath.Join(dir, strings.Repeat("d", 120))
+	require.NoError(t, os.Rename(daemon.Addr().String(), long))
+	socket, err := readOwnCredentials().connectSocket(long)
+	require.NoError(t, err)
+	socket.Close()
 }
 
 func TestCredentials_ConnectWithTheRightsOfAnotherUser(t *testing.T) {
