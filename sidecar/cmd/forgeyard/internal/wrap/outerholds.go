@@ -13,28 +13,30 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 )
 
+// OuterSocket returns the sidecar of the holds around this process. Call it before cli.App.UseSidecar.
+func OuterSocket(a *cli.App) string { return a.Env(cli.SocketVariable, a.Socket) }
+
 // ReportCancelToOuterHolds passes Watcher.CancelTimes to the holds of the run around this process, and to
 // those of `forgeyard acquire`. The ended processes may have had connections under them, and their
-// holders have not seen the signals. A nested run needs this too, because its own hold may be at the sidecar of
-// another site. It prints a failure.
-func ReportCancelToOuterHolds(a *cli.App, times []time.Time) {
+// holders have not seen the signals. It prints a failure.
+func ReportCancelToOuterHolds(a *cli.App, outerSocket string, times []time.Time) {
 	if len(times) == 0 {
 		return
 	}
 	ctx, giveUp := context.WithTimeout(context.Background(), MinOutcomeTimeout)
 	defer giveUp()
-	if err := reportCancelToOuterHolds(ctx, a, times); err != nil {
+	if err := reportCancelToOuterHolds(ctx, a, outerSocket, times); err != nil {
 		a.Say("the sidecar does not know that processes were ended, so their remote work may overlap with the next holder: %v. Check that it has stopped", err)
 	}
 }
 
-func reportCancelToOuterHolds(ctx context.Context, a *cli.App, times []time.Time) error {
+func reportCancelToOuterHolds(ctx context.Context, a *cli.App, outerSocket string, times []time.Time) error {
 	keys := listInheritedKeys(a.Process)
 	acquired := UnendedLeases(a.Process)
 	if len(keys) == 0 && len(acquired) == 0 {
 		return nil
 	}
-	c, err := client.Dial(a.Env(cli.OwnPrefix+"SOCKET", a.Socket)) // a.Socket may have followed to another site
+	c, err := client.Dial(outerSocket)
 	if err != nil {
 		return err
 	}

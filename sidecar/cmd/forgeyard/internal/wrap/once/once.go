@@ -180,7 +180,7 @@ const leftoverKillGrace = 10 * time.Second
 func (o *onceRun) watchCommand(g *supervise.Group, signals <-chan os.Signal) (told string) {
 	w := &wrap.Watcher{Group: g, Clock: o.clock, Say: o.app.Say, Signals: signals, Timeline: wrap.Timeline{Grace: cli.Period{Time: leftoverKillGrace, Given: true}}}
 	w.Watch()
-	wrap.ReportCancelToOuterHolds(o.app, w.CancelTimes())
+	wrap.ReportCancelToOuterHolds(o.app, wrap.OuterSocket(o.app), w.CancelTimes())
 	return w.WhyUnfinished()
 }
 

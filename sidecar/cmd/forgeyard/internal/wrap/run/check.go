@@ -275,7 +275,7 @@ func (q checkRequest) newCheckRun(s scope.Scope) *scopeRun {
 		options = append(options, client.Confined())
 	}
 	return &scopeRun{
-		app: r.app, clock: r.clock, secrets: r.secrets, args: []string{"/bin/sh", "-c", r.flags.check},
+		app: r.app, outerSocket: r.outerSocket, clock: r.clock, secrets: r.secrets, args: []string{"/bin/sh", "-c", r.flags.check},
 		grace:   wrap.GraceWait{Say: r.app.Say, Delayed: "the check"},
 		flags:   runFlags{from: r.flags.from, killGrace: r.flags.killGrace, freeze: r.flags.freeze, noGrace: r.flags.noGrace, confine: r.flags.confine},
 		request: scopeRequest{scopes: []scope.Scope{s}, wait: q.asked.wait, lineage: lineage, options: options},

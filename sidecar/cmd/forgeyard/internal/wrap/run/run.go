@@ -65,6 +65,7 @@ type scopeRun struct {
 	status      Status
 	job         ownership.Job   // that it asks for; empty: it has inherited none
 	parent      string          // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket string          // see wrap.OuterSocket
 	awaited     bool            // the sidecar knows of the command, and waits for its end
 	killed      bool            // the command, because the hold had ended
 	cancelled   bool            // the last command was told to end while it ran
@@ -94,7 +95,10 @@ func newRun(a *cli.App, f runFlags, args []string) (*scopeRun, error) {
 		return nil, err
 	}
 	asked.options = append(asked.options, client.Origin(origin), client.Job(job))
-	r := &scopeRun{app: a, flags: f, request: asked, job: job, args: args, clock: clock.System(), secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err}}
+	r := &scopeRun{
+		app: a, outerSocket: wrap.OuterSocket(a), flags: f, request: asked, job: job, args: args, clock: clock.System(),
+		secrets: redact.Process{Environ: a.Environ, Out: a.Out, Err: a.Err},
+	}
 	r.grace = wrap.GraceWait{Say: a.Say, Delayed: "the command"}
 	r.status = Status{Scope: asked.firstName(), Reason: "waiting"}
 	if info, err := os.Lstat(f.statusFile); err == nil && info.IsDir() {
@@ -199,7 +203,9 @@ func (r *scopeRun) watchCommand(g *supervise.Group, h *client.Hold, signals <-ch
 	r.killed = w.Killed
 	r.cancelled = w.WasCancelled()
 	r.cancelTimes = w.CancelTimes()
-	wrap.ReportCancelToOuterHolds(r.app, r.cancelTimes)
+	if r.app.Socket != r.outerSocket { // one sidecar tells all leases of the job itself
+		wrap.ReportCancelToOuterHolds(r.app, r.outerSocket, r.cancelTimes)
+	}
 	return w.Verdict()
 }
 
