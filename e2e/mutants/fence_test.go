@@ -14,6 +14,7 @@ func fenceGuards() []mutant {
 		{"a request is in the job of its confining run", jobs, "n.joinRequest(r, run.request)\n\t\tn.joinHolds", "n.joinHolds", node + " -run=TestJob_Has"},
 		{"a restart keeps the members of a job", jobs, "n.joinHolds(r, parseKeys(c.StoredJob.Members))", "", node + " -run=TestJob_Has"},
 		{"a lost lease stays with its job", jobs, "if h.mayStillBeUsed() {", "if false {", node + " -run=TestJob_Remembers"},
+		{"a later step learns of a lost lease", jobs, "r.inheritLostLeases()\n", "", node + " -run=TestJob_Passes"},
 		{"a lost lease of a job refuses its calls", "sidecar/gate/job.go", "if mayUse(lost) {", "if false {", forwarder + "TestLeases_OneThatWasLost"},
 		{"a call is admitted under each lease of its job", permit, "p.leases = append(p.leases, others...)", "releaseAll(others)", "./sidecar/internal/egress -run=TestPermit_"},
 		{"one lease that refuses a call refuses it for the job", permit, "releaseAll(added)\n\t\t\treturn nil, refused", "continue", proxy + "TestLeases_"},
@@ -21,8 +22,9 @@ func fenceGuards() []mutant {
 		{"an outcome counts for each lease", "sidecar/internal/egress/effects.go", "l.settleRecord(r, state, reason, status)", "l.settleRecord(r, effect.Succeeded, reason, status)", forwarder + "TestLeases_TheLoss"},
 		{"a released lease gets the outcome so far", release, "l.endUnderLocked(lease, state, reason)", "l.endUnderLocked(lease, min(state, effect.Succeeded), reason)", forwarder + "TestLeases_ARequestThat"},
 		{"no connection outlasts the last lease that may use its provider", release, "s.HangUp()\n\t\t\t\treturn", "return", forwarder + "TestLeases_AConnectionEndsWith"},
+		{"the longest path decides for every spelling", "sidecar/internal/egress/proxy/proxy.go", "p.checkSharedServer(&c, r)", "(*gate.Refusal)(nil)", proxy + "TestLeases_ABaseURL"},
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
-		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "if stated.dest.provider.isAnyHost() {", "if false {", forwarder + "TestSelectTarget_"},
+		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "stated.dest.provider.isPattern() &&", "false &&", forwarder + "TestSelectTarget_"},
 	}
 }
 

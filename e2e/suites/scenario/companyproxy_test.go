@@ -75,7 +75,7 @@ func TestAConfinedJobBehindACompanyProxyNeedsNoEdit(t *testing.T) {
 	}, strings.Split(strings.TrimSpace(out), "\n"), log)
 	require.ElementsMatch(t, []string{"plans", "all", "direct"}, m.listSucceededProviders())
 	require.Contains(t, log, "its HTTP proxy responded 407 Proxy Authentication Required. Set `proxy` of the provider to http://USER:PASSWORD@192.0.2.12:8080")
-	require.Contains(t, log, `provider "prod": is not for acme/environment:staging`)
+	require.Contains(t, log, `provider "prod" is not for acme/environment:staging`)
 	require.Contains(t, log, "169.254.0.7, which is link-local")
 	require.NotContains(t, log, "wrong")
 }

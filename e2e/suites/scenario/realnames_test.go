@@ -169,7 +169,7 @@ func TestConfineReachesProvidersUnderTheirRealNames(t *testing.T) {
 			require.Contains(t, log, "reached example.com:8080: provider all, each connection is fenced\n")
 			require.Contains(t, log, "reached 192.0.2.12:8080: provider all, each connection is fenced\n")
 			require.Contains(t, log, "reached plans.shop.test:8080: provider plans, each request is fenced\n")
-			require.Contains(t, log, `provider "db": is not for acme/custom:any`)
+			require.Contains(t, log, `provider "db" is not for acme/custom:any`)
 			effects, _ := m.run("forgeyard effects --state succeeded")
 			require.Contains(t, effects, "connect example.com:8080", "an operator learns which host it was")
 		})

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -82,7 +83,7 @@ func TestConfineSharesNoSSHConnection(t *testing.T) {
 			require.FileExists(t, "/mnt/copy")
 			require.NotContains(t, log, "--confine")
 
-			require.Equal(t, []string{"web", "web", "web", "web", "web"}, m.listSucceededProviders())
+			require.Equal(t, slices.Repeat([]string{"web"}, 6), m.listSucceededProviders(), "that of the nested run counts under both leases")
 			left, err := filepath.Glob("/mnt/forgeyard-ssh-*")
 			require.NoError(t, err)
 			require.Empty(t, left)

@@ -1,10 +1,9 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"io"
-	"net/url"
+	"net"
 	"slices"
 	"strings"
 
@@ -12,45 +11,54 @@ import (
 	"github.com/forgeyard/concurrency/sidecar"
 )
 
-// warnOfWidePatterns names each provider whose host the jobs of other scopes can still reach through connect://*.
+// warnOfWidePatterns names the providers that a job can bypass through a pattern, with another name of their host.
 func warnOfWidePatterns(to io.Writer, providers []sidecar.ProviderConfig) {
 	for _, pattern := range providers {
-		port, isAnyHost := parseAnyHost(pattern.URL)
-		if !isAnyHost {
-			continue
-		}
-		var limited []string
+		var limited, fenced []string
 		for _, p := range providers {
-			if hasPort(p.URL, port) && !coversScopes(p.Scopes, pattern.Scopes) {
+			if !hasHostOf(pattern.URL, p.URL) {
+				continue
+			}
+			if !coversScopes(p.Scopes, pattern.Scopes) {
 				limited = append(limited, p.Name)
+			}
+			if pattern.ReadOnly && !p.ReadOnly {
+				fenced = append(fenced, p.Name)
 			}
 		}
 		if len(limited) > 0 {
-			fmt.Fprintf(to, "warning: provider %s is for more scopes than %s. Their jobs can still reach such a host under a name that no provider lists, "+
-				"or through a bastion or a proxy. To prevent that, give %s the same scopes, and list the hosts that the other jobs need\n",
-				pattern.Name, strings.Join(limited, ", "), pattern.Name)
+			fmt.Fprintf(to, "warning: provider %s is for more scopes than %s. A job of those scopes can bypass that limit %s. "+
+				"To prevent that, give %[1]s the same scopes, and list the hosts that the other jobs need\n", pattern.Name, strings.Join(limited, ", "), waysRound)
+		}
+		if len(fenced) > 0 {
+			fmt.Fprintf(to, "warning: provider %s is read_only, and covers %s. A job can write there without a fence, %s. "+
+				"To prevent that, list the hosts that jobs only read\n", pattern.Name, strings.Join(fenced, ", "), waysRound)
 		}
 	}
 }
 
-// parseAnyHost returns "" for every port.
-func parseAnyHost(providerURL string) (port string, isAnyHost bool) {
-	if port, found := strings.CutPrefix(providerURL, "connect://*:"); found {
-		return port, true
-	}
-	return "", providerURL == "connect://*"
-}
+const waysRound = "with another name of the host, or through a bastion or a proxy"
 
-// hasPort reports whether a provider names hosts on the network, at this port. The empty port stands for all.
-func hasPort(providerURL, port string) bool {
-	if _, isAnyHost := parseAnyHost(providerURL); isAnyHost || strings.HasPrefix(providerURL, "unix://") {
+// hasHostOf reports whether the first URL is a pattern that covers the host and port of the second one.
+func hasHostOf(patternURL, providerURL string) bool {
+	pattern, isPattern := strings.CutPrefix(patternURL, "connect://*")
+	domain, port, _ := strings.Cut(pattern, ":")
+	host, listedPort := splitHostAndPort(providerURL)
+	if !isPattern || host == "" || host == "*"+domain {
 		return false
 	}
-	if port == "" || strings.HasSuffix(providerURL, ":"+port) {
-		return true
+	hasPort := port == "" || port == listedPort
+	return hasPort && host != "*" && strings.HasSuffix(host, domain)
+}
+
+// splitHostAndPort also takes patterns and placeholders. A unix socket has no host.
+func splitHostAndPort(providerURL string) (host, port string) {
+	scheme, rest, _ := strings.Cut(providerURL, "://")
+	address, _, _ := strings.Cut(rest, "/")
+	if host, port, err := net.SplitHostPort(address); err == nil {
+		return host, port
 	}
-	u, err := url.Parse(providerURL)
-	return err == nil && port == cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme])
+	return address, map[string]string{"http": "80", "https": "443"}[scheme]
 }
 
 // coversScopes reports whether each scope of the inner patterns is one of the outer ones. No pattern stands for all.

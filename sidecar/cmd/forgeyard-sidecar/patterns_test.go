@@ -28,10 +28,23 @@ func TestWarnOfWidePatterns(t *testing.T) {
 		{"connect://*:443", nil, "than api. "},
 		{"connect://*:22", nil, "than ssh. "},
 		{"connect://*:80", nil, "^$"},
+		{"connect://*.example.com:443", nil, "than api. "},
+		{"connect://*.example.org:443", nil, "^$"},
 		{"connect://*", []string{"acme/environment:prod-eu"}, "^$"},
 	} {
 		var said strings.Builder
 		warnOfWidePatterns(&said, append([]sidecar.ProviderConfig{{Name: "all", URL: c.url, Scopes: c.scopes}}, listed...))
 		require.Regexp(t, c.want, said.String(), "%+v", c)
 	}
+}
+
+func TestWarnOfWidePatterns_NamesTheFencedHostsOfAReadOnlyOne(t *testing.T) {
+	t.Parallel()
+	var said strings.Builder
+	warnOfWidePatterns(&said, []sidecar.ProviderConfig{
+		{Name: "all", URL: "connect://*", ReadOnly: true},
+		{Name: "api", URL: "https://api.example.com"},
+		{Name: "mirror", URL: "connect://deb.example.com:443", ReadOnly: true},
+	})
+	require.Contains(t, said.String(), "provider all is read_only, and covers api. ")
 }

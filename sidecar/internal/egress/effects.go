@@ -101,9 +101,7 @@ func (x Effects) Begin(permit *Permit, e effect.Effect, r RetryPolicy) (life *Ru
 	}
 	e.UnknownCause = cmp.Or(e.UnknownCause, effect.CauseOther)
 	life = &RunningEffect{Effect: e, Permit: permit, First: prior, effects: x, free: free, span: span}
-	leases := permit.Leases()
-	records := append([]record{{leases[0], e}}, life.copyEffect(leases[1:])...)
-	if refused = x.Intents.beginAll(ctx, records, permit.Check); refused != nil {
+	if refused = life.beginUnderAllLeases(ctx); refused != nil {
 		free()
 		permit.Done()
 		refused.Effect = e.ID
@@ -111,9 +109,21 @@ func (x Effects) Begin(permit *Permit, e effect.Effect, r RetryPolicy) (life *Ru
 		return nil, nil, refused
 	}
 	x.Metrics.Running.Inc()
-	life.addRecords(records)
-	permit.effect = life
 	return life, nil, nil
+}
+
+func (l *RunningEffect) beginUnderAllLeases(ctx context.Context) *gate.Refusal {
+	p := l.Permit
+	p.changing.Lock()
+	defer p.changing.Unlock()
+	leases := p.Leases()
+	records := append([]record{{leases[0], l.Effect}}, l.copyEffect(leases[1:])...)
+	if refused := l.effects.Intents.beginAll(ctx, records, p.Check); refused != nil {
+		return refused
+	}
+	l.addRecords(records)
+	p.effect = l
+	return nil
 }
 
 // copyEffect returns the effect for further leases. The caller's key belongs to the scope of the first one.

@@ -1,9 +1,11 @@
 package egress
 
 import (
+	"context"
 	"slices"
 	"sync"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -13,14 +15,20 @@ type Call struct {
 	Gate   *gate.Gate
 	Hold   ownership.Key
 	MayUse func(ownership.Term) bool // nil: the call belongs only to Hold
+
+	// Request ends when the caller of an HTTP request leaves. With it, the call outlasts the release of its further
+	// leases, and needs Clock. It may be nil.
+	Request context.Context
+	Clock   clock.Clock
 }
 
 // Permit is an admitted Call. It has a permit of the gate for each lease, and counts as in flight under them
 // until Done. A lease that the job acquires later is added before the next write.
 type Permit struct {
-	changing sync.Mutex // held while a lease is added or removed, which can wait for the disk
-	effect   *RunningEffect
-	isDone   bool
+	changing             sync.Mutex // held while a lease is added or removed, which can wait for the disk
+	effect               *RunningEffect
+	isDone               bool
+	stopWatchingReleases func() // see outlastReleasesLocked; nil before
 
 	mu      sync.Mutex
 	call    Call
@@ -53,6 +61,7 @@ func (c Call) admitEach(admit func(ownership.Key) (gate.Permit, *gate.Refusal)) 
 		return nil, refused
 	}
 	p.leases = append(p.leases, others...)
+	p.outlastReleasesLocked() // nobody else has p yet
 	return p, nil
 }
 
@@ -205,6 +214,7 @@ func (p *Permit) addMissingLocked() *gate.Refusal {
 	for _, w := range watches {
 		w.addLeases(added)
 	}
+	p.outlastReleasesLocked()
 	return nil
 }
 
@@ -228,5 +238,8 @@ func (p *Permit) Done() {
 	p.changing.Lock()
 	defer p.changing.Unlock()
 	p.isDone = true
+	if p.stopWatchingReleases != nil {
+		p.stopWatchingReleases()
+	}
 	releaseAll(p.Leases())
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
@@ -93,7 +94,7 @@ func (l *RunningEffect) leaveLease(lease gate.Permit, s Stream) bool {
 	p := l.Permit
 	p.changing.Lock()
 	defer p.changing.Unlock()
-	if p.effect == nil { // it has its outcome
+	if p.effect == nil || !slices.Contains(p.Leases(), lease) { // it has its outcome
 		return true
 	}
 	hasOtherLease := func() bool {
@@ -110,4 +111,36 @@ func (l *RunningEffect) leaveLease(lease gate.Permit, s Stream) bool {
 	l.AppendOutcome()
 	p.removeLeaseLocked(lease)
 	return true
+}
+
+// outlastReleasesLocked lets a slow request go on when the job releases a further lease. The release would cut it in
+// the end. A request with one lease costs nothing here.
+func (p *Permit) outlastReleasesLocked() {
+	call, leases := p.loadLeases()
+	if call.Request == nil || len(leases) < 2 || p.stopWatchingReleases != nil {
+		return
+	}
+	p.stopWatchingReleases = p.WatchLeases(func(lease gate.Permit) func() {
+		return call.Gate.OnRelease(lease.Key(), func() { go p.leaveFurtherLease(call, lease) })
+	})
+}
+
+// leaveFurtherLease first waits for a quick response. It stays with the lease that gives the request its token, and
+// with each lease if the caller has left: that request may be the work of the part of the job that has ended.
+func (p *Permit) leaveFurtherLease(call Call, lease gate.Permit) {
+	_ = clock.Wait(call.Request, call.Clock, quietTimeout) // the context has the error
+	p.changing.Lock()
+	defer p.changing.Unlock()
+	isFurther := slices.Contains(p.Leases()[1:], lease)
+	if p.isDone || call.Request.Err() != nil || !isFurther {
+		return
+	}
+	if !isReleased(lease.Term()) || !p.Term().State.IsHeld() {
+		return
+	}
+	if p.effect != nil {
+		p.effect.endUnderLocked(lease, effect.Succeeded, "")
+		p.effect.AppendOutcome()
+	}
+	p.removeLeaseLocked(lease)
 }

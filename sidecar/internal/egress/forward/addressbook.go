@@ -12,6 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 const (
@@ -25,9 +26,10 @@ const (
 
 // addressBook knows which listed hosts have an address. It serves jobs that dial an address without a lookup.
 type addressBook struct {
-	clock  clock.Clock
-	lookUp func(ctx context.Context, host string) ([]netip.Addr, error)
-	ports  map[int]*portAddresses // never changes
+	providers *providerTable
+	clock     clock.Clock
+	lookUp    func(ctx context.Context, host string) ([]netip.Addr, error)
+	ports     map[int]*portAddresses // never changes
 }
 
 type portAddresses struct {
@@ -40,7 +42,7 @@ type portAddresses struct {
 }
 
 func newAddressBook(t *providerTable, c clock.Clock) *addressBook {
-	b := &addressBook{clock: c, lookUp: lookUpHost, ports: map[int]*portAddresses{}}
+	b := &addressBook{providers: t, clock: c, lookUp: lookUpHost, ports: map[int]*portAddresses{}}
 	for port, providers := range t.byPort {
 		var hosts []string
 		for _, p := range providers {
@@ -113,4 +115,18 @@ func lookUpHost(ctx context.Context, host string) ([]netip.Addr, error) {
 		addresses[i] = a.Unmap()
 	}
 	return addresses, err
+}
+
+// readHost returns the readings of a name or an address by all providers. So a pattern does not lead past one
+// that lists the host, whatever its scheme.
+func (b *addressBook) readHost(holds []ownership.Term, host string, port int) []reading {
+	names := []string{host}
+	if address, err := netip.ParseAddr(host); err == nil {
+		names = append(names, b.listHosts(netip.AddrPortFrom(address, uint16(port)))...)
+	}
+	readings := make([]reading, len(names))
+	for i, name := range names {
+		readings[i] = b.providers.chooseProvider(holds, []string{name}, port)
+	}
+	return readings
 }

@@ -41,7 +41,7 @@ func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
 // chooseProvider returns the reading for the spellings of one host. Every way to connect over the network asks it.
 func (t *providerTable) chooseProvider(holds []ownership.Term, spellings []string, port int) reading {
 	matches := t.listMatches(holds, spellings, port)
-	w := newConnectDestination(nil)
+	w := newConnectDestination()
 	w.hold, w.address = holds[0], net.JoinHostPort(spellings[0], strconv.Itoa(port))
 	if len(matches) == 0 || matches[0].isAnyHostOfOthers() {
 		return reading{dest: w, isUnlisted: true}

@@ -8,7 +8,6 @@ import (
 	"math"
 	"net"
 	"net/http"
-	"net/netip"
 	"slices"
 	"strconv"
 	"time"
@@ -69,25 +68,13 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 	}
 	stated := w.targets.chooseProvider(holds, []string{host}, port)
 	readings := []reading{stated}
-	if stated.dest.provider.isAnyHost() {
-		readings = append(readings, w.readListedHostsAt(host, port)...)
+	if stated.dest.provider.isPattern() && w.listed != nil {
+		readings = append(readings, w.listed.readHost(holds, host, port)...)
 	}
 	strictest := findStrictest(readings)
 	w.provider, w.peers = stated.dest.provider, stated.dest.peers
 	w.provider.ReadOnly = strictest.dest.provider.ReadOnly
 	return strictest.refused
-}
-
-// readListedHostsAt keeps an address from leading past the provider of a name that has it.
-func (w *destination) readListedHostsAt(host string, port int) (readings []reading) {
-	address, err := netip.ParseAddr(host)
-	if err != nil || w.addresses == nil {
-		return nil
-	}
-	for _, listed := range w.addresses.listHosts(netip.AddrPortFrom(address, uint16(port))) {
-		readings = append(readings, w.targets.chooseProvider([]ownership.Term{w.hold}, []string{listed}, port))
-	}
-	return readings
 }
 
 // dialRefusal tells the caller why a dial failed.

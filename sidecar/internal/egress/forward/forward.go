@@ -230,10 +230,10 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 		}
 		f.addListener(&d, t, destination{provider: p, network: network, address: address})
 	}
-	if slices.ContainsFunc(forConnect, Provider.isAnyHost) { // it must not lead past the checks of the others
-		f.addListener(&d, t, f.newAnyHostDestination())
+	if slices.ContainsFunc(forConnect, Provider.isAnyHost) {
+		f.addListener(&d, t, f.newProxyDestination(f.named))
 	} else if len(forConnect) > 0 {
-		f.addListener(&d, t, newConnectDestination(f.forConnect))
+		f.addListener(&d, t, f.newProxyDestination(f.forConnect))
 	}
 	return d
 }
@@ -266,7 +266,7 @@ type destination struct {
 	network, address string
 
 	targets   *providerTable // each caller says which one, by CONNECT; nil for the listener of one provider
-	addresses *addressBook   // of the names in targets; nil unless that has every host
+	listed    *addressBook   // of all providers, to check a pattern of targets against
 	isConnect bool           // the caller waits for an HTTP response
 	isNamed   bool           // that caller is a run of release 0.4
 	job       *jobRoute      // nil unless the caller is a confined job
@@ -292,13 +292,14 @@ func (w destination) mayBeUsedBy(t ownership.Term) bool {
 }
 
 // newConnectDestination is for a caller that has yet to name its provider.
-func newConnectDestination(targets *providerTable) destination {
-	return destination{provider: Provider{Name: ProxyName}, network: "tcp", targets: targets}
+func newConnectDestination() destination {
+	return destination{provider: Provider{Name: ProxyName}, network: "tcp"}
 }
 
-func (f *Forwarder) newAnyHostDestination() destination {
-	w := newConnectDestination(f.named)
-	w.addresses = f.addresses
+// newProxyDestination is for a caller that names one of targets by CONNECT.
+func (f *Forwarder) newProxyDestination(targets *providerTable) destination {
+	w := newConnectDestination()
+	w.targets, w.listed = targets, f.addresses
 	return w
 }
 

@@ -35,7 +35,7 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 
 // serveJobAddress serves a lookup, or a connection over TCP.
 func (f *Forwarder) serveJobAddress(ctx context.Context, job *jobCaller, uid uint32, r jobnet.ConnectRequest) {
-	w := newConnectDestination(nil)
+	w := newConnectDestination()
 	w.address = r.To.String()
 	holds, refused := f.findJobHolds(uid, r.HoldKeys)
 	if refused == nil && r.Lookup != "" {

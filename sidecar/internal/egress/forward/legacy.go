@@ -56,7 +56,7 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	key, _ := ownership.ParseKey(r.Header.Get(control.HoldKeyHeader)) // no hold has the zero key
-	to := f.newAnyHostDestination()
+	to := f.newProxyDestination(f.named)
 	to.isConnect, to.isNamed = true, true
 	hold, refused := f.findHoldOfUser(key, func(holder uint32) *gate.Refusal { return checkCallerUser(tcp, holder) })
 	to.hold, to.hold.Key = hold, key

@@ -105,7 +105,7 @@ func TestJobSocket_OfAReadOnlyProviderIsNoEffect(t *testing.T) {
 func TestJobSocket_NeedsALeaseThatMayUseIt(t *testing.T) {
 	t.Parallel()
 	b := setupWith(t, forward.Provider{Name: "shop", URL: "unix://" + absentSocket, Scopes: parsePatterns(t, "acme/environment:*")}, nil)
-	require.Contains(t, b.beginSocketConnection(absentSocket).expect(jobnet.Rejected).Text, `provider "shop": is not for acme/device:pixel-7`)
+	require.Contains(t, b.beginSocketConnection(absentSocket).expect(jobnet.Rejected).Text, `provider "shop" is not for acme/device:pixel-7`)
 	inner := b.addLease("acme/environment:prod")
 	_, job, provider := b.connectToAbsentSocket()
 	exchange(t, job, provider)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"net"
+	"path"
 	"slices"
 	"strconv"
 	"strings"
@@ -98,8 +99,23 @@ func (t *providerTable) listMatches(holds []ownership.Term, spellings []string, 
 				matches = append(matches, m)
 			}
 		}
+		matches = append(matches, t.listReserved(host, port)...)
 	}
 	slices.SortStableFunc(matches, compareMatches)
+	return matches
+}
+
+// listReserved returns the providers that have a host for some scope, by a placeholder. Each counts as a pattern
+// of its domain that is for other scopes. Without a fixed domain and port, it would take hosts that are not its own.
+func (t *providerTable) listReserved(host string, port int) (matches []match) {
+	for _, p := range t.templated {
+		pattern := placeholder.ReplaceAllString(strings.TrimPrefix(p.URL, "tcp://"), "*")
+		_, domain, hasDomain := strings.Cut(pattern[strings.LastIndex(pattern, "*"):], ".")
+		isMatch, _ := path.Match(pattern, net.JoinHostPort(host, strconv.Itoa(port))) // a bad pattern matches nothing
+		if hasDomain && isMatch {
+			matches = append(matches, match{provider: p.withOneAddress("*." + domain), host: host})
+		}
+	}
 	return matches
 }
 
@@ -215,7 +231,7 @@ func (p Provider) strictness() int {
 // check returns why the holds may not connect to the provider, or nil.
 func (m match) check(holds []ownership.Term) *gate.Refusal {
 	if !m.isOwn() {
-		return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf("provider %q: is not for %s", m.provider.Name, holds[0].Scope)}
+		return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf("provider %q is not for %s", m.provider.Name, holds[0].Scope)}
 	}
 	if m.provider.SkippedCheck != "" {
 		return &gate.Refusal{

@@ -85,8 +85,39 @@ func TestSelectTarget_LetsNoAddressLeadPastItsName(t *testing.T) {
 		"192.0.2.1:22": "refused", "[::ffff:192.0.2.1]:22": "refused", "192.0.2.2:22": "all",
 		"192.0.2.3:22": "all without a fence", "192.0.2.1:80": "all without a fence",
 	} {
-		w := destination{targets: providers, addresses: addresses, hold: staging(t)}
+		w := destination{targets: providers, listed: addresses, hold: staging(t)}
 		refused := w.selectTarget(target)
 		require.Equal(t, want, describeReading(reading{dest: w, refused: refused}), target)
+	}
+}
+
+func TestSelectTarget_LetsNoDomainLeadPastAHostOfAnotherScheme(t *testing.T) {
+	t.Parallel()
+	domain := Provider{Name: "shop", URL: "connect://*.shop.example:22", ReadOnly: true}
+	all := newProviderTable([]Provider{
+		domain, {Name: "prod", URL: "tcp://prod.shop.example:22", Scopes: onlyProd(t)}, {Name: "web", URL: "tcp://web.shop.example:22"},
+	})
+	for target, want := range map[string]string{
+		"prod.shop.example:22": "refused", "web.shop.example:22": "shop", "other.shop.example:22": "shop without a fence",
+	} {
+		w := destination{targets: newProviderTable([]Provider{domain}), listed: newAddressBook(all, nil), hold: staging(t)}
+		refused := w.selectTarget(target)
+		require.Equal(t, want, describeReading(reading{dest: w, refused: refused}), target)
+	}
+}
+
+func TestChooseProvider_KeepsTheHostsOfAPlaceholderForTheirScopes(t *testing.T) {
+	t.Parallel()
+	providers := newProviderTable([]Provider{
+		{Name: "all", URL: "connect://*"},
+		{Name: "board", URL: "tcp://env-{name}.shop.example:22"},
+		{Name: "by-label", URL: "tcp://{labels.host}:22"},
+		{Name: "listed", URL: "tcp://env-tools.shop.example:22"},
+	})
+	for host, want := range map[string]string{
+		"env-staging.shop.example": "board", "env-prod.shop.example": "refused", "env-tools.shop.example": "listed", "web.shop.example": "all",
+	} {
+		holds := []ownership.Term{staging(t)}
+		require.Equal(t, want, describeReading(providers.chooseProvider(holds, []string{host}, 22)), host)
 	}
 }

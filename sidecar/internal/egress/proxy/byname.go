@@ -15,12 +15,14 @@ import (
 // origin is a server that several providers can share.
 type origin struct{ scheme, host string }
 
+func originOf(u *url.URL) origin { return origin{u.Scheme, canonicalHost(u)} }
+
 // indexByOrigin lists the providers of each origin by name, so that their order in the configuration decides nothing.
 func indexByOrigin(providers map[string]*upstream) map[origin][]*upstream {
 	index := map[origin][]*upstream{}
 	for _, name := range slices.Sorted(maps.Keys(providers)) {
 		for _, own := range providers[name].provider.Names() {
-			at := origin{own.Scheme, canonicalHost(own)}
+			at := originOf(own)
 			index[at] = append(index[at], providers[name])
 		}
 	}
@@ -40,7 +42,7 @@ func (p *Proxy) chooseProviderByPath(c *call, r *http.Request) {
 	candidates := []*upstream{c.upstream}
 	for _, own := range c.upstream.provider.Names() {
 		if canonicalHost(own) == host {
-			candidates = append(candidates, p.byOrigin[origin{own.Scheme, host}]...)
+			candidates = append(candidates, p.byOrigin[originOf(own)]...)
 		}
 	}
 	c.upstream = slices.MinFunc(candidates, func(a, b *upstream) int { return cmp.Compare(countRest(a), countRest(b)) })

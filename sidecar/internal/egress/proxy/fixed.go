@@ -58,7 +58,7 @@ func (f *FixedCall) checkAndRoute(to FixedTarget) *gate.Refusal {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: detail}
 	}
 	if !f.call.upstream.provider.Scopes.Admit(to.Scope) {
-		return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf("provider %q: is not for %s", to.Provider, to.Scope)}
+		return &gate.Refusal{Code: gate.CodeWrongScope, Detail: fmt.Sprintf("provider %q is not for %s", to.Provider, to.Scope)}
 	}
 	f.call.rewriteWebDAVHeaders(f.r)
 	return f.call.classify(f.r)

@@ -141,5 +141,7 @@ func TestAnInterceptedRequestHasTheProviderWithTheLongestPath(t *testing.T) {
 	require.Equal(t, http.StatusOK, client.sendRequest("PUT", "a.store.test", "/billing/plan", "").StatusCode)
 	require.Equal(t, "billing", b.awaitOutcome().Provider)
 	require.Equal(t, http.StatusOK, client.sendRequest("PUT", "a.store.test", "/shop/plan", "").StatusCode)
-	require.Equal(t, http.StatusForbidden, client.sendRequest("PUT", "a.store.test", "/shop/theirs/plan", "").StatusCode)
+	for _, path := range []string{"/shop/theirs/plan", "/shop/%74heirs/plan", "/shop/theirs%2fplan", "/shop/theirs;v=1/plan"} {
+		require.Equal(t, http.StatusForbidden, client.sendRequest("PUT", "a.store.test", path, "").StatusCode, path)
+	}
 }

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -31,7 +30,7 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 			return
 		}
 	}
-	permit, refused := p.newJobCall(c).AdmitOrDefer()
+	permit, refused := p.newJobCall(r, c).AdmitOrDefer()
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)
 		return
@@ -58,7 +57,7 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 // first byte has left waits for the authority, so that an outage does not fail the job (DESIGN 4.9). It takes
 // ownership of the permit and the body.
 func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit *egress.Permit, content *body) {
-	waiting := p.newWaitingRequest(p.newJobCall(c))
+	waiting := p.newWaitingRequest(p.newJobCall(r, c))
 	for {
 		refused := p.beginAndSend(w, r, permit, &mutation{p: p, call: c, content: content, incoming: r})
 		if refused == nil {
@@ -199,8 +198,14 @@ func (p *Proxy) refuseForDisk(err error, t ownership.Term) *gate.Refusal {
 const maxWaitingBody = 32 << 10
 
 // newJobCall returns to which leases a write belongs.
-func (p *Proxy) newJobCall(c call) egress.Call {
-	return egress.Call{Gate: p.cfg.Gate, Hold: cmp.Or(c.job, c.key), MayUse: c.upstream.mayBeUsedBy}
+func (p *Proxy) newJobCall(r *http.Request, c call) egress.Call {
+	own, peers := c.upstream, c.peers
+	mayUse := func(t ownership.Term) bool { return own.mayBeUsedBy(t) || mayUseOne(peers, t) }
+	out := egress.Call{Gate: p.cfg.Gate, Hold: c.jobKey(), MayUse: mayUse, Clock: p.cfg.Clock}
+	if !isUpgradeRequest(r) { // a tunnel is judged as a stream
+		out.Request = r.Context()
+	}
+	return out
 }
 
 func (u *upstream) mayBeUsedBy(t ownership.Term) bool { return u.provider.Scopes.Admit(t.Scope) }

@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -33,23 +34,24 @@ const (
 
 // Proxy is the base-URL listener. Use New, then Serve.
 type Proxy struct {
-	cfg         Config
-	effects     egress.Effects
-	tokens      *tokenCache
-	providers   map[string]*upstream
-	byOrigin    map[origin][]*upstream
-	metrics     metrics
-	buffers     bufferPool
-	origins     *http.CrossOriginProtection
-	calls       sync.WaitGroup // started effects, also those without a caller
-	callCtx     context.Context
-	cancelCalls context.CancelFunc    // cancels callCtx
-	stopCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
-	beginStop   context.CancelFunc    // cancels stopCtx
-	handedOver  *egress.QueueListener // connections to the dedicated addresses of holds
-	probes      *probeQueue
-	watched     changeTracker
-	unsettled   unsettledAttempts
+	cfg          Config
+	effects      egress.Effects
+	tokens       *tokenCache
+	providers    map[string]*upstream
+	byOrigin     map[origin][]*upstream
+	byServerPath map[serverPath][]*upstream
+	metrics      metrics
+	buffers      bufferPool
+	origins      *http.CrossOriginProtection
+	calls        sync.WaitGroup // started effects, also those without a caller
+	callCtx      context.Context
+	cancelCalls  context.CancelFunc    // cancels callCtx
+	stopCtx      context.Context       // ends when the proxy begins to stop; waiting requests end with it too
+	beginStop    context.CancelFunc    // cancels stopCtx
+	handedOver   *egress.QueueListener // connections to the dedicated addresses of holds
+	probes       *probeQueue
+	watched      changeTracker
+	unsettled    unsettledAttempts
 
 	mu       sync.Mutex
 	address  string
@@ -93,6 +95,7 @@ func New(cfg Config) (*Proxy, error) {
 		p.providers[provider.Name] = newUpstream(provider, p.cfg, client)
 	}
 	p.byOrigin = indexByOrigin(p.providers)
+	p.byServerPath = indexByServerPath(p.byOrigin)
 	return p, errors.Join(errs...)
 }
 
@@ -206,14 +209,18 @@ type call struct {
 	key             ownership.Key
 	job             ownership.Key // the hold of the connection, if key is another one of its job; else zero
 	upstream        *upstream
-	base            string // the caller's path prefix for the provider
-	path            string // escaped, below the provider
-	interceptedHost string // the Host of an intercepted request; else empty
+	peers           []*upstream // other providers that have its path too
+	base            string      // the caller's path prefix for the provider
+	path            string      // escaped, below the provider
+	interceptedHost string      // the Host of an intercepted request; else empty
 	op              route.Operation
 	fixedScope      scope.Scope // of a request to a fixed address; else zero
 
 	isFromController bool // see FixedTarget.IsAPIServer
 }
+
+// jobKey returns the hold that the caller has named.
+func (c call) jobKey() ownership.Key { return cmp.Or(c.job, c.key) }
 
 func (c call) isFencedWrite() bool { return c.op.Fenced() && c.op.Kind == route.Mutation }
 
@@ -273,7 +280,10 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	if refused := checkNoHoldKey(r, path, secret); refused != nil { // before the path is in an operation's name
 		return c, refused
 	}
-	refused := c.classify(r)
+	if refused := c.classify(r); refused != nil {
+		return c, refused
+	}
+	refused := p.checkSharedServer(&c, r)
 	return c, refused
 }
 
@@ -304,7 +314,7 @@ func (p *Proxy) checkProviderScope(c call) *gate.Refusal {
 	if t.Scope.IsZero() || provider.Scopes.Admit(t.Scope) {
 		return nil
 	}
-	return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q: is not for %s", provider.Name, t.Scope)}
+	return &gate.Refusal{Code: gate.CodeWrongScope, Term: t, Detail: fmt.Sprintf("provider %q is not for %s", provider.Name, t.Scope)}
 }
 
 // checkProviderTarget keeps a hold from reaching another server under a name that it knows.

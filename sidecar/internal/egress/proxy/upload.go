@@ -54,7 +54,7 @@ func (c call) needsWholeBody(r *http.Request) bool {
 // streamUpload sends a mutation while its body arrives. It returns false if the gate has not let it begin. Then
 // its body is unread and it has no response, so it can be spooled and wait (DESIGN 4.9).
 func (p *Proxy) streamUpload(w http.ResponseWriter, r *http.Request, c call) (isHandled bool) {
-	permit, refused := p.newJobCall(c).Admit()
+	permit, refused := p.newJobCall(r, c).Admit()
 	if refused != nil {
 		return false
 	}

@@ -22,6 +22,16 @@ type decodedPath []string
 // maxPathVariants bounds the work for one path.
 const maxPathVariants = 64
 
+// ListPathReadings returns the segments of an escaped path, once for each way in which servers read it.
+func ListPathReadings(escaped string) ([][]string, error) {
+	variants, err := decodePathVariants(escaped)
+	readings := make([][]string, len(variants))
+	for i, segments := range variants {
+		readings[i] = segments
+	}
+	return readings, err
+}
+
 // decodePathVariants decodes a path in every way that servers do. The first variant is that of most
 // APIs, and for most paths the only one.
 func decodePathVariants(escaped string) ([]decodedPath, error) {
