@@ -284,7 +284,7 @@ func checkCanReopen(c Case, r ResolveRequest) *Answer {
 	case c.Scope.Forgotten && !c.Scope.ForgottenAt.Equal(r.ForgottenAt):
 		a = newRejection(Unresolved, "the database has lost data again; check the new evidence")
 	case c.Scope.Forgotten && len(r.unwaivedSilentNodes()) > 0:
-		a = newRejection(Unresolved, "these nodes have not reported since the failover: "+strings.Join(r.unwaivedSilentNodes(), ", ")+
+		a = newRejection(Unresolved, "these nodes have not reported since the data loss: "+strings.Join(r.unwaivedSilentNodes(), ", ")+
 			"; wait for them, or name them with --without to reopen the scope without their reports")
 	default:
 		return nil

@@ -82,10 +82,7 @@ func recoverStore(ctx context.Context, cfg authority.Config, reason string, revo
 		r, err = authority.RecoverWithRevocations(ctx, cfg, reason, revoked, log)
 	}
 	_ = log.Sync() // it never fails
-	switch {
-	case errors.Is(err, store.ErrLocked):
-		return r, fmt.Errorf("%w: stop the authority first", err)
-	case errors.Is(err, authority.ErrDecisionsLost):
+	if errors.Is(err, authority.ErrDecisionsLost) {
 		return r, fmt.Errorf("%w. A revoked node could get leases again, so nothing was recovered. "+
 			"Name all nodes that were revoked or removed, or write %s:\n  forgeyard-authority recover -c FILE --reason TEXT --revoked NODE,NODE", err, noNodes)
 	}

@@ -102,7 +102,7 @@ func (e *Engine) enlistWithStore(ctx context.Context, inc store.Incarnation) (st
 		if reason == "" && st.DataLoss != nil { // every scope was idle
 			reason = st.DataLoss.Cause
 		}
-		e.opts.Log.Error("the database has lost data: leases drain, and scopes with the policy reconcile close",
+		e.opts.Log.Error("the database has lost data: leases drain, and scopes close unless their policy is free",
 			zap.String("why", reason), zap.Int("leases", leases), zap.Int("scopes", scopes), zap.Bool("needs_operator", st.DataLoss.IsManual()))
 	}
 	return st, err

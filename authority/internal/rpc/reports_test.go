@@ -95,7 +95,7 @@ func TestFC51_AScopeReopensByItselfWhenEveryNodeHasSpoken(t *testing.T) {
 	require.Equal(t, "done", a.command(&pb.Command{Action: &pb.Command_Account{Account: &pb.Account{Lease: ref(held)}}}).GetAnswer().GetCode())
 	b.collectReports()
 	require.Equal(t, []string{"node-b"}, b.getEvidence(prod).GetSilentNodes(), "its sidecar is of an earlier version")
-	require.ErrorContains(t, b.claimAndResolve(&pb.ResolveScopeRequest{}), "these nodes have not reported since the failover: node-b")
+	require.ErrorContains(t, b.claimAndResolve(&pb.ResolveScopeRequest{}), "these nodes have not reported since the data loss: node-b")
 	require.Equal(t, codes.InvalidArgument, status.Code(b.claimAndResolve(&pb.ResolveScopeRequest{WithoutNodes: []string{"node-b"}})), "a reason is needed")
 	require.NoError(t, b.claimAndResolve(&pb.ResolveScopeRequest{WithoutNodes: []string{"node-b"}, WithoutReason: "it ran nothing"}))
 

@@ -134,7 +134,7 @@ func newResolveCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringArrayVar(&outcomes, "outcome", nil, "its outcome: succeeded, failed, or unknown, which keeps its key refused")
 	cmd.Flags().StringArrayVar(&seen, "seen", nil, "what you found, and where")
 	cmd.Flags().StringVar(&reopen, "reopen", "", "reopen the scope; describe the state that you found")
-	cmd.Flags().StringSliceVar(&without, "without", nil, "after a failover, do not wait for the report of these `nodes`, with * as a wildcard; needs --reason")
+	cmd.Flags().StringSliceVar(&without, "without", nil, "after a data loss, do not wait for the report of these `nodes`, with * as a wildcard; needs --reason")
 	cmd.Flags().StringVar(&reason, "reason", "", "with --without: why the reports of those nodes are not needed")
 	return cmd
 }
@@ -180,7 +180,7 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 	}
 	writeUnsettledLeases(g, e.GetUnsettled())
 	if len(e.GetSilentNodes()) > 0 {
-		g.Line("\nnodes that have not reported since the failover: %s", strings.Join(e.GetSilentNodes(), ", "))
+		g.Line("\nnodes that have not reported since the data loss: %s", strings.Join(e.GetSilentNodes(), ", "))
 	}
 	note := show.Yes(e.GetComplete(), "", " (may be incomplete: effects that began after the last report of a node are missing)")
 	if len(e.GetEffects()) == 0 {

@@ -57,8 +57,11 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 		Example: "  forgeyard reopen acme/environment:prod --outcome failed --seen 'no deployment 42 at the provider'\n" +
 			"  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'",
 		Args: func(cmd *cobra.Command, args []string) error {
+			if r.endsRecovery && len(args) > 0 {
+				return fmt.Errorf("--end-recovery concerns all scopes, but got %q: leave out one of the two", args[0])
+			}
 			if r.endsRecovery {
-				return cmdline.NoArgs(cmd, args)
+				return nil
 			}
 			return cobra.MinimumNArgs(1)(cmd, args)
 		},
@@ -77,7 +80,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	cmd.Flags().StringArrayVar(&r.outcomes, "outcome", nil, "outcome of the effect: succeeded, failed, or unknown, which keeps its key refused")
 	cmd.Flags().StringVar(&r.epoch, "epoch", "", "reopen the scope only if it still has this epoch")
 	cmd.Flags().StringVar(&r.closedBefore, "closed-before", "", "skip scopes that closed at or after this `time`")
-	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a failover, do not wait for the report of these `nodes`, with * as a wildcard")
+	cmd.Flags().StringSliceVar(&r.without, "without", nil, "after a data loss, do not wait for the report of these `nodes`, with * as a wildcard")
 	cmd.Flags().BoolVar(&r.endsRecovery, "end-recovery", false, "after a restore or recover, let all other scopes open without an operator, and list them")
 	_ = cmd.MarkFlagRequired("seen")
 	for _, other := range []string{"effect", "outcome", "epoch", "closed-before", "without"} {
