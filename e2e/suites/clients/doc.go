@@ -12,7 +12,7 @@
 //   - For the former holder each change fails, the client prints the refusal, and the server
 //     receives only GET and HEAD requests (TestClientsOfKubernetesWorkAndAreFenced, and the
 //     same for each other kind of provider).
-//   - The table in docs/internals/details/proxy.md lists exactly these commands (TestThePageListsWhatIsTried).
+//   - The table in docs/reference/proxy.md lists exactly these commands (TestThePageListsWhatIsTried).
 //   - The scripts of deploy/jobs prevent the conflicts that their page names, with the policies and
 //     providers of that folder (TestOwnReleaseIsPublishedOnce, and the others in the files own_*).
 //   - Under `forgeyard run --confine`, curl, git and kubectl reach their servers through the sidecar and in

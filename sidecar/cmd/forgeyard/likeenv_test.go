@@ -58,7 +58,7 @@ func eachWrapper(t *testing.T, test func(*testing.T, wrapper)) {
 type commandLine struct {
 	name, line string
 	shows      string // a part of the result under env
-	ours       string // the whole result where ours must differ; docs/internals/details/runs.md has the reason
+	ours       string // the whole result where ours must differ; docs/reference/runs.md has the reason
 }
 
 // documented matches the variables that the manual names.

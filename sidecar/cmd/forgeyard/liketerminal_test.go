@@ -16,7 +16,7 @@ import (
 type dialogue struct {
 	name, line string
 	steps      []string
-	onlyOurs   bool // docs/internals/details/runs.md has the reason
+	onlyOurs   bool // docs/reference/runs.md has the reason
 }
 
 const (

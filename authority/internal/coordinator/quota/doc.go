@@ -14,5 +14,5 @@
 //   - A refused request uses up no rate (TestARefusedRequestUsesUpNoRate).
 //
 // Not guaranteed: an exact quota or rate for a tenant whose nodes use several replicas.
-// docs/internals/details/authority.md gives the bounds.
+// docs/reference/authority.md gives the bounds.
 package quota
