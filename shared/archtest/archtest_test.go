@@ -58,7 +58,7 @@ func broken() map[string][]string {
 		"shared-folders": {"shared/common: is in a new folder"},
 		"citations": {
 			"cited.go:3: cites", "cited.go:4: cites", "cited.go:5: cites", "cited.go:6: cites", "cited.go:8: cites FC-99", "cited.go:9: cites FC-98",
-			"cited.go:9: cites Trap 7", "cited.go:10: cites the design without a number", "config.yaml:2: cites", "docs/internals/design.md:14: cites FC-97",
+			"cited.go:9: cites Trap 7", "cited.go:10: cites the design without a number", "config.yaml:2: cites", "docs/internals/rules/time.md:6: cites FC-97",
 		},
 		"size": {"shared/lease/long.go: 604 lines", "Long has 87 lines"},
 	}

@@ -15,6 +15,7 @@ import (
 // The documents whose numbers comments, tests and other documents cite.
 const (
 	designFile = "docs/internals/design.md"
+	rulesDir   = "docs/internals/rules" // has the other numbered headings of the design
 	casesFile  = "docs/internals/field-cases.md"
 	trapsFile  = "docs/internals/proxy-traps.md"
 )
@@ -57,7 +58,25 @@ func (t *Tree) loadCitationIndex() (citationIndex, error) {
 			return out, fmt.Errorf("read laws: %s has no entries of the form %s", part.file, part.entry)
 		}
 	}
-	return out, nil
+	return out, t.addRuleHeadings(out.design)
+}
+
+// addRuleHeadings adds the numbers of the headings in rulesDir to known.
+func (t *Tree) addRuleHeadings(known map[string]bool) error {
+	pages, err := os.ReadDir(filepath.Join(t.root, rulesDir))
+	if err != nil {
+		return fmt.Errorf("list rules: %w", err)
+	}
+	for _, page := range pages {
+		text, err := os.ReadFile(filepath.Join(t.root, rulesDir, page.Name()))
+		if err != nil {
+			return fmt.Errorf("read rules: %w", err)
+		}
+		for _, m := range designHeading.FindAllStringSubmatch(string(text), -1) {
+			known[m[1]] = true
+		}
+	}
+	return nil
 }
 
 // checkCitations: whatever a file cites by number has an entry in its document.
@@ -106,7 +125,7 @@ func (b citationIndex) findBrokenCitations(text string) []citation {
 			continue
 		}
 		for _, label := range b.citedDesignHeadings(text, m) {
-			miss(m[0], b.design, label, designFile, "DESIGN "+label)
+			miss(m[0], b.design, label, rulesDir, "DESIGN "+label)
 		}
 	}
 	for _, m := range findIfContains(citedCase, text, "FC") {
