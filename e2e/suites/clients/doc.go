@@ -26,7 +26,7 @@
 //     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
 //   - After silent connections, restarts, errors of the API server, a new token and a rolling update, a fenced
 //     kube-controller-manager works again within 60 s beside its own backoff, and exits only if a plain one does
-//     (TestController_RecoversFromFaultsAsWithoutASidecar, with LONG=1).
+//     (TestController_RecoversFromFaultsAsWithoutASidecar, with LONG=1). The test prints a table that compares the two.
 //   - docker, against a mock of its engine, and aws print what they print without the sidecar
 //     (TestDockerRunsAContainerAsDirectly, TestBotocoreReadsTheSameMetadataAsDirectly).
 //   - The guard for S3 works on a real store (TestOnARunningStackAnS3PointerRefusesAFormerHolder).

@@ -10,8 +10,8 @@
 //   - Lookups go to the name servers of the machine. The Network notes which names lead to an address.
 //
 // Unix sockets with a path stay reachable. A listener is mounted over that of each unix:// provider. The Network
-// connects to the real socket, and passes both to the sidecar. docs/reference/runs.md has the steps and
-// the limits.
+// connects to the real socket, and passes both to the sidecar. docs/reference/runs.md has the steps for
+// these sockets, and the limits. DESIGN 6.10 has the steps for other connections.
 //
 // Tests whose names begin with TestConfine start the whole command forgeyard, and are in its package.
 //
