@@ -12,7 +12,7 @@
 //   - For the former holder each change fails, the client prints the refusal, and the server
 //     receives only GET and HEAD requests (TestClientsOfKubernetesWorkAndAreFenced, and the
 //     same for each other kind of provider).
-//   - The table in docs/internals/details/proxy.md lists exactly these commands (TestThePageListsWhatIsTried).
+//   - The table in docs/reference/proxy.md lists exactly these commands (TestThePageListsWhatIsTried).
 //   - The scripts of deploy/jobs prevent the conflicts that their page names, with the policies and
 //     providers of that folder (TestOwnReleaseIsPublishedOnce, and the others in the files own_*).
 //   - Under `forgeyard run --confine`, curl, git and kubectl reach their servers through the sidecar and in
@@ -26,7 +26,7 @@
 //     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
 //   - After silent connections, restarts, errors of the API server, a new token and a rolling update, a fenced
 //     kube-controller-manager works again within 60 s beside its own backoff, and exits only if a plain one does
-//     (TestController_RecoversFromFaultsAsWithoutASidecar, with LONG=1).
+//     (TestController_RecoversFromFaultsAsWithoutASidecar, with LONG=1). The test prints a table that compares the two.
 //   - docker, against a mock of its engine, and aws print what they print without the sidecar
 //     (TestDockerRunsAContainerAsDirectly, TestBotocoreReadsTheSameMetadataAsDirectly).
 //   - The guard for S3 works on a real store (TestOnARunningStackAnS3PointerRefusesAFormerHolder).
