@@ -183,6 +183,8 @@ func (p *foreground) awaitOutcome() (effect.State, string) {
 		isOverdue := allowed.Err() != nil
 		now, err := p.inspectProcess(calls, isOverdue || p.isDetached)
 		switch {
+		case err == nil && p.hasEnded(now) && p.mayBeKilledByRun():
+			return effect.Unknown, "it has ended after its run, which kills what is left"
 		case err == nil && p.hasEnded(now):
 			return effect.Succeeded, ""
 		case err == nil && !now.IsRunning && (isOverdue || p.isDetached):
@@ -224,6 +226,12 @@ func (p *foreground) inspectProcess(ctx context.Context, waitsForStart bool) (do
 func (p *foreground) hasEnded(now dockerapi.State) bool {
 	wasStarted := p.wasRunning || now.Start != p.before.Start
 	return now.IsGone || wasStarted && !now.IsRunning
+}
+
+// mayBeKilledByRun reports whether the run of a confined job has stopped waiting for the end of the container.
+func (p *foreground) mayBeKilledByRun() bool {
+	job := p.link.dest.job
+	return job != nil && !p.process.IsExec && job.run.ctx.Err() != nil
 }
 
 // killProcess takes the error of the last inspection, which is nil if the process runs.

@@ -124,6 +124,20 @@ func TestForeground_GoesOnWithoutItsClientWhileTheLeaseLasts(t *testing.T) {
 	b.requireContainerOutcome(effect.Succeeded, "")
 }
 
+func TestForeground_ThatItsRunHasKilledIsUnknown(t *testing.T) {
+	t.Parallel()
+	b := setupEngine(t)
+	r, job := b.attach(attachRequest)
+	r.expect(jobnet.ContainerBegins)
+	require.NoError(t, r.CloseWrite())
+	r.expect(jobnet.Drained) // the sidecar has noticed
+	b.engine.Exit(containerID)
+	job.Close()
+	b.release()
+	b.awaitContainerOutcome()
+	b.requireContainerOutcome(effect.Unknown, "after its run")
+}
+
 func TestForeground_NeedsNoResponseToItsInput(t *testing.T) {
 	t.Parallel()
 	b := setupEngine(t)
