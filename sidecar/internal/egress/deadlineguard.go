@@ -29,6 +29,7 @@ type GuardedConn struct {
 	stop    func()                       // cancels the cut
 	written atomic.Pointer[syscall.Conn] // nil until the whole request is written
 	wasCut  atomic.Bool
+	cutting sync.Once
 
 	mu          sync.Mutex
 	unwatch     func() // nil once the watchdog is disarmed
@@ -43,11 +44,13 @@ func (l DeadlineGuard) Guard(permit *Permit, cut func()) *GuardedConn {
 	t.unwatch = permit.WatchLeases(func(lease gate.Permit) func() {
 		return l.Watchdog.Watch(lease.Key(), func() boottime.Instant { return lease.Term().Deadline })
 	})
-	cutOnce := sync.OnceFunc(func() {
-		t.wasCut.Store(true)
-		cut()
-		t.disarmWatchdog()
-	})
+	cutOnce := func() {
+		t.cutting.Do(func() {
+			t.wasCut.Store(true)
+			cut()
+			t.disarmWatchdog()
+		})
+	}
 	t.stop = permit.WatchLeases(func(lease gate.Permit) func() {
 		return CutWithHold(l.Gate, l.Clock, lease, func() bool { return t.KeepsResponse(lease) }, cutOnce)
 	})

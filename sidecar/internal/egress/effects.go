@@ -121,7 +121,8 @@ func (l *RunningEffect) beginUnderAllLeases(ctx context.Context) *gate.Refusal {
 	if refused := l.effects.Intents.beginAll(ctx, records, p.Check); refused != nil {
 		return refused
 	}
-	l.addRecords(records)
+	l.records = records
+	l.countSentWrites(records)
 	p.effect = l
 	return nil
 }
@@ -153,12 +154,12 @@ func (l *RunningEffect) beginUnderLocked(leases []gate.Permit) *gate.Refusal {
 	if refused := l.effects.Intents.beginAll(context.Background(), records, check); refused != nil {
 		return refused
 	}
-	l.addRecords(records)
+	l.records = append(l.records, records...)
+	l.countSentWrites(records)
 	return nil
 }
 
-func (l *RunningEffect) addRecords(records []record) {
-	l.records = append(l.records, records...)
+func (l *RunningEffect) countSentWrites(records []record) {
 	if l.Effect.IsKilledCommand() { // that effect only records the end of the job
 		return
 	}

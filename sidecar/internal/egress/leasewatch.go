@@ -14,6 +14,8 @@ type leaseWatch struct {
 	mu        sync.Mutex
 	started   []startedWatch
 	isStopped bool
+
+	firstStarted [1]startedWatch // backs started, because most calls have one lease
 }
 
 type startedWatch struct {
@@ -25,6 +27,7 @@ type startedWatch struct {
 // when the call no longer belongs to that lease, or by stop.
 func (p *Permit) WatchLeases(start func(gate.Permit) (stop func())) (stop func()) {
 	w := &leaseWatch{start: start}
+	w.started = w.firstStarted[:0]
 	p.mu.Lock()
 	p.watches = append(p.watches, w)
 	leases := p.leases

@@ -35,6 +35,10 @@ type Permit struct {
 	leases  []gate.Permit // never empty; replaced, and not changed
 	watches []*leaseWatch
 	writes  uint64
+
+	// These back the two slices, so that a usual call allocates neither.
+	firstLease   [1]gate.Permit
+	firstWatches [4]*leaseWatch
 }
 
 // Admit is gate.Gate.Admit for each lease.
@@ -45,12 +49,13 @@ func (c Call) AdmitOrDefer() (*Permit, *gate.Refusal) { return c.admitEach(c.Gat
 
 func (c Call) admitEach(admit func(ownership.Key) (gate.Permit, *gate.Refusal)) (*Permit, *gate.Refusal) {
 	p := &Permit{call: c}
+	p.leases, p.watches = p.firstLease[:0], p.firstWatches[:0]
 	if c.needsNamedHold() {
 		named, refused := admit(c.Hold)
 		if refused != nil {
 			return nil, refused
 		}
-		p.leases = []gate.Permit{named}
+		p.leases = append(p.leases, named)
 	}
 	others, refused := p.admitMissing(admit)
 	if refused == nil && len(p.leases)+len(others) == 0 {

@@ -30,7 +30,8 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 			return
 		}
 	}
-	permit, refused := p.newJobCall(r, c).AdmitOrDefer()
+	ofJob := p.newJobCall(r, c)
+	permit, refused := ofJob.AdmitOrDefer()
 	if refused != nil {
 		p.rejectRequest(w, r, c, refused)
 		return
@@ -50,14 +51,13 @@ func (p *Proxy) handleMutation(w http.ResponseWriter, r *http.Request, c call) {
 		return
 	}
 	release = func() {}
-	p.sendOrWait(w, r, c, permit, content)
+	p.sendOrWait(w, r, c, permit, content, p.newWaitingRequest(ofJob))
 }
 
 // sendOrWait sends the request at most once. If its hold has a grace, a request that is refused before its
 // first byte has left waits for the authority, so that an outage does not fail the job (DESIGN 4.9). It takes
 // ownership of the permit and the body.
-func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit *egress.Permit, content *body) {
-	waiting := p.newWaitingRequest(p.newJobCall(r, c))
+func (p *Proxy) sendOrWait(w http.ResponseWriter, r *http.Request, c call, permit *egress.Permit, content *body, waiting egress.WaitingRequest) {
 	for {
 		refused := p.beginAndSend(w, r, permit, &mutation{p: p, call: c, content: content, incoming: r})
 		if refused == nil {
