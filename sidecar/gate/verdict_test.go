@@ -27,6 +27,8 @@ func newOutage(t *testing.T) *outage {
 	o.confirm()
 	o.Publish(o.hold)
 	c.Advance(14 * time.Second)
+	_, refused := o.Admit(o.hold.Term.Key)
+	require.True(t, refused.MayWait(), "otherwise await would wait for ever")
 	return o
 }
 
