@@ -21,7 +21,6 @@ func simulations() []struct{ guard, tests string } {
 		{"I6: reopening needs every effect resolved", storyBreaks("hasty-reopening-over-an-unknown-effect", "I6")},
 		{"a device that nobody gave back is reset first (FC-82)", story("frozen-sidecar-with-hook")},
 		{"an account is no reset (FC-82)", storyBreaks("account-of-a-device-is-no-reset", "FC-82")},
-		{"a reset hides nobody whom the store forgot (FC-98)", story("reset-reported-after-a-restore")},
 		{"I6: a reset settles nothing that a neighbour left", storyBreaks("reset-of-a-neighbouring-slot", "FC-82")},
 		{"I6: a node's word does not undo a cut of history", story("restore-and-account")},
 		{"a hard reservation bounds what is granted before it", storyBreaks("job-before-a-hard-reservation", "FC-80")},
@@ -41,7 +40,6 @@ func simulations() []struct{ guard, tests string } {
 		{"a deadline further ahead than possible has passed (FC-24)", storyBreaks("store-clock-steps-back-an-hour", "I9")},
 		{"a drain waits for the holder's silence (FC-90)", storyBreaks("forced-release-during-a-reset", "I5")},
 		{"a cut drains what the store still has", story("restore-revives-a-lease")},
-		{"a cut closes reconciling scopes", story("restore-and-account")},
 		{"a forgotten grant is remembered (FC-108)", story("restore-forgets-a-scope")},
 		{"Uncertain admits no new effect (I4)", story("delay-crash-restore")},
 		{"Releasing admits nothing (FC-103)", story("delay-crash-restore")},
@@ -78,6 +76,7 @@ const (
 	inDrawnGuards = "drawn_test.go has its story and its seeds"
 	noSignIn      = "no simulated operator signs in"
 	noRetries     = "no simulated job retries a call of its sidecar by a command id"
+	closedAtUse   = "every simulated store also closes such a scope at its next use, so no history differs"
 	noNetwork     = "no simulated job has a network"
 )
 
@@ -163,6 +162,8 @@ func unsimulated() []struct{ guard, why string } {
 		{"only the next version is a delta (FC-91)", "the core does not use that hint"},
 		{"an answer of a former session is dropped", "the simulated uplink drops these answers first"},
 		{"a doubt closes the gate", "the gate also closes by UncertainAt, so only the shown state changes"},
+		{"a reset hides nobody whom the store forgot (FC-98)", closedAtUse},
+		{"a cut closes reconciling scopes", closedAtUse},
 		{"only a change of its own explains a version (FC-90)", "such an answer also makes the core fetch the set, which leaves only a moment; no history tried hits it"},
 		{"an overtaken set is not applied (FC-92)", "the applied version never falls, so it only costs a second release"},
 		{"a late answer to a claim opens nothing (FC-92)", "the trust of the session still bounds the hold"},
