@@ -40,8 +40,10 @@ func gatedGuards() []mutant {
 		{"a waiting write ends with its caller", waiting, "final == nil && hasCallerLeft(r)", "false", proxy + " -run=TestWaitingWrite_NeverLeavesAfterAClose"},
 		{"a response is kept only under reconcile", gateFile, "p.Term().OnUncleanEnd == lease.ReconcileAfter", "p.Term().OnUncleanEnd != lease.CleanAfter", storyBreaks("grace-cuts-response-under-free", "I5")},
 		{"a claim names the policy", "authority/internal/coordinator/nodes/lease.go", "p.namesPolicy = true", "", story("grace-keeps-response-after-a-claim")},
-		{"a request with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", " && !HasUnackedBytes(*c)", "", "./sidecar/internal/egress -run=TestKeepsResponse"},
-		{"a raw connection is not stalled", "sidecar/internal/egress/deadlineguard.go", "return c != nil && lease.KeepsResponse() && !HasUnackedBytes(*c)", "return c == nil || lease.KeepsResponse()", "./sidecar/internal/egress/forward -run=TestConnection_IsCutWhenItsHoldIsSuspended"},
+		{"a connection with unacknowledged bytes is cut", "sidecar/internal/egress/deadlineguard.go", "if t.socket != nil && HasUnackedBytes(t.socket) {", "if false {", "./sidecar/internal/egress -run=TestKeepsResponse"},
+		{"a connection in the middle of a write is cut", "sidecar/internal/egress/deadlineguard.go", "if t.isWriting || !lease", "if !lease", "./sidecar/internal/egress -run=TestKeepsResponse"},
+		{"a connection is cut where a successor can start", "sidecar/internal/egress/deadlineguard.go", "if t.hasSent && !lease.KeepsResponse() {", "if false {", "./sidecar/internal/egress/forward -run=TestOutage_Cuts"},
+		{"no byte leaves while a lease is uncertain", "sidecar/internal/egress/deadlineguard.go", "if i < 0 {", "if true {", "./sidecar/internal/egress/forward -run=TestOutage_HoldsBack"},
 		{"an effect pauses only with its own command", "sidecar/internal/egress/declared/declared.go", " && a.PartOf == life.Permit.Term().PausedCommand", "", declared + " -run=TestEffect_Outlasts"},
 	}
 }

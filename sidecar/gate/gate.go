@@ -120,8 +120,8 @@ func (p Permit) CheckRunning() *Refusal {
 	return nil
 }
 
-// KeepsResponse reports whether a request that has left in full may read its response beyond the hard
-// deadline. Only under reconcile does no successor start while that request has no outcome (DESIGN 4.9).
+// KeepsResponse reports whether a connection whose bytes have all arrived may stay open beyond the hard
+// deadline. Only under reconcile does no successor start while it has no outcome (DESIGN 4.9).
 func (p Permit) KeepsResponse() bool {
 	return p.Term().OnUncleanEnd == lease.ReconcileAfter && p.IsInGrace()
 }

@@ -3,6 +3,7 @@ package gate
 import (
 	"context"
 	"fmt"
+	"math"
 	"sync"
 	"sync/atomic"
 
@@ -22,7 +23,7 @@ func (g *Gate) AwaitVerdict(ctx context.Context, key ownership.Key) *Refusal {
 	}
 	giveUp := *refused
 	giveUp.mayWait = false
-	changed := g.verdicts.add(key)
+	changed := g.verdicts.add(key, maxWaiting)
 	if changed == nil {
 		giveUp.Detail += fmt.Sprintf("; %d requests wait for the authority already", maxWaiting)
 		return &giveUp
@@ -46,18 +47,43 @@ func (g *Gate) AwaitVerdict(ctx context.Context, key ownership.Key) *Refusal {
 	}
 }
 
-// verdictWaiters has a channel for each request in AwaitVerdict.
+// IsUncertain reports whether the hold is not confirmed, and can still be.
+func (p Permit) IsUncertain() bool {
+	t, now := p.Term(), p.gate.clock.Boot()
+	isUnconfirmed := t.State == ownership.Uncertain || !now.Before(t.UncertainAt)
+	return t.State.IsHeld() && isUnconfirmed && now.Before(max(t.Deadline, t.GraceUntil))
+}
+
+// AwaitCertainty blocks while the hold IsUncertain, or until ctx ends. It is for a connection that is open
+// already, so any number of callers may wait.
+func (p Permit) AwaitCertainty(ctx context.Context) {
+	g := p.gate
+	changed := g.verdicts.add(p.key, math.MaxInt64)
+	defer g.verdicts.remove(p.key, changed)
+	for p.IsUncertain() && ctx.Err() == nil {
+		t := p.Term()
+		end := g.clock.NewTimer(max(t.Deadline, t.GraceUntil).Sub(g.clock.Boot())) // the keeper may be stuck
+		select {
+		case <-changed:
+		case <-end.C():
+		case <-ctx.Done():
+		}
+		end.Stop()
+	}
+}
+
+// verdictWaiters has a channel for each caller of AwaitVerdict or AwaitCertainty.
 type verdictWaiters struct {
 	count  atomic.Int64 // lets the keeper skip the lock
 	mu     sync.Mutex
 	byHold map[ownership.Key]map[chan struct{}]bool
 }
 
-// add returns nil if too many requests wait.
-func (v *verdictWaiters) add(key ownership.Key) chan struct{} {
+// add returns nil if limit callers wait already.
+func (v *verdictWaiters) add(key ownership.Key, limit int64) chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	if v.count.Load() >= maxWaiting {
+	if v.count.Load() >= limit {
 		return nil
 	}
 	if v.byHold[key] == nil {

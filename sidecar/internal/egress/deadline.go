@@ -33,6 +33,8 @@ func CutWithHold(g *gate.Gate, c clock.Clock, permit gate.Permit, mayOutlast fun
 			return left() // it was renewed meanwhile
 		case mayOutlast():
 			return exemptionInterval
+		case permit.CheckRunning() == nil: // it has resumed just now, and a write has begun
+			return left()
 		}
 		cut()
 		return 0

@@ -1,6 +1,9 @@
 package egress
 
 import (
+	"context"
+	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -23,53 +26,143 @@ type DeadlineGuard struct {
 	Watchdog *watchdog.Watchdog
 }
 
-// GuardedConn is one connection under a DeadlineGuard.
+// GuardedConn is one connection under a DeadlineGuard. It has one rule for an outage (DESIGN 4.9): nothing goes to
+// the provider while a lease is uncertain, and the connection stays open through the grace if MayOutlast says so.
+//
+// Each write and the EOF take these steps: AwaitCertainty, BeginWrite, a check of the permit, and EndWrite.
 type GuardedConn struct {
-	clock   clock.Clock
-	stop    func()                       // cancels the cut
-	written atomic.Pointer[syscall.Conn] // nil until the whole request is written
+	guard   DeadlineGuard
+	permit  *Permit
+	ctx     context.Context // ends AwaitCertainty
+	stop    func()          // cancels the cut
 	wasCut  atomic.Bool
 	cutting sync.Once
 
 	mu          sync.Mutex
-	unwatch     func() // nil once the watchdog is disarmed
+	socket      syscall.Conn // of the last write; nil before, and for work without a connection
+	hasSent     bool
+	isWriting   bool
+	isEnded     bool   // no write waits or begins any more
+	stopWaiting func() // ends the present AwaitCertainty; or nil
+	unwatch     func() // nil while the watchdog is disarmed
 	stopPolling func() // ends the polls of UnwatchWhenAcked; or nil
 }
 
-// Guard calls cut when a lease of permit is lost or reaches its hard deadline, whichever comes
-// first. A request that has left in full may keep its response. Guard arms the watchdog before anything is
-// written.
-func (l DeadlineGuard) Guard(permit *Permit, cut func()) *GuardedConn {
-	t := &GuardedConn{clock: l.Clock}
-	t.unwatch = permit.WatchLeases(func(lease gate.Permit) func() {
-		return l.Watchdog.Watch(lease.Key(), func() boottime.Instant { return lease.Term().Deadline })
-	})
+// Guard calls cut when a lease of permit is lost, or reaches a hard deadline that the connection may not outlast.
+// It arms the watchdog before anything is written.
+func (l DeadlineGuard) Guard(ctx context.Context, permit *Permit, cut func()) *GuardedConn {
+	t := &GuardedConn{guard: l, permit: permit, ctx: ctx}
+	t.armWatchdogLocked() // nobody else has t yet
 	cutOnce := func() {
 		t.cutting.Do(func() {
 			t.wasCut.Store(true)
 			cut()
+			t.EndWrites()
 			t.disarmWatchdog()
 		})
 	}
 	t.stop = permit.WatchLeases(func(lease gate.Permit) func() {
-		return CutWithHold(l.Gate, l.Clock, lease, func() bool { return t.KeepsResponse(lease) }, cutOnce)
+		return CutWithHold(l.Gate, l.Clock, lease, func() bool { return t.MayOutlast(lease) }, cutOnce)
 	})
 	return t
 }
 
-// KeepsResponse reports whether the connection outlasts the suspension of a lease. Nothing more can leave then:
-// the provider has acknowledged the whole request.
-func (t *GuardedConn) KeepsResponse(lease gate.Permit) bool {
-	c := t.written.Load()
-	return c != nil && lease.KeepsResponse() && !HasUnackedBytes(*c)
+// AwaitCertainty blocks while a lease is uncertain. That gives the kernel the time until the hard deadline to
+// deliver what it has. It fails if the connection has ended meanwhile.
+func (t *GuardedConn) AwaitCertainty() error {
+	for {
+		leases := t.permit.Leases()
+		i := slices.IndexFunc(leases, gate.Permit.IsUncertain)
+		if i < 0 {
+			return nil
+		}
+		if !t.awaitLease(leases[i]) {
+			return net.ErrClosed
+		}
+	}
+}
+
+func (t *GuardedConn) awaitLease(lease gate.Permit) (isOpen bool) {
+	ctx, cancel := context.WithCancel(t.ctx)
+	defer cancel()
+	t.mu.Lock()
+	t.stopWaiting = cancel
+	isEnded := t.isEnded
+	t.mu.Unlock()
+	if isEnded {
+		return false
+	}
+	lease.AwaitCertainty(ctx)
+	return ctx.Err() == nil
+}
+
+// BeginWrite arms the watchdog again after an outage. Call it before the check that decides.
+func (t *GuardedConn) BeginWrite(socket syscall.Conn) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.socket, t.hasSent, t.isWriting = socket, true, true
+	if t.unwatch == nil && !t.isEnded {
+		t.armWatchdogLocked()
+	}
+}
+
+// EndWrite follows BeginWrite.
+func (t *GuardedConn) EndWrite() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isWriting = false
+}
+
+// MarkSent is for work that goes on without a connection, such as a container.
+func (t *GuardedConn) MarkSent() {
+	t.BeginWrite(nil)
+	t.EndWrite()
+}
+
+// EndWrites makes AwaitCertainty fail instead of waiting.
+func (t *GuardedConn) EndWrites() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.isEnded = true
+	if t.stopWaiting != nil {
+		t.stopWaiting()
+	}
+}
+
+// MayOutlast reports whether the connection stays open while a lease is suspended. No byte can leave then, not even
+// if this process is paused, so it disarms the watchdog.
+func (t *GuardedConn) MayOutlast(lease gate.Permit) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.isWriting || !lease.IsInGrace() {
+		return false
+	}
+	if t.hasSent && !lease.KeepsResponse() {
+		return false
+	}
+	if t.socket != nil && HasUnackedBytes(t.socket) {
+		return false
+	}
+	t.disarmWatchdogLocked()
+	return true
 }
 
 // WasCut reports whether the guard has ended the connection. Its hold may have resumed since.
 func (t *GuardedConn) WasCut() bool { return t.wasCut.Load() }
 
+func (t *GuardedConn) armWatchdogLocked() {
+	t.unwatch = t.permit.WatchLeases(func(lease gate.Permit) func() {
+		return t.guard.Watchdog.Watch(lease.Key(), func() boottime.Instant { return lease.Term().Deadline })
+	})
+}
+
 func (t *GuardedConn) disarmWatchdog() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
+	t.disarmWatchdogLocked()
+}
+
+func (t *GuardedConn) disarmWatchdogLocked() {
 	if t.unwatch != nil {
 		t.unwatch()
 		t.unwatch = nil
@@ -82,7 +175,6 @@ const firstAckPollInterval = 10 * time.Millisecond
 // UnwatchWhenAcked notes that the whole request is written, and ends the watch when the provider has
 // acknowledged it. A paused process can send nothing more then, and need not be killed. It does not block.
 func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
-	t.written.Store(&c)
 	var pauses backoff.BackOff // most calls need none
 	poll := func() time.Duration {
 		switch left, err := unackedBytes(c); {
@@ -104,13 +196,14 @@ func (t *GuardedConn) UnwatchWhenAcked(c syscall.Conn) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if t.unwatch != nil {
-		t.stopPolling = clock.Repeat(t.clock, pause, poll)
+		t.stopPolling = clock.Repeat(t.guard.Clock, pause, poll)
 	}
 }
 
 // Release stops guarding the connection.
 func (t *GuardedConn) Release() {
 	t.stop()
+	t.EndWrites()
 	t.disarmWatchdog()
 	if t.stopPolling != nil { // nobody sets it after the end of the watch
 		t.stopPolling()

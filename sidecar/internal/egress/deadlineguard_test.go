@@ -32,10 +32,12 @@ func TestKeepsResponse_OnlyWhenTheProviderHasAcknowledgedTheRequest(t *testing.T
 	term.GraceUntil, term.OnUncleanEnd = term.Deadline.Add(time.Hour), lease.ReconcileAfter
 	g.Publish(node.Entry{Term: term})
 	permit := admit(t, g, key)
-	guarded := egress.DeadlineGuard{Gate: g, Clock: clock.System()}.Guard(permit, func() {})
+	guarded := egress.DeadlineGuard{Gate: g, Clock: clock.System()}.Guard(t.Context(), permit, func() {})
 	defer guarded.Release()
-	keepsResponse := func() bool { return guarded.KeepsResponse(permit.Leases()[0]) }
-	require.False(t, keepsResponse(), "the request is not written yet")
+	keepsResponse := func() bool { return guarded.MayOutlast(permit.Leases()[0]) }
+	require.True(t, keepsResponse(), "nothing was sent")
+	guarded.BeginWrite(conn)
+	require.False(t, keepsResponse(), "a write has passed its check")
 
 	require.NoError(t, provider.(*net.TCPConn).SetReadBuffer(64<<10))
 	var written int64
@@ -45,7 +47,7 @@ func TestKeepsResponse_OnlyWhenTheProviderHasAcknowledgedTheRequest(t *testing.T
 		require.ErrorIs(t, err, os.ErrDeadlineExceeded, "the provider does not read")
 		written += int64(n)
 	}
-	guarded.UnwatchWhenAcked(conn)
+	guarded.EndWrite()
 	require.False(t, keepsResponse(), "the kernel still has a part of the request")
 
 	_, err = io.CopyN(io.Discard, provider, written)

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"net"
+	"syscall"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
@@ -17,8 +18,10 @@ type Duplex interface {
 	CloseWrite() error
 }
 
-// CopyDuplex copies bytes in both directions while the leases of permit last, and blocks until both
-// halves have ended. It returns nil if they ended cleanly, and ErrClosedWithoutResponse if the provider
+// CopyDuplex copies bytes in both directions as far as guard allows, and blocks until both
+// halves have ended. socket is that of the provider.
+//
+// It returns nil if they ended cleanly, and ErrClosedWithoutResponse if the provider
 // closed the connection without a response to the last data. cut must end both sides and ctx at
 // once. A caller that disconnects ends only its own half, because the outcome is decided by the
 // provider's half (FC-64). A provider that hangs up in the middle of the caller's data may have
@@ -26,9 +29,9 @@ type Duplex interface {
 //
 // If the provider's half ends last, its EOF tells the outcome. CopyDuplex does not pass that on:
 // record the outcome, and then call CloseWrite of caller.
-func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, permit *Permit, cut func()) (written int64, err error) {
+func CopyDuplex(ctx context.Context, caller, provider Duplex, socket syscall.Conn, guard *GuardedConn, cut func()) (written int64, err error) {
 	answered := make(chan error, 1)
-	tracked := newProviderConn(ctx, c, caller, provider)
+	tracked := newProviderConn(ctx, guard.guard.Clock, caller, provider)
 	go func() {
 		_, err := io.Copy(IgnoreWriteErrors(caller), tracked)
 		if err != nil || tracked.isBroken() {
@@ -39,7 +42,7 @@ func CopyDuplex(ctx context.Context, c clock.Clock, caller, provider Duplex, per
 		}
 		answered <- err
 	}()
-	to := &permitWriter{to: tracked, permit: permit}
+	to := &guardedWriter{to: tracked, socket: socket, guard: guard}
 	if _, err = io.Copy(to, errorsAsEOF{caller}); err == nil {
 		err = to.closeWrite()
 	}
@@ -82,31 +85,42 @@ func HangUp(ctx context.Context, c clock.Clock, caller interface{ CloseRead() er
 	}()
 }
 
-// permitWriter writes to a provider while the hold lasts.
-type permitWriter struct {
+// guardedWriter writes to a provider while the hold lasts, and waits while it is uncertain.
+type guardedWriter struct {
 	to      Duplex
-	permit  *Permit
+	socket  syscall.Conn
+	guard   *GuardedConn
 	written int64
 }
 
-func (p *permitWriter) Write(b []byte) (int, error) {
-	if refused := p.permit.PrepareWrite(); refused != nil {
+func (w *guardedWriter) Write(b []byte) (n int, err error) {
+	if err := w.guard.AwaitCertainty(); err != nil {
+		return 0, err
+	}
+	if refused := w.guard.permit.PrepareWrite(); refused != nil {
 		return 0, refused
 	}
-	if refused := p.permit.CheckRunning(); refused != nil {
-		return 0, refused
-	}
-	n, err := p.to.Write(b)
-	p.written += int64(n)
+	err = w.sendWhenCertain(func() error {
+		n, err = w.to.Write(b)
+		return err
+	})
+	w.written += int64(n)
 	return n, err
 }
 
 // closeWrite forwards the caller's EOF, which the provider may need in order to begin.
-func (p *permitWriter) closeWrite() error {
-	if refused := p.permit.CheckRunning(); refused != nil {
+func (w *guardedWriter) closeWrite() error { return w.sendWhenCertain(w.to.CloseWrite) }
+
+func (w *guardedWriter) sendWhenCertain(send func() error) error {
+	if err := w.guard.AwaitCertainty(); err != nil {
+		return err
+	}
+	w.guard.BeginWrite(w.socket)
+	defer w.guard.EndWrite()
+	if refused := w.guard.permit.CheckRunning(); refused != nil {
 		return refused
 	}
-	return p.to.CloseWrite()
+	return send()
 }
 
 // errorsAsEOF is a reader that reports every error as io.EOF.

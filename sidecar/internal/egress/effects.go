@@ -116,6 +116,8 @@ func (l *RunningEffect) beginUnderAllLeases(ctx context.Context) *gate.Refusal {
 	p := l.Permit
 	p.changing.Lock()
 	defer p.changing.Unlock()
+	ctx, cancel := l.limitDiskWait(ctx)
+	defer cancel()
 	leases := p.Leases()
 	records := append([]record{{leases[0], l.Effect}}, l.copyEffect(leases[1:])...)
 	if refused := l.effects.Intents.beginAll(ctx, records, p.Check); refused != nil {
@@ -151,7 +153,9 @@ func (l *RunningEffect) beginUnderLocked(leases []gate.Permit) *gate.Refusal {
 		records[i].effect.Incomplete = false // the last byte may be allowed already
 	}
 	check := func() *gate.Refusal { return nil } // the write that follows checks each lease
-	if refused := l.effects.Intents.beginAll(context.Background(), records, check); refused != nil {
+	ctx, cancel := l.limitDiskWait(context.Background())
+	defer cancel()
+	if refused := l.effects.Intents.beginAll(ctx, records, check); refused != nil {
 		return refused
 	}
 	l.records = append(l.records, records...)
@@ -194,7 +198,7 @@ func (l *RunningEffect) MarkUnanswered() { l.isUnanswered = true }
 
 // MarkComplete must succeed before the last byte of an Incomplete effect is sent. It waits for the disk.
 func (l *RunningEffect) MarkComplete() error {
-	ctx, cancel := context.WithTimeout(context.Background(), beginTimeout)
+	ctx, cancel := l.limitDiskWait(context.Background())
 	defer cancel()
 	for _, r := range l.listRecords() {
 		if err := l.effects.Journal.MarkComplete(ctx, r.effect.ID); err != nil {

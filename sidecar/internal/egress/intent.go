@@ -15,9 +15,15 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// beginTimeout bounds the wait for the disk; an intent that takes longer is
+// minDiskTimeout is how long a call waits for the disk if its hold has no grace.
+const minDiskTimeout = 10 * time.Second
+
+// limitDiskWait lets a call wait for a slow disk as long as for a silent authority. An intent that takes longer is
 // not sent.
-const beginTimeout = 10 * time.Second
+func (l *RunningEffect) limitDiskWait(ctx context.Context) (context.Context, context.CancelFunc) {
+	graceLeft := l.Permit.Term().GraceUntil.Sub(l.effects.Clock.Boot())
+	return context.WithTimeout(ctx, max(minDiskTimeout, graceLeft))
+}
 
 // Journal is where intents become durable.
 type Journal interface {
@@ -52,8 +58,6 @@ type Intents struct {
 // beginAll makes the intents of one call durable, and then checks it again. A call that is refused after that is
 // Failed under each lease, and was never sent.
 func (i Intents) beginAll(ctx context.Context, records []record, check func() *gate.Refusal) *gate.Refusal {
-	ctx, cancel := context.WithTimeout(ctx, beginTimeout)
-	defer cancel()
 	settleUnsent := func(why string) {
 		for _, r := range records {
 			i.Journal.Settle(r.effect.ID, effect.Failed, "not-sent: "+why, 0)

@@ -24,6 +24,12 @@ const (
 // been paused, and notices only now that its timeout has passed.
 const callerWakeTime = time.Second
 
+// MayHaveTimedOut reports whether a call that arrived at this time has waited for so long that its caller may have
+// given up. Such a call is sent only if its caller is still there.
+func MayHaveTimedOut(c clock.Clock, arrived boottime.Instant) bool {
+	return c.Boot().Sub(arrived) >= callerWakeTime
+}
+
 // IsUnanswered reports whether err says that the authority has not responded.
 func IsUnanswered(err error) bool {
 	return errors.Is(err, keeper.ErrUnreachable) || errors.Is(err, context.DeadlineExceeded)

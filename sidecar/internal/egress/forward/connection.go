@@ -13,6 +13,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -56,7 +57,9 @@ type connection struct {
 	permit *egress.Permit
 	ctx    context.Context // ends with the connection
 	cancel context.CancelFunc
+	guard  *egress.GuardedConn
 
+	arrived  boottime.Instant
 	observer *observer
 	written  int64 // to the provider
 
@@ -74,17 +77,13 @@ type connection struct {
 // forwardFenced admits the connection, records the intent, dials, copies both directions and records the
 // outcome. Then it waits for the containers that the job has started on it.
 func (f *Forwarder) forwardFenced(from caller, w destination) {
-	permit, refused := f.admitConnection(w)
-	if refused != nil {
-		f.recordAndReject(from, w, refused)
-		return
-	}
-	life, _, refused := f.effects.Begin(permit, w.newConnectEffect(), egress.RetryPolicy{})
+	arrived := f.cfg.Clock.Boot()
+	life, refused := f.beginConnection(w)
 	if refused != nil {
 		from.reject(w, refused, nil)
 		return
 	}
-	c := &connection{f: f, dest: w, life: life, permit: permit, caller: from.connectedSocket()}
+	c := &connection{f: f, dest: w, life: life, permit: life.Permit, caller: from.connectedSocket(), arrived: arrived}
 	defer c.followers.Wait()
 	isAccepted, err := c.dialAndForward(from)
 	state, reason := c.classifyOutcome(err)
@@ -102,12 +101,37 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	c.caller.Close()
 }
 
-func (f *Forwarder) admitConnection(w destination) (*egress.Permit, *gate.Refusal) {
-	return egress.Call{Gate: f.cfg.Gate, Hold: w.callerKey(), MayUse: w.mayBeUsedBy}.Admit()
+// beginConnection makes the intent durable. Nothing has been sent, so it waits while its hold has a grace. A refusal
+// is recorded already.
+func (f *Forwarder) beginConnection(w destination) (*egress.RunningEffect, *gate.Refusal) {
+	ctx := f.ending
+	if w.job != nil {
+		ctx = w.job.run.ctx
+	}
+	waiting := egress.WaitingRequest{Call: f.newCall(w), Clock: f.cfg.Clock, TTL: f.cfg.TTL}
+	permit, refused := waiting.Call.Admit()
+	for {
+		if egress.CanWait(refused) {
+			permit, refused = waiting.Readmit(ctx, refused)
+		}
+		if refused != nil {
+			f.recordRefusal(w, refused)
+			return nil, refused
+		}
+		var life *egress.RunningEffect
+		life, _, refused = f.effects.Begin(permit, w.newConnectEffect(), egress.RetryPolicy{})
+		if !egress.CanWait(refused) {
+			return life, refused
+		}
+	}
 }
 
-func (f *Forwarder) guardDeadline(permit *egress.Permit, cut func()) *egress.GuardedConn {
-	return egress.DeadlineGuard{Gate: f.cfg.Gate, Clock: f.cfg.Clock, Watchdog: f.cfg.Watchdog}.Guard(permit, cut)
+func (f *Forwarder) newCall(w destination) egress.Call {
+	return egress.Call{Gate: f.cfg.Gate, Hold: w.callerKey(), MayUse: w.mayBeUsedBy}
+}
+
+func (f *Forwarder) guardDeadline(ctx context.Context, permit *egress.Permit, cut func()) *egress.GuardedConn {
+	return egress.DeadlineGuard{Gate: f.cfg.Gate, Clock: f.cfg.Clock, Watchdog: f.cfg.Watchdog}.Guard(ctx, permit, cut)
 }
 
 // explainFailedDial names the end of the hold if that has cut the dial.
@@ -130,12 +154,19 @@ func (w destination) newConnectEffect() effect.Effect {
 	}
 }
 
+// errCallerLeft keeps the requests of clients that have timed out from leaving all at once, in any order.
+var errCallerLeft = errors.New("its caller has left while it waited")
+
 // dialAndForward returns when both halves have ended, with nil if they ended cleanly.
 func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
-	defer c.f.guardDeadline(c.permit, c.resetBothSides).Release()
+	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && egress.HasCallerGone(c.caller) {
+		return false, errCallerLeft
+	}
+	c.guard = c.f.guardDeadline(c.ctx, c.permit, c.resetBothSides)
+	defer c.guard.Release()
 	defer c.life.EndAtRelease(c.ctx, egress.Stream{HangUp: c.closeAtRelease, IsIdle: c.isDelivered, Judge: c.classifySoFar})()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
@@ -189,7 +220,7 @@ func (c *connection) cancelIfNotAccepted() socketConn {
 func (c *connection) dialProvider() error {
 	resetOnClose := egress.ResetOnClose(c.f.cfg.TTL)
 	up, err := c.dest.dial(c.ctx, func(network, address string, raw syscall.RawConn) error {
-		if refused := c.permit.Check(); refused != nil {
+		if refused := c.permit.Check(); refused != nil && !refused.MayWait() { // then its first write waits
 			return refused
 		}
 		return resetOnClose(network, address, raw)
@@ -256,7 +287,7 @@ func (c *connection) copyUntilDelivered() error {
 	}
 	caller := observedCaller{cleanCloseConn{source}, c.observer}
 	provider := observedProvider{c.provider, c.observer}
-	written, err := egress.CopyDuplex(c.ctx, c.f.cfg.Clock, caller, provider, c.permit, c.resetBothSides)
+	written, err := egress.CopyDuplex(c.ctx, caller, provider, c.provider, c.guard, c.resetBothSides)
 	c.written = written
 	err = cmp.Or(err, c.observer.hangUpError())
 	if c.isAttached.Load() { // the output has ended, and the rest of the input may never be read

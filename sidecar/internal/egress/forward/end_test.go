@@ -12,7 +12,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -149,9 +149,11 @@ func TestUncertainEndsNoConnection(t *testing.T) {
 	d := <-conns
 	b.publish(func(x *ownership.Term) { x.State, x.Reason = ownership.Uncertain, ownership.AuthorityUnreachable })
 	write(t, c, "still")
-	require.Equal(t, "still", read(t, d, 5))
 	b.turnedAway(b.address())
 	require.Empty(t, conns)
+	require.False(t, egress.HasUnreadData(d), "also without a grace, nothing leaves meanwhile")
+	b.publish(func(*ownership.Term) {})
+	require.Equal(t, "still", read(t, d, 5))
 }
 
 // TestServeReturnsWhenEveryConnectionHasItsOutcome.
@@ -218,26 +220,4 @@ func TestACallerWhoEndsWithTheProviderHasFinished(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, d.Close())
 	require.Equal(t, effect.Succeeded, b.only().State)
-}
-
-// A stalled shell would go on beside the job that gets the device after a force release.
-func TestConnection_IsCutWhenItsHoldIsSuspended(t *testing.T) {
-	t.Parallel()
-	url, conns := device(t)
-	b := setup(t, url, nil)
-	c := b.dial()
-	write(t, c, "x")
-	d := <-conns
-	read(t, d, 1)
-	now := clock.System().Boot()
-	b.publish(func(x *ownership.Term) {
-		x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now
-		x.GraceUntil, x.OnUncleanEnd = now.Add(time.Hour), lease.ReconcileAfter
-	})
-	b.gate.Suspend(b.hold.Term.Key)
-	require.NoError(t, d.SetReadDeadline(time.Now().Add(30*time.Second)))
-	_, err := io.Copy(io.Discard, d)
-	require.ErrorIs(t, err, syscall.ECONNRESET)
-	b.idle()
-	require.Equal(t, effect.Unknown, b.only().State)
 }

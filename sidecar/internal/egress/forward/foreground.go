@@ -95,6 +95,9 @@ func (c *connection) followIfForeground(process dockerapi.Process) error {
 
 func (p *foreground) beginEffect() (isForeground bool, err error) {
 	c := p.link
+	if err := c.guard.AwaitCertainty(); err != nil {
+		return false, err
+	}
 	p.before, err = p.engine.Inspect(c.ctx, p.process)
 	if err != nil || p.before.IsGone || p.before.IsRunning {
 		return false, err
@@ -109,7 +112,7 @@ func (p *foreground) beginEffect() (isForeground bool, err error) {
 	} else {
 		p.process.ID = p.before.ContainerID // another container may get its name
 	}
-	permit, refused := c.f.admitConnection(c.dest)
+	permit, refused := c.f.newCall(c.dest).Admit()
 	if refused != nil {
 		c.f.effects.Refuse(p.newEffect(name), refused)
 		return false, refused
@@ -163,7 +166,9 @@ func (p *foreground) awaitOutcome() (effect.State, string) {
 	f := p.link.f
 	allowed, forbid := context.WithCancel(f.ending)
 	defer forbid()
-	defer f.guardDeadline(p.life.Permit, forbid).Release()
+	guard := f.guardDeadline(allowed, p.life.Permit, forbid)
+	guard.MarkSent()
+	defer guard.Release()
 	defer p.life.EndAtRelease(allowed, egress.Stream{
 		HangUp:      forbid,
 		IsAbandoned: p.link.isCallerGone,

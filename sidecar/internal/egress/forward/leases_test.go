@@ -105,7 +105,6 @@ func TestLeases_ALaterOneHasTheConnectionFromItsNextWrite(t *testing.T) {
 	b, connect := setupConsole(t)
 	job, provider := connect()
 	other := b.addLease("acme/environment:prod")
-	other.publish(func(t *ownership.Term) { t.State = ownership.Uncertain })
 	exchange(t, job, provider)
 	require.Equal(t, []effect.State{effect.Started}, other.listStates())
 	other.lose()

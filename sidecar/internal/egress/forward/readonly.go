@@ -15,7 +15,7 @@ func (f *Forwarder) forwardReadOnly(from caller, w destination) {
 	}
 	ctx, cancel := context.WithCancel(f.ending)
 	defer cancel()
-	defer f.cfg.Gate.OnCut(w.hold.Key, cancel)()
+	defer f.cfg.Gate.OnLoss(w.hold.Key, cancel)()
 	up, err := w.dial(ctx, func(string, string, syscall.RawConn) error { return nil })
 	if err != nil {
 		from.reject(w, w.dialRefusal(err), err)

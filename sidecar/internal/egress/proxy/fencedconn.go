@@ -21,7 +21,8 @@ type fencedConn struct {
 	net.Conn              // TLS where the provider has it
 	raw      http1.Socket // what linger is set on
 
-	keepsSocket atomic.Bool // Close only ends reads and writes, so that the send queue can still be asked
+	guard       atomic.Pointer[egress.GuardedConn] // of the present mutation; or nil
+	keepsSocket atomic.Bool                        // Close only ends reads and writes, so that the send queue can still be asked
 
 	mu      sync.Mutex // held during a write, and to read written
 	permit  *egress.Permit
@@ -49,6 +50,21 @@ const (
 // A provider may respond and close the connection before it has read the whole request. A failed write
 // would end the call and lose that response, so only reads report such an end.
 func (f *fencedConn) Write(b []byte) (int, error) {
+	guard, stage := f.guard.Load(), f.loadStage()
+	if guard == nil || stage == stageTunnel { // a tunnel asks the guard itself
+		return f.writeChecked(b)
+	}
+	if stage == stageBody { // before that, a refused request can still wait as a whole
+		if err := guard.AwaitCertainty(); err != nil {
+			return 0, err
+		}
+	}
+	guard.BeginWrite(f.raw)
+	defer guard.EndWrite()
+	return f.writeChecked(b)
+}
+
+func (f *fencedConn) writeChecked(b []byte) (int, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	err := f.checkWriteLocked()
@@ -98,6 +114,9 @@ func (f *fencedConn) checkWriteLocked() error {
 }
 
 func (f *fencedConn) Close() error {
+	if guard := f.guard.Load(); guard != nil {
+		guard.EndWrites()
+	}
 	if f.keepsSocket.Load() {
 		f.stopWrites()
 		return nil
@@ -118,6 +137,12 @@ func (f *fencedConn) CloseWrite() error {
 	return f.Conn.(interface{ CloseWrite() error }).CloseWrite()
 }
 
+func (f *fencedConn) loadStage() writeStage {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.stage
+}
+
 func (f *fencedConn) setStage(s writeStage) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -132,6 +157,7 @@ func (f *fencedConn) bindRead() { f.beginCall(nil) }
 func (f *fencedConn) beginCall(p *egress.Permit) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
+	f.guard.Store(nil)
 	f.permit = p
 	f.isRead = p == nil
 	f.stage = stageFirstWrite

@@ -195,8 +195,8 @@ func (s *mutation) relayGRPCResponse(w http.ResponseWriter, resp *http.Response)
 	h := w.Header()
 	filterResponseHeaders(resp.Header)
 	h.Set(HeaderEffect, s.life.Effect.ID)
-	stopWatchingCut := runAtEvent(s.life.Permit.OnCut, func() { s.p.limitWriting(w) })
-	defer stopWatchingCut()
+	stopWatchingLoss := runAtEvent(s.life.Permit.OnLoss, func() { s.p.limitWriting(w) })
+	defer stopWatchingLoss()
 	defer s.life.EndAtRelease(s.ctx, s.toStream(func() {}))() // the release of its last lease waits for it
 	status := resp.Header.Get(rpcStatus)
 	isHeadOnly := status != "" // no trailers follow a head that has the status

@@ -94,6 +94,7 @@ func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit *egr
 		permit.Done()
 		return refused
 	}
+	began := p.cfg.Clock.Boot()
 	life, earlier, refused := p.effectsFor(r, s.call).Begin(permit, e, repeat)
 	switch {
 	case egress.CanWait(refused):
@@ -114,8 +115,12 @@ func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit *egr
 	if life.First != nil {
 		p.metrics.repeats.WithLabelValues(repeatProvider).Inc()
 	}
+	if egress.MayHaveTimedOut(p.cfg.Clock, began) && hasCallerLeft(r) {
+		s.failUnsent(w, r, "its caller has left while the disk was slow")
+		return nil
+	}
 	if !p.tryTrackCall() {
-		s.failUnsent(w, r)
+		s.failUnsent(w, r, "the sidecar is stopping")
 		return nil
 	}
 	defer p.calls.Done()
@@ -123,16 +128,16 @@ func (p *Proxy) beginAndSend(w http.ResponseWriter, r *http.Request, permit *egr
 	return s.deferred
 }
 
-// failUnsent ends an effect that has begun while the proxy was stopping.
-func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request) {
+// failUnsent ends an effect that has begun, and may not be sent any more.
+func (s *mutation) failUnsent(w http.ResponseWriter, r *http.Request, cause string) {
 	why := &gate.Refusal{
 		Code:   gate.CodeUncertain,
-		Detail: "the sidecar is stopping; nothing was sent",
+		Detail: cause + "; nothing was sent",
 		Term:   s.life.Permit.Term(),
 		Effect: s.life.Effect.ID,
 	}
 	s.life.MarkUnsent()
-	s.life.End(effect.Failed, "not-sent: the sidecar stops", 0)
+	s.life.End(effect.Failed, "not-sent: "+cause, 0)
 	s.life.AppendOutcome()
 	s.life.Done()
 	s.content.close()

@@ -51,7 +51,8 @@ func (p *Proxy) handleGatedRead(w http.ResponseWriter, r *http.Request, c call) 
 	defer permit.Done()
 	untilCut, cancel := context.WithCancel(r.Context())
 	defer cancel()
-	stopWatchingCut := permit.OnCut(cancel)
+	lease := permit.Leases()[0]
+	stopWatchingCut := egress.CutWithHold(p.cfg.Gate, p.cfg.Clock, lease, lease.KeepsResponse, cancel)
 	defer stopWatchingCut()
 	if r.ContentLength != 0 {
 		stopWatchingUpload := runAtEvent(permit.OnCut, func() { stopReading(w) })

@@ -200,11 +200,16 @@ func (s *mutation) buildRequest(r *http.Request) *http.Request {
 // guardConn has the connection reset when the hold ends.
 func (s *mutation) guardConn(conn *fencedConn) {
 	s.conn = conn
+	isTunnel := isUpgradeRequest(s.incoming)
 	deadlines := egress.DeadlineGuard{Gate: s.p.cfg.Gate, Clock: s.p.cfg.Clock, Watchdog: s.p.cfg.Watchdog}
-	s.guard = deadlines.Guard(s.life.Permit, func() {
+	s.guard = deadlines.Guard(s.ctx, s.life.Permit, func() {
 		conn.reset()
 		s.content.upload.stopTransfer()
+		if isTunnel {
+			s.cancel()
+		}
 	})
+	conn.guard.Store(s.guard)
 }
 
 // reuseWindow is how long a connection may have been idle if the request is not safe to retry. A stale

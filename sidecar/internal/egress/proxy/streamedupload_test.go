@@ -14,7 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
@@ -154,10 +156,16 @@ func TestUpload_ReachesTheProviderWhileItArrives(t *testing.T) {
 	})
 }
 
-func TestUpload_ContinuesWhenItsHoldBecomesUncertain(t *testing.T) {
+func TestUpload_SendsNothingWhileItsHoldIsUncertain(t *testing.T) {
+	exectest.SkipIfShort(t)
 	forEachCaller(t, func(t *testing.T, b *bench, up *uploadProvider, u pendingUpload) {
-		b.publishHold(func(x *ownership.Term) { x.State = ownership.Uncertain })
-		require.Equal(t, "uncertain", requireWholeUpload(t, b, up, u).Header.Get(proxy.HeaderOwnership))
+		deadline := clock.System().Boot().Add(time.Second) // time enough for the rest
+		b.publishHold(func(x *ownership.Term) { x.State, x.Deadline = ownership.Uncertain, deadline })
+		go func() {
+			_, err := u.body.Write(make([]byte, wholeUpload/2))
+			u.body.CloseWithError(err)
+		}()
+		requireAbandonedUpload(t, b, up)
 	})
 }
 
@@ -205,9 +213,9 @@ func TestUpload_IsCutWhileItsClientIsSilent(t *testing.T) {
 	})
 }
 
-func TestUpload_FailsAtTheHardDeadlineOfAnOutage(t *testing.T) {
+func TestUpload_FailsAtTheHardDeadlineWhereASuccessorCanStart(t *testing.T) {
 	forEachCaller(t, func(t *testing.T, b *bench, up *uploadProvider, u pendingUpload) {
-		b.giveGrace(lease.ReconcileAfter)
+		b.giveGrace(lease.FreeAfter)
 		b.suspendHold()
 		require.Equal(t, "provider-unreachable", u.awaitResponse().Header.Get(proxy.HeaderRefusal))
 		requireAbandonedUpload(t, b, up)

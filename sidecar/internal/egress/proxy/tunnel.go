@@ -67,14 +67,14 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 		egress.SetLinger(caller.halfCloser, 0)
 		caller.Close()
 	}
-	stopWatchingCut := s.life.Permit.OnCut(cut)
-	defer stopWatchingCut()
+	stopWatchingLoss := s.life.Permit.OnLoss(cut)
+	defer stopWatchingLoss()
 	stopWatchingRequest := context.AfterFunc(req.Context(), cut)
 	defer stopWatchingRequest()
 	stopWatchingRelease := s.life.EndAtRelease(ctx, s.toStream(func() { egress.HangUp(ctx, s.p.cfg.Clock, caller, cut) }))
 	defer stopWatchingRelease()
 	watched := watchCloseFrames(provider, resp.Header.Get("Upgrade"))
-	_, err = egress.CopyDuplex(ctx, s.p.cfg.Clock, caller, watched, s.life.Permit, cut)
+	_, err = egress.CopyDuplex(ctx, caller, watched, s.conn.raw, s.guard, cut)
 	err = egress.WaitDelivered(ctx, s.p.cfg.Clock, s.conn.raw, watched.withCloseWriteError(err))
 	err = watched.ignoreErrorAfterClose(err)
 	if err != nil {

@@ -1,0 +1,134 @@
+package forward_test
+
+import (
+	"io"
+	"net"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+	"github.com/forgeyard/concurrency/sidecar/journal"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// outage is a forwarder whose hold has a grace.
+type outage struct {
+	*bench
+	accepted <-chan *net.TCPConn
+}
+
+func setupOutage(t *testing.T, policy lease.OnUncleanEnd) outage {
+	url, accepted := device(t)
+	b := setup(t, url, nil)
+	b.hold.Term.GraceUntil, b.hold.Term.OnUncleanEnd = b.hold.Term.Deadline.Add(time.Hour), policy
+	o := outage{b, accepted}
+	o.resume()
+	return o
+}
+
+func (o outage) beginUncertainty() {
+	o.publish(func(x *ownership.Term) { x.State = ownership.Uncertain })
+}
+
+// suspend is what the keeper does at the hard deadline.
+func (o outage) suspend() {
+	now := clock.System().Boot()
+	o.publish(func(x *ownership.Term) { x.State, x.UncertainAt, x.Deadline = ownership.Uncertain, now, now })
+	o.gate.Suspend(o.hold.Term.Key)
+}
+
+func (o outage) resume() { o.publish(func(*ownership.Term) {}) }
+
+// openSession returns a connection whose bytes have all been acknowledged.
+func (o outage) openSession() (job, provider *net.TCPConn) {
+	job = o.dial()
+	provider = <-o.accepted
+	exchange(o.t, job, provider)
+	return job, provider
+}
+
+// requireNothingArrives lets some messages pass the other way, which takes longer than a forwarded write would.
+func requireNothingArrives(t *testing.T, job, provider *net.TCPConn) {
+	for range 20 {
+		write(t, provider, "tick")
+		require.Equal(t, "tick", read(t, job, 4))
+	}
+	require.False(t, egress.HasUnreadData(provider))
+	require.False(t, egress.HasPeerClosed(provider))
+}
+
+func TestOutage_HoldsBackBytesAndTheEOFUntilTheHoldIsConfirmed(t *testing.T) {
+	t.Parallel()
+	o := setupOutage(t, lease.ReconcileAfter)
+	job, provider := o.openSession()
+	o.beginUncertainty()
+	write(t, job, "held")
+	require.NoError(t, job.CloseWrite())
+	requireNothingArrives(t, job, provider)
+	o.suspend()
+	requireNothingArrives(t, job, provider)
+	o.resume()
+	rest, err := io.ReadAll(provider)
+	require.NoError(t, err)
+	require.Equal(t, "held", string(rest))
+	write(t, provider, "done")
+	require.NoError(t, provider.Close())
+	require.Equal(t, effect.Succeeded, o.only().State)
+}
+
+func TestOutage_DeliversNoHeldByteAfterALoss(t *testing.T) {
+	t.Parallel()
+	o := setupOutage(t, lease.ReconcileAfter)
+	job, provider := o.openSession()
+	o.suspend()
+	write(t, job, "stale")
+	requireNothingArrives(t, job, provider)
+	o.lose()
+	rest, err := io.ReadAll(provider)
+	require.ErrorIs(t, err, syscall.ECONNRESET)
+	require.Empty(t, rest)
+	require.Equal(t, effect.Unknown, o.only().State)
+}
+
+func TestOutage_CutsAConnectionWhereASuccessorCanStart(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []lease.OnUncleanEnd{lease.FreeAfter, lease.CleanAfter, ""} {
+		o := setupOutage(t, policy)
+		_, provider := o.openSession()
+		o.suspend()
+		require.Eventually(t, func() bool { return egress.HasEnded(provider) }, 10*time.Second, time.Millisecond, policy)
+		require.Equal(t, effect.Unknown, o.only().State)
+	}
+}
+
+func TestOutage_KeepsAConnectionThatHasSentNothingUnderEveryPolicy(t *testing.T) {
+	t.Parallel()
+	o := setupOutage(t, lease.FreeAfter)
+	job := o.dial()
+	provider := <-o.accepted
+	o.suspend()
+	write(t, job, "first")
+	requireNothingArrives(t, job, provider)
+	o.resume()
+	require.Equal(t, "first", read(t, provider, 5))
+}
+
+func TestOutage_LetsANewConnectionWait(t *testing.T) {
+	t.Parallel()
+	o := setupOutage(t, lease.FreeAfter)
+	open := o.dial()
+	provider := <-o.accepted
+	o.suspend()
+	write(t, o.dial(), "new")
+	requireNothingArrives(t, open, provider)
+	require.Empty(t, o.accepted)
+	require.Len(t, o.journal.List(journal.Filter{}), 1, "it has no intent yet")
+	o.resume()
+	require.Equal(t, "new", read(t, <-o.accepted, 3))
+}
