@@ -63,6 +63,11 @@ type Effect struct {
 	// Incomplete marks an open upload of which a part leaves nothing. Its last byte is sent only after the mark
 	// was removed on disk, so it has failed if the sidecar ends first.
 	Incomplete bool `json:"incomplete,omitempty"`
+	// OnlyReads marks a stream on which no write waits for its outcome, as far as the sidecar can read it. It has
+	// then succeeded, however it ends. Any other byte is sent only after the mark was removed on disk.
+	OnlyReads bool `json:"only_reads,omitempty"`
+	// JudgedBy stands for the hold of a stream whose unknown outcome a success of its job settles. It is no secret.
+	JudgedBy string `json:"judged_by,omitempty"`
 	// CopyOf is the effect of the same call under another lease of the job. What a retry or a probe finds out
 	// about that one settles this one too.
 	CopyOf string `json:"copy_of,omitempty"`

@@ -124,13 +124,13 @@ func (j *Journal) Begin(ctx context.Context, e effect.Effect) error {
 	}
 }
 
-// MarkComplete makes it durable that an Incomplete effect may be sent whole. It blocks like Begin. After an error
-// the last byte must not be sent.
+// MarkComplete makes it durable that an Incomplete effect may be sent whole, or that one with OnlyReads may write.
+// It blocks like Begin. After an error nothing more must be sent.
 func (j *Journal) MarkComplete(ctx context.Context, id string) error {
 	j.mu.Lock()
 	e, isKnown := j.index.get(id)
-	if isKnown && e.Open() {
-		e.Incomplete = false
+	if isKnown && (e.Open() || e.OnlyReads) {
+		e.Incomplete, e.OnlyReads = false, false
 		_ = j.enqueueLocked(&write{effect: e}) // Flush returns the same error
 	}
 	j.mu.Unlock()
@@ -153,8 +153,11 @@ func (j *Journal) settle(id string, state effect.State, reason string, status in
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	e, ok := j.index.get(id)
+	if e.OnlyReads {
+		state, reason = effect.Succeeded, ""
+	}
 	isRetracted := e.Stream && e.State == effect.Unknown // while it was open
-	if isRetracted && state == effect.Failed {
+	if isRetracted && (state == effect.Failed || e.OnlyReads) {
 		j.reconcileLocked(e, state, reason)
 		return state, reason
 	}

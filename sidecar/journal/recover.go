@@ -73,13 +73,16 @@ func (j *Journal) recoverFromRestart(k recoveredState) (err error) {
 }
 
 // endInterruptedEffect returns an effect that the previous process has left open. Its outcome is unknown, unless
-// its last byte was never sent. A damaged log may have lost the record that allowed that byte.
+// its last byte was never sent, or it only read. A damaged log may have lost the record that allowed more.
 func (j *Journal) endInterruptedEffect(e effect.Effect) effect.Effect {
 	e.State, e.Reason = effect.Unknown, "restarted"
 	if e.Incomplete && j.damage.Cause == nil {
 		e.State, e.Reason = e.Outcome(effect.Failed, "abandoned before the end of its body: restarted")
 	}
-	e.Incomplete = false
+	if e.OnlyReads && j.damage.Cause == nil {
+		e.State, e.Reason = effect.Succeeded, ""
+	}
+	e.Incomplete, e.JudgedBy = false, ""
 	e.SettledAt = j.cfg.Clock.Now()
 	return e
 }

@@ -10,8 +10,10 @@ import (
 )
 
 // RetractStreams makes the outcome unknown of each stream of a lease that was open at some moment between
-// from and to, unless it has sent nothing. The end of a stream can look clean although a signal has
-// caused it. Its cost grows with the effects that have ended since from.
+// from and to, unless it has sent nothing or only read. The end of a stream can look clean although a signal has
+// caused it. No success of the job settles the earlier streams any more.
+//
+// Its cost grows with the effects that have ended since from.
 func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string) {
 	j.mu.Lock()
 	var found []effect.Effect
@@ -30,15 +32,21 @@ func (j *Journal) RetractStreams(lease string, from, to time.Time, reason string
 		if latest, ok := j.index.get(e.ID); ok {
 			e = latest
 		}
-		if e.Lease == lease && wasStreamOpen(e, from, to) {
-			e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()
-			_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it
+		wasOpen := wasStreamOpen(e, from, to)
+		awaitsJob := e.JudgedBy != "" && !isSettled(e.State)
+		if e.Lease != lease || !wasOpen && !awaitsJob {
+			continue
 		}
+		e.JudgedBy = ""
+		if wasOpen {
+			e.State, e.Reason, e.SettledAt = effect.Unknown, reason, j.cfg.Clock.Now()
+		}
+		_ = j.enqueueLocked(&write{effect: e}) // after a failed commit readers know of it
 	}
 }
 
 func wasStreamOpen(e effect.Effect, from, to time.Time) bool {
-	if !e.Stream || e.StartedAt.After(to) {
+	if !e.Stream || e.OnlyReads || e.StartedAt.After(to) {
 		return false
 	}
 	return e.Open() || e.State == effect.Succeeded && !e.SettledAt.Before(from)

@@ -74,6 +74,9 @@ func (k *Keeper) applyJournalWork(w *node.Work) {
 	for _, r := range w.Resolve {
 		journal.Reconcile(r.Effect, r.Outcome, r.Seen)
 	}
+	for _, s := range w.Succeeded {
+		k.settleByJob(s)
+	}
 	for _, c := range w.Count {
 		if open, _ := journal.Counts(c.Lease); open == 0 || c.Until == 0 {
 			k.readyEvents = append(k.readyEvents, k.countEffects(c))
@@ -84,6 +87,21 @@ func (k *Keeper) applyJournalWork(w *node.Work) {
 			return k.countEffects(c)
 		})
 	}
+}
+
+// jobSettler is an Effects that can settle raw connections by the result of their job.
+type jobSettler interface{ SettleByJob(lease, hold string) }
+
+func (k *Keeper) settleByJob(s node.JobSuccess) {
+	journal, ok := k.cfg.Effects.(jobSettler)
+	if !ok {
+		return
+	}
+	hold := ""
+	if s.Step != (ownership.Key{}) {
+		hold = s.Step.Secret()
+	}
+	journal.SettleByJob(s.Lease, hold)
 }
 
 // flushKilledWork comes before each write of the cache, which may delete the only other record of killed

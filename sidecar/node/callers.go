@@ -246,6 +246,9 @@ func (n *callers) handleRelease(named *hold, e Ending) {
 	e.Result = lease.JobResult{} // a retry that adds only a result is still bare
 	for _, h := range named.holdsForKey() {
 		h.recordJobResult(result)
+		if h.stage.isHeld() {
+			h.statesSuccess = result.Status == lease.JobSucceeded
+		}
 		isBareRetry := h.activity == finished && e == (Ending{}) // it must not erase the options of the first release
 		if h.stage <= silencing && !isBareRetry {
 			h.activity = finished

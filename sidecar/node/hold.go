@@ -147,6 +147,8 @@ type endState struct {
 	// jobResult is the first known result that the caller has reported, or that of another hold which has left
 	// the lease. It is only for the history of the scope. Zero means unknown, as after a restart.
 	jobResult lease.JobResult
+	// statesSuccess says that the release of this very hold has reported a success. It is not stored.
+	statesSuccess bool
 	// sentWrites counts the writes under the lease, and comes together with unfenced. It is only for the history
 	// of the scope. Zero means unknown.
 	sentWrites lease.WriteCount

@@ -66,6 +66,7 @@ func (n *releases) onWorkStopped(h *hold) {
 	h.setStage(owing)
 	n.jobs.onHoldEnding(h)
 	n.results.storeSuccess(h)
+	n.settleConnectionsIfSucceeded(h)
 	n.accounts.countOwedEffects(h.lease) // the authority may wait for it already
 	other := n.sharing.findRemainingSharer(h)
 	switch {
@@ -82,6 +83,19 @@ func (n *releases) onWorkStopped(h *hold) {
 	case n.session.id != "":
 		n.awaitOutcomes(h)
 	}
+}
+
+// settleConnectionsIfSucceeded judges raw connections by their job. Their client has seen how they ended. A step
+// speaks only for its own, and under per-effect confirmation no result of a job counts.
+func (n *releases) settleConnectionsIfSucceeded(h *hold) {
+	if !h.statesSuccess || h.term.State == ownership.Lost || h.term.Confirm {
+		return
+	}
+	success := JobSuccess{Lease: h.term.Lease}
+	if h.shared {
+		success.Step = h.term.Key
+	}
+	n.work.Succeeded = append(n.work.Succeeded, success)
 }
 
 // resumePending continues the releases of holds that ended before this process had a session.

@@ -36,6 +36,7 @@ type testBed struct {
 	sent          []node.Message
 	notices       map[ownership.Key]node.Notice
 	entries       map[ownership.Key]node.Entry // of the gate
+	successes     []node.JobSuccess
 	leftEffects   []effect.Effect
 	supersedable  bool // what the authority says of its grants
 	unknown       int  // effects of each lease without an outcome
@@ -104,6 +105,7 @@ func (b *testBed) performWork(w *node.Work) {
 	b.workItems += len(w.Publish) + len(w.Cut) + len(w.Count) + len(w.Write.Changes) + len(w.Send) + len(w.Tell) + len(w.Reports)
 	b.sent = append(b.sent, w.Send...)
 	b.leftEffects = append(b.leftEffects, w.Leave...)
+	b.successes = append(b.successes, w.Succeeded...)
 	b.hooks += len(w.Reset)
 	b.kills += len(w.Kill)
 	for _, e := range w.Publish {

@@ -7,6 +7,12 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
+// JobSuccess names the raw connections that are done because their job has succeeded.
+type JobSuccess struct {
+	Lease string
+	Step  ownership.Key // not zero: only those of this hold, which shares the lease
+}
+
 // Work is what a step asks for. Do it in the order of the fields. The parts for the gate and the
 // journal must be complete before the next part begins, and nothing else is waited for.
 type Work struct {
@@ -19,11 +25,12 @@ type Work struct {
 	Forget  []ownership.Key
 
 	// For the journal.
-	Retell  []string           // set only by New: leases whose settled effects the authority may not know
-	Leave   []effect.Effect    // killed work: record it as unknown, unless its id is known. Sync before the next Write
-	Undo    []string           // leases whose unknown effects a reset has undone
-	Resolve []lease.Resolution // what others have seen of unknown effects
-	Count   []Count            // answered by Counted
+	Retell    []string           // set only by New: leases whose settled effects the authority may not know
+	Leave     []effect.Effect    // killed work: record it as unknown, unless its id is known. Sync before the next Write
+	Undo      []string           // leases whose unknown effects a reset has undone
+	Resolve   []lease.Resolution // what others have seen of unknown effects
+	Succeeded []JobSuccess       // settle their raw connections, unless the sidecar has cut them
+	Count     []Count            // answered by Counted
 
 	// For processes.
 	Reset     []ownership.Term // run the reset hook; answered by ResetEnded

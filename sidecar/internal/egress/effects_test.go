@@ -40,6 +40,10 @@ func (r *record) SettleUnanswered(id, reason string) (effect.State, string) {
 
 func (r *record) Refuse(_ effect.Effect, code string) { r.refused = append(r.refused, code) }
 
+func (*record) MarkOnlyReads(string) {}
+
+func (*record) MarkJudgedByJob(_, _ string) {}
+
 func (r *record) Summarize(string) bool { return false }
 
 func (r *record) Find(string, string, string) (effect.Effect, bool) { return effect.Effect{}, false }

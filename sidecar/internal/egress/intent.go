@@ -29,6 +29,8 @@ func (l *RunningEffect) limitDiskWait(ctx context.Context) (context.Context, con
 type Journal interface {
 	Begin(ctx context.Context, e effect.Effect) error
 	MarkComplete(ctx context.Context, id string) error
+	MarkOnlyReads(id string)
+	MarkJudgedByJob(id, hold string)
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	SettleUnanswered(id, reason string) (effect.State, string)
 	Refuse(e effect.Effect, code string)

@@ -63,8 +63,9 @@ type connection struct {
 	observer *observer
 	written  int64 // to the provider
 
-	stopped  atomic.Bool // the sidecar has ended it, because it stops
-	lingered atomic.Bool // the caller had closed it before the release, and the provider has not
+	stopped     atomic.Bool // the sidecar has ended it, because it stops
+	lingered    atomic.Bool // the caller had closed it before the release, and the provider has not
+	interrupted atomic.Bool // the sidecar has ended it under a request, or has dropped bytes of the job
 
 	isAttached atomic.Bool    // it carries the input and output of a process in the foreground
 	followers  sync.WaitGroup // of such processes
@@ -86,7 +87,7 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	c := &connection{f: f, dest: w, life: life, permit: life.Permit, caller: from.connectedSocket(), arrived: arrived}
 	defer c.followers.Wait()
 	isAccepted, err := c.dialAndForward(from)
-	state, reason := c.classifyOutcome(err)
+	state, reason := c.judgeConnection(err)
 	if c.written == 0 {
 		life.MarkUnsent()
 	}
@@ -162,6 +163,7 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
+	c.observer.calls.isUnreadable = c.f.named.hasHTTPProvider(c.dest.address) // a route may declare a GET a mutation
 	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && egress.HasCallerGone(c.caller) {
 		return false, errCallerLeft
 	}
@@ -258,7 +260,13 @@ func (c *connection) closeAtRelease() {
 		return
 	}
 	wasClosedByJob := c.observer.isEndedByJob() || egress.HasPeerClosed(caller)
+	if !wasClosedByJob && c.observer.hasRequest() {
+		c.interrupted.Store(true)
+	}
 	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, func() {
+		if !c.isDelivered() || egress.HasUnreadData(caller) {
+			c.interrupted.Store(true)
+		}
 		c.lingered.Store(wasClosedByJob)
 		c.resetBothSides()
 	})
@@ -281,9 +289,9 @@ func (c *connection) closeAtStop() {
 }
 
 func (c *connection) copyUntilDelivered() error {
-	source := c.caller
+	var source socketConn = &readMarker{socketConn: c.caller, link: c}
 	if c.dest.network == "unix" {
-		source = attachReader{c.caller, c}
+		source = attachReader{source, c}
 	}
 	caller := observedCaller{cleanCloseConn{source}, c.observer}
 	provider := observedProvider{c.provider, c.observer}
@@ -294,64 +302,4 @@ func (c *connection) copyUntilDelivered() error {
 		return err
 	}
 	return egress.WaitDelivered(c.ctx, c.f.cfg.Clock, c.provider, err)
-}
-
-// classifyOutcome takes the error with which the connection has ended. A cancel of the job is judged
-// later, at the release.
-func (c *connection) classifyOutcome(err error) (effect.State, string) {
-	var refused *gate.Refusal
-	end, isEndedByJob := c.findProviderEnd(err)
-	isEndedByProvider := errors.Is(err, egress.ErrClosedWithoutResponse) || egress.IsPeerClosed(err)
-	switch {
-	case c.written == 0 && err == nil:
-		return effect.Succeeded, ""
-	case c.written == 0 && errors.As(err, &refused):
-		return effect.Failed, "not-sent: " + string(refused.Code)
-	case c.written == 0:
-		return effect.Failed, "not-sent: " + egress.Cause(err)
-	case c.stopped.Load():
-		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
-	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
-		return effect.Succeeded, ""
-	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
-		return effect.Succeeded, ""
-	case errors.Is(err, egress.ErrClosedWithoutResponse):
-		return effect.Unknown, "the provider ended it without a response"
-	case isEndedByJob && c.observer.hasGivenUp(end):
-		return effect.Unknown, givenUpReason
-	case isEndedByJob || err == nil:
-		return effect.Succeeded, ""
-	}
-	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
-}
-
-const givenUpReason = "the job closed it without a response to its last request"
-
-// classifySoFar returns the outcome for a released lease, while the connection goes on under another one.
-func (c *connection) classifySoFar() (effect.State, string) {
-	caller := c.loadCaller()
-	switch {
-	case caller == nil:
-		return effect.Failed, "not-sent: released"
-	case c.isAttached.Load():
-		return effect.Succeeded, ""
-	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
-		return effect.Unknown, givenUpReason
-	case egress.HasPeerClosed(caller) && !c.isDelivered():
-		return effect.Unknown, "the provider had not read all of it at the release"
-	}
-	return effect.Succeeded, ""
-}
-
-// findProviderEnd returns false if the job has not ended the connection by itself, or the hold has cut it.
-func (c *connection) findProviderEnd(err error) (_ providerEnd, isEndedByJob bool) {
-	switch {
-	case !c.observer.isEndedByJob():
-		return 0, false
-	case err == nil:
-		return providerClosed, true
-	case egress.IsPeerClosed(err):
-		return providerReset, true
-	}
-	return providerStillOpen, c.lingered.Load()
 }

@@ -25,6 +25,7 @@ type observer struct {
 
 	mu           sync.Mutex
 	conversation conversation
+	calls        httpCalls
 	hungUp       error // of a control message that the provider did not take any more
 	leftWaiting  bool  // the provider or a cut has ended the connection before the caller was done
 }
@@ -51,10 +52,7 @@ func (o *observer) noteProviderEnd() {
 
 // holdBackHangUp waits for a caller that may be closing by itself, and then returns the error.
 func (o *observer) holdBackHangUp(err error) error {
-	o.mu.Lock()
-	hasRequest := o.conversation.hasRequest
-	o.mu.Unlock()
-	if hasRequest {
+	if o.hasRequest() {
 		return err
 	}
 	timer := o.clock.NewTimer(goodbyeTimeout)
@@ -82,6 +80,27 @@ func (o *observer) isEndedByJob() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.hasCallerClosed() && !o.leftWaiting
+}
+
+func (o *observer) hasRequest() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conversation.hasRequest
+}
+
+// noteHTTPRequests takes data of the caller before it is sent. It reports whether the last request is a read, and
+// no write waits for its outcome.
+func (o *observer) noteHTTPRequests(data []byte) (isReading bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.calls.noteSent(data)
+	return o.calls.hasRead && o.calls.hasOnlyReadsLeft()
+}
+
+func (o *observer) judgeHTTP() (hasOnlyReadsLeft bool, unansweredWrite string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.calls.hasOnlyReadsLeft(), o.calls.findUnansweredWrite()
 }
 
 func (o *observer) isOneWay() bool {
@@ -118,6 +137,7 @@ func (p observedProvider) Read(b []byte) (int, error) {
 	if n > 0 {
 		p.mu.Lock()
 		p.conversation.noteReceived(b[:n], p.hasCallerClosed())
+		p.calls.noteReceived(b[:n])
 		p.mu.Unlock()
 	}
 	if errors.Is(err, io.EOF) { // the kernel reports a reset only once

@@ -130,6 +130,12 @@ func (m match) listPeers(matches []match) (peers []Provider) {
 	return peers
 }
 
+// hasHTTPProvider reports whether an HTTP provider has this host:port.
+func (t *providerTable) hasHTTPProvider(address string) bool {
+	host, port, err := parseConnectTarget(address)
+	return err == nil && slices.ContainsFunc(t.byHost[host][port], func(p Provider) bool { return p.isOfHTTP })
+}
+
 // listOwnByHost returns the providers that the holds may use at any port of a host.
 func (t *providerTable) listOwnByHost(holds []ownership.Term, host string) []Provider {
 	var own []Provider

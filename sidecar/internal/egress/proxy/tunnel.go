@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/url"
 	"strings"
+	"sync/atomic"
 
 	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
@@ -71,13 +72,21 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 	defer stopWatchingLoss()
 	stopWatchingRequest := context.AfterFunc(req.Context(), cut)
 	defer stopWatchingRequest()
-	stopWatchingRelease := s.life.EndAtRelease(ctx, s.toStream(func() { egress.HangUp(ctx, s.p.cfg.Clock, caller, cut) }))
+	var wasHungUp atomic.Bool // as a `docker exec` that is still attached
+	hangUp := func() {
+		wasHungUp.Store(true)
+		egress.HangUp(ctx, s.p.cfg.Clock, caller, cut)
+	}
+	stopWatchingRelease := s.life.EndAtRelease(ctx, s.toStream(hangUp))
 	defer stopWatchingRelease()
 	watched := watchCloseFrames(provider, resp.Header.Get("Upgrade"))
 	_, err = egress.CopyDuplex(ctx, caller, watched, s.conn.raw, s.guard, cut)
 	err = egress.WaitDelivered(ctx, s.p.cfg.Clock, s.conn.raw, watched.withCloseWriteError(err))
 	err = watched.ignoreErrorAfterClose(err)
 	if err != nil {
+		if !wasHungUp.Load() && s.localAbortReason() == "" {
+			s.life.MarkJudgedByJob()
+		}
 		return effect.Attempt{Sent: effect.Partly, Cause: egress.Cause(err)}
 	}
 	a.Done = true

@@ -1,0 +1,129 @@
+package forward
+
+import (
+	"bufio"
+	"bytes"
+	"net/http"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+)
+
+// maxPipelinedCalls bounds the requests that wait for a response on one connection.
+const maxPipelinedCalls = 1000
+
+var requestLine = regexp.MustCompile(`^[A-Z-]+ \S+ HTTP/1\.[01]$`)
+
+// httpCalls follows a raw connection for as long as it carries plain HTTP/1. It changes no byte.
+type httpCalls struct {
+	isUnreadable bool // for good
+	mayGoOn      bool // the status of a write has left its outcome open, as 202 does
+	hasRead      bool // the last request was a read
+
+	requests, responses messageScanner
+	pending             []httpCall // without a whole response, the oldest first
+}
+
+type httpCall struct {
+	method      string
+	isRead      bool
+	isSent      bool // the whole request
+	hasResponse bool // at least its head
+}
+
+func (c *httpCalls) noteSent(data []byte) {
+	c.isUnreadable = c.isUnreadable || !c.requests.scan(data, requestHandler{c})
+}
+
+func (c *httpCalls) noteReceived(data []byte) {
+	c.isUnreadable = c.isUnreadable || !c.responses.scan(data, responseHandler{c})
+}
+
+// hasOnlyReadsLeft reports whether each request is a read, or a write with a known outcome.
+func (c *httpCalls) hasOnlyReadsLeft() bool {
+	isWrite := func(call httpCall) bool { return !call.isRead }
+	hasPartOfHead := c.requests.part == inHead && !c.requests.isBetweenMessages()
+	if c.isUnreadable || c.mayGoOn || hasPartOfHead {
+		return false
+	}
+	return !slices.ContainsFunc(c.pending, isWrite)
+}
+
+// findUnansweredWrite returns the method of a write that has no response, or "".
+func (c *httpCalls) findUnansweredWrite() string {
+	i := slices.IndexFunc(c.pending, func(call httpCall) bool { return !call.isRead && !call.hasResponse })
+	if c.isUnreadable || i < 0 {
+		return ""
+	}
+	return c.pending[i].method
+}
+
+type requestHandler struct{ *httpCalls }
+
+func (h requestHandler) checkFirstLine(line []byte) bool { return requestLine.Match(line) }
+
+func (h requestHandler) beginMessage(head []byte) (bodyFraming, bool) {
+	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(head)))
+	if err != nil || len(h.pending) == maxPipelinedCalls {
+		return bodyFraming{}, false
+	}
+	if r.Method == http.MethodConnect || len(r.Header["Upgrade"]) > 0 {
+		return bodyFraming{}, false
+	}
+	h.hasRead = isReadRequest(r)
+	h.pending = append(h.pending, httpCall{method: r.Method, isRead: h.hasRead})
+	return bodyFraming{isChunked: len(r.TransferEncoding) > 0, length: r.ContentLength}, true
+}
+
+func (h requestHandler) endMessage() bool {
+	h.pending[len(h.pending)-1].isSent = true
+	return true
+}
+
+// isReadRequest is false beside a header such as X-HTTP-Method-Override.
+func isReadRequest(r *http.Request) bool {
+	for name := range r.Header {
+		if strings.HasPrefix(name, "X") && strings.Contains(strings.ToLower(name), "method") {
+			return false
+		}
+	}
+	return slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, r.Method)
+}
+
+type responseHandler struct{ *httpCalls }
+
+func (h responseHandler) checkFirstLine(line []byte) bool {
+	return bytes.HasPrefix(line, []byte("HTTP/1."))
+}
+
+func (h responseHandler) beginMessage(head []byte) (bodyFraming, bool) {
+	if len(h.pending) == 0 {
+		return bodyFraming{}, false
+	}
+	call := &h.pending[0]
+	r, err := http.ReadResponse(bufio.NewReader(bytes.NewReader(head)), &http.Request{Method: call.method})
+	if err != nil || r.StatusCode == http.StatusSwitchingProtocols {
+		return bodyFraming{}, false
+	}
+	if r.StatusCode < http.StatusOK { // an interim response
+		return bodyFraming{}, true
+	}
+	call.hasResponse = true
+	if state, _ := effect.Outcome(effect.Attempt{Sent: effect.Answered, Status: r.StatusCode}); state == effect.Unknown && !call.isRead {
+		h.mayGoOn = true
+	}
+	// After an early response a client may leave out the body, and the next request would be taken for it.
+	if r.Body == http.NoBody {
+		return bodyFraming{}, call.isSent
+	}
+	return bodyFraming{isChunked: len(r.TransferEncoding) > 0, length: r.ContentLength}, call.isSent
+}
+
+func (h responseHandler) endMessage() bool {
+	if h.pending[0].hasResponse {
+		h.pending = h.pending[1:]
+	}
+	return true
+}

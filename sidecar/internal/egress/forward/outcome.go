@@ -1,0 +1,127 @@
+package forward
+
+import (
+	"errors"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
+)
+
+// judgeConnection takes the error with which the connection has ended. What the sidecar can read of it comes
+// first. Otherwise its end decides, and a later success of the job can still settle it.
+func (c *connection) judgeConnection(err error) (effect.State, string) {
+	state, reason := c.classifyOutcome(err)
+	if c.written == 0 {
+		return state, reason
+	}
+	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
+	switch {
+	case hasOnlyReadsLeft:
+		c.life.MarkOnlyReads()
+		return effect.Succeeded, ""
+	case unansweredWrite != "" && state == effect.Unknown:
+		return state, reason
+	case unansweredWrite != "":
+		return effect.Unknown, "a request with the method " + unansweredWrite + " got no response"
+	case state == effect.Unknown && !c.wasCutBySidecar(err):
+		c.life.MarkJudgedByJob()
+	}
+	return state, reason
+}
+
+func (c *connection) wasCutBySidecar(err error) bool {
+	_, wasRefused := errors.AsType[*gate.Refusal](err)
+	return wasRefused || c.guard.WasCut() || c.stopped.Load() || c.interrupted.Load()
+}
+
+// readMarker is the caller's side of a connection. It keeps the journal's mark of a connection that only reads, so
+// that such a one blocks nothing even after a crash.
+type readMarker struct {
+	socketConn
+	link     *connection
+	isMarked bool
+}
+
+// Read holds a write back until the mark is removed on disk. If that fails, it ends the connection.
+func (r *readMarker) Read(b []byte) (int, error) {
+	n, err := r.socketConn.Read(b)
+	if n == 0 {
+		return 0, err
+	}
+	c := r.link
+	isReading := c.observer.noteHTTPRequests(b[:n])
+	switch {
+	case isReading && !r.isMarked:
+		c.life.MarkOnlyReads()
+		c.life.AppendOutcome()
+	case !isReading && r.isMarked:
+		if err := c.life.MarkComplete(); err != nil {
+			c.interrupted.Store(true)
+			c.resetBothSides()
+			return 0, err
+		}
+	}
+	r.isMarked = isReading
+	return n, err
+}
+
+// classifyOutcome takes the error with which the connection has ended. A cancel of the job is judged
+// later, at the release.
+func (c *connection) classifyOutcome(err error) (effect.State, string) {
+	var refused *gate.Refusal
+	end, isEndedByJob := c.findProviderEnd(err)
+	isEndedByProvider := errors.Is(err, egress.ErrClosedWithoutResponse) || egress.IsPeerClosed(err)
+	switch {
+	case c.written == 0 && err == nil:
+		return effect.Succeeded, ""
+	case c.written == 0 && errors.As(err, &refused):
+		return effect.Failed, "not-sent: " + string(refused.Code)
+	case c.written == 0:
+		return effect.Failed, "not-sent: " + egress.Cause(err)
+	case c.stopped.Load():
+		return effect.Unknown, "it was open when the sidecar stopped; the work behind it may go on"
+	case c.isAttached.Load() && (isEndedByJob || isEndedByProvider): // input needs no response, and the process has its own effect
+		return effect.Succeeded, ""
+	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
+		return effect.Succeeded, ""
+	case errors.Is(err, egress.ErrClosedWithoutResponse):
+		return effect.Unknown, "the provider ended it without a response"
+	case isEndedByJob && c.observer.hasGivenUp(end):
+		return effect.Unknown, givenUpReason
+	case isEndedByJob || err == nil:
+		return effect.Succeeded, ""
+	}
+	return effect.Unknown, "did not end cleanly: " + egress.Cause(err)
+}
+
+const givenUpReason = "the job closed it without a response to its last request"
+
+// classifySoFar returns the outcome for a released lease, while the connection goes on under another one.
+func (c *connection) classifySoFar() (effect.State, string) {
+	caller := c.loadCaller()
+	switch {
+	case caller == nil:
+		return effect.Failed, "not-sent: released"
+	case c.isAttached.Load():
+		return effect.Succeeded, ""
+	case c.observer.isEndedByJob() && c.observer.hasGivenUp(providerStillOpen):
+		return effect.Unknown, givenUpReason
+	case egress.HasPeerClosed(caller) && !c.isDelivered():
+		return effect.Unknown, "the provider had not read all of it at the release"
+	}
+	return effect.Succeeded, ""
+}
+
+// findProviderEnd returns false if the job has not ended the connection by itself, or the hold has cut it.
+func (c *connection) findProviderEnd(err error) (_ providerEnd, isEndedByJob bool) {
+	switch {
+	case !c.observer.isEndedByJob():
+		return 0, false
+	case err == nil:
+		return providerClosed, true
+	case egress.IsPeerClosed(err):
+		return providerReset, true
+	}
+	return providerStillOpen, c.lingered.Load()
+}
