@@ -10,6 +10,9 @@
 //     namespace.
 //   - Everything works without pidfd_open, which came with Linux 5.3 and which some seccomp profiles deny.
 //     AwaitExit then polls (TestWithoutPidfd_AProcessIsAwaitedAndKilled).
+//   - ListDescendants misses no process while a sibling is reaped or a parent ends
+//     (TestFollowChildLists_FindsWhatOneReadingMisses). It does not read the other processes of the machine
+//     (TestListDescendants_CostsNoMoreBesideOtherProcesses).
 //   - Kill signals no process that has another start time (TestFC104_Kill_SparesAReusedPid).
 //
 // Not guaranteed: that without a pidfd a pid is not reused between that check and the signal, and that the

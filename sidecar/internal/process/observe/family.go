@@ -21,19 +21,30 @@ func ChildPIDs(pid int) ([]int, error) {
 		byParent, err := scanChildren()
 		return byParent[pid], err
 	}
+	lists, err := readChildLists(pid)
+	return lists.children, err
+}
+
+// childLists is one reading of the lists of children of a process. Each thread has a list of its own.
+type childLists struct {
+	threads, children []int // in ascending order
+}
+
+func readChildLists(pid int) (childLists, error) {
 	threads, err := listIDs(procDir(pid) + "/task")
 	if err != nil {
-		return nil, err
+		return childLists{}, err
 	}
 	var children []int
 	for _, id := range threads {
 		list, err := os.ReadFile(procDir(pid) + "/task/" + strconv.Itoa(id) + "/children")
 		if err != nil && probePID(id) != Gone {
-			return nil, err
+			return childLists{}, err
 		}
 		children = append(children, parseIDs(strings.Fields(string(list)))...)
 	}
-	return children, nil
+	slices.Sort(children)
+	return childLists{threads: threads, children: children}, nil
 }
 
 // scanChildren reads the parent of each process that /proc shows.
@@ -71,25 +82,8 @@ func (p Process) Children() ([]Process, error) {
 	return children, err
 }
 
-// ScanDescendants lists the pids below a process, parents first, with zombies and hidden ones. It leaves
-// out those in except, with all below them. It reads every process of the machine, so it misses none that
-// keeps its parent meanwhile.
-func ScanDescendants(root int, except []int) []int {
-	byParent, _ := scanChildren() // the lists below still work
-	tree := walkTrees([]int{root}, func(parent int) []int {
-		children := byParent[parent]
-		if hasChildLists() {
-			listed, _ := ChildPIDs(parent) // it may have ended, or be hidden itself
-			children = append(children, listed...)
-		}
-		slices.Sort(children)
-		return slices.DeleteFunc(children, func(child int) bool { return slices.Contains(except, child) })
-	})
-	return tree[1:]
-}
-
 // WithDescendants returns roots and their descendants that are not gone, parents first. Unlike
-// ScanDescendants it follows Children, so it can miss a process while a sibling is reaped.
+// ListDescendants it reads each list once, so it can miss a process while a sibling is reaped.
 func WithDescendants(roots []Process) []Process {
 	return walkTrees(roots, func(parent Process) []Process {
 		children, _ := parent.Children() // after an error, the parent stands for them

@@ -141,7 +141,7 @@ func TestState_IsUnknownForAHiddenProcess(t *testing.T) {
 			return err
 		}
 		state, paused = p.State(), observe.AllThreads(p.PID, observe.Stat.IsPaused)
-		descendants = observe.ScanDescendants(self.PID, nil)
+		descendants = observe.ListDescendants(self.PID, nil)
 		children, err = self.Children()
 		return err
 	}))

@@ -228,7 +228,7 @@ func (g *Group) handleChildExit(pid int, status unix.WaitStatus) {
 }
 
 func (g *Group) remainingPIDsLocked() []int {
-	return slices.DeleteFunc(observe.ScanDescendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
+	return slices.DeleteFunc(observe.ListDescendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
 }
 
 // Exited is closed when the command itself has ended.

@@ -48,7 +48,7 @@ func (g *Group) TerminateUntold() (reachedNew bool) {
 	for pid := range g.told {
 		spared = append(spared, pid)
 	}
-	untold := observe.ScanDescendants(os.Getpid(), spared)
+	untold := observe.ListDescendants(os.Getpid(), spared)
 	for _, pid := range untold {
 		g.terminateProcess(pid)
 	}
