@@ -22,6 +22,7 @@
 //   - Terminate also reaches processes that miss the first TERM, or start after it
 //     (TestFC37_WhatComesAfterTheFirstTermGetsOneToo). A TERM that comes before the command has
 //     started ends the start (TestFC25_ATermBeforeTheStartEndsTheStart).
+//   - Terminate spares what a handler of TERM starts (TestTerminate_SparesTheCommandsOfATrap).
 //   - With Spec.Terminal the command can use the terminal, and Ctrl-Z stops neither it nor this
 //     process (TestOnATerminalTheWrappersBehaveLikeEnv of the command forgeyard).
 //   - Children that this process had before the command are neither ended nor waited for

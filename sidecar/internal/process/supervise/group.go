@@ -60,6 +60,7 @@ type Group struct {
 	background chan struct{}
 	interrupts chan os.Signal
 	told       map[int]string // the programs that were told to end, by pid
+	terminated bool           // Terminate was called
 
 	mu       sync.Mutex
 	watcher  int   // pid of the process that watches over the cgroup

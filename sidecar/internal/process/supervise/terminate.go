@@ -1,6 +1,7 @@
 package supervise
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"syscall"
@@ -13,18 +14,58 @@ import (
 // Terminate sends TERM to all processes. Call it again until Done is closed: a process can miss a
 // signal that arrives while it starts another program, and new processes have not got one. A
 // program that handles TERM gets it only if it was not told to end before, because many take the
-// second signal as an order to stop without tidying up. Terminate reports whether it has reached a new one.
+// second signal as an order to stop without tidying up. What such a program starts after the first call
+// is its cleanup, and gets no TERM while the program runs. Terminate reports whether it has reached a new one.
 func (g *Group) Terminate() (reachedNew bool) {
+	toldBefore := maps.Clone(g.told)
 	g.forgetEndedPrograms()
-	for _, pid := range g.RemainingPIDs() {
+	for _, pid := range g.listPIDsWithoutCleanup(toldBefore) {
 		_, wasTold := g.told[pid]
 		if !wasTold || !observe.CatchesSignal(pid, syscall.SIGTERM) {
 			g.terminateProcess(pid)
 		}
 		reachedNew = reachedNew || !wasTold
 	}
+	g.terminated = true
 	g.resumeIfAwaitingTerminal()
 	return reachedNew
+}
+
+// listPIDsWithoutCleanup is RemainingPIDs without what the handlers of TERM have started. A process that was
+// told before, even as another program, is older than the cleanup.
+func (g *Group) listPIDsWithoutCleanup(toldBefore map[int]string) []int {
+	remaining := g.RemainingPIDs()
+	cleaning := g.listCleaningPIDs()
+	if len(cleaning) == 0 {
+		return remaining
+	}
+	others := g.listPIDsExcept(cleaning)
+	return slices.DeleteFunc(remaining, func(pid int) bool {
+		_, wasTold := toldBefore[pid]
+		return !wasTold && !slices.Contains(others, pid)
+	})
+}
+
+// listCleaningPIDs lists the programs that handle the TERM of an earlier Terminate.
+func (g *Group) listCleaningPIDs() (pids []int) {
+	if !g.terminated {
+		return nil
+	}
+	for pid := range g.told {
+		isInnerSupervisor := g.inner && pid == g.pid // it adopts orphans, and starts nothing
+		if !isInnerSupervisor && observe.CatchesSignal(pid, syscall.SIGTERM) {
+			pids = append(pids, pid)
+		}
+	}
+	return pids
+}
+
+// listPIDsExcept is RemainingPIDs without these processes and their descendants.
+func (g *Group) listPIDsExcept(spared []int) []int {
+	g.mu.Lock()
+	spared = slices.Concat(spared, g.earlier, []int{g.watcher})
+	g.mu.Unlock()
+	return observe.ListDescendants(os.Getpid(), spared)
 }
 
 // NoteTold records that the process group of the command gets a signal to end. Processes in other groups
@@ -42,13 +83,7 @@ func (g *Group) NoteTold(sig syscall.Signal) {
 // those that were told, because they may be their cleanup.
 func (g *Group) TerminateUntold() (reachedNew bool) {
 	g.forgetEndedPrograms()
-	g.mu.Lock()
-	spared := append(slices.Clone(g.earlier), g.watcher)
-	g.mu.Unlock()
-	for pid := range g.told {
-		spared = append(spared, pid)
-	}
-	untold := observe.ListDescendants(os.Getpid(), spared)
+	untold := g.listPIDsExcept(slices.Collect(maps.Keys(g.told)))
 	for _, pid := range untold {
 		g.terminateProcess(pid)
 	}

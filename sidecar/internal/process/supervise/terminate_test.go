@@ -51,3 +51,26 @@ func TestFC37_WhatComesAfterTheFirstTermGetsOneToo(t *testing.T) {
 		require.Equal(t, []string{"told", "killed"}, []string{s.hear(), s.hear()}, "nobody was told twice")
 	})
 }
+
+func TestTerminate_SparesTheCommandsOfATrap(t *testing.T) {
+	exectest.SkipIfShort(t)
+	bothWays(t, func(t *testing.T, start func(...string) *supervised) {
+		gate := filepath.Join(t.TempDir(), "gate")
+		require.NoError(t, syscall.Mkfifo(gate, 0o600))
+		const script = `cleanup() { sh -c 'echo cleaning; read -r _ <"$0"; exit 7' "$0"; exit $?; }
+			trap cleanup TERM; sh -c 'echo started; exec sleep 1000' & wait`
+		s := start("sh", "-c", script, gate)
+		require.Equal(t, "started", s.hear())
+		s.tell("terminate")
+		require.ElementsMatch(t, []string{"told", "cleaning"}, []string{s.hear(), s.hear()})
+		s.tell("terminate")
+		require.Equal(t, "told", s.hear())
+		open, err := os.OpenFile(gate, os.O_RDWR, 0) // it does not block if the reader is dead
+		require.NoError(t, err)
+		defer open.Close()
+		_, err = open.WriteString("\n")
+		require.NoError(t, err)
+		s.tell("await-exit")
+		require.Equal(t, "exited 7", s.hear())
+	})
+}
