@@ -35,3 +35,17 @@ func TestWhenAnAttemptToPauseIsGivenUp(t *testing.T) {
 		})
 	}
 }
+
+// The hard deadline is at 14 s, and the grace ends at 134 s.
+func TestDescribeLatePause(t *testing.T) {
+	t.Parallel()
+	describe := func(pausedAt, lostAt float64) string {
+		line := Timeline{Hold: confirmed(), pause: gracePause{committed: true, committedAt: second(pausedAt), deadline: second(14)}}
+		line.Hold.GraceUntil = second(134)
+		return line.describeLatePause(second(lostAt))
+	}
+	require.Contains(t, describe(15.5, 16), "reported late, 1.5s after the hard deadline")
+	require.Contains(t, describe(13.75, 14), "reported late, only 250ms before the hard deadline")
+	require.Empty(t, describe(9, 20), "the report was in time")
+	require.Empty(t, describe(13.75, 134), "the hold had its whole grace")
+}

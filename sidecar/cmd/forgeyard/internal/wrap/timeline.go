@@ -140,8 +140,10 @@ type gracePause struct {
 	checkedAt boottime.Instant
 	// The command has been seen paused. The sidecar relies on that, so only a confirmation resumes it.
 	committed bool
-	reported  int64 // the last id that the sidecar got
-	cancelled bool  // by a second signal
+	// committedAt is when the command was first seen paused, and deadline is the hard deadline at that time.
+	committedAt, deadline boottime.Instant
+	reported              int64 // the last id that the sidecar got
+	cancelled             bool  // by a second signal
 }
 
 func (p gracePause) isActive() bool { return p.since != 0 }
@@ -229,11 +231,38 @@ func (w *Watcher) updateGracePause(now boottime.Instant) {
 	}
 	if !p.committed {
 		p.committed = true
+		p.committedAt, p.deadline = w.Clock.Boot(), w.Timeline.Hold.Deadline // the check itself may have been slow
 		w.say("the command is killed unless %s is confirmed within %s", w.Hold.Scopes, max(w.Timeline.pauseEnd().Sub(now), 0).Round(time.Second))
 	}
 	if id := w.Timeline.Hold.PauseID(); id != p.reported {
 		p.reported = id
 		w.Hold.ReportPaused(id)
+	}
+}
+
+// pauseReportMargin is how long the report of a pause may take to reach the sidecar on a busy machine.
+const pauseReportMargin = time.Second
+
+// describeLatePause explains the loss of a hold within its grace, if the pause was reported late.
+// Otherwise it returns "".
+func (t Timeline) describeLatePause(now boottime.Instant) string {
+	p := t.pause
+	left := p.deadline.Sub(p.committedAt).Round(time.Millisecond)
+	if !p.committed || p.cancelled || left >= pauseReportMargin || hasPassed(t.Hold.GraceUntil, now) {
+		return ""
+	}
+	when := "only " + left.String() + " before"
+	if left < 0 {
+		when = left.Abs().String() + " after"
+	}
+	return "the pause of the command was reported late, " + when + " the hard deadline. " +
+		"The grace needs that report by the deadline. Check the load of this machine"
+}
+
+// reportLatePause names a late report as the likely cause of a loss.
+func (w *Watcher) reportLatePause() {
+	if text := w.Timeline.describeLatePause(w.Clock.Boot()); w.Lost && text != "" {
+		w.say("%s", text)
 	}
 }
 

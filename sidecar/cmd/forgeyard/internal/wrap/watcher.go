@@ -66,6 +66,7 @@ func (w *Watcher) Watch() {
 	var flush func()
 	w.say, flush = queueMessages(w.Say)
 	defer flush()
+	defer w.reportLatePause()
 	timer := w.Clock.NewTimer(w.Timeline.timeUntilNextAction(w.Clock.Boot()))
 	defer timer.Stop()
 	exited := w.Group.Exited()
