@@ -1,6 +1,8 @@
 package scenario_test
 
 import (
+	"bufio"
+	"context"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -104,6 +106,28 @@ func TestCheck_APatientRunChecksWhenAFreezeIsLifted(t *testing.T) {
 	require.Zero(t, ignored&(1<<(syscall.SIGTTIN-1)|1<<(syscall.SIGTTOU-1)), "the command ignores what the run did for its check")
 	job.requireExit(0)
 	require.FileExists(t, ran)
+}
+
+func TestCheck_APatientRunChecksWhenThePolicyAllowsIt(t *testing.T) {
+	t.Parallel()
+	w := newTenure(t)
+	w.killMigration(w.startFreezableRun(w.worker, orders, "sleep 1000; true"))
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
+	defer cancel()
+	run := exec.CommandContext(ctx, filepath.Join(w.opts.Bin, "forgeyard"), "run", "--socket", w.other.Socket, "--scope", orders,
+		"--patient", "--wait", "5m", "--check", "true", "--", "true")
+	errs, err := run.StderrPipe()
+	require.NoError(t, err)
+	require.NoError(t, run.Start())
+	refusals := 0
+	for lines := bufio.NewScanner(errs); lines.Scan(); {
+		if strings.Contains(lines.Text(), "check: allowed") {
+			refusals++
+			require.NoError(t, w.authority.Reconfigure("policy", map[string]any{"version": 2, "rules": []any{checkAllowed()}}))
+		}
+	}
+	require.NoError(t, run.Wait())
+	require.Equal(t, 1, refusals)
 }
 
 func TestI6_RunsThatWaitCheckWhatTheirPredecessorLeaves(t *testing.T) {

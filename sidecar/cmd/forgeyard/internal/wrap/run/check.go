@@ -36,10 +36,11 @@ type checker struct {
 	request scopeRequest     // of the job, with its whole wait
 	began   boottime.Instant // of that wait
 
-	place      ownership.Place // of the job's request, in its last event
-	askAgain   bool            // the job has met another block since the pending request was sent
-	passedLate bool            // a check has passed after the end of the wait
-	waitsFor   string          // the obstacle of the check that was printed last
+	place        ownership.Place // of the job's request, in its last event
+	askAgain     bool            // the job has met another block since the pending request was sent
+	passedLate   bool            // a check has passed after the end of the wait
+	waitsFor     string          // the obstacle of the check that was printed last
+	retriesAfter string          // the temporary failure of the last request; empty: it had none
 
 	// Of the pending request; nil if there is none.
 	cancel context.CancelFunc
@@ -174,9 +175,7 @@ func (c *checker) handleResult(ctx context.Context, g checkGrant, signals <-chan
 		return err
 	}
 	failed, _ := errors.AsType[*checkError](err)
-	if err != nil {
-		c.job.app.Say("%v", err)
-	}
+	c.printFailure(err, failed != nil && failed.temporary)
 	hasPassed := g.hold != nil && err == nil
 	hasMissedBlock := g.hold == nil && c.askAgain
 	switch {
@@ -186,6 +185,21 @@ func (c *checker) handleResult(ctx context.Context, g checkGrant, signals <-chan
 		c.sendRequest(ctx, checkRetryDelay)
 	}
 	return err
+}
+
+// printFailure says why a check has not reopened its scope. A retry that fails in the same way prints nothing.
+func (c *checker) printFailure(err error, isTemporary bool) {
+	last := c.retriesAfter
+	c.retriesAfter = ""
+	if err == nil {
+		return
+	}
+	if isTemporary {
+		c.retriesAfter = err.Error()
+	}
+	if err.Error() != last {
+		c.job.app.Say("%v", err)
+	}
 }
 
 // printObstacle says why the check does not run yet.
@@ -255,7 +269,8 @@ func explainCheckRefusal(s scope.Scope, err error) *checkError {
 	case causeOf(err) == lease.ScopeQuarantined:
 		return &checkError{scope: s, why: "only an operator can end a quarantine: " + err.Error()}
 	case refused != nil:
-		return &checkError{scope: s, why: detailAsPhrase(refused.Detail)}
+		isForbidden := causeOf(err) == lease.NotAllowed // an operator can change the policy while the job waits
+		return &checkError{scope: s, why: detailAsPhrase(refused.Detail), temporary: isForbidden}
 	}
 	return &checkError{scope: s, why: err.Error(), temporary: errors.Is(err, client.ErrUnreachable)}
 }

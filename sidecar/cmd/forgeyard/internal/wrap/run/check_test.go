@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/client"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
@@ -36,5 +37,13 @@ func TestHandleJobEvent_AsksAgainOnlyForAnotherBlock(t *testing.T) {
 		c.askAgain = false
 		c.handleJobEvent(t.Context(), client.Event{Place: tc.now})
 		require.Equal(t, tc.want, c.askAgain, name)
+	}
+}
+
+func TestExplainCheckRefusal_RetriesWhatAPolicyForbids(t *testing.T) {
+	t.Parallel()
+	for cause, want := range map[lease.Reason]bool{lease.NotAllowed: true, lease.ScopeQuarantined: false, lease.VersionConflict: false} {
+		refused := &client.RefusedError{Reason: string(ownership.Refused), Cause: string(cause)}
+		require.Equal(t, want, explainCheckRefusal(scope.Scope{}, refused).temporary, cause)
 	}
 }
