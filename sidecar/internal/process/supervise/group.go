@@ -60,6 +60,7 @@ type Group struct {
 	background chan struct{}
 	interrupts chan os.Signal
 	told       map[int]string // the programs that were told to end, by pid
+	terminated bool           // Terminate was called
 
 	mu       sync.Mutex
 	watcher  int   // pid of the process that watches over the cgroup
@@ -228,7 +229,7 @@ func (g *Group) handleChildExit(pid int, status unix.WaitStatus) {
 }
 
 func (g *Group) remainingPIDsLocked() []int {
-	return slices.DeleteFunc(observe.ScanDescendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
+	return slices.DeleteFunc(observe.ListDescendants(os.Getpid(), g.earlier), func(pid int) bool { return pid == g.watcher })
 }
 
 // Exited is closed when the command itself has ended.
