@@ -31,6 +31,8 @@ func unsentFields() map[string]string {
 		".Left.Incomplete.":            "only the journal reads it",
 		".Left.Repeats.":               "only the journal reads it",
 		".Left.CopyOf.":                "only the journal reads it",
+		".Left.OnlyReads.":             "only the journal reads it",
+		".Left.JudgedBy.":              "only the journal reads it",
 		".Left.Container.":             "only the journal reads it",
 		".Left.EngineSocket.":          "only the journal reads it",
 
