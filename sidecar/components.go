@@ -134,7 +134,7 @@ func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provi
 	if err != nil {
 		return nil, err
 	}
-	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil {
+	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil && !isKeptOnFullDisk(err, s.cfg.Proxy.CAFile, ca.Certificate()) {
 		return nil, err
 	}
 	s.interception = ca

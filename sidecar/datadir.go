@@ -1,6 +1,7 @@
 package sidecar
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -80,6 +81,12 @@ func (s *Sidecar) retryWhileDiskFull(ctx context.Context, write func() error) {
 		}
 		return
 	}
+}
+
+// isKeptOnFullDisk reports whether a write has failed for lack of space, and the file has that content already.
+func isKeptOnFullDisk(writeErr error, path string, content []byte) bool {
+	kept, err := os.ReadFile(path)
+	return atomicfile.NoSpace(writeErr) && err == nil && bytes.Equal(kept, content)
 }
 
 // checkDiskSpace returns an error if the disk of data_dir has no space left. The files there can have some

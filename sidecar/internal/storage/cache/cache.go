@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime/debug"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -39,22 +40,29 @@ type Config struct {
 	Now time.Time // names a file that is set aside
 	// OnLog is told why the cache goes on without its log, and with nil that it has one. It may be nil.
 	OnLog func(error)
+
+	commit committer // nil: that of bbolt. Tests fill the disk with it
 }
+
+// committer is the method Update of bbolt.
+type committer func(*bbolt.DB, func(*bbolt.Tx) error) error
 
 // Cache is the open file.
 type Cache struct {
-	db    *bbolt.DB
-	dir   string
-	onLog func(error)
+	db     *bbolt.DB
+	dir    string
+	onLog  func(error)
+	commit committer
 
 	receipts atomic.Pointer[receipts] // as in the file and its log
 
-	mu        sync.Mutex
-	log       *wal.Log             // nil: every write goes to the file
-	onlyInLog map[bucketKey][]byte // what is only in the log
-	closed    bool
-	record    []byte    // space for the next one
-	copied    *receipts // as in the second file
+	mu          sync.Mutex
+	log         *wal.Log             // nil: every write goes to the file
+	onlyInLog   map[bucketKey][]byte // what is only in the log
+	unmovedFrom wal.Position         // where the log begins that Open could not move into the file; zero: none
+	closed      bool
+	record      []byte    // space for the next one
+	copied      *receipts // as in the second file
 }
 
 // Damage says what Open had to set aside; empty when nothing.
@@ -74,12 +82,15 @@ func IsDamaged(err error) bool {
 }
 
 // Open opens or creates the cache. A damaged file is set aside and a fresh one begun, with
-// the receipts of the second file.
+// the receipts of the second file. On a full disk it goes on with the log of the previous process.
 func Open(cfg Config) (*Cache, Damage, error) {
 	path := filepath.Join(cfg.Dir, "cache.db")
-	c := &Cache{dir: cfg.Dir, onLog: cfg.OnLog, onlyInLog: map[bucketKey][]byte{}}
+	c := &Cache{dir: cfg.Dir, onLog: cfg.OnLog, commit: cfg.commit}
+	if c.commit == nil {
+		c.commit = (*bbolt.DB).Update
+	}
 	var damage Damage
-	db, err := openChecked(path)
+	db, err := c.openChecked(path)
 	if err != nil && !IsDamaged(err) {
 		return nil, damage, fmt.Errorf("open cache: %w", err)
 	}
@@ -88,7 +99,7 @@ func Open(cfg Config) (*Cache, Damage, error) {
 		if err := os.Rename(path, damage.SetAside); err != nil {
 			return nil, damage, fmt.Errorf("set aside damaged cache: %w", errors.Join(err, damage.Cause))
 		}
-		if db, err = openChecked(path); err != nil {
+		if db, err = c.openChecked(path); err != nil {
 			return nil, damage, fmt.Errorf("open cache: %w", err)
 		}
 	}
@@ -97,7 +108,11 @@ func Open(cfg Config) (*Cache, Damage, error) {
 		db.Close()
 		return nil, damage, fmt.Errorf("open cache: %w", err)
 	}
-	c.startLog()
+	if c.unmovedFrom == (wal.Position{}) {
+		c.startLog()
+	} else {
+		c.resumeLog()
+	}
 	return c, damage, nil
 }
 
@@ -105,7 +120,8 @@ func Open(cfg Config) (*Cache, Damage, error) {
 // of damage, at the first touch or later, and faults on a file that is shorter
 // than its header says (FC-56). Everything runs on this goroutine, so
 // that both are caught.
-func openChecked(path string) (db *bbolt.DB, err error) {
+func (c *Cache) openChecked(path string) (db *bbolt.DB, err error) {
+	c.onlyInLog = map[bucketKey][]byte{}
 	defer debug.SetPanicOnFault(debug.SetPanicOnFault(true))
 	defer func() {
 		if p := recover(); p != nil {
@@ -119,7 +135,7 @@ func openChecked(path string) (db *bbolt.DB, err error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, step := range []func(*bbolt.DB) error{verifyAllPages, ensureBuckets, replayLog} {
+	for _, step := range []func(*bbolt.DB) error{verifyAllPages, c.ensureBuckets, c.replayLog} {
 		if err := step(db); err != nil {
 			db.Close()
 			return nil, err
@@ -144,12 +160,22 @@ func verifyAllPages(db *bbolt.DB) error {
 	})
 }
 
-func ensureBuckets(db *bbolt.DB) error {
-	return db.Update(func(tx *bbolt.Tx) error {
+// ensureBuckets writes only if a bucket is missing, because the disk may be full.
+func (c *Cache) ensureBuckets(db *bbolt.DB) error {
+	names := []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported, bucketEnded, bucketResults, bucketUses}
+	var lacksOne bool
+	err := db.View(func(tx *bbolt.Tx) error {
+		lacksOne = slices.ContainsFunc(names, func(name string) bool { return tx.Bucket([]byte(name)) == nil })
+		return nil
+	})
+	if err != nil || !lacksOne {
+		return err
+	}
+	return c.commit(db, func(tx *bbolt.Tx) error {
 		if err := createMissingCovers(tx); err != nil {
 			return err
 		}
-		for _, name := range []string{bucketState, bucketHolds, bucketReceipts, bucketCovers, bucketWaiting, bucketAttempts, bucketReported, bucketEnded, bucketResults, bucketUses} {
+		for _, name := range names {
 			if _, err := tx.CreateBucketIfNotExists([]byte(name)); err != nil {
 				return err
 			}
@@ -175,7 +201,7 @@ func (c *Cache) Close() (err error) {
 // readBucket decodes every value of a bucket. what names a value in errors.
 func readBucket[T any](c *Cache, bucket, what string) ([]T, error) {
 	var out []T
-	err := c.db.View(func(tx *bbolt.Tx) error {
+	err := c.view(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(bucket)).ForEach(func(_, v []byte) error {
 			var one T
 			if err := json.Unmarshal(v, &one); err != nil {
@@ -194,7 +220,7 @@ func (c *Cache) remove(bucket, key string) error {
 
 // get leaves into as it is if there is no such key.
 func (c *Cache) get(bucket, key string, into any) error {
-	err := c.db.View(func(tx *bbolt.Tx) error {
+	err := c.view(func(tx *bbolt.Tx) error {
 		text := tx.Bucket([]byte(bucket)).Get([]byte(key))
 		if text == nil {
 			return nil

@@ -8,21 +8,21 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
 
 // Load returns what the previous process has stored for the node.
 func (c *Cache) Load() (node.Stored, error) {
 	var s node.Stored
-	var errs [8]error
-	errs[5] = c.flushLogToFile()
+	var errs [7]error
 	errs[0] = c.get(bucketState, keyNonce, &s.Nonce)
 	errs[1] = c.get(bucketState, keySession, &s.Session)
 	s.Holds, errs[2] = readBucket[node.HoldRecord](c, bucketHolds, "hold")
 	s.Waiting, errs[3] = readBucket[node.WaitingRecord](c, bucketWaiting, "request")
 	s.Covers, errs[4] = c.Covers()
-	s.Results, errs[6] = readBucket[node.LeaseResult](c, bucketResults, "result")
-	s.Uses, errs[7] = readBucket[node.UseRecord](c, bucketUses, "use")
+	s.Results, errs[5] = readBucket[node.LeaseResult](c, bucketResults, "result")
+	s.Uses, errs[6] = readBucket[node.UseRecord](c, bucketUses, "use")
 	return s, errors.Join(errs[:]...)
 }
 
@@ -30,7 +30,8 @@ func (c *Cache) Load() (node.Stored, error) {
 func (c *Cache) Apply(changes ...node.Change) error { return c.writeChanges(changes, true, true) }
 
 // Write does a write of the node in the same way. Changes of holds go to the log. A change of the
-// session goes to the file and flushes the log, and so does every heartbeat.
+// session goes to the file and flushes the log, and so does every heartbeat. If the file has no room, the
+// log takes that change too.
 func (c *Cache) Write(w node.Write) error { return c.writeChanges(w.Changes, w.Sync, false) }
 
 func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err error) {
@@ -43,13 +44,14 @@ func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err erro
 		}
 	}
 	if !toFile && !b.touchesSession && c.tryAppendToLog(b.edits, sync) {
-		for _, e := range b.edits {
-			c.onlyInLog[e.bucketKey] = e.value
-		}
+		c.noteLogged(b.edits)
 		c.receipts.Store(b.receipts)
 		return nil
 	}
 	if err := c.commitWithLog(b.applyEdits); err != nil {
+		if !toFile && b.touchesSession && atomicfile.NoSpace(err) && c.tryAppendSessionToLog(b) {
+			return nil
+		}
 		return err
 	}
 	c.receipts.Store(b.receipts)
@@ -57,6 +59,38 @@ func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err erro
 		c.startLog()
 	}
 	return c.copyReceipts()
+}
+
+// tryAppendSessionToLog reports whether the log has taken a batch for which the file has no room. A process
+// cannot register before its nonce is stored.
+func (c *Cache) tryAppendSessionToLog(b batch) bool {
+	edits, err := c.spellOutDeletions(b)
+	if err != nil || !c.tryAppendToLog(edits, true) {
+		return false
+	}
+	c.noteLogged(edits)
+	c.receipts.Store(b.receipts)
+	return true
+}
+
+// spellOutDeletions returns the edits of a batch, with one for each hold and request that it deletes with its session.
+func (c *Cache) spellOutDeletions(b batch) ([]edit, error) {
+	if len(b.emptied) == 0 {
+		return b.edits, nil
+	}
+	buckets := []string{bucketHolds, bucketWaiting}
+	last := slices.Max(b.emptied)
+	edits := slices.DeleteFunc(slices.Clone(b.edits[:last]), func(e edit) bool { return slices.Contains(buckets, e.bucket) })
+	err := c.viewLocked(func(tx *bbolt.Tx) (err error) {
+		for _, bucket := range buckets {
+			err = errors.Join(err, tx.Bucket([]byte(bucket)).ForEach(func(key, _ []byte) error {
+				edits = append(edits, edit{bucketKey: bucketKey{bucket, string(key)}})
+				return nil
+			}))
+		}
+		return err
+	})
+	return append(edits, b.edits[last:]...), err
 }
 
 // batch is changes as edits.

@@ -33,8 +33,5 @@ func createMissingCovers(tx *bbolt.Tx) error {
 }
 
 func (c *Cache) Covers() ([]node.Cover, error) {
-	if err := c.flushLogToFile(); err != nil {
-		return nil, err
-	}
 	return readBucket[node.Cover](c, bucketCovers, "cover")
 }

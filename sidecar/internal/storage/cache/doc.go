@@ -9,6 +9,8 @@
 //     never uses a file that lacks some of it (TestAFileWithALogIsNotForOlderVersions).
 //   - If the log cannot be written, writes go to bbolt until a heartbeat can begin a new one
 //     (TestAHeartbeatBringsTheLogBack).
+//   - On a full disk the cache opens, and takes writes while its log has room
+//     (TestOpen_GoesOnWithItsLogOnAFullDisk).
 //   - A damaged file is renamed and replaced, and does not end the process. The
 //     receipts record the epochs that this node has seen, so a second small file
 //     holds them as well (FC-56).

@@ -16,9 +16,6 @@ func endedSlot(e node.EndedHold) string { return fmt.Sprintf("%05d", e.Number%Ma
 
 // LoadEnded returns the holds that have ended last, the oldest first.
 func (c *Cache) LoadEnded() ([]node.EndedHold, error) {
-	if err := c.flushLogToFile(); err != nil {
-		return nil, err
-	}
 	all, err := readBucket[node.EndedHold](c, bucketEnded, "ended hold")
 	all = slices.DeleteFunc(all, func(e node.EndedHold) bool { return len(e.Terms) == 0 })
 	slices.SortFunc(all, func(a, b node.EndedHold) int { return cmp.Compare(a.Number, b.Number) })

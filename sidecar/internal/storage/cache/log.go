@@ -8,6 +8,7 @@ import (
 
 	"go.etcd.io/bbolt"
 
+	"github.com/forgeyard/concurrency/shared/atomicfile"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 
@@ -66,23 +67,52 @@ func decodeEdits(record []byte) (edits []edit, err error) {
 
 func logPath(db *bbolt.DB) string { return filepath.Join(filepath.Dir(db.Path()), "cache.log") }
 
-// replayLog moves what a killed process has left in its log into the file.
-func replayLog(db *bbolt.DB) error {
-	return db.Update(func(tx *bbolt.Tx) error {
-		from, err := wal.ParsePosition(bytes.TrimPrefix(tx.Bucket([]byte(bucketState)).Get([]byte(keyLog)), []byte(logPrefix)))
-		if err != nil {
-			return err
-		}
-		records, err := wal.Replay(logPath(db), from)
-		for i := 0; i < len(records) && err == nil; i++ {
-			var edits []edit
-			edits, err = decodeEdits(records[i])
-			for j := 0; j < len(edits) && err == nil; j++ {
-				err = edits[j].apply(tx)
-			}
-		}
-		return errors.Join(err, deleteKey(tx, bucketState, keyLog))
+// replayLog moves what the previous process has left in its log into the file. On a full disk it stays in the log.
+func (c *Cache) replayLog(db *bbolt.DB) error {
+	var from wal.Position
+	err := db.View(func(tx *bbolt.Tx) (err error) {
+		from, err = wal.ParsePosition(bytes.TrimPrefix(tx.Bucket([]byte(bucketState)).Get([]byte(keyLog)), []byte(logPrefix)))
+		return err
 	})
+	if err != nil || from == (wal.Position{}) {
+		return err
+	}
+	records, err := wal.Replay(logPath(db), from)
+	for i := 0; i < len(records) && err == nil; i++ {
+		var edits []edit
+		edits, err = decodeEdits(records[i])
+		c.noteLogged(edits)
+	}
+	if err != nil {
+		return err
+	}
+	err = c.commit(db, func(tx *bbolt.Tx) error { return errors.Join(c.applyLog(tx), deleteKey(tx, bucketState, keyLog)) })
+	if atomicfile.NoSpace(err) {
+		c.unmovedFrom = from
+		return nil
+	}
+	clear(c.onlyInLog)
+	return err
+}
+
+// resumeLog goes on with a log that the file has no room for. A new log would drop its records.
+func (c *Cache) resumeLog() {
+	var err error
+	c.log, err = wal.Resume(logPath(c.db), c.unmovedFrom)
+	c.reportLogState(err)
+}
+
+func (c *Cache) noteLogged(edits []edit) {
+	for _, e := range edits {
+		c.onlyInLog[e.bucketKey] = e.value
+	}
+}
+
+func (c *Cache) applyLog(tx *bbolt.Tx) (err error) {
+	for at, value := range c.onlyInLog {
+		err = errors.Join(err, edit{at, value}.apply(tx))
+	}
+	return err
 }
 
 // startLog leaves the cache without a log if the disk has no room for one.
@@ -127,14 +157,23 @@ func (c *Cache) tryAppendToLog(edits []edit, sync bool) bool {
 	return err == nil
 }
 
-// flushLogToFile must precede a read.
-func (c *Cache) flushLogToFile() error {
+// view lets read see the file together with its log. It writes nothing, because the disk may be full.
+func (c *Cache) view(read func(*bbolt.Tx) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if len(c.onlyInLog) == 0 {
-		return nil
+	return c.viewLocked(read)
+}
+
+func (c *Cache) viewLocked(read func(*bbolt.Tx) error) error {
+	tx, err := c.db.Begin(len(c.onlyInLog) > 0)
+	if err != nil {
+		return err
 	}
-	return c.commitWithLog(nil)
+	defer tx.Rollback()
+	if err := c.applyLog(tx); err != nil {
+		return err
+	}
+	return read(tx)
 }
 
 // commitWithLog moves the log into the file, in one transaction with more.
@@ -143,11 +182,8 @@ func (c *Cache) commitWithLog(more func(*bbolt.Tx) error) error {
 	if c.log != nil {
 		position.value = append([]byte(logPrefix), c.log.End().Bytes()...)
 	}
-	err := c.db.Update(func(tx *bbolt.Tx) (err error) {
-		for at, value := range c.onlyInLog {
-			err = errors.Join(err, edit{at, value}.apply(tx))
-		}
-		if err = errors.Join(err, position.apply(tx)); more != nil && err == nil {
+	err := c.commit(c.db, func(tx *bbolt.Tx) (err error) {
+		if err = errors.Join(c.applyLog(tx), position.apply(tx)); more != nil && err == nil {
 			err = more(tx)
 		}
 		return err

@@ -72,7 +72,11 @@ func (c *Cache) mergeReceipts() error {
 	if c.copied = b.receipts; slices.ContainsFunc(*b.receipts, copied.lacks) {
 		c.copied = nil
 	}
-	return errors.Join(err, c.db.Update(func(tx *bbolt.Tx) error { return errors.Join(clearBucket(tx, bucketReceipts), b.applyEdits(tx)) }))
+	storeErr := c.commit(c.db, func(tx *bbolt.Tx) error { return errors.Join(clearBucket(tx, bucketReceipts), b.applyEdits(tx)) })
+	if atomicfile.NoSpace(storeErr) { // each receipt is in one of the files, and the next start merges them
+		return err
+	}
+	return errors.Join(err, storeErr)
 }
 
 func (rs receipts) lacks(r node.Receipt) bool {
