@@ -97,7 +97,7 @@ func (s *Sidecar) buildComponents() error {
 		Watchdog:    s.watchdog,
 		TTL:         s.cfg.Session.TTL,
 		Dir:         s.cfg.socketDir(),
-		Listen:      s.sockets.Listen,
+		Listen:      s.listenForHold,
 		Tracer:      s.traces.Tracer(),
 		MaxPause:    s.cfg.maxPause(),
 		CheckTarget: s.former.CheckProvider,

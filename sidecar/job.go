@@ -56,7 +56,7 @@ func (c Config) nodeName() string {
 // stops.
 func (s *Sidecar) Run(ctx context.Context) error {
 	if !s.cfg.Job.Enabled {
-		return s.serve(ctx)
+		return s.serveUntilDrained(ctx)
 	}
 	if s.cfg.Job.PIDFile != "" && observe.IsOwnProgramPID1() {
 		s.close()

@@ -75,9 +75,13 @@ func (s *Sidecar) listenForJob(key ownership.Key, offer joblisten.Offer) error {
 	return nil
 }
 
-// serveJob waits after a restart as the listeners for providers do.
+// serveJob waits after a restart as the listeners for providers do. Just before a stop it leaves a connection
+// unanswered, and the run asks the next process.
 func (s *Sidecar) serveJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectRequest) {
 	s.awaitReady()
+	if isConnection := r.To.IsValid() || len(r.SocketPaths) > 0; isConnection && !s.entrance.Enter() {
+		return
+	}
 	s.forward.ServeJob(run, uid, r)
 }
 
@@ -89,6 +93,9 @@ const (
 
 // isOwnPort reports whether this sidecar or its authority listens on an address of this machine.
 func (s *Sidecar) isOwnPort(ctx context.Context, at netip.AddrPort) bool {
+	if s.entrance.HasShutPort(at.Port()) { // its socket stays open for the next process
+		return true
+	}
 	for _, address := range []netip.Addr{at.Addr(), netip.IPv4Unspecified(), netip.IPv6Unspecified()} {
 		if s.jobListeners.Has(netip.AddrPortFrom(address, at.Port())) {
 			return true

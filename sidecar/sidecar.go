@@ -24,6 +24,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
@@ -52,6 +53,7 @@ type Sidecar struct {
 	sockets       *hotrestart.Sockets // for calls to providers
 	awaitReady    func()              // blocks after a restart until the holds are confirmed
 	jobListeners  *joblisten.Listeners
+	entrance      *drain.Entrance
 	proxy         *proxy.Proxy
 	forward       *forward.Forwarder
 	interception  *intercept.Authority // nil: no provider is intercepted
@@ -80,7 +82,8 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 	}
 	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
 	s.jobListeners = joblisten.New(s.clock)
-	s.sockets = hotrestart.NewSockets(s.jobListeners.Wrap, log)
+	s.entrance = drain.NewEntrance(s.clock)
+	s.sockets = hotrestart.NewSockets(s.wrapTCPListener, log)
 	if err := s.buildComponents(); err != nil {
 		s.close()
 		return nil, err

@@ -140,14 +140,18 @@ func (p *Process) Kill() error {
 }
 
 // Stop asks the process to end, kills it after ten seconds, and waits.
-func (p *Process) Stop() error {
+func (p *Process) Stop() error { return p.stopWith(syscall.SIGTERM) }
+
+func (p *Process) stopWith(signals ...syscall.Signal) error {
 	select {
 	case <-p.gone:
 		return nil
 	default:
 	}
-	if err := errors.Join(p.Signal(syscall.SIGCONT), p.Signal(syscall.SIGTERM)); err != nil {
-		return err
+	for _, sig := range append([]syscall.Signal{syscall.SIGCONT}, signals...) {
+		if err := p.Signal(sig); err != nil {
+			return err
+		}
 	}
 	timer := time.NewTimer(10 * time.Second)
 	defer timer.Stop()

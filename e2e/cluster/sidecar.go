@@ -7,6 +7,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"syscall"
 	"time"
 )
 
@@ -154,6 +155,10 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 	s.Process, s.SidecarReady = p, ready
 	return nil
 }
+
+// Stop ends the sidecar at once, which cuts what is in flight. The second signal is another one, because the kernel
+// may merge two of a kind. After SIGTERM alone, the sidecar waits.
+func (s *Sidecar) Stop() error { return s.stopWith(syscall.SIGTERM, syscall.SIGINT) }
 
 // Wake continues a paused sidecar. One that was paused in the middle of a call until
 // the kernel ended it is started again, as its service manager does.

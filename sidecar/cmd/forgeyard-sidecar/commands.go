@@ -136,7 +136,9 @@ func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups
 		case <-ctx.Done():
 		}
 	}()
-	serving, stop := context.WithCancel(context.WithoutCancel(ctx))
+	running, exit := context.WithCancel(context.WithoutCancel(ctx))
+	defer exit()
+	serving, stop := context.WithCancel(withDrainLimit(running, environ, log))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {
 		extendStopTimeout(cfg.Config, environ, log)
