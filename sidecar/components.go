@@ -65,6 +65,7 @@ func (s *Sidecar) buildComponents() error {
 	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
 		return err
 	}
+	s.health = s.newRenewalMonitor()
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
 	}
@@ -182,7 +183,7 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		Kill:          localapi.KillCommand,
 		Search:        localapi.SearchProcesses,
 		Cleaner:       s.resetHooks,
-		Health:        s.newRenewalMonitor(),
+		Health:        s.health,
 		Tracer:        s.traces.Tracer(),
 	}, rand.Text())
 }

@@ -3,6 +3,7 @@ package sidecar
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
@@ -96,6 +98,16 @@ func (s *Sidecar) checkDiskSpace() error {
 		return nil
 	}
 	return fmt.Errorf("the disk of %s is full: changes can be refused until there is space", s.cfg.DataDir)
+}
+
+// watchDiskSpace lets the heartbeats report a full disk. They do not check it themselves, because the disk may hang.
+func (s *Sidecar) watchDiskSpace(ctx context.Context) {
+	for {
+		s.health.SetDiskFull(errors.Is(s.journal.Err(), journal.ErrFull) || s.checkDiskSpace() != nil)
+		if clock.Wait(ctx, s.clock, s.cfg.Session.Interval) != nil {
+			return
+		}
+	}
 }
 
 // hasDiskSpace reports whether this user can write more to the file system of dir.

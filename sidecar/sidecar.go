@@ -31,6 +31,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/targets"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 )
@@ -48,6 +49,7 @@ type Sidecar struct {
 	gate          *gate.Gate
 	staleWrites   *stale.Counter
 	keeper        *keeper.Keeper
+	health        *renewals.Monitor
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck
 	sockets       *hotrestart.Sockets // for calls to providers
@@ -124,6 +126,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	core.Go(func() error { return up.Run(inner) })
 	core.Go(func() error { return s.once.Run(inner) })
 	core.Go(func() error { s.watchClockSteps(inner); return nil })
+	core.Go(func() error { s.watchDiskSpace(inner); return nil })
 	core.Go(func() error { s.watchdog.Run(inner); return nil })
 	core.Go(func() error { s.staleWrites.Run(inner, s.clock, up); return nil })
 	core.Go(func() error { return cred.Run(inner, up, up.Reregister) })

@@ -16,6 +16,7 @@ type Health struct {
 	Renewal        Renewal        `json:"renewal"`
 	ClockAhead     *time.Duration `json:"clock_ahead,omitempty"` // of the store's clock; negative: behind; nil: not measured
 	Uncertain      []Period       `json:"uncertain,omitempty"`   // oldest first
+	DiskFull       bool           `json:"disk_full,omitempty"`
 }
 
 // Period is a time in which a sidecar could not rely on its session, and let no new call leave.
@@ -39,7 +40,7 @@ func (h Health) Merge(r Report, at time.Time) Health {
 		return h
 	}
 	next := Health{
-		ReportedAt: at, UncertainAfter: max(r.UncertainAfter, 0), ClockAhead: r.ClockAhead, Address: r.Address,
+		ReportedAt: at, UncertainAfter: max(r.UncertainAfter, 0), ClockAhead: r.ClockAhead, Address: r.Address, DiskFull: r.DiskFull,
 		Renewal: Renewal{Usual: max(r.Renewal.Usual, 0), Slowest: max(r.Renewal.Slowest, r.Renewal.Usual, 0)},
 	}
 	if CheckPlace(r.Place) == nil {

@@ -34,6 +34,7 @@ type Report struct {
 	Renewal        Renewal
 	ClockAhead     *time.Duration // of the store's clock; negative: behind; nil: not measured
 	Uncertain      []Past         // oldest first
+	DiskFull       bool           // the disk of its data directory has no space left
 }
 
 // Renewal is how long the recent renewals took, from when a heartbeat was due to its

@@ -36,6 +36,10 @@ func checkNodeRenewals(f *facts) verdict {
 	for _, s := range f.Sessions {
 		if f.rules.Alive(s) {
 			alive++
+			if f.nodeOf(s).Health.DiskFull {
+				v.addFinding(Warning, "The disk of node %s is full. Its sidecar may reject writes, and can lose its leases.", s.Node).
+					withNode(s).setAdvice("Free space on the node. This names the folder there:", sidecarStatus)
+			}
 		}
 		st := f.nodeOf(s).Health.Assess(s, f.Now)
 		switch silent := st.Condition == nodehealth.Silent || st.Condition == nodehealth.Uncertain; {

@@ -243,6 +243,9 @@ func nodeFaults() []fault {
 			b.requireNoFindings()
 			b.storeHealthReport(nodehealth.Report{Renewal: nodehealth.Renewal{Usual: 6 * time.Second}})
 		}},
+		{"a node with a full disk", "renewals", Warning, "The disk of node node-a is full", func(b *bench) {
+			b.storeHealthReport(nodehealth.Report{DiskFull: true})
+		}},
 		{"a flapping node", "renewals", Warning, "was uncertain 2 times", func(b *bench) {
 			b.storeHealthReport(nodehealth.Report{Uncertain: []nodehealth.Past{once}})
 			b.requireNoFindings()

@@ -39,6 +39,7 @@ type Monitor struct {
 	samples       []time.Duration
 	due           boottime.Instant // of the next heartbeat; zero: unknown
 	ahead         *time.Duration
+	isDiskFull    bool
 	reported      Delivery         // the last one that was answered
 	urgentChanges uint64           // counts what must be reported at once
 	generation    epoch.Generation // of the last confirmed heartbeat
@@ -116,6 +117,19 @@ func (m *Monitor) endUncertainPeriod(now boottime.Instant) {
 	m.urgentChanges++
 	m.cfg.Log.Warn("the session was uncertain, and is confirmed again", zap.Duration("lasted", p.end.Sub(p.start)),
 		zap.String("cause", string(p.cause)), zap.Bool("past_hard_deadline", p.lost))
+}
+
+// SetDiskFull says whether the disk of the data directory is full. The next heartbeat reports a change.
+func (m *Monitor) SetDiskFull(isFull bool) {
+	if m == nil {
+		return
+	}
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.isDiskFull != isFull {
+		m.isDiskFull = isFull
+		m.urgentChanges++
+	}
 }
 
 // Connected says that the sidecar has registered. The replica may not have the last report.

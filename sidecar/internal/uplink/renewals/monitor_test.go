@@ -193,3 +193,16 @@ func TestAFailoverIsNotTheFaultOfTheNode(t *testing.T) {
 	require.Equal(t, []nodehealth.Cause{nodehealth.Failover, nodehealth.Unreachable, nodehealth.Unreachable, nodehealth.Failover}, causes)
 	require.Equal(t, ms, report.Renewal.Slowest)
 }
+
+func TestSetDiskFull_IsReportedWithTheNextHeartbeat(t *testing.T) {
+	t.Parallel()
+	k := newKeeper()
+	k.beat(ms)
+	require.False(t, k.beat(ms).DiskFull)
+	for _, isFull := range []bool{true, false} {
+		k.SetDiskFull(isFull)
+		require.Equal(t, isFull, k.beat(ms).DiskFull)
+		k.SetDiskFull(isFull)
+		require.Nil(t, k.beat(ms))
+	}
+}
