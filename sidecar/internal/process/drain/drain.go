@@ -3,6 +3,7 @@ package drain
 import (
 	"context"
 	"slices"
+	"sync"
 	"time"
 
 	"go.uber.org/zap"
@@ -18,7 +19,7 @@ const admissionTime = 250 * time.Millisecond
 
 // Limit says how long a stop may wait.
 type Limit struct {
-	// Begin is called when the wait begins, and returns its timeout.
+	// Begin returns the timeout. It is called once, and only if something is in flight.
 	Begin func() time.Duration
 	// CutShort is closed to end the wait at once.
 	CutShort <-chan struct{}
@@ -48,36 +49,40 @@ type Stop struct {
 
 // Await blocks until nothing is in flight and the Entrance is shut, or until the Limit is reached or ctx ends.
 func (s Stop) Await(ctx context.Context) {
-	timeout := s.Limit.Begin()
-	timer := s.Clock.NewTimer(timeout)
-	defer timer.Stop()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	go func() {
-		defer cancel()
-		select {
-		case <-timer.C():
-		case <-s.Limit.CutShort:
-		case <-ctx.Done():
-		}
-	}()
-	s.awaitIdle(ctx, "the sidecar serves until nothing is in flight; a second signal stops it at once", zap.Duration("at_most", timeout))
+	begin := sync.OnceValue(func() time.Duration {
+		timeout := s.Limit.Begin()
+		go s.cancelAtLimit(ctx, s.Clock.NewTimer(timeout), cancel)
+		return timeout
+	})
+	s.awaitIdle(ctx, begin, "the sidecar serves until nothing is in flight; a second signal stops it at once")
 	if ctx.Err() == nil {
 		if rest := s.Entrance.shut(); rest > 0 {
 			_ = clock.Wait(ctx, s.Clock, rest) // ctx has the error
 		}
-		s.awaitIdle(ctx, "the sidecar finishes its last calls, and new connections wait for the next process")
+		s.awaitIdle(ctx, begin, "the sidecar finishes its last calls, and new connections wait for the next process")
 	}
 	if busy := s.listBusyHolds(); ctx.Err() != nil && len(busy) > 0 {
 		s.Log.Warn("the sidecar stops, and cuts what is still in flight", describe(busy)...)
 	}
 }
 
-// awaitIdle logs the message if it has to wait.
-func (s Stop) awaitIdle(ctx context.Context, message string, fields ...zap.Field) {
+func (s Stop) cancelAtLimit(ctx context.Context, timer clock.Timer, cancel func()) {
+	defer cancel()
+	defer timer.Stop()
+	select {
+	case <-timer.C():
+	case <-s.Limit.CutShort:
+	case <-ctx.Done():
+	}
+}
+
+// awaitIdle calls begin and logs the message if it has to wait.
+func (s Stop) awaitIdle(ctx context.Context, begin func() time.Duration, message string) {
 	busy := s.listBusyHolds()
-	if len(busy) > 0 && ctx.Err() == nil {
-		s.Log.Info(message, append(describe(busy), fields...)...)
+	if len(busy) > 0 {
+		s.Log.Info(message, append(describe(busy), zap.Duration("at_most", begin()))...)
 	}
 	for ; len(busy) > 0; busy = s.listBusyHolds() {
 		for _, h := range busy {
