@@ -65,6 +65,7 @@ func (s *Sidecar) buildComponents() error {
 	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
 		return err
 	}
+	s.health = s.newRenewalMonitor()
 	if s.keeper, err = s.newKeeper(); err != nil {
 		return err
 	}
@@ -97,7 +98,7 @@ func (s *Sidecar) buildComponents() error {
 		Watchdog:    s.watchdog,
 		TTL:         s.cfg.Session.TTL,
 		Dir:         s.cfg.socketDir(),
-		Listen:      s.sockets.Listen,
+		Listen:      s.listenForHold,
 		Tracer:      s.traces.Tracer(),
 		MaxPause:    s.cfg.maxPause(),
 		CheckTarget: s.former.CheckProvider,
@@ -134,7 +135,7 @@ func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provi
 	if err != nil {
 		return nil, err
 	}
-	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil {
+	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil && !isKeptOnFullDisk(err, s.cfg.Proxy.CAFile, ca.Certificate()) {
 		return nil, err
 	}
 	s.interception = ca
@@ -182,7 +183,7 @@ func (s *Sidecar) newKeeper() (*keeper.Keeper, error) {
 		Kill:          localapi.KillCommand,
 		Search:        localapi.SearchProcesses,
 		Cleaner:       s.resetHooks,
-		Health:        s.newRenewalMonitor(),
+		Health:        s.health,
 		Tracer:        s.traces.Tracer(),
 	}, rand.Text())
 }

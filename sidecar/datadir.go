@@ -1,7 +1,9 @@
 package sidecar
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -12,6 +14,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/forgeyard/concurrency/shared/atomicfile"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 )
@@ -82,6 +85,12 @@ func (s *Sidecar) retryWhileDiskFull(ctx context.Context, write func() error) {
 	}
 }
 
+// isKeptOnFullDisk reports whether a write has failed for lack of space, and the file has that content already.
+func isKeptOnFullDisk(writeErr error, path string, content []byte) bool {
+	kept, err := os.ReadFile(path)
+	return atomicfile.NoSpace(writeErr) && err == nil && bytes.Equal(kept, content)
+}
+
 // checkDiskSpace returns an error if the disk of data_dir has no space left. The files there can have some
 // inside, so that leases and changes may still work.
 func (s *Sidecar) checkDiskSpace() error {
@@ -89,6 +98,16 @@ func (s *Sidecar) checkDiskSpace() error {
 		return nil
 	}
 	return fmt.Errorf("the disk of %s is full: changes can be refused until there is space", s.cfg.DataDir)
+}
+
+// watchDiskSpace lets the heartbeats report a full disk. They do not check it themselves, because the disk may hang.
+func (s *Sidecar) watchDiskSpace(ctx context.Context) {
+	for {
+		s.health.SetDiskFull(errors.Is(s.journal.Err(), journal.ErrFull) || s.checkDiskSpace() != nil)
+		if clock.Wait(ctx, s.clock, s.cfg.Session.Interval) != nil {
+			return
+		}
+	}
 }
 
 // hasDiskSpace reports whether this user can write more to the file system of dir.

@@ -24,12 +24,14 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/hotrestart"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/resethook"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/watchdog"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/cache"
 	"github.com/forgeyard/concurrency/sidecar/internal/storage/targets"
 	"github.com/forgeyard/concurrency/sidecar/internal/uplink"
+	"github.com/forgeyard/concurrency/sidecar/internal/uplink/renewals"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 )
@@ -47,11 +49,13 @@ type Sidecar struct {
 	gate          *gate.Gate
 	staleWrites   *stale.Counter
 	keeper        *keeper.Keeper
+	health        *renewals.Monitor
 	watchdog      *watchdog.Watchdog
 	watchdogCheck watchdogCheck
 	sockets       *hotrestart.Sockets // for calls to providers
 	awaitReady    func()              // blocks after a restart until the holds are confirmed
 	jobListeners  *joblisten.Listeners
+	entrance      *drain.Entrance
 	proxy         *proxy.Proxy
 	forward       *forward.Forwarder
 	interception  *intercept.Authority // nil: no provider is intercepted
@@ -80,7 +84,8 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 	}
 	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
 	s.jobListeners = joblisten.New(s.clock)
-	s.sockets = hotrestart.NewSockets(s.jobListeners.Wrap, log)
+	s.entrance = drain.NewEntrance(s.clock)
+	s.sockets = hotrestart.NewSockets(s.wrapTCPListener, log)
 	if err := s.buildComponents(); err != nil {
 		s.close()
 		return nil, err
@@ -121,6 +126,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	core.Go(func() error { return up.Run(inner) })
 	core.Go(func() error { return s.once.Run(inner) })
 	core.Go(func() error { s.watchClockSteps(inner); return nil })
+	core.Go(func() error { s.watchDiskSpace(inner); return nil })
 	core.Go(func() error { s.watchdog.Run(inner); return nil })
 	core.Go(func() error { s.staleWrites.Run(inner, s.clock, up); return nil })
 	core.Go(func() error { return cred.Run(inner, up, up.Reregister) })
