@@ -23,27 +23,32 @@ func (g *Gate) AwaitVerdict(ctx context.Context, key ownership.Key) *Refusal {
 	}
 	giveUp := *refused
 	giveUp.mayWait = false
-	changed := g.verdicts.add(key, maxWaiting)
+	changed := g.verdicts.addWaiter(key, maxWaiting)
 	if changed == nil {
 		giveUp.Detail += fmt.Sprintf("; %d requests wait for the authority already", maxWaiting)
 		return &giveUp
 	}
-	defer g.verdicts.remove(key, changed)
+	defer g.verdicts.removeWaiter(key, changed)
 	for {
-		refused = p.Check() // after add, so that no change is missed
+		refused = p.Check() // after addWaiter, so that no change is missed
 		if ctx.Err() != nil {
 			return &giveUp
 		}
 		if !refused.MayWait() {
 			return refused
 		}
-		graceEnd := g.clock.NewTimer(refused.Term.GraceUntil.Sub(g.clock.Boot())) // the keeper may be stuck
-		select {
-		case <-changed:
-		case <-graceEnd.C():
-		case <-ctx.Done():
-		}
-		graceEnd.Stop()
+		g.awaitChange(ctx, changed, refused.Term)
+	}
+}
+
+// awaitChange also returns when the time of the hold is over, because the keeper may be stuck.
+func (g *Gate) awaitChange(ctx context.Context, changed <-chan struct{}, t ownership.Term) {
+	end := g.clock.NewTimer(max(t.Deadline, t.GraceUntil).Sub(g.clock.Boot()))
+	defer end.Stop()
+	select {
+	case <-changed:
+	case <-end.C():
+	case <-ctx.Done():
 	}
 }
 
@@ -58,17 +63,10 @@ func (p Permit) IsUncertain() bool {
 // already, so any number of callers may wait.
 func (p Permit) AwaitCertainty(ctx context.Context) {
 	g := p.gate
-	changed := g.verdicts.add(p.key, math.MaxInt64)
-	defer g.verdicts.remove(p.key, changed)
+	changed := g.verdicts.addWaiter(p.key, math.MaxInt64)
+	defer g.verdicts.removeWaiter(p.key, changed)
 	for p.IsUncertain() && ctx.Err() == nil {
-		t := p.Term()
-		end := g.clock.NewTimer(max(t.Deadline, t.GraceUntil).Sub(g.clock.Boot())) // the keeper may be stuck
-		select {
-		case <-changed:
-		case <-end.C():
-		case <-ctx.Done():
-		}
-		end.Stop()
+		g.awaitChange(ctx, changed, p.Term())
 	}
 }
 
@@ -79,8 +77,8 @@ type verdictWaiters struct {
 	byHold map[ownership.Key]map[chan struct{}]bool
 }
 
-// add returns nil if limit callers wait already.
-func (v *verdictWaiters) add(key ownership.Key, limit int64) chan struct{} {
+// addWaiter returns nil if limit callers wait already.
+func (v *verdictWaiters) addWaiter(key ownership.Key, limit int64) chan struct{} {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	if v.count.Load() >= limit {
@@ -95,7 +93,7 @@ func (v *verdictWaiters) add(key ownership.Key, limit int64) chan struct{} {
 	return changed
 }
 
-func (v *verdictWaiters) remove(key ownership.Key, changed chan struct{}) {
+func (v *verdictWaiters) removeWaiter(key ownership.Key, changed chan struct{}) {
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	delete(v.byHold[key], changed)
