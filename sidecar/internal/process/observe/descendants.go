@@ -22,7 +22,7 @@ func ListDescendants(root int, except []int) []int {
 // followChildLists is ListDescendants without the scan.
 func followChildLists(root int, except []int, read func(pid int) (childLists, error)) (pids []int, isComplete bool) {
 	w := treeWalk{read: read, except: except, children: map[int][]int{}, seen: map[int]bool{root: true}}
-	if !w.visit(root) {
+	if !w.collectBelow(root) {
 		return nil, false
 	}
 	tree := walkTrees([]int{root}, func(parent int) []int { return w.children[parent] })
@@ -37,15 +37,15 @@ type treeWalk struct {
 	seen     map[int]bool
 }
 
-// visit collects everything below a process, and reports whether that is complete.
+// collectBelow adds everything below a process, and reports whether that is complete.
 //
-// One reading can miss a process in three ways. Each of them makes the next reading differ, so visit
+// One reading can miss a process in three ways. Each of them makes the next reading differ, so it
 // reads until two in a row are equal:
 //
 //   - The kernel skips a child if one that it has already listed is reaped (proc_tid_children(5)).
 //   - A thread ends, and its children move to a thread whose list was already read.
 //   - A descendant ends, and its children move up to this process. So the last reading follows the visits.
-func (w *treeWalk) visit(parent int) (isComplete bool) {
+func (w *treeWalk) collectBelow(parent int) (isComplete bool) {
 	var last childLists
 	for range maxListReads {
 		lists, err := w.read(parent)
@@ -62,7 +62,7 @@ func (w *treeWalk) visit(parent int) (isComplete bool) {
 			}
 			w.seen[child] = true
 			w.children[parent] = append(w.children[parent], child)
-			if !w.visit(child) {
+			if !w.collectBelow(child) {
 				return false
 			}
 		}

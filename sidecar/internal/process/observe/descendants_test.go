@@ -36,7 +36,8 @@ func TestListDescendants_CostsNoMoreBesideOtherProcesses(t *testing.T) {
 	t.Parallel()
 	for _, needed := range []string{"/proc/thread-self/io", "/proc/thread-self/children"} {
 		if _, err := os.Stat(needed); err != nil {
-			t.Skip(err)
+			require.Empty(t, os.Getenv("CI"), "this test needs %s: %v", needed, err)
+			t.Skipf("needs %s: %v", needed, err)
 		}
 	}
 	const others = 20
