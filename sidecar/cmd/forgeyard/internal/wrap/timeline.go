@@ -248,7 +248,9 @@ const pauseReportMargin = time.Second
 func (t Timeline) describeLatePause(now boottime.Instant) string {
 	p := t.pause
 	left := p.deadline.Sub(p.committedAt).Round(time.Millisecond)
-	if !p.committed || p.cancelled || left >= pauseReportMargin || hasPassed(t.Hold.GraceUntil, now) {
+	wasLate := p.committed && left < pauseReportMargin
+	hasOtherCause := p.cancelled || hasPassed(t.Hold.GraceUntil, now)
+	if !wasLate || hasOtherCause {
 		return ""
 	}
 	when := "only " + left.String() + " before"
