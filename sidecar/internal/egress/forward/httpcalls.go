@@ -6,9 +6,9 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 )
 
 // maxPipelinedCalls bounds the requests that wait for a response on one connection.
@@ -34,11 +34,11 @@ type httpCall struct {
 }
 
 func (c *httpCalls) noteSent(data []byte) {
-	c.isUnreadable = c.isUnreadable || !c.requests.scan(data, requestHandler{c})
+	c.isUnreadable = c.isUnreadable || !c.requests.scanMessages(data, requestHandler{c})
 }
 
 func (c *httpCalls) noteReceived(data []byte) {
-	c.isUnreadable = c.isUnreadable || !c.responses.scan(data, responseHandler{c})
+	c.isUnreadable = c.isUnreadable || !c.responses.scanMessages(data, responseHandler{c})
 }
 
 // hasOnlyReadsLeft reports whether each request is a read, or a write with a known outcome.
@@ -72,7 +72,7 @@ func (h requestHandler) beginMessage(head []byte) (bodyFraming, bool) {
 	if r.Method == http.MethodConnect || len(r.Header["Upgrade"]) > 0 {
 		return bodyFraming{}, false
 	}
-	h.hasRead = isReadRequest(r)
+	h.hasRead = route.IsSafeMethod(r.Method) && route.FindMethodOverride(r.Header) == ""
 	h.pending = append(h.pending, httpCall{method: r.Method, isRead: h.hasRead})
 	return bodyFraming{isChunked: len(r.TransferEncoding) > 0, length: r.ContentLength}, true
 }
@@ -80,16 +80,6 @@ func (h requestHandler) beginMessage(head []byte) (bodyFraming, bool) {
 func (h requestHandler) endMessage() bool {
 	h.pending[len(h.pending)-1].isSent = true
 	return true
-}
-
-// isReadRequest is false beside a header such as X-HTTP-Method-Override.
-func isReadRequest(r *http.Request) bool {
-	for name := range r.Header {
-		if strings.HasPrefix(name, "X") && strings.Contains(strings.ToLower(name), "method") {
-			return false
-		}
-	}
-	return slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodTrace}, r.Method)
 }
 
 type responseHandler struct{ *httpCalls }

@@ -45,8 +45,8 @@ type messageScanner struct {
 
 func (s *messageScanner) isBetweenMessages() bool { return s.part == inHead && len(s.text) == 0 }
 
-// scan returns false if the data is no HTTP/1.
-func (s *messageScanner) scan(data []byte, h messageHandler) bool {
+// scanMessages returns false if the data is no HTTP/1.
+func (s *messageScanner) scanMessages(data []byte, h messageHandler) bool {
 	ok := true
 	for ok && len(data) > 0 && s.part != inEndlessBody {
 		if s.part == inSizedBody || s.part == inChunkData {

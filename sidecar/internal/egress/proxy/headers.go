@@ -42,33 +42,12 @@ func isHopByHop(name string) bool {
 	return false
 }
 
-// normalizeHeaderName ignores case, '-' and '_', as some servers do.
-func normalizeHeaderName(name string) string {
-	return strings.Map(func(r rune) rune {
-		switch {
-		case r == '-' || r == '_':
-			return -1
-		case 'A' <= r && r <= 'Z':
-			return r + 'a' - 'A'
-		}
-		return r
-	}, name)
-}
-
-// hasInitialIn reports whether the normalized name begins with one of the letters. It spares most
-// names the copy that normalizeHeaderName makes.
-func hasInitialIn(name, letters string) bool {
-	name = strings.TrimLeft(name, "-_")
-	const lowerCaseBit = 0x20
-	return name != "" && strings.IndexByte(letters, name[0]|lowerCaseBit) >= 0
-}
-
 // isReservedHeader reports whether only the proxy may set a header, however it is spelt.
 func isReservedHeader(name string) bool {
-	if !hasInitialIn(name, "fi") {
+	if !route.HasInitialIn(name, "fi") {
 		return false
 	}
-	normalized := normalizeHeaderName(name)
+	normalized := route.NormalizeHeaderName(name)
 	if normalized == "idempotencykey" {
 		return name != HeaderKey // the caller may set it, but only in this spelling
 	}

@@ -38,7 +38,7 @@ func FuzzHeaders(f *testing.F) {
 			if isHopByHop(name) {
 				t.Fatalf("%q: %s went on", block, name)
 			}
-			folded[normalizeHeaderName(name)] = append(folded[normalizeHeaderName(name)], values...)
+			folded[route.NormalizeHeaderName(name)] = append(folded[route.NormalizeHeaderName(name)], values...)
 		}
 		for name, want := range map[string]string{"fencingtoken": "42", "fencingscope": s.String(), "fencinglease": "L1"} {
 			if got := folded[name]; len(got) != 1 || got[0] != want {

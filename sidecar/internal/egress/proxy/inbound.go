@@ -106,7 +106,7 @@ func checkWellFormed(r *http.Request, op route.Operation) *gate.Refusal {
 		return badRequest("query has a semicolon: servers split it differently")
 	}
 	if op.Kind != route.Mutation {
-		if name := findMethodOverride(r); name != "" {
+		if name := route.FindMethodOverride(r.Header); name != "" {
 			return badRequest(name + ": a request that reads cannot be another one for the provider")
 		}
 	}
@@ -122,23 +122,6 @@ func checkWellFormed(r *http.Request, op route.Operation) *gate.Refusal {
 		}
 	}
 	return nil
-}
-
-// findMethodOverride returns the name of a header that makes some frameworks treat the request as a
-// mutation, or "".
-func findMethodOverride(r *http.Request) string {
-	for name, values := range r.Header {
-		if !hasInitialIn(name, "x") {
-			continue
-		}
-		switch normalizeHeaderName(name) {
-		case "xhttpmethodoverride", "xhttpmethod", "xmethodoverride":
-			if slices.ContainsFunc(values, func(v string) bool { return v != http.MethodGet && v != http.MethodHead }) {
-				return name
-			}
-		}
-	}
-	return ""
 }
 
 // callerIdempotencyKey returns the idempotency key of the caller, or "" if there is none.
@@ -210,7 +193,7 @@ func (c call) idempotencyKey(r *http.Request) string {
 		return key
 	}
 	headers := sdkInvocationIDHeaders()
-	if own := c.op.Token.Header; own != "" && normalizeHeaderName(own) != normalizeHeaderName(HeaderKey) {
+	if own := c.op.Token.Header; own != "" && route.NormalizeHeaderName(own) != route.NormalizeHeaderName(HeaderKey) {
 		headers = append([]string{own}, headers...)
 	}
 	for _, name := range headers {

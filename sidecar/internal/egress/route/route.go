@@ -224,8 +224,7 @@ func (t Table) findRouteIndex(req Request, path decodedPath) (int, error) {
 func defaultOperation(method, escapedPath string) Operation {
 	path, _ := url.PathUnescape(escapedPath) // decodePathVariants has checked it
 	op := Operation{Unrecognised: true, Route: Route{Name: method + " " + path, Kind: Mutation, Safety: effect.ManualOnly}}
-	switch method {
-	case "GET", "HEAD", "OPTIONS", "TRACE":
+	if IsSafeMethod(method) {
 		op.Kind, op.Safety = Read, ""
 	}
 	return op
