@@ -232,13 +232,7 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 	if l.First != nil && state != effect.Succeeded { // the provider does nothing twice, so nothing is unknown
 		state, reason = effect.Failed, "effect "+l.First.ID+" stands; its repeat: "+reason
 	}
-	l.Permit.changing.Lock()
-	l.Permit.effect = nil // no record is added or removed any more
-	l.Permit.changing.Unlock()
-	for _, r := range l.records[1:] { // first, because the outcome of the effect itself can settle its copies
-		l.settleRecord(r, state, reason, status)
-	}
-	state, reason = l.settleRecord(l.records[0], state, reason, status)
+	state, reason = l.settleRecords(state, reason, status)
 	l.free()
 	if state == effect.Unknown && !l.IsOutcomeNeeded() {
 		l.summarizeRecords()
@@ -257,6 +251,17 @@ func (l *RunningEffect) End(state effect.State, reason string, status int, more 
 		}, more...)...)
 	}
 	return state
+}
+
+// settleRecords holds the lock, so that no release sees a record of an ended call without its outcome.
+func (l *RunningEffect) settleRecords(state effect.State, reason string, status int) (effect.State, string) {
+	l.Permit.changing.Lock()
+	defer l.Permit.changing.Unlock()
+	l.Permit.effect = nil             // no record is added or removed any more
+	for _, r := range l.records[1:] { // first, because the outcome of the effect itself can settle its copies
+		l.settleRecord(r, state, reason, status)
+	}
+	return l.settleRecord(l.records[0], state, reason, status)
 }
 
 func (l *RunningEffect) settleRecord(r record, state effect.State, reason string, status int) (effect.State, string) {

@@ -42,7 +42,7 @@ func (l *RunningEffect) EndAtRelease(ctx context.Context, s Stream) (cancel func
 			}
 			go func() {
 				l.awaitQuiet(ctx, s)
-				if ctx.Err() == nil && !l.leaveLease(lease, s) {
+				if ctx.Err() == nil && !l.Permit.leaveLease(lease, s.Judge) {
 					s.HangUp()
 				}
 			}()
@@ -89,28 +89,31 @@ func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
 	}
 }
 
-// leaveLease ends the effect under one lease. It returns false if the stream has no other one.
-func (l *RunningEffect) leaveLease(lease gate.Permit, s Stream) bool {
-	p := l.Permit
+// leaveLease ends the call under one lease, with the outcome that judge returns. It returns false if the call has no
+// other lease.
+func (p *Permit) leaveLease(lease gate.Permit, judge func() (effect.State, string)) bool {
 	p.changing.Lock()
 	defer p.changing.Unlock()
-	if p.effect == nil || !slices.Contains(p.Leases(), lease) { // it has its outcome
+	if p.isDone || !slices.Contains(p.Leases(), lease) {
 		return true
 	}
-	hasOtherLease := func() bool {
-		return slices.ContainsFunc(p.Leases(), func(other gate.Permit) bool { return isOtherValidLease(other.Term(), lease.Term()) })
-	}
-	if !hasOtherLease() {
+	if !p.hasOtherLease(lease) {
 		_ = p.addMissingLocked() // after a refusal it still has none
 	}
-	if !hasOtherLease() {
+	if !p.hasOtherLease(lease) {
 		return false
 	}
-	state, reason := s.Judge()
-	l.endUnderLocked(lease, state, reason)
-	l.AppendOutcome()
+	if p.effect != nil {
+		state, reason := judge()
+		p.effect.endUnderLocked(lease, state, reason)
+		p.effect.AppendOutcome()
+	}
 	p.removeLeaseLocked(lease)
 	return true
+}
+
+func (p *Permit) hasOtherLease(lease gate.Permit) bool {
+	return slices.ContainsFunc(p.Leases(), func(other gate.Permit) bool { return isOtherValidLease(other.Term(), lease.Term()) })
 }
 
 // outlastReleasesLocked lets a slow request go on when the job releases a further lease. The release would cut it in
@@ -121,26 +124,20 @@ func (p *Permit) outlastReleasesLocked() {
 		return
 	}
 	p.stopWatchingReleases = p.WatchLeases(func(lease gate.Permit) func() {
-		return call.Gate.OnRelease(lease.Key(), func() { go p.leaveFurtherLease(call, lease) })
+		return call.Gate.OnRelease(lease.Key(), func() { go p.outlastRelease(call, lease) })
 	})
 }
 
-// leaveFurtherLease first waits for a quick response. It stays with the lease that gives the request its token, and
-// with each lease if the caller has left: that request may be the work of the part of the job that has ended.
-func (p *Permit) leaveFurtherLease(call Call, lease gate.Permit) {
+// outlastRelease first waits for a quick response. The request stays with the lease that gives it its token, and
+// with each lease if the caller has left: it may be the work of the part of the job that has ended.
+func (p *Permit) outlastRelease(call Call, lease gate.Permit) {
 	_ = clock.Wait(call.Request, call.Clock, quietTimeout) // the context has the error
-	p.changing.Lock()
-	defer p.changing.Unlock()
+	hasCallerLeft := call.Request.Err() != nil
 	isFurther := slices.Contains(p.Leases()[1:], lease)
-	if p.isDone || call.Request.Err() != nil || !isFurther {
+	if hasCallerLeft || !isFurther {
 		return
 	}
-	if !isReleased(lease.Term()) || !p.Term().State.IsHeld() {
-		return
+	if isReleased(lease.Term()) && p.Term().State.IsHeld() {
+		p.leaveLease(lease, func() (effect.State, string) { return effect.Succeeded, "" })
 	}
-	if p.effect != nil {
-		p.effect.endUnderLocked(lease, effect.Succeeded, "")
-		p.effect.AppendOutcome()
-	}
-	p.removeLeaseLocked(lease)
 }
