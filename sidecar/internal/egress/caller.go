@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"syscall"
 
 	"golang.org/x/sys/unix"
 
@@ -76,20 +75,4 @@ func CheckEndedFor(g *gate.Gate, key ownership.Key, mayUse func(holder uint32) b
 		return nil
 	}
 	return ended
-}
-
-// HasCallerGone reports whether the caller has closed its socket. One that has only ended its half still waits for
-// a response. A caller in another network namespace counts as gone in both cases.
-func HasCallerGone(c interface {
-	net.Conn
-	syscall.Conn
-}) bool {
-	if _, isTCP := c.LocalAddr().(*net.TCPAddr); !isTCP {
-		return HasEnded(c)
-	}
-	if !HasPeerClosed(c) {
-		return false
-	}
-	_, err := CallerSocket(c)
-	return err != nil
 }

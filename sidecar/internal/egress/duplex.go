@@ -93,6 +93,8 @@ type guardedWriter struct {
 	written int64
 }
 
+// Write waits before PrepareWrite, which is refused in an outage. It waits again after it, because the disk may have
+// been slow until the next one.
 func (w *guardedWriter) Write(b []byte) (n int, err error) {
 	if err := w.guard.AwaitCertainty(); err != nil {
 		return 0, err

@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
 )
@@ -51,6 +52,31 @@ type WaitingRequest struct {
 
 	pauses   backoff.BackOff // nil unless the last refusal was for a missing response
 	giveUpAt boottime.Instant
+}
+
+// Begin admits the call and makes its intent durable, as Effects.Begin does. It waits for as long as the request
+// CanWait. A refusal is recorded already.
+func (w *WaitingRequest) Begin(ctx context.Context, x Effects, e effect.Effect, r RetryPolicy) (*RunningEffect, *effect.Effect, *gate.Refusal) {
+	permit, refused := w.Call.Admit()
+	for {
+		if refused != nil {
+			permit, refused = w.Readmit(ctx, refused)
+		}
+		if refused != nil {
+			if refused.Term.Scope.IsZero() {
+				refused.Term = w.Call.Gate.Term(w.Call.Hold)
+			}
+			x.Refuse(e, refused)
+			return nil, nil, refused
+		}
+		var life *RunningEffect
+		var prior *effect.Effect
+		life, prior, refused = x.Begin(permit, e, r)
+		if !CanWait(refused) {
+			return life, prior, refused
+		}
+		e.ID = "" // the journal has the id as not sent. A retry of the call finds the new effect by its alias
+	}
 }
 
 // Readmit waits for as long as the request CanWait, and returns a new permit or the final refusal. It returns

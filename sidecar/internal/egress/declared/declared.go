@@ -127,33 +127,18 @@ func (d *Effects) Begin(ctx context.Context, a Declaration) (effect.Effect, erro
 }
 
 func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effect, error) {
-	lifecycle, e := d.lifecycle.WithTraceParent(a.Trace), a.toEffect()
 	call := egress.Call{Gate: d.cfg.Gate, Hold: a.Hold} // the caller has said which scope the effect is for
 	waiting := egress.WaitingRequest{Call: call, Clock: d.cfg.Clock, TTL: d.cfg.Intents.TTL}
-	permit, refused := call.Admit()
-	for {
-		if refused != nil {
-			permit, refused = waiting.Readmit(ctx, refused)
-		}
-		if refused != nil {
-			lifecycle.Refuse(e, refused)
-			return effect.Effect{}, refused
-		}
-		var life *egress.RunningEffect
-		var prior *effect.Effect
-		life, prior, refused = lifecycle.Begin(permit, e, egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}})
-		switch {
-		case egress.CanWait(refused):
-			e.ID = "" // the journal has the id as not sent. A retry of the call finds the new effect by its alias
-		case refused != nil:
-			return effect.Effect{}, refused
-		case prior != nil:
-			return *prior, nil
-		default:
-			d.trackRunning(a, life)
-			return life.Effect, nil
-		}
+	retry := egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}}
+	life, prior, refused := waiting.Begin(ctx, d.lifecycle.WithTraceParent(a.Trace), a.toEffect(), retry)
+	switch {
+	case refused != nil:
+		return effect.Effect{}, refused
+	case prior != nil:
+		return *prior, nil
 	}
+	d.trackRunning(a, life)
+	return life.Effect, nil
 }
 
 func (a Declaration) toEffect() effect.Effect {

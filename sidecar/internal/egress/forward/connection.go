@@ -110,21 +110,8 @@ func (f *Forwarder) beginConnection(w destination) (*egress.RunningEffect, *gate
 		ctx = w.job.run.ctx
 	}
 	waiting := egress.WaitingRequest{Call: f.newCall(w), Clock: f.cfg.Clock, TTL: f.cfg.TTL}
-	permit, refused := waiting.Call.Admit()
-	for {
-		if egress.CanWait(refused) {
-			permit, refused = waiting.Readmit(ctx, refused)
-		}
-		if refused != nil {
-			f.recordRefusal(w, refused)
-			return nil, refused
-		}
-		var life *egress.RunningEffect
-		life, _, refused = f.effects.Begin(permit, w.newConnectEffect(), egress.RetryPolicy{})
-		if !egress.CanWait(refused) {
-			return life, refused
-		}
-	}
+	life, _, refused := waiting.Begin(ctx, f.effects, w.newConnectEffect(), egress.RetryPolicy{})
+	return life, refused
 }
 
 func (f *Forwarder) newCall(w destination) egress.Call {
@@ -158,13 +145,26 @@ func (w destination) newConnectEffect() effect.Effect {
 // errCallerLeft keeps the requests of clients that have timed out from leaving all at once, in any order.
 var errCallerLeft = errors.New("its caller has left while it waited")
 
+// hasClosedBothHalves is false for a caller that has only ended its half, and still waits for a response. One in
+// another network namespace has closed both in each case.
+func hasClosedBothHalves(caller socketConn) bool {
+	if _, isTCP := caller.LocalAddr().(*net.TCPAddr); !isTCP {
+		return egress.HasEnded(caller)
+	}
+	if !egress.HasPeerClosed(caller) {
+		return false
+	}
+	_, err := egress.CallerSocket(caller)
+	return err != nil
+}
+
 // dialAndForward returns when both halves have ended, with nil if they ended cleanly.
 func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
 	c.observer.calls.isUnreadable = c.f.named.hasHTTPProvider(c.dest.address) // a route may declare a GET a mutation
-	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && egress.HasCallerGone(c.caller) {
+	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && hasClosedBothHalves(c.caller) {
 		return false, errCallerLeft
 	}
 	c.guard = c.f.guardDeadline(c.ctx, c.permit, c.resetBothSides)
