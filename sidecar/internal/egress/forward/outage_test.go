@@ -102,7 +102,7 @@ func TestOutage_CutsAConnectionWhereASuccessorCanStart(t *testing.T) {
 		o := setupOutage(t, policy)
 		_, provider := o.openSession()
 		o.suspend()
-		require.Eventually(t, func() bool { return egress.HasEnded(provider) }, 10*time.Second, time.Millisecond, policy)
+		require.Eventually(t, func() bool { return egress.HasEnded(provider) }, patience, time.Millisecond, policy)
 		require.Equal(t, effect.Unknown, o.only().State)
 	}
 }

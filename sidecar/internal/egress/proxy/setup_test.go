@@ -47,6 +47,22 @@ type bench struct {
 	addr    string
 	logs    *observer.ObservedLogs
 	client  *http.Client
+
+	gateWaits chan struct{} // a call has begun to wait for its hold
+}
+
+// reportingClock tells of each timer.
+type reportingClock struct {
+	clock.Clock
+	timers chan<- struct{}
+}
+
+func (c reportingClock) NewTimer(d time.Duration) clock.Timer {
+	select {
+	case c.timers <- struct{}{}:
+	default: // the last one is still unread
+	}
+	return c.Clock.NewTimer(d)
 }
 
 // options change a bench.
@@ -102,7 +118,8 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	if o.roots != nil {
 		u.Scheme = "https"
 	}
-	b := &bench{t: t, gate: gate.New(clock.System()), journal: j, file: path, logs: logs}
+	b := &bench{t: t, journal: j, file: path, logs: logs, gateWaits: make(chan struct{}, 1)}
+	b.gate = gate.New(reportingClock{clock.System(), b.gateWaits})
 	provider := proxy.Provider{
 		Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes,
 		Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form,

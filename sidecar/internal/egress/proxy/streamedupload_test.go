@@ -14,9 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/effect"
-	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
@@ -157,14 +155,18 @@ func TestUpload_ReachesTheProviderWhileItArrives(t *testing.T) {
 }
 
 func TestUpload_SendsNothingWhileItsHoldIsUncertain(t *testing.T) {
-	exectest.SkipIfShort(t)
 	forEachCaller(t, func(t *testing.T, b *bench, up *uploadProvider, u pendingUpload) {
-		deadline := clock.System().Boot().Add(time.Second) // time enough for the rest
-		b.publishHold(func(x *ownership.Term) { x.State, x.Deadline = ownership.Uncertain, deadline })
+		b.publishHold(func(x *ownership.Term) { x.State = ownership.Uncertain })
 		go func() {
-			_, err := u.body.Write(make([]byte, wholeUpload/2))
-			u.body.CloseWithError(err)
+			u.sendHalf()
+			u.body.Close()
 		}()
+		select {
+		case <-b.gateWaits:
+		case got := <-up.ended:
+			require.FailNow(t, "the upload did not wait", "%v", got)
+		}
+		b.loseHold(ownership.Revoked)
 		requireAbandonedUpload(t, b, up)
 	})
 }
