@@ -89,6 +89,9 @@ const (
 	CauseConnection UnknownCause = "connection"  // a raw connection did not end cleanly
 	CauseContainer  UnknownCause = "container"   // a container or an exec in the foreground was not seen to finish
 	CauseOther      UnknownCause = "other"
+
+	CauseConnectionWrite UnknownCause = "connection-write" // an HTTP write on a raw connection got no response
+	CauseSidecarStop     UnknownCause = "sidecar-stop"     // it was open when its sidecar stopped or died
 )
 
 // CommandProvider is the provider of the effect that stands for the killed command of a job.

@@ -30,6 +30,16 @@ func (j *Journal) MarkJudgedByJob(id, hold string) {
 	}
 }
 
+// MarkUnknownCause notes why an open effect is about to end unknown.
+func (j *Journal) MarkUnknownCause(id string, cause effect.UnknownCause) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if e, ok := j.index.get(id); ok && e.Open() {
+		e.UnknownCause = cause
+		_ = j.enqueueLocked(&write{effect: e}) // without the mark, only a message is less exact
+	}
+}
+
 // SettleByJob settles the marked streams of a lease whose job has succeeded. With a hold, it takes only those of
 // that hold.
 func (j *Journal) SettleByJob(lease, hold string) {

@@ -211,6 +211,13 @@ func (l *RunningEffect) MarkJudgedByJob() {
 	}
 }
 
+// MarkUnknownCause notes why the outcome is unknown. Call it before End.
+func (l *RunningEffect) MarkUnknownCause(cause effect.UnknownCause) {
+	for _, r := range l.listRecords() {
+		l.effects.Journal.MarkUnknownCause(r.effect.ID, cause)
+	}
+}
+
 // MarkComplete must succeed before the last byte of an Incomplete effect is sent, and before a write that follows
 // MarkOnlyReads. It waits for the disk.
 func (l *RunningEffect) MarkComplete() error {

@@ -31,6 +31,7 @@ type Journal interface {
 	MarkComplete(ctx context.Context, id string) error
 	MarkOnlyReads(id string)
 	MarkJudgedByJob(id, hold string)
+	MarkUnknownCause(id string, cause effect.UnknownCause)
 	Settle(id string, state effect.State, reason string, status int) (effect.State, string)
 	SettleUnanswered(id, reason string) (effect.State, string)
 	Refuse(e effect.Effect, code string)

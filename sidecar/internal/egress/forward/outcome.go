@@ -16,6 +16,7 @@ func (c *connection) judgeConnection(err error) (effect.State, string) {
 		return state, reason
 	}
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
+	c.markUnknownCause(unansweredWrite != "")
 	switch {
 	case hasOnlyReadsLeft:
 		c.life.MarkOnlyReads()
@@ -28,6 +29,16 @@ func (c *connection) judgeConnection(err error) (effect.State, string) {
 		c.life.MarkJudgedByJob()
 	}
 	return state, reason
+}
+
+// markUnknownCause records what is known beyond an unclean end. It counts only if the outcome is unknown.
+func (c *connection) markUnknownCause(hasUnansweredWrite bool) {
+	switch {
+	case c.stopped.Load():
+		c.life.MarkUnknownCause(effect.CauseSidecarStop)
+	case hasUnansweredWrite:
+		c.life.MarkUnknownCause(effect.CauseConnectionWrite)
+	}
 }
 
 func (c *connection) wasCutBySidecar(err error) bool {
