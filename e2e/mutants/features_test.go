@@ -20,6 +20,8 @@ func acknowledgedGuards() []mutant {
 		{"a job waits for the reports after a data loss", "shared/waitqueue/reopens.go", " || why == lease.HistoryCut", "", story("restore-and-stop-with-nothing-left")},
 		{"a job does not wait for reports that are overdue", "shared/lease/dataloss.go", " && f.isDeadlinePending(by, longest)", "", story("restore-and-stop-with-unknown-effect")},
 		{"I6: a check passes no node that has not reported", "shared/lease/reconcile.go", "return !l.Accounted", "return !l.Accounted && !l.Confirm", rules},
+		{"reopen: operators grants no node a lease to reconcile", "shared/lease/acquire.go", "if r.Purpose == Reconcile && p.OnlyOperatorsReopen {", "if false {", rules},
+		{"reopen: operators lets no node resolve", "shared/lease/reconcile.go", `if p.OnlyOperatorsReopen && r.Actor == "" {`, "if false {", rules},
 		{"I6: a node does not reopen a quarantine", "shared/lease/reconcile.go", `if c.Scope.State == Quarantined && r.Actor == "" {`, "if false {", rules},
 		{"FC-82: a late failure spares the next holder", "shared/lease/release.go", "(isOpenOrUnsettled || r.Epoch >= rec.Epoch)", "true", rules},
 		{"FC-38: an interrupted hook keeps the success of its job", "sidecar/node/resethooks.go", "Ending{Succeeded: h.ending.Succeeded}", "Ending{}", story("interrupted-hook-and-ordinal")},

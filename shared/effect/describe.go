@@ -2,6 +2,7 @@ package effect
 
 import (
 	"fmt"
+	"net"
 	"net/http"
 	"strings"
 
@@ -14,19 +15,49 @@ const ConnectOperation = "connect"
 // maxNameRunes bounds each name in a description, which is stored with its scope.
 const maxNameRunes = 100
 
+// sshPort is the only port that a description reads as a protocol.
+const sshPort = "22"
+
+// Name returns a short name of e for a sentence, such as "POST /rollouts at plans" or "ssh to web1".
+func (e Effect) Name() string {
+	if e.IsKilledCommand() {
+		return "the command `" + formatName(e.Operation) + "`"
+	}
+	if e.Operation == ConnectOperation {
+		return "the connection to " + formatName(e.Provider)
+	}
+	// The provider of a connection with an address covers many hosts, so its name would only mislead.
+	address, isConnect := strings.CutPrefix(e.Operation, ConnectOperation+" ")
+	host, port, err := net.SplitHostPort(address)
+	switch {
+	case !isConnect || err != nil:
+		return formatName(e.Operation) + " at " + formatName(e.Provider)
+	case port == sshPort:
+		return "ssh to " + formatName(host)
+	}
+	return "the connection to " + formatName(address)
+}
+
+// WasCut reports whether all that is known of e is that it was under way when it was ended.
+func (e Effect) WasCut() bool {
+	return e.State == Unknown && (e.hasCause(CauseConnection) || e.hasCause(CauseSidecarStop))
+}
+
 // DescribeUnknown says for users why e has no known outcome. It does not quote Reason, which
 // can hold the text of a provider or of a job. It reads only fields that the authority gets too.
 func (e Effect) DescribeUnknown() string {
-	operation := formatName(e.Operation)
-	provider := formatName(e.Provider)
-	write := operation + " at " + provider
+	write := e.Name()
 	switch {
 	case e.IsKilledCommand():
-		return "the command `" + operation + "` was killed, so its outcome is unknown"
+		return write + " was killed, so its outcome is unknown"
 	case e.Open():
 		return write + " has no reported outcome"
 	case e.hasCause(CauseConnection):
-		return "the connection to " + provider + strings.TrimPrefix(operation, ConnectOperation) + " did not end cleanly, so its work may still be running"
+		return write + " did not end cleanly, so its work may still be running"
+	case e.hasCause(CauseConnectionWrite):
+		return "an HTTP write on " + write + " got no response, so it may have been applied"
+	case e.hasCause(CauseSidecarStop):
+		return write + " was cut by a stop of the sidecar, so its work may still be running"
 	case e.hasCause(CauseContainer):
 		return write + " did not finish under its lease, so it was killed or may still be running"
 	case e.hasCause(CauseNoResponse):

@@ -38,3 +38,16 @@ func TestOutcome_WritesThePrefixThatOlderReleasesRead(t *testing.T) {
 	_, reason := effect.Outcome(effect.Attempt{Sent: effect.Partly, Cause: "cut"})
 	require.Equal(t, "no response: cut", reason)
 }
+
+func TestName_LeavesOutTheProviderOfAnAddress(t *testing.T) {
+	t.Parallel()
+	for operation, want := range map[string]string{
+		"connect web1:22":   "ssh to web1",
+		"connect [::1]:22":  "ssh to ::1",
+		"connect web1:5432": "the connection to web1:5432",
+		"connect":           "the connection to all",
+		"connect the peers": "connect the peers at all",
+	} {
+		require.Equal(t, want, effect.Effect{Provider: "all", Operation: operation}.Name())
+	}
+}

@@ -145,6 +145,9 @@ func (f Facts) checkGrantable(p Policy, c Case, r AcquireRequest) (Answer, bool)
 	if a, isRefused := f.checkScopeState(p, c, r.Purpose); isRefused {
 		return f.preferDrainOrFreeze(p, c, r, a), false
 	}
+	if r.Purpose == Reconcile && p.OnlyOperatorsReopen {
+		return rejectReopenByNode(c), false
+	}
 	if r.Purpose == Clean {
 		if refused := f.checkMayRetryReset(c); refused != nil {
 			return *refused, false

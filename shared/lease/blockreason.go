@@ -15,29 +15,82 @@ import (
 // Every reason contains "lease ID of HOLDER". That makes the reasons of two blocks differ, and a
 // replica of 0.3 looks for it before it sends a webhook.
 func formatBlockReason(l Lease, q Quiescence) string {
-	if len(q.Left) == 0 {
-		return describeUncleanEnd(l, q.describeCounts())
+	unknown := q.listUnknown()
+	if len(unknown) == 0 {
+		return describeUncleanEnd(l, l.formatNameWithOrigin(), q.describeCounts())
 	}
-	cause := q.describeEffects()
+	cause, origin := describeEffects(l, unknown, q.Unknown)
 	if q.Partial {
 		cause = joinDetail(cause, partialJournal)
 	}
-	if l.EndReason == Released {
-		return cause + " (" + l.formatName() + ")"
+	if l.EndReason == Released || l.EndReason == CallerGone {
+		return cause + " (" + appendOrigin(l.formatName(), origin) + ")"
 	}
-	return joinDetail(cause, describeUncleanEnd(l, ""))
+	return joinDetail(cause, describeUncleanEnd(l, l.formatName(), "")) // the cause has named the job
 }
 
-// describeEffects names the first effect that a receipt lists, and counts the others.
-func (q Quiescence) describeEffects() string {
-	cause := firstEffect(q.Left).DescribeUnknown()
-	switch others := max(q.Unknown, len(q.Left)) - 1; {
+// describeEffects names the first of the unknown effects of l, and counts the others. count includes those
+// that are not listed. If the job was interrupted, the text begins with the job. Otherwise the caller has to
+// name the returned origin.
+func describeEffects(l Lease, unknown []effect.Effect, count int) (cause string, unnamed Origin) {
+	first := firstEffect(unknown)
+	switch how := describeInterruption(l, unknown); {
+	case how == "":
+		cause, unnamed = first.DescribeUnknown(), l.Origin
+	case first.WasCut():
+		cause = l.Origin.formatJob() + " " + how + " during " + first.Name() + ", so that work may still be running"
+	default:
+		cause = l.Origin.formatJob() + " " + how + ": " + first.DescribeUnknown()
+	}
+	switch others := max(count, len(unknown)) - 1; {
 	case others == 1:
 		cause += ", and 1 more effect has an unknown outcome"
 	case others > 1:
 		cause += fmt.Sprintf(", and %d more effects have an unknown outcome", others)
 	}
-	return cause
+	return cause, unnamed
+}
+
+// describeInterruption says what has ended the job of l. It is empty for a job that ended by itself. A cause
+// comes before those that it can lead to: a job that loses its lease is also told to end, and then killed.
+func describeInterruption(l Lease, unknown []effect.Effect) string {
+	reported := l.JobResult().Interruption
+	wasEndedByAuthority := l.EndReason != Released && l.EndReason != CallerGone && l.EndReason != HandedOff
+	wasCutByStop := func(e effect.Effect) bool { return e.UnknownCause == effect.CauseSidecarStop }
+	switch {
+	case slices.ContainsFunc(unknown, wasCutByStop):
+		return "was cut by a stop of its sidecar"
+	case wasEndedByAuthority || reported == JobLostLease:
+		return "lost its lease"
+	case reported == JobCancelled && l.SupersededBy != "":
+		return "was superseded"
+	case reported == JobCancelled:
+		return "was cancelled"
+	case slices.ContainsFunc(unknown, effect.Effect.IsKilledCommand):
+		return "crashed"
+	case l.EndReason == CallerGone:
+		return "ended without a release"
+	}
+	return ""
+}
+
+// formatJob returns "ada's job (LINK)", or as much of that as is known.
+func (o Origin) formatJob() string {
+	job := "a job"
+	if o.By != "" {
+		job = o.By + "'s job"
+	}
+	if o.Link != "" {
+		job += " (" + o.Link + ")"
+	}
+	return job
+}
+
+func appendOrigin(text string, o Origin) string {
+	if o == (Origin{}) {
+		return text
+	}
+	return text + ", " + o.String()
 }
 
 const partialJournal = "the journal of its node does not reach back to the grant"
@@ -72,8 +125,15 @@ func firstEffect(effects []effect.Effect) effect.Effect {
 
 func (l Lease) formatName() string { return "lease " + l.ID + " of " + l.Holder.String() }
 
-// describeUncleanEnd says how l has ended, and what it has left behind.
-func describeUncleanEnd(l Lease, left string) string {
+func (l Lease) formatNameWithOrigin() string {
+	if l.Origin == (Origin{}) {
+		return l.formatName()
+	}
+	return l.formatName() + " (" + l.Origin.String() + ")"
+}
+
+// describeUncleanEnd says how l has ended, and what it has left behind. name stands for l.
+func describeUncleanEnd(l Lease, name, left string) string {
 	var how string
 	switch l.EndReason {
 	case Released:
@@ -85,7 +145,7 @@ func describeUncleanEnd(l Lease, left string) string {
 	default:
 		how = "ended early (" + string(l.EndReason) + ")"
 	}
-	return joinDetail(l.formatName()+" "+how, left)
+	return joinDetail(name+" "+how, left)
 }
 
 // describeBlockAtEnd returns the reason of a scope that the end of l, a lease of s, blocks.
@@ -110,9 +170,11 @@ func extendBlockReason(rec Record, l Lease, q Quiescence) Change {
 	if len(rec.Reason) > maxExtendedReason {
 		return Change{}
 	}
-	cause := "another lease, of " + l.Holder.String() + ", has ended uncleanly"
-	if len(q.Left) > 0 {
-		cause = q.describeEffects() + " (another lease, of " + l.Holder.String() + ")"
+	name := "another lease, of " + l.Holder.String()
+	cause := appendOrigin(name, l.Origin) + ", has ended uncleanly"
+	if unknown := q.listUnknown(); len(unknown) > 0 {
+		effects, origin := describeEffects(l, unknown, q.Unknown)
+		cause = effects + " (" + appendOrigin(name, origin) + ")"
 	}
 	rec.Reason = joinDetail(rec.Reason, cause)
 	if len(rec.Reason) > maxExtendedReason {
@@ -143,7 +205,7 @@ func (c Case) describeBlock(unlisted int) string {
 	leases := slices.SortedFunc(slices.Values(c.Unsettled), func(a, b Lease) int { return cmp.Compare(a.Epoch, b.Epoch) })
 	for _, l := range leases {
 		if !l.Accounted {
-			return describeUncleanEnd(l, "node "+l.Node+" has not reported all that it sent")
+			return describeUncleanEnd(l, l.formatNameWithOrigin(), "node "+l.Node+" has not reported all that it sent")
 		}
 		q := Quiescence{Unknown: len(c.Evidence) + unlisted}
 		for _, e := range c.Evidence {
@@ -158,26 +220,38 @@ func (c Case) describeBlock(unlisted int) string {
 	if unlisted > 0 {
 		return formatBlockReason(leases[0], Quiescence{Unknown: unlisted})
 	}
-	return "every reported effect is resolved, but nobody has reopened the scope (" + leases[0].formatName() + ")"
+	return "every reported effect is resolved, but nobody has reopened the scope (" + appendOrigin(leases[0].formatName(), leases[0].Origin) + ")"
 }
 
 // updateBlockReasonAfterAccount is updateBlockReason for the report q on l. The stored evidence can still
 // have effects of l that a probe has settled, so only those in the report count.
 func (c Case) updateBlockReasonAfterAccount(p Policy, l Lease, q Quiescence) Change {
+	unknown := q.listUnknown()
 	c.Evidence = filter(c.Evidence, func(e Evidence) bool {
-		isReported := slices.ContainsFunc(q.Left, func(left effect.Effect) bool { return left.ID == e.Effect.ID })
+		isReported := slices.ContainsFunc(unknown, func(left effect.Effect) bool { return left.ID == e.Effect.ID })
 		return isReported || e.Effect.Lease != l.ID
 	})
-	return c.updateBlockReason(p, max(q.Unknown-len(q.Left), 0))
+	return c.updateBlockReason(p, max(q.Unknown-len(unknown), 0))
 }
 
-// AskOperator is the next step at a blocked scope for a job or a viewer, who may not reopen it.
+// AskOperator is the next step at a blocked scope for a reader who may not reopen it.
 const AskOperator = "If it stays blocked, ask an operator to check the provider and reopen the scope"
+
+// AdviseAtBlock is the next step for a job, which does not know its own rights. Both commands work with and
+// without an operator's file, and end with the step that their user may take. name is the blocked scope, or
+// empty if that is not known.
+func AdviseAtBlock(name string) string {
+	command := "forgeyard blocked"
+	if name != "" {
+		command = "forgeyard explain " + name
+	}
+	return "Run `" + command + "` to see what to check, and how to reopen it"
+}
 
 // BlockNotice is what the job of l is told when its release has blocked the scope.
 func BlockNotice(l Lease, q Quiescence) string {
-	notice := fmt.Sprintf("%s is blocked: %s. %s", l.Scope, formatBlockReason(l, q), AskOperator)
-	if prevention := BlockPrevention(q.Left); prevention != "" {
+	notice := fmt.Sprintf("%s is blocked: %s. %s", l.Scope, formatBlockReason(l, q), AdviseAtBlock(l.Scope.String()))
+	if prevention := BlockPrevention(q.listUnknown()); prevention != "" {
 		notice += ". " + prevention
 	}
 	return notice

@@ -51,7 +51,7 @@ func TestBlockReason_NamesTheEffectAndItsSetting(t *testing.T) {
 		{newUnknownWrite("E1", 503), "POST /rollouts at plans got 503, so it may have been applied", "`probe`"},
 		{newUnknownWrite("E1", 200), "POST /rollouts at plans got 200, but its outcome is unknown", ""},
 		{unanswered, "POST /rollouts at plans got no response, so it may have been applied", "`probe`"},
-		{other(effect.CommandProvider, "sleep"), "the command `sleep` was killed, so its outcome is unknown", ""},
+		{other(effect.CommandProvider, "sleep"), "a job crashed: the command `sleep` was killed, so its outcome is unknown", ""},
 		{other("db", "connect"), "the connection to db did not end cleanly, so its work may still be running", ""},
 		{other("plans", "PUT /a\n?token=secret"), `PUT /a\n at plans ended with an unknown outcome`, ""},
 		{other("chat", "POST /bot123456:AAH-SECRETtoken/send"), "POST /.../send at chat ended with an unknown outcome", ""},
@@ -175,4 +175,63 @@ func TestBlockReason_NamesFurtherLeasesOfACapacity(t *testing.T) {
 	require.Regexp(t, `^POST /rollouts at plans got 500, [^;]*lease L0 of [^;]*; POST /rollouts at plans got 501, `, b.c.Scope.Reason)
 	require.Regexp(t, `\); any further leases are not named here$`, b.c.Scope.Reason)
 	require.Less(t, len(b.c.Scope.Reason), 600)
+}
+
+func TestBlockReason_NamesAndCountsOnlyUnknownEffects(t *testing.T) {
+	t.Parallel()
+	settled := newUnknownWrite("E1", 202)
+	settled.State = effect.Succeeded
+	q := lease.Quiescence{Unknown: 1, Left: []effect.Effect{newUnknownWrite("E2", 503), settled}}
+	b := setup(t)
+	b.registerNodes("a")
+	ref := b.leaseRef("a", "L1", b.acquireAndClaim("a", "L1"))
+	b.applyChange(lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{Ref: ref, Why: lease.Released, Quiescence: q}))
+	require.Regexp(t, `^POST /rollouts at plans got 503, so it may have been applied \(lease L1 `, b.c.Scope.Reason)
+	notice := lease.BlockNotice(b.ended["L1"], q)
+	require.Contains(t, notice, b.c.Scope.Reason)
+	require.NotContains(t, notice, "202")
+
+	q.Unknown = 3 // two did not fit into the message
+	b.applyChange(lease.Account(b.facts, b.policy, b.c, lease.AccountRequest{
+		Session: "a", Nonce: b.c.Sessions["a"].Nonce, Lease: "L1", Epoch: ref.Epoch, Quiescence: q,
+	}))
+	require.Contains(t, b.c.Scope.Reason, "got 503, so it may have been applied, and 2 more effects")
+
+	partial := lease.Quiescence{Partial: true, Left: []effect.Effect{settled}}
+	require.NotContains(t, lease.BlockNotice(b.ended["L1"], partial), "/rollouts")
+}
+
+func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
+	t.Parallel()
+	const job, during = "ada's job (https://ci.example.com/7) ", " during ssh to web1, so that work may still be running (lease L1 of "
+	ssh := effect.Effect{ID: "E1", Provider: "all", Operation: "connect web1:22", State: effect.Unknown, UnknownCause: effect.CauseConnection}
+	stopped, write := ssh, ssh
+	stopped.UnknownCause = effect.CauseSidecarStop
+	write.Operation, write.UnknownCause = "connect api:80", effect.CauseConnectionWrite
+	killed := effect.Effect{ID: "E2", Provider: effect.CommandProvider, Operation: "sh", State: effect.Unknown}
+	for _, tc := range []struct {
+		why      lease.EndReason
+		reported lease.Interruption
+		left     []effect.Effect
+		want     string
+	}{
+		{lease.Released, lease.JobCancelled, []effect.Effect{ssh, killed}, job + "was cancelled during ssh to web1"},
+		{lease.Released, lease.JobCancelled, []effect.Effect{stopped}, job + "was cut by a stop of its sidecar" + during},
+		{lease.CallerGone, lease.JobLostLease, []effect.Effect{ssh}, job + "lost its lease" + during},
+		{lease.CallerGone, "", []effect.Effect{ssh}, job + "ended without a release" + during},
+		{lease.CallerGone, "", []effect.Effect{killed}, job + "crashed: the command `sh` was killed"},
+		{lease.Released, lease.JobCancelled, []effect.Effect{write}, job + "was cancelled: an HTTP write on the connection to api:80 got no response"},
+		{lease.Released, "of a later release", []effect.Effect{ssh}, "ssh to web1 did not end cleanly"},
+	} {
+		b := setup(t)
+		b.registerNodes("a")
+		ref := b.leaseRef("a", "L1", b.acquireAndClaim("a", "L1"))
+		b.c.Leases[0].Origin = lease.Origin{By: "ada", Link: "https://ci.example.com/7"}
+		ch, _ := lease.Release(b.facts, b.policy, b.c, lease.ReleaseRequest{
+			Ref: ref, Why: tc.why, Result: lease.JobResult{Interruption: tc.reported}, Quiescence: lease.Quiescence{Unknown: len(tc.left), Left: tc.left},
+		})
+		require.True(t, strings.HasPrefix(ch.Scope.Reason, tc.want), ch.Scope.Reason)
+		require.Equal(t, 1, strings.Count(ch.Scope.Reason, "https://ci.example.com/7"), ch.Scope.Reason)
+		require.Equal(t, 1, strings.Count(ch.Scope.Reason, "ada"), ch.Scope.Reason)
+	}
 }

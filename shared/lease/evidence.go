@@ -29,9 +29,9 @@ type Observation struct {
 }
 
 // Unresolved reports whether the outcome of the effect is still unknown.
-func (e Evidence) Unresolved() bool {
-	return e.Effect.Open() || e.Effect.State == effect.Unknown
-}
+func (e Evidence) Unresolved() bool { return lacksOutcome(e.Effect) }
+
+func lacksOutcome(e effect.Effect) bool { return e.Open() || e.State == effect.Unknown }
 
 // evidenceFromEffects makes evidence of what a node reports about a lease of its own.
 func (f Facts) evidenceFromEffects(l Lease, effects []effect.Effect) []Evidence {

@@ -18,6 +18,8 @@ const (
 	markSentWrites Mark = "sent-writes"
 	// markRejectedWrites is the number of stale writes that the sidecar has rejected.
 	markRejectedWrites Mark = "rejected-writes"
+	// markInterruption is the Interruption that the sidecar has reported.
+	markInterruption Mark = "interruption"
 )
 
 // JobStatus says whether the work under a lease has succeeded. It is empty if the holder did not say.
@@ -32,10 +34,21 @@ const (
 // IsKnown reports whether s is a status of this release.
 func (s JobStatus) IsKnown() bool { return s == JobSucceeded || s == JobFailed }
 
+// Interruption says what has ended a job before its work was done. It is empty if nothing is known.
+type Interruption string
+
+// The interruptions that a sidecar reports.
+const (
+	JobCancelled Interruption = "cancelled"
+	JobLostLease Interruption = "lease-lost"
+)
+
 // JobResult is how the work under a lease has ended. The zero value is an unknown result.
 type JobResult struct {
 	Status   JobStatus
 	ExitCode int // of a command that failed; 0: there is none
+
+	Interruption Interruption
 }
 
 // String returns "succeeded", "failed", "failed (exit 3)" or "unknown".
@@ -82,12 +95,12 @@ func (l Lease) HasJob() bool { return !l.isSessionless() && !l.IsDelegation() }
 
 // JobResult returns the result that the holder has reported with its release.
 func (l Lease) JobResult() JobResult {
-	status := JobStatus(l.Marks[markResult])
-	if !status.IsKnown() {
-		return JobResult{}
+	result := JobResult{Interruption: Interruption(l.Marks[markInterruption])}
+	if status := JobStatus(l.Marks[markResult]); status.IsKnown() {
+		result.Status = status
+		result.ExitCode, _ = strconv.Atoi(l.Marks[markExitCode]) // 0 without the mark
 	}
-	code, _ := strconv.Atoi(l.Marks[markExitCode]) // 0 without the mark
-	return JobResult{Status: status, ExitCode: code}
+	return result
 }
 
 // SentWrites returns the number of writes that the sidecar has reported with the release.
@@ -113,7 +126,8 @@ func (l Lease) MarkRejectedWrites(total uint64) Lease {
 
 // markJobEnd stores what a release says about the job. What is unknown gets no mark.
 func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
-	isReported := result.Status.IsKnown() || sent.Known
+	isInterrupted := result.Interruption == JobCancelled || result.Interruption == JobLostLease
+	isReported := result.Status.IsKnown() || sent.Known || isInterrupted
 	if !isReported || !l.HasJob() {
 		return
 	}
@@ -125,6 +139,9 @@ func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
 	if result.Status == JobFailed && result.ExitCode != 0 {
 		marks[markExitCode] = strconv.Itoa(result.ExitCode)
 	}
+	if isInterrupted {
+		marks[markInterruption] = string(result.Interruption)
+	}
 	if sent.Known {
 		marks[markSentWrites] = sent.String()
 	}
@@ -133,7 +150,7 @@ func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
 
 // SplitHistory separates the marks that only tell users what happened from the others.
 func (m Marks) SplitHistory() (history, others Marks) {
-	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites}
+	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites, markInterruption}
 	for _, mark := range historyMarks {
 		if value, found := m[mark]; found {
 			history = history.with(mark, value)

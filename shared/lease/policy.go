@@ -82,6 +82,8 @@ type Policy struct {
 	ConfinedOnly bool `json:"confined_only,omitempty"`
 	// AllowCheck lets `forgeyard run --check` reopen the scope.
 	AllowCheck bool `json:"allow_check,omitempty"`
+	// OnlyOperatorsReopen keeps nodes from reconciling the scope, whoever asks them. It overrides AllowCheck.
+	OnlyOperatorsReopen bool `json:"only_operators_reopen,omitempty"`
 	// SupersedeCleanup lets a superseded holder send writes until it releases.
 	SupersedeCleanup bool `json:"supersede_cleanup,omitempty"`
 	// ResetHook comes from the nodes, not from the configuration. It is set only under CleanAfter.

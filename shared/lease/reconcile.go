@@ -113,6 +113,7 @@ type Resolution struct {
 type ResolveRequest struct {
 	Ref
 	Actor       string
+	User        string // without Actor: the caller on the node's machine, if the sidecar has named it
 	Resolutions []Resolution
 	Reopen      bool
 	Seen        string // with Reopen: what was seen of the whole; evidence may be incomplete
@@ -142,6 +143,9 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 	if c.Scope.State == Quarantined && r.Actor == "" { // the scope was quarantined after the controller's grant
 		return ch, Answer{Code: Rejected, Reason: ScopeQuarantined, Detail: c.Scope.Reason, Epoch: c.Scope.Epoch}
 	}
+	if p.OnlyOperatorsReopen && r.Actor == "" { // the policy has changed since the grant
+		return ch, rejectReopenByNode(c)
+	}
 	found, refused := f.recordResolutions(c, r, by)
 	if refused != nil {
 		return ch, *refused
@@ -166,6 +170,13 @@ func Resolve(f Facts, p Policy, c Case, r ResolveRequest) (Change, Answer) {
 		a.Detail = "the scope opens when its reset hook has run"
 	}
 	return ch, a
+}
+
+// rejectReopenByNode is the response to a node that reconciles under OnlyOperatorsReopen.
+func rejectReopenByNode(c Case) Answer {
+	a := newRejection(NotAllowed, "the policy of the scope has `reopen: operators`. Ask an operator to check the provider and reopen it")
+	a.Epoch = c.Scope.Epoch
+	return a
 }
 
 // endOperatorLease ends the lease of an operator who has reconciled an open scope, so that the next request
@@ -195,7 +206,11 @@ func (f Facts) checkCallerIsReconciler(c Case, r ResolveRequest) (Lease, string,
 	if !ok || l.Purpose != Reconcile || l.State != Live {
 		return Lease{}, "", f.notReconcilerAnswer(c)
 	}
-	return l, fmt.Sprintf("%s on node %s", l.Holder, s.Node), nil
+	actor := fmt.Sprintf("%s on node %s", l.Holder, s.Node)
+	if r.User != "" {
+		actor += " as user " + r.User
+	}
+	return l, actor, nil
 }
 
 func (f Facts) notReconcilerAnswer(c Case) *Answer {
@@ -351,7 +366,7 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 //
 // silent is true if some node has not reported since a data loss.
 func (f Facts) MayCheck(p Policy, r Record, unsettled []Lease, silent bool) bool {
-	policyAllows := p.AllowCheck && p.OnUncleanEnd == ReconcileAfter
+	policyAllows := p.AllowCheck && p.OnUncleanEnd == ReconcileAfter && !p.OnlyOperatorsReopen
 	if !policyAllows || r.State != Blocked {
 		return false
 	}

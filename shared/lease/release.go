@@ -12,9 +12,14 @@ import (
 // no call of the lease is in flight. Unknown counts the effects without a known outcome.
 type Quiescence struct {
 	Unknown int
-	Left    []effect.Effect // those Unknown effects, as far as they fit into a message
-	Partial bool            // the holder's journal does not reach back to the grant: there may be more
+	// Left has those effects, as far as they fit into a message. Settled ones follow that the authority may
+	// still believe open. Read listUnknown for the former alone.
+	Left    []effect.Effect
+	Partial bool // the holder's journal does not reach back to the grant: there may be more
 }
+
+// listUnknown returns the effects of Left that have no outcome.
+func (q Quiescence) listUnknown() []effect.Effect { return filter(q.Left, lacksOutcome) }
 
 // ReleaseRequest ends a lease by its holder.
 type ReleaseRequest struct {

@@ -21,6 +21,8 @@ func setUnusualValue(field reflect.Value) {
 		*to = policy.ConfineRequired
 	case *policy.Check:
 		*to = policy.CheckAllowed
+	case *policy.Reopen:
+		*to = policy.ReopenByOperators
 	case *policy.Reservations:
 		*to = policy.Hard
 	case *bool:

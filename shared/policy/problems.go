@@ -33,6 +33,9 @@ func (r Rule) findProblems() []Problem {
 	checkOneOf(&out, "on_unclean_end", r.OnUncleanEnd, lease.ReconcileAfter, lease.FreeAfter, lease.CleanAfter)
 	checkOneOf(&out, "confine", r.Confine, ConfineRequired, ConfineOptional)
 	checkOneOf(&out, "check", r.Check, CheckAllowed, CheckForbidden)
+	checkOneOf(&out, "reopen", r.Reopen, ReopenByAnyone, ReopenByOperators)
+	out.addUnless(r.Check != CheckAllowed || r.Reopen != ReopenByOperators,
+		"check", "%q: cannot be combined with reopen: %s, because a check reopens the scope without an operator", r.Check, r.Reopen)
 	checkOneOf(&out, "confirm", r.Confirm, PerEffect)
 	out.addUnless(r.Confirm == "" || r.OnUncleanEnd == lease.ReconcileAfter,
 		"confirm", "%q: needs on_unclean_end: %s beside it, not %q", r.Confirm, lease.ReconcileAfter, r.OnUncleanEnd)

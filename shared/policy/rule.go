@@ -25,6 +25,7 @@ type Rule struct {
 	Confirm      Confirm            `config:"confirm"`                   // record each request to a provider at the authority before it is sent. It needs `on_unclean_end: reconcile`
 	Confine      Confine            `config:"confine" json:",omitempty"` // whether jobs must run under `forgeyard run --confine`; default: `optional`
 	Check        Check              `config:"check" json:",omitempty"`   // whether `forgeyard run --check` may reopen the blocked scope; default: `forbidden`
+	Reopen       Reopen             `config:"reopen" json:",omitempty"`  // who may reopen the blocked scope. `anyone`: also each user of a node that may acquire it. `operators`: no user, controller or `--check` on a node; default: `anyone`
 
 	Mode             lease.Mode     `config:"mode"`                                // what a request that names no mode does if the scope is busy
 	Supersedable     *bool          `config:"supersedable"`                        // whether a newer request can replace an older one; default: `true` for workflow groups only
@@ -70,6 +71,15 @@ type Check string
 const (
 	CheckAllowed   Check = "allowed"
 	CheckForbidden Check = "forbidden" // the default; it unsets what an earlier rule has set
+)
+
+// Reopen says who may reopen a blocked scope.
+type Reopen string
+
+// The two choices.
+const (
+	ReopenByOperators Reopen = "operators"
+	ReopenByAnyone    Reopen = "anyone" // the default; it unsets what an earlier rule has set
 )
 
 // Reservations says what a reservation does to leases.

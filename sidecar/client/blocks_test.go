@@ -15,5 +15,6 @@ func TestPythonClient_AdvisesTheSameStepAtABlockedScope(t *testing.T) {
 	t.Parallel()
 	source, err := os.ReadFile("python/forgeyard.py")
 	require.NoError(t, err)
-	require.True(t, strings.Contains(string(source), `"`+lease.AskOperator+`"`), "forgeyard.py lacks %q", lease.AskOperator)
+	advice := lease.AdviseAtBlock("{scope}")
+	require.True(t, strings.Contains(string(source), `"`+advice+`"`), "forgeyard.py lacks %q", advice)
 }

@@ -83,7 +83,7 @@ func (e *RefusedError) Error() string {
 		text = e.Reason + ": " + text
 	}
 	if e.Reason == string(ownership.Blocked) && e.Cause == string(lease.ScopeBlocked) {
-		text += ". " + lease.AskOperator
+		text += ". " + lease.AdviseAtBlock("") // of several scopes, Scope need not be the blocked one
 	}
 	return plaintext.Visible(text)
 }

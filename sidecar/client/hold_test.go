@@ -169,7 +169,7 @@ func TestRefusalsAreTyped(t *testing.T) {
 	require.Len(t, refused.Request, 26, "the id of the refusal")
 	refused.Request = ""
 	require.Equal(t, client.RefusedError{Reason: "blocked", Detail: "blocked: somebody must look", Scope: "acme/environment:prod", Cause: "blocked"}, *refused)
-	require.EqualError(t, err, "blocked: somebody must look. "+lease.AskOperator)
+	require.EqualError(t, err, "blocked: somebody must look. "+lease.AdviseAtBlock(""))
 	s.Stop()
 	_, err = dial(t, s).Acquire(within(t), prod(t))
 	require.ErrorIs(t, err, client.ErrUnreachable)

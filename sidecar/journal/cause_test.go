@@ -18,6 +18,10 @@ func TestUnknownCause_SurvivesARestart(t *testing.T) {
 		require.NoError(t, j.Begin(t.Context(), e))
 	}
 	begin("open", effect.CauseConnection, 0)
+	begin("container", effect.CauseContainer, 0)
+	begin("marked", effect.CauseConnection, 0)
+	j.MarkUnknownCause("marked", effect.CauseConnectionWrite)
+	j.Settle("marked", effect.Unknown, "no response", 0)
 	for _, id := range []string{"unanswered", "retried"} {
 		begin(id, effect.CauseOther, 0)
 		j.SettleUnanswered(id, "timeout")
@@ -28,7 +32,8 @@ func TestUnknownCause_SurvivesARestart(t *testing.T) {
 
 	j = open(t, cfg)
 	for id, want := range map[string]effect.UnknownCause{
-		"open": effect.CauseConnection, "unanswered": effect.CauseNoResponse, "retried": effect.CauseOther,
+		"open": effect.CauseSidecarStop, "container": effect.CauseContainer, "marked": effect.CauseConnectionWrite,
+		"unanswered": effect.CauseNoResponse, "retried": effect.CauseOther,
 	} {
 		got, _ := j.Get(id)
 		require.Equal(t, effect.Unknown, got.State, id)

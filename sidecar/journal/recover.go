@@ -82,6 +82,9 @@ func (j *Journal) endInterruptedEffect(e effect.Effect) effect.Effect {
 	if e.OnlyReads && j.damage.Cause == nil {
 		e.State, e.Reason = effect.Succeeded, ""
 	}
+	if e.State == effect.Unknown && e.UnknownCause != effect.CauseContainer { // an operator has to look for that one
+		e.UnknownCause = effect.CauseSidecarStop
+	}
 	e.Incomplete, e.JudgedBy = false, ""
 	e.SettledAt = j.cfg.Clock.Now()
 	return e

@@ -344,13 +344,14 @@ func (h *hold) recordBlock(c ReleaseCommand, r *Reply) {
 func (h *hold) recordJobResult(result lease.JobResult) {
 	speaksForJob := !h.shared && h.term.State != ownership.Lost
 	if speaksForJob && !h.jobResult.Status.IsKnown() {
+		result.Interruption = cmp.Or(h.jobResult.Interruption, result.Interruption) // a retry may lack it
 		h.jobResult = result
 	}
 }
 
 // passOnJobResult leaves the result of h to a hold that keeps the lease.
 func (h *hold) passOnJobResult(remaining *hold) {
-	if h.jobResult.Status.IsKnown() {
+	if h.jobResult != (lease.JobResult{}) {
 		remaining.jobResult = h.jobResult
 	}
 }

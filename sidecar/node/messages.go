@@ -84,6 +84,8 @@ type Evidence struct {
 	Effects   []lease.Evidence // open and unknown ones first
 	Complete  bool             // every node has reported all the effects that it left
 	MayCheck  bool             // the check of a job may reopen the scope
+
+	ReopenDenied bool // this node may not reopen the scope
 }
 
 // Beat is a heartbeat with what changed among the effects of this node.
@@ -307,4 +309,5 @@ type Finding struct {
 	Resolutions []lease.Resolution
 	Reopen      bool
 	Seen        string // of the whole, with Reopen
+	User        string // the caller, for the audit log; may be empty
 }

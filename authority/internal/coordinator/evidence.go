@@ -21,6 +21,7 @@ type Finding struct {
 	Seen        string   // of the whole, with Reopen
 	Without     []string // silent nodes that an operator does not wait for, with Reopen
 	Reason      string   // for Without
+	User        string   // of a node: the caller on its machine; may be empty
 }
 
 // AddSilentNodes adds to a reopening the nodes that have not reported since a data loss.
@@ -45,6 +46,8 @@ type Left struct {
 	Effects   []lease.Evidence // open and unknown ones of Unsettled first
 	Silent    []string         // nodes that have not reported what they left since a data loss
 	MayCheck  bool             // the check of a job may reopen the scope
+
+	ReopenDenied bool // the node that has asked may not reopen the scope
 }
 
 // Complete reports whether every node has reported all that it left.
@@ -84,6 +87,9 @@ func CheckFinding(f Finding) error {
 		if err := input.CheckText(fmt.Sprintf("resolutions[%d].seen", i), r.Seen, input.MaxReason); err != nil {
 			return err
 		}
+	}
+	if err := input.CheckOptionalText("user", f.User, lease.MaxName); err != nil {
+		return err
 	}
 	if len(f.Without) > 0 {
 		if err := input.CheckText("without_reason", f.Reason, input.MaxReason); err != nil {

@@ -35,6 +35,7 @@ func ToWaiting(p coordinator.Place, now time.Time) *pb.Waiting {
 // ToEvidence converts what the former holders of a scope left unsettled.
 func ToEvidence(l coordinator.Left, now time.Time) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(l.Record), Complete: l.Complete(), SilentNodes: l.Silent, MayCheck: l.MayCheck}
+	out.Scope.ReopenDenied = l.ReopenDenied
 	if l.Holder != nil {
 		out.Holder = wire.ToLease(*l.Holder, now)
 	}

@@ -131,7 +131,7 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     if reason == "authority-unreachable":
         return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason, cause)
     if reason == "blocked" and cause == "blocked":
-        advice = "If it stays blocked, ask an operator to check the provider and reopen the scope"
+        advice = f"Run `forgeyard explain {scope}` to see what to check, and how to reopen it"
         return RefusedError(f"{scope} is {detail}. {advice}", reason, cause)
     if "holder" in event and reason in ("refused", "wait-timeout"):
         return BusyError(f"{scope} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason, cause)

@@ -36,9 +36,9 @@ func (e *refusedError) Error() string {
 	text := ev.GetScope() + " was not acquired: " + ev.GetDetail()
 	if ev.GetCause() == string(lease.ScopeBlocked) && ev.GetReason() == string(ownership.Blocked) {
 		if len(ev.GetMore()) == 0 { // of several scopes, the event does not say which one is blocked
-			text = ev.GetScope() + " is " + ev.GetDetail()
+			return ev.GetScope() + " is " + ev.GetDetail() + ". " + lease.AdviseAtBlock(ev.GetScope())
 		}
-		return text + ". " + lease.AskOperator
+		return text + ". " + lease.AdviseAtBlock("")
 	}
 	busy := ev.GetReason() == string(ownership.Refused) || ev.GetReason() == string(ownership.WaitTimeout)
 	if h := ev.GetHolder(); h != nil && busy {

@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/user"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 
 	"golang.org/x/sys/unix"
 
+	"github.com/forgeyard/concurrency/shared/plaintext"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 	"github.com/forgeyard/concurrency/sidecar/node"
 )
@@ -63,6 +66,19 @@ func peerFromContext(ctx context.Context) (Peer, error) {
 		return Peer{}, errNoPeer
 	}
 	return p, nil
+}
+
+// maxUserName keeps a user within the authority's limit for names.
+const maxUserName = 64
+
+// formatUser returns "ci (uid 1001)", or only the number if this machine has no printable name for it.
+func (p Peer) formatUser() string {
+	uid := strconv.FormatUint(uint64(p.UID), 10)
+	found, err := user.LookupId(uid)
+	if err != nil || len(found.Username) > maxUserName || plaintext.Visible(found.Username) != found.Username {
+		return uid
+	}
+	return found.Username + " (uid " + uid + ")"
 }
 
 // canUseHoldOf reports whether the peer may act on a hold of this user.

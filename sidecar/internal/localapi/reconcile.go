@@ -44,6 +44,7 @@ func (v *service) Evidence(ctx context.Context, r *pb.EvidenceRequest) (*pb.Evid
 
 func toEvidence(e node.Evidence) *pb.Evidence {
 	out := &pb.Evidence{Scope: wire.ToClosed(e.Record), Complete: e.Complete, MayCheck: e.MayCheck}
+	out.Scope.ReopenDenied = e.ReopenDenied
 	if e.Holder != nil {
 		out.Holder = wire.ToLease(*e.Holder, time.Time{})
 	}
@@ -67,7 +68,8 @@ func (v *service) Resolve(ctx context.Context, r *pb.LocalResolveRequest) (*pb.L
 	if err := cmp.Or(checkFinding(r), checkCommandID(r.GetCommandId())); err != nil {
 		return nil, toStatus(err)
 	}
-	found := node.Finding{Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen()}
+	peer, _ := peerFromContext(ctx) // findCallerHold has found it
+	found := node.Finding{Resolutions: wire.FromResolutions(r.GetResolutions()), Reopen: r.GetReopen(), Seen: r.GetSeen(), User: peer.formatUser()}
 	a, err := v.s.cfg.Keeper.ResolveOnce(ctx, r.GetCommandId(), key, found)
 	if err != nil {
 		return nil, toStatus(err)

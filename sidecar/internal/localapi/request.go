@@ -331,6 +331,9 @@ func parseJobResult(r *pb.LocalReleaseRequest) (lease.JobResult, error) {
 	if r.GetSucceeded() && !wasCancelled {
 		result.Status = lease.JobSucceeded
 	}
+	if wasCancelled && !r.GetNotCancelled() {
+		result.Interruption = lease.JobCancelled
+	}
 	return result, nil
 }
 

@@ -136,7 +136,7 @@ func fromEvidence(m *pb.Evidence) (node.Evidence, error) {
 	if err != nil {
 		return node.Evidence{}, fmt.Errorf("read evidence: %w", err)
 	}
-	out := node.Evidence{Record: record, Complete: m.GetComplete(), MayCheck: m.GetMayCheck()}
+	out := node.Evidence{Record: record, Complete: m.GetComplete(), MayCheck: m.GetMayCheck(), ReopenDenied: m.GetScope().GetReopenDenied()}
 	if m.GetHolder() != nil {
 		l, err := wire.FromLease(m.GetHolder())
 		if err != nil {

@@ -81,7 +81,7 @@ func (c *Coordinator) Resolve(ctx context.Context, caller Caller, r Ref, found c
 	if former, ok := coordinator.ToFormerFinding(found); ok {
 		sum = sum.WithFormer([]any{r.Session, r.Scope, r.Lease, r.Epoch, former})
 	}
-	request := lease.ResolveRequest{Ref: r.toLeaseRef(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen}
+	request := lease.ResolveRequest{Ref: r.toLeaseRef(), Resolutions: found.Resolutions, Reopen: found.Reopen, Seen: found.Seen, User: found.User}
 	if s, err := scope.Parse(r.Scope); err == nil && access.NodeMay(caller.Node, caller.Tenants, s) == nil {
 		if err := c.core.AddSilentNodes(ctx, s, &request); err != nil {
 			return lease.Answer{}, false, err
@@ -106,7 +106,18 @@ func (c *Coordinator) Evidence(ctx context.Context, caller Caller, text string) 
 	if err != nil {
 		return coordinator.Left{}, err
 	}
-	return c.core.Left(ctx, view)
+	left, err := c.core.Left(ctx, view)
+	left.ReopenDenied = !c.mayReopen(caller, view.Record)
+	return left, err
+}
+
+// mayReopen reports whether the node has the right to reopen r. It only chooses the advice: the rules decide.
+func (c *Coordinator) mayReopen(caller Caller, r lease.Record) bool {
+	needsOperator := r.State == lease.Quarantined || c.cfg.Policies.Find(r.Scope).Policy.OnlyOperatorsReopen
+	if needsOperator || c.core.Facts(c.cfg.Engine.StoreNow()).AwaitsOperator(r) {
+		return false
+	}
+	return c.core.CheckMayAcquire(caller.Node, r.Scope) == nil
 }
 
 // BlockedFor lists the blocked scopes of the caller's tenants that are of one

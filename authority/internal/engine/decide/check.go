@@ -132,9 +132,11 @@ func (c Check) findScopeObstacle(f lease.Facts, j jobScope) *lease.Answer {
 	return &answer
 }
 
-const policyForbidsCheck = "a check needs `check: allowed` and `on_unclean_end: reconcile` in the policy of the scope"
+const policyForbidsCheck = "a check needs `check: allowed` and `on_unclean_end: reconcile` in the policy of the scope, and no `reopen: operators`"
 
-func allowsCheck(p lease.Policy) bool { return p.AllowCheck && p.OnUncleanEnd == lease.ReconcileAfter }
+func allowsCheck(p lease.Policy) bool {
+	return p.AllowCheck && p.OnUncleanEnd == lease.ReconcileAfter && !p.OnlyOperatorsReopen
+}
 
 // checkMayLiftBlock returns why no check may reopen a blocked scope for the job, or nil.
 func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {

@@ -307,7 +307,7 @@ func fromLostGrant(r nodes.Request, m *pb.LostGrant) (action, error) {
 }
 
 func fromResolve(m *pb.Resolve) coordinator.Finding {
-	return coordinator.Finding{Resolutions: wire.FromResolutions(m.GetResolutions()), Reopen: m.GetReopen(), Seen: m.GetSeen()}
+	return coordinator.Finding{Resolutions: wire.FromResolutions(m.GetResolutions()), Reopen: m.GetReopen(), Seen: m.GetSeen(), User: m.GetUser()}
 }
 
 func fromAcquire(r nodes.Request, m *pb.Acquire) nodes.Acquisition {
@@ -338,7 +338,7 @@ func fromRelease(m *pb.Release) (nodes.Ending, error) {
 	return nodes.Ending{
 		Why: lease.EndReason(m.GetWhy()), Quiescence: q, Succeeded: m.GetSucceeded(), HandOnTo: m.GetHandOnTo(), KeepFor: m.GetKeepFor().AsDuration(),
 		Unfenced: m.GetUnfenced(), Delegation: lease.DelegationRequest{LeaseID: m.GetDelegation(), Uses: int(m.GetDelegatedUses())},
-		Result:     lease.JobResult{Status: lease.JobStatus(m.GetResult()), ExitCode: int(m.GetExitCode())},
+		Result:     lease.JobResult{Status: lease.JobStatus(m.GetResult()), ExitCode: int(m.GetExitCode()), Interruption: lease.Interruption(m.GetInterruption())},
 		SentWrites: lease.WriteCount{N: m.GetSentWrites(), Known: m != nil && m.SentWrites != nil},
 	}, err
 }

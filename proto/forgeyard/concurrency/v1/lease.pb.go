@@ -264,8 +264,8 @@ type Lease struct {
 	Supersedable *bool             `protobuf:"varint,28,opt,name=supersedable,proto3,oneof" json:"supersedable,omitempty"`
 	Labels       map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
 	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
-	// The history of a job is in result (succeeded or failed), exit-code, waited (such as 1m2.5s), sent-writes and
-	// rejected-writes. Without result or sent-writes, that fact is unknown.
+	// The history of a job is in result (succeeded or failed), exit-code, waited (such as 1m2.5s), sent-writes,
+	// rejected-writes and interruption (cancelled or lease-lost). Without result or sent-writes, that fact is unknown.
 	Marks map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The present policy of the scope: reconcile, free or clean. Only its node gets it, in grants and sets.
 	OnUncleanEnd  *string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3,oneof" json:"on_unclean_end,omitempty"`
@@ -1214,8 +1214,9 @@ type Effect struct {
 	StartedAt      *timestamppb.Timestamp `protobuf:"bytes,13,opt,name=started_at,json=startedAt,proto3" json:"started_at,omitempty"`
 	SettledAt      *timestamppb.Timestamp `protobuf:"bytes,14,opt,name=settled_at,json=settledAt,proto3" json:"settled_at,omitempty"`
 	RequestDigest  []byte                 `protobuf:"bytes,15,opt,name=request_digest,json=requestDigest,proto3" json:"request_digest,omitempty"`
-	// With the state unknown: no-response, connection (a raw one did not end cleanly), container or other. Absent
-	// if a release before 0.5 has recorded the effect.
+	// With the state unknown: no-response, connection (a raw one did not end cleanly), connection-write (an HTTP
+	// write on a raw one got no response), sidecar-stop, container or other. Absent if a release before 0.5 has
+	// recorded the effect.
 	UnknownCause  *string `protobuf:"bytes,1000,opt,name=unknown_cause,json=unknownCause,proto3,oneof" json:"unknown_cause,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1532,7 +1533,7 @@ type ClosedState struct {
 	// acted.
 	Forgotten bool     `protobuf:"varint,5,opt,name=forgotten,proto3" json:"forgotten,omitempty"`
 	Closure   *Closure `protobuf:"bytes,6,opt,name=closure,proto3" json:"closure,omitempty"` // Only ListBlocked sets it.
-	// True if the caller lacks the role to reopen the scope. Only ListBlocked and GetEvidence set it.
+	// True if the caller may not reopen the scope. Only ListBlocked and the calls for evidence set it.
 	ReopenDenied  bool `protobuf:"varint,7,opt,name=reopen_denied,json=reopenDenied,proto3" json:"reopen_denied,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

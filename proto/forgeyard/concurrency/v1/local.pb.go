@@ -1111,8 +1111,11 @@ type LocalReleaseRequest struct {
 	CancelledAt []*timestamppb.Timestamp `protobuf:"bytes,1001,rep,name=cancelled_at,json=cancelledAt,proto3" json:"cancelled_at,omitempty"`
 	// How the work ended, for the history of the scope: succeeded or failed. It changes no decision. If it
 	// is empty, the result is unknown, unless succeeded is true.
-	Result        string `protobuf:"bytes,1002,opt,name=result,proto3" json:"result,omitempty"`
-	ExitCode      int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
+	Result   string `protobuf:"bytes,1002,opt,name=result,proto3" json:"result,omitempty"`
+	ExitCode int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
+	// With cancelled_at: nobody has cancelled the job. The caller has ended processes for another reason, for
+	// example because the command left them behind. It changes only the message of a block.
+	NotCancelled  bool `protobuf:"varint,1004,opt,name=not_cancelled,json=notCancelled,proto3" json:"not_cancelled,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1194,6 +1197,13 @@ func (x *LocalReleaseRequest) GetExitCode() int32 {
 		return x.ExitCode
 	}
 	return 0
+}
+
+func (x *LocalReleaseRequest) GetNotCancelled() bool {
+	if x != nil {
+		return x.NotCancelled
+	}
+	return false
 }
 
 type LocalClaimRequest struct {
@@ -3109,7 +3119,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
 	"\x10_fenced_requestsB\v\n" +
-	"\t_block_id\"\xfd\x01\n" +
+	"\t_block_id\"\xa3\x02\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -3118,7 +3128,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\ano_wait\x18\xe8\a \x01(\bR\x06noWait\x12>\n" +
 	"\fcancelled_at\x18\xe9\a \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\x12\x17\n" +
 	"\x06result\x18\xea\a \x01(\tR\x06result\x12\x1c\n" +
-	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\".\n" +
+	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\x12$\n" +
+	"\rnot_cancelled\x18\xec\a \x01(\bR\fnotCancelled\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +

@@ -2855,10 +2855,11 @@ type Release struct {
 	// older authority releases without one.
 	Delegation    string `protobuf:"bytes,1002,opt,name=delegation,proto3" json:"delegation,omitempty"`
 	DelegatedUses uint32 `protobuf:"varint,1003,opt,name=delegated_uses,json=delegatedUses,proto3" json:"delegated_uses,omitempty"`
-	// The next three fields are only shown to users.
+	// The next four fields are only shown to users.
 	Result        string  `protobuf:"bytes,1004,opt,name=result,proto3" json:"result,omitempty"`                                  // succeeded or failed; empty: the holder did not say
 	ExitCode      int32   `protobuf:"varint,1005,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`             // of a command that failed; 0: there is none
 	SentWrites    *uint64 `protobuf:"varint,1006,opt,name=sent_writes,json=sentWrites,proto3,oneof" json:"sent_writes,omitempty"` // absent if the sidecar does not know the number
+	Interruption  string  `protobuf:"bytes,1007,opt,name=interruption,proto3" json:"interruption,omitempty"`                      // cancelled or lease-lost; empty: the sidecar knows of none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2989,6 +2990,13 @@ func (x *Release) GetSentWrites() uint64 {
 		return *x.SentWrites
 	}
 	return 0
+}
+
+func (x *Release) GetInterruption() string {
+	if x != nil {
+		return x.Interruption
+	}
+	return ""
 }
 
 // Use is one grant that a node has made under a delegation.
@@ -3521,7 +3529,8 @@ type Resolve struct {
 	Lease         *LeaseRef              `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
 	Resolutions   []*Resolution          `protobuf:"bytes,2,rep,name=resolutions,proto3" json:"resolutions,omitempty"`
 	Reopen        bool                   `protobuf:"varint,3,opt,name=reopen,proto3" json:"reopen,omitempty"`
-	Seen          string                 `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"` // with reopen: what was seen of the whole
+	Seen          string                 `protobuf:"bytes,4,opt,name=seen,proto3" json:"seen,omitempty"`    // with reopen: what was seen of the whole
+	User          string                 `protobuf:"bytes,1000,opt,name=user,proto3" json:"user,omitempty"` // the caller on the node's machine, for the audit log
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3580,6 +3589,13 @@ func (x *Resolve) GetReopen() bool {
 func (x *Resolve) GetSeen() string {
 	if x != nil {
 		return x.Seen
+	}
+	return ""
+}
+
+func (x *Resolve) GetUser() string {
+	if x != nil {
+		return x.User
 	}
 	return ""
 }
@@ -4415,7 +4431,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\n" +
 	"RenewLease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x121\n" +
-	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\x95\x04\n" +
+	"\x06extend\x18\x02 \x01(\v2\x19.google.protobuf.DurationR\x06extend\"\xba\x04\n" +
 	"\aRelease\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x10\n" +
 	"\x03why\x18\x02 \x01(\tR\x03why\x12'\n" +
@@ -4434,7 +4450,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06result\x18\xec\a \x01(\tR\x06result\x12\x1c\n" +
 	"\texit_code\x18\xed\a \x01(\x05R\bexitCode\x12%\n" +
 	"\vsent_writes\x18\xee\a \x01(\x04H\x00R\n" +
-	"sentWrites\x88\x01\x01B\x0e\n" +
+	"sentWrites\x88\x01\x01\x12#\n" +
+	"\finterruption\x18\xef\a \x01(\tR\finterruptionB\x0e\n" +
 	"\f_sent_writes\"\xe6\x01\n" +
 	"\x03Use\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x128\n" +
@@ -4471,12 +4488,13 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\aAccount\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12'\n" +
 	"\x0funknown_effects\x18\x02 \x01(\x05R\x0eunknownEffects\x124\n" +
-	"\x04left\x18\x03 \x03(\v2 .forgeyard.concurrency.v1.EffectR\x04left\"\xb7\x01\n" +
+	"\x04left\x18\x03 \x03(\v2 .forgeyard.concurrency.v1.EffectR\x04left\"\xcc\x01\n" +
 	"\aResolve\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12F\n" +
 	"\vresolutions\x18\x02 \x03(\v2$.forgeyard.concurrency.v1.ResolutionR\vresolutions\x12\x16\n" +
 	"\x06reopen\x18\x03 \x01(\bR\x06reopen\x12\x12\n" +
-	"\x04seen\x18\x04 \x01(\tR\x04seen\"\xad\x01\n" +
+	"\x04seen\x18\x04 \x01(\tR\x04seen\x12\x13\n" +
+	"\x04user\x18\xe8\a \x01(\tR\x04user\"\xad\x01\n" +
 	"\aConfirm\x12\x18\n" +
 	"\asession\x18\x01 \x01(\tR\asession\x12\x14\n" +
 	"\x05nonce\x18\x02 \x01(\tR\x05nonce\x128\n" +

@@ -62,7 +62,7 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 	case c.Resolve != nil:
 		out.Action = &pb.Command_Resolve{Resolve: &pb.Resolve{
 			Lease: ToRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
-			Reopen: c.Resolve.Reopen, Seen: c.Resolve.Seen,
+			Reopen: c.Resolve.Reopen, Seen: c.Resolve.Seen, User: c.Resolve.User,
 		}}
 	case c.GiveBack != nil:
 		out.Action = &pb.Command_GiveBack{GiveBack: &pb.GiveBack{Scope: c.GiveBack.Scope.String(), Lineage: c.GiveBack.Lineage}}
@@ -85,7 +85,7 @@ func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 		Lease: ToRef(r.LeaseRef), Why: string(r.Why), UnknownEffects: int32(r.Unknown),
 		Left: wire.ToEffects(r.Left, nodeName), Partial: r.Partial, Succeeded: r.Succeeded, HandOnTo: r.HandOnTo,
 		KeepFor: optionalDuration(r.KeepFor), Unfenced: r.Unfenced, Delegation: r.Delegation.LeaseID, DelegatedUses: uint32(r.Delegation.Uses),
-		Result: string(r.Result.Status), ExitCode: int32(r.Result.ExitCode),
+		Result: string(r.Result.Status), ExitCode: int32(r.Result.ExitCode), Interruption: string(r.Result.Interruption),
 	}
 	if r.SentWrites.Known {
 		out.SentWrites = new(r.SentWrites.N)
