@@ -97,7 +97,7 @@ func listTransferRows() []row {
 		{name: "server that speaks first", script: `exec 3<>/dev/tcp/web1/7001; head -n 1 <&3; echo QUIT >&3; cat <&3`, want: "220 ready\nQUIT"},
 		{name: "half-close", script: `seq 100000 | nc -N web1 7002`, want: "588895 bytes.*true"},
 		{name: "reset by the server", script: `exec 3<>/dev/tcp/web1/7003; echo go >&3; cat <&3`, want: "Connection reset by peer",
-			says: "is blocked: the connection to all web1.shop.test:7003 did not end cleanly"},
+			says: "is blocked: the connection to web1.shop.test:7003 did not end cleanly"},
 		{name: "exit before a slow server has read", script: `seq 1000000 >/dev/tcp/web1/7004; echo $?`, want: "^0"},
 		{name: "requests before a reset", script: `abort api 8080 30; echo $?`, want: "^0"},
 		{name: "request in pieces", want: "200 OK",

@@ -10,7 +10,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const oneUnknown = "is blocked: the connection to echo did not end cleanly, so its work may still be running (lease "
+const oneUnknown = " was cancelled during the connection to echo, so that work may still be running (lease "
 
 // readComponent returns the scripts of the GitLab component. gitlab-ci-local runs no after_script after a cancel.
 func readComponent(t *testing.T) (before, after string) {

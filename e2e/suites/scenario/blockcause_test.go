@@ -43,7 +43,7 @@ func TestBlockedScope_AllReadersGetOneSentenceAndAStepThatWorks(t *testing.T) {
 		"accepted":   {run(post("202")), "POST /rollouts at plans got 202, so it may still be running"},
 		"redirected": {run(post("302")), "POST /rollouts at plans got 302, so it may have been applied"},
 		"unanswered": {run(post("none")), "POST /rollouts at plans got no response, so it may have been applied"},
-		"killed":     {run("kill -9 $$"), "the command `sh` was killed, so its outcome is unknown"},
+		"killed":     {run("kill -9 $$"), "a job crashed: the command `sh` was killed, so its outcome is unknown"},
 		"cut":        {run(`curl -s "http://$FORGEYARD_ADDR_DB/"`), "the connection to db did not end cleanly, so its work may still be running"},
 		"several":    {run(post("503") + "; " + post("202")), "POST /rollouts at plans got 503, so it may have been applied, and 1 more effect"},
 		"steps": {
@@ -118,7 +118,7 @@ func (b *bench) waitUntilExplained(scope, text string) {
 func requireAdviceForJob(t *testing.T, printed, scope, cause string) {
 	t.Helper()
 	require.Contains(t, printed, scope+" is blocked: "+cause)
-	require.Contains(t, printed, lease.AskOperator)
+	require.Contains(t, printed, lease.AdviseAtBlock(scope))
 	require.NotRegexp(t, "secret|forgeyard effects", printed)
 }
 

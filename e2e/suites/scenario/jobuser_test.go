@@ -50,7 +50,7 @@ func TestAJobExplainsItsOwnRequestsWithoutCredentials(t *testing.T) {
 			require.Equal(q.t, `forgeyard: authority: id "`+id+`": node node-b has no request or lease with this id. `+
 				"Run the command on the machine of the job, or as an operator (--config)\n", q.b.runAsJob(other, 1, explain+id))
 		}
-		require.Contains(q.t, q.b.runAsJob(own, 1, explain+prod), "A job needs no such file for `forgeyard explain ID`")
+		require.Regexp(q.t, `(?s)is owned .*held by run:web on node-b`, q.b.runAsJob(own, 0, explain+prod))
 	})
 }
 
@@ -112,8 +112,7 @@ func TestATenantListsItsScopes(t *testing.T) {
 	waiter.waitUntilQueued()
 	run(0, "--scope "+kept+" --lineage p --keep-for 1h true")
 	run(137, "--scope "+blocked+" sh -c 'kill -9 $$'")
-	explained := b.runAsJob(s, 0, "forgeyard concurrency explain "+findRequestID(t, run(118, "--scope "+blocked+" true")))
-	require.Contains(t, explained, "\n  forgeyard blocked --scope "+blocked+"\n")
+	require.Contains(t, run(118, "--scope "+blocked+" true"), "`forgeyard explain "+blocked+"`")
 
 	require.NoError(t, b.authority.Reconfigure("policy", map[string]any{"version": 2, "scopes": []string{prod, "acme/environment:preview-*"}}))
 	b.waitForMetric("forgeyard_policy_version 2")

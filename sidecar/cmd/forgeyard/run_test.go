@@ -52,13 +52,13 @@ func TestRunCodesOfItsOwn(t *testing.T) {
 			s.Authority.Reject(parse(t, prod), lease.Answer{Code: lease.Busy, Detail: "others wait for it, and go first"})
 		}, nil, nil, cli.ExitWaitTimeout, "forgeyard: acme/environment:prod was not granted: the scope is busy: others wait for it, and go first. Wait longer (--wait)", "wait-timeout"},
 		"blocked": {blocked(lease.ScopeBlocked), nil, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended with 1 unknown effect. " +
-			lease.AskOperator + ". See `forgeyard explain ID`", "blocked"},
+			lease.AdviseAtBlock("acme/environment:prod"), "blocked"},
 		"blocked while somebody reconciles it": {func(t *testing.T, s *sidecartest.Sidecar) {
 			s.Authority.Reject(parse(t, prod), lease.Answer{
 				Code: lease.Rejected, Reason: lease.ScopeBlocked, Detail: "lease X ended: expired",
 				Holder: &lease.Summary{Scope: parse(t, prod), Holder: lease.Holder{Kind: lease.HolderPerson, ID: "ann"}, Alive: true},
 			})
-		}, []string{"--wait", "1s"}, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended: expired. " + lease.AskOperator, "blocked"},
+		}, []string{"--wait", "1s"}, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is blocked: lease X ended: expired. " + lease.AdviseAtBlock("acme/environment:prod"), "blocked"},
 		"quarantined":         {blocked(lease.ScopeQuarantined), nil, nil, cli.ExitBlocked, "forgeyard: acme/environment:prod is quarantined: ", "blocked"},
 		"waited for too long": {blocked(lease.WaitOver), nil, nil, cli.ExitWaitTimeout, "Wait longer (--wait)", "wait-timeout"},
 		"replaced by another": {blocked(lease.ReplacedByNewer), nil, nil, cli.ExitSuperseded, "forgeyard: acme/environment:prod was not granted: superseded: ", "superseded"},

@@ -121,7 +121,7 @@ func TestWaitingIsToldInOneLineUntilSomethingChanges(t *testing.T) {
 	require.Regexp(t, `^forgeyard: waited .* of 10m: .*; next in the queue$`, second.hear(second.errs))
 	s.Authority.Block(parse(t, prod))
 	require.Equal(t, "forgeyard: waiting up to 10m: acme/environment:prod is blocked: lease "+holder.Lease+
-		" of deployment:web-42 expired before it was released. "+lease.AskOperator, second.hear(second.errs))
+		" of deployment:web-42 expired before it was released. "+lease.AdviseAtBlock("acme/environment:prod"), second.hear(second.errs))
 	s.Authority.Reopen(parse(t, prod))
 	code, _ := second.end()
 	require.Zero(t, code)

@@ -25,19 +25,21 @@ func newBlockedCommand(a *cli.App) *cobra.Command {
 	r, pages := &pb.ListBlockedRequest{}, cli.Pages{}
 	cmd := &cobra.Command{
 		Use: "blocked", Short: "List the blocked and quarantined scopes", Args: cmdline.NoArgs,
-		Long: "List the scopes that stay closed until an operator reopens them, the most urgent first.\n" +
+		Long: "List the scopes that stay closed until somebody reopens them, the most urgent first.\n" +
 			"CALLS are requests with an unknown outcome. The commands that reopen the scopes follow on\n" +
 			"standard error.\n\n" +
-			"After a data loss, the scopes that nobody has used since are listed only with --scope.",
+			"After a data loss, the scopes that nobody has used since are listed only with --scope.\n\n" +
+			sidecarHelp + "\nIt then lists the blocked scopes that this node may acquire.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+			return withBlockedScopes(a, func(c pb.ConcurrencyServiceClient) error {
 				list, err := cli.ReadPages(cmd.Context(), pages, r, c.ListBlocked)
 				if err != nil {
 					return err
 				}
 				urgent := slices.SortedStableFunc(slices.Values(list.GetScopes()), compareByUrgency)
 				urgent = slices.DeleteFunc(urgent, func(s *pb.ClosedState) bool { return s.GetClosure().GetResetting() })
-				if err = a.PrintList(pages, list, func(g *show.Grid) { writeBlockedRows(g, urgent) }); err == nil && a.Output == cli.TableFormat {
+				_, isOfSidecar := c.(sidecarClient)
+				if err = a.PrintList(pages, list, func(g *show.Grid) { writeBlockedRows(g, urgent, !isOfSidecar) }); err == nil && a.Output == cli.TableFormat {
 					if n := len(list.GetScopes()) - len(urgent); n > 0 {
 						a.Say("not listed, because their reset hooks need no operator: %d. See `forgeyard devices`", n)
 					}
@@ -82,7 +84,7 @@ func compareByUrgency(a, b *pb.ClosedState) int {
 }
 
 // writeBlockedRows keeps the released columns first. An authority of the first release fills only those.
-func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState) {
+func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState, knowsQueues bool) {
 	g.Row("SCOPE", "STATE", "EPOCH", "WHY", "CAUSE", "SINCE", "LAST HOLDER", "CALLS", "WAITING", "TURNED AWAY")
 	for _, s := range scopes {
 		c := s.GetClosure()
@@ -91,7 +93,8 @@ func writeBlockedRows(g *show.Grid, scopes []*pb.ClosedState) {
 			continue
 		}
 		calls := fmt.Sprint(len(c.GetCalls())) + show.Yes(len(c.GetUnreportedNodes()) > 0, " known", "")
-		g.Row(s.GetScope(), s.GetState(), s.GetEpoch(), s.GetReason(), c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, c.GetWaiting(), c.GetTurnedAway())
+		waiting, turnedAway := show.Yes(knowsQueues, fmt.Sprint(c.GetWaiting()), ""), show.Yes(knowsQueues, fmt.Sprint(c.GetTurnedAway()), "")
+		g.Row(s.GetScope(), s.GetState(), s.GetEpoch(), s.GetReason(), c.GetCause(), show.When(c.GetSince()), show.Holder(c.GetLast().GetHolder()), calls, waiting, turnedAway)
 	}
 }
 
@@ -150,8 +153,12 @@ func formatWithoutFlag(scopes ...*pb.ClosedState) string {
 	return show.Yes(len(silent) > 0, " --without "+strings.Join(slices.Compact(silent), ","), "")
 }
 
-// causeUnknownOutcome is the cause of a closure whose nodes have reported an effect without an outcome.
-const causeUnknownOutcome = "unknown-outcome"
+// Causes of a closure.
+const (
+	causeUnknownOutcome = "unknown-outcome" // its nodes have reported an effect without an outcome
+	causeSilentNode     = "silent-node"
+	causeAwaitsReset    = "awaits-reset"
+)
 
 // describeUnknownEffect names an effect without an outcome, and says why it has none.
 func describeUnknownEffect(m *pb.Effect) string {
@@ -207,27 +214,35 @@ func writeEvidenceNextStep(g *show.Grid, e *pb.Evidence, reportsDue time.Duratio
 	if e.GetScope().GetState() != string(lease.Blocked) || e.GetHolder() != nil {
 		return
 	}
-	for _, l := range e.GetUnsettled() {
-		if ended, err := wire.FromLease(l); err == nil && ended.IsResetDue() {
-			return
-		}
+	if slices.ContainsFunc(e.GetUnsettled(), isResetDue) {
+		return
 	}
 	if reportsDue > 0 {
 		g.Line("\nThe nodes report their unfinished requests in %s. Run this command again after that.", reportsDue)
 		return
 	}
-	var calls []*pb.Effect
+	g.Line("")
+	for _, line := range adviseReopen(e.GetScope(), listUnknownEffects(e), e.GetSilentNodes()) {
+		g.Line("%s", line)
+	}
+}
+
+func isResetDue(l *pb.Lease) bool {
+	ended, err := wire.FromLease(l)
+	return err == nil && ended.IsResetDue()
+}
+
+// listUnknownEffects returns the effects of e that have no outcome.
+func listUnknownEffects(e *pb.Evidence) []*pb.Effect {
+	var unknown []*pb.Effect
 	for _, r := range e.GetEffects() {
 		switch effect.State(r.GetEffect().GetState()) {
 		case effect.Planned, effect.Started, effect.Unknown:
-			calls = append(calls, r.GetEffect())
+			unknown = append(unknown, r.GetEffect())
 		case effect.Succeeded, effect.Failed, effect.Reconciled:
 		}
 	}
-	g.Line("")
-	for _, line := range adviseReopen(e.GetScope(), calls, e.GetSilentNodes()) {
-		g.Line("%s", line)
-	}
+	return unknown
 }
 
 // maxNamedNodes is how many nodes a message names.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -26,23 +27,32 @@ func newExplainCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "explain <scope>", Short: "Show the holder of a scope and what you can do, or what has become of a request", Args: cobra.ExactArgs(1),
 		Long: "For a scope, shows its holder, whether that is alive, its queue, and what you can do.\n" +
 			"The argument can also be the id of a request or a lease. For a request that was refused or\n" +
-			"still waits, the command shows which job waited for which. Without an operator's file, it\n" +
-			"asks the sidecar, which explains only the requests and leases of its own machine.",
+			"still waits, the command shows which job waited for which.\n\n" + sidecarHelp + "\n" +
+			"It then explains the requests and leases of this machine, the leases that block a scope,\n" +
+			"and a scope without its queue and its history.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if isRequestOrLeaseID(args[0]) {
 				return explainRequestOrLease(cmd.Context(), a, args[0])
 			}
-			return withRequestIDHint(a.Authority(func(c pb.ConcurrencyServiceClient) error {
-				r, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: args[0]})
-				if status.Code(err) == codes.NotFound {
-					return errors.New(formatNotFoundWithSuggestions(a, cmd, args[0], err))
-				}
-				if err != nil {
-					return err
-				}
-				return a.Print(r, func(g *show.Grid) { writeScopeExplanation(g, r) })
-			}))
+			return askAuthorityOrSidecar(a,
+				func(conn grpc.ClientConnInterface) error {
+					return explainScope(cmd, a, pb.NewConcurrencyServiceClient(conn), args[0])
+				},
+				func(conn grpc.ClientConnInterface) error {
+					return explainScopeAtSidecar(cmd.Context(), a, newSidecarClient(conn), args[0])
+				})
 		}}
+}
+
+func explainScope(cmd *cobra.Command, a *cli.App, c pb.ConcurrencyServiceClient, name string) error {
+	r, err := c.ExplainScope(cmd.Context(), &pb.ExplainScopeRequest{Scope: name})
+	if status.Code(err) == codes.NotFound {
+		return errors.New(formatNotFoundWithSuggestions(a, cmd, name, err))
+	}
+	if err != nil {
+		return err
+	}
+	return a.Print(r, func(g *show.Grid) { writeScopeExplanation(g, r) })
 }
 
 func formatScopeState(r *pb.ExplainScopeResponse) string {

@@ -13,15 +13,15 @@ import (
 	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
 	"github.com/forgeyard/concurrency/shared/cmdline"
 	"github.com/forgeyard/concurrency/shared/lease"
-	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/cli"
 	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/show"
 )
 
 func newEvidenceCommand(a *cli.App) *cobra.Command {
 	return &cobra.Command{Use: "evidence <scope>", Short: "Show the requests that former holders of a blocked scope sent", Args: cobra.ExactArgs(1),
+		Long: "Show the requests that former holders of a blocked scope sent.\n\n" + sidecarHelp,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return a.Authority(func(c pb.ConcurrencyServiceClient) error {
+			return withBlockedScopes(a, func(c pb.ConcurrencyServiceClient) error {
 				r, err := c.GetEvidence(cmd.Context(), &pb.GetEvidenceRequest{Scope: args[0]})
 				if err != nil {
 					return err
@@ -204,7 +204,7 @@ func writeEvidence(g *show.Grid, e *pb.Evidence) {
 func writeUnsettledLeases(g *show.Grid, unsettled []*pb.Lease) {
 	var unclean []*pb.Lease
 	for _, l := range unsettled {
-		if ended, err := wire.FromLease(l); err == nil && ended.IsResetDue() {
+		if isResetDue(l) {
 			g.Line("  no reset has followed %s (epoch %d, ended %s)", show.Holder(l.GetHolder()), l.GetEpoch(), show.When(l.GetEndedAt()))
 		} else {
 			unclean = append(unclean, l)

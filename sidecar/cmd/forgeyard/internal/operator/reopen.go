@@ -53,7 +53,8 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			"A pattern matches only scopes that had no request in flight. Each scope succeeds or fails\n" +
 			"separately. The exit code is 118 if one of them stays closed.\n\n" +
 			"After a restore of the authority, every scope whose policy is not free is blocked. Reopen those\n" +
-			"that you need first. When you have checked the others, give --end-recovery and no scope.",
+			"that you need first. When you have checked the others, give --end-recovery and no scope.\n\n" +
+			sidecarHelp + "\nThe policy `reopen: operators` forbids that. --without and --end-recovery need an operator.",
 		Example: "  forgeyard reopen acme/environment:prod --outcome failed --seen 'no deployment 42 at the provider'\n" +
 			"  forgeyard reopen 'acme/*' --seen 'every service still runs the old version'",
 		Args: func(cmd *cobra.Command, args []string) error {
@@ -72,7 +73,7 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 			if err := r.checkArguments(args); err != nil {
 				return err
 			}
-			return a.AuthorityConn(func(conn grpc.ClientConnInterface) error { return r.reopenScopes(cmd.Context(), a, conn, args) })
+			return r.reopenAtAuthorityOrSidecar(cmd.Context(), a, args)
 		},
 	}
 	cmd.Flags().StringVar(&r.seen, "seen", "", "what you have checked, and where (required)")
@@ -89,8 +90,27 @@ func newReopenCommand(a *cli.App) *cobra.Command {
 	return cmd
 }
 
-func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, args []string) error {
-	err := r.findScopes(ctx, pb.NewConcurrencyServiceClient(conn), args)
+// scopeReopener is the authority or the sidecar.
+type scopeReopener interface {
+	ReopenScopes(context.Context, *pb.ReopenScopesRequest, ...grpc.CallOption) (*pb.ReopenScopesResponse, error)
+}
+
+func (r *reopenRun) reopenAtAuthorityOrSidecar(ctx context.Context, a *cli.App, args []string) error {
+	return askAuthorityOrSidecar(a,
+		func(conn grpc.ClientConnInterface) error {
+			return r.reopenScopes(ctx, a, pb.NewConcurrencyServiceClient(conn), pb.NewBlockedServiceClient(conn), args)
+		},
+		func(conn grpc.ClientConnInterface) error {
+			if len(r.without) > 0 {
+				return cmdline.Usagef("--without: only an operator can do without the report of a node; name an operator's file with --config")
+			}
+			c := newSidecarClient(conn)
+			return r.reopenScopes(ctx, a, c, c, args)
+		})
+}
+
+func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, c pb.ConcurrencyServiceClient, reopener scopeReopener, args []string) error {
+	err := r.findScopes(ctx, c, args)
 	if err != nil {
 		return err
 	}
@@ -103,7 +123,7 @@ func (r *reopenRun) reopenScopes(ctx context.Context, a *cli.App, conn grpc.Clie
 	if err != nil {
 		return err
 	}
-	got, err := r.sendInBatches(ctx, pb.NewBlockedServiceClient(conn))
+	got, err := r.sendInBatches(ctx, reopener)
 	if len(got.GetScopes()) == 0 && err != nil {
 		return err
 	}
@@ -157,8 +177,7 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 		}
 		r.listed = append(r.listed, list.GetScopes()...)
 		for _, s := range list.GetScopes() {
-			late := !r.before.IsZero() && !s.GetClosure().GetSince().AsTime().Before(r.before)
-			if late || strings.Contains(arg, "*") && !s.GetClosure().GetClean() {
+			if r.mayHaveClosedLate(s) || strings.Contains(arg, "*") && !s.GetClosure().GetClean() {
 				r.skipped[s.GetScope()] = true
 			} else {
 				r.addScope(s.GetScope(), s.GetEpoch())
@@ -172,6 +191,15 @@ func (r *reopenRun) findScopes(ctx context.Context, c pb.ConcurrencyServiceClien
 	return nil
 }
 
+// mayHaveClosedLate reports whether --closed-before leaves s out. A sidecar does not know the time of a data loss.
+func (r *reopenRun) mayHaveClosedLate(s *pb.ClosedState) bool {
+	if r.before.IsZero() || s.GetClosure() == nil {
+		return false
+	}
+	since := s.GetClosure().GetSince()
+	return since == nil || !since.AsTime().Before(r.before)
+}
+
 func (r *reopenRun) addScope(scope string, epoch uint64) {
 	if r.epoch != "" {
 		epoch = r.seenEpoch
@@ -182,14 +210,14 @@ func (r *reopenRun) addScope(scope string, epoch uint64) {
 }
 
 // sendInBatches returns the responses so far, also with an error.
-func (r *reopenRun) sendInBatches(ctx context.Context, c pb.BlockedServiceClient) (*pb.ReopenScopesResponse, error) {
+func (r *reopenRun) sendInBatches(ctx context.Context, c scopeReopener) (*pb.ReopenScopesResponse, error) {
 	all := &pb.ReopenScopesResponse{}
 	for part := range slices.Chunk(r.checked, maxScopesPerReopen) {
 		got, err := c.ReopenScopes(ctx, &pb.ReopenScopesRequest{CommandId: ulid.Make().String(), Scopes: part, Seen: r.seen, WithoutNodes: r.without})
+		all.Scopes = append(all.Scopes, got.GetScopes()...)
 		if err != nil {
 			return all, err
 		}
-		all.Scopes = append(all.Scopes, got.GetScopes()...)
 	}
 	return all, nil
 }
@@ -359,8 +387,11 @@ func needsShellQuotes(r rune) bool {
 
 func formatEffectName(m *pb.Effect) string {
 	e, err := wire.FromEffect(m)
-	if err == nil && e.IsKilledCommand() {
+	switch {
+	case err != nil:
+		return m.GetOperation() + " at " + m.GetProvider()
+	case e.IsKilledCommand():
 		return fmt.Sprintf("the killed command `%s`", e.Operation)
 	}
-	return m.GetOperation() + " at " + m.GetProvider()
+	return e.Name()
 }

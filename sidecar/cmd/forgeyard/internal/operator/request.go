@@ -1,10 +1,11 @@
 package operator
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
-	"time"
 
 	"github.com/oklog/ulid/v2"
 	"github.com/spf13/cobra"
@@ -32,42 +33,34 @@ func isRequestOrLeaseID(text string) bool {
 
 // explainRequestOrLease asks the authority, or the sidecar if the user has no operator's credentials.
 func explainRequestOrLease(ctx context.Context, a *cli.App, id string) error {
-	explain := func(ctx context.Context, conn grpc.ClientConnInterface) error {
-		x, err := pb.NewRequestServiceClient(conn).Explain(ctx, &pb.ExplainRequest{Id: id})
-		if err != nil {
-			return err
-		}
-		return a.Print(x, func(g *show.Grid) { writeRequestLines(g, x) })
-	}
-	denied := a.AuthorityConn(func(conn grpc.ClientConnInterface) error {
-		return toOutdatedIfUnimplemented(explain(ctx, conn), "the ids of requests, but it explains a scope")
-	})
-	if !cli.LacksCredentials(denied) {
-		return denied
-	}
-	if why := cli.NoSidecar(a.Socket); why != "" {
-		return fmt.Errorf("%w. A job can ask its sidecar instead, but %s", denied, why)
-	}
-	ctx, cancel := context.WithTimeout(ctx, sidecarExplainTimeout)
-	defer cancel()
-	return a.LocalConn(func(conn grpc.ClientConnInterface) error {
-		err := explain(ctx, conn)
-		if status.Code(err) == codes.Unimplemented {
-			return fmt.Errorf("%w. The sidecar is too old to explain a request instead: upgrade it", denied)
-		}
-		return err
-	})
+	return askAuthorityOrSidecar(a,
+		func(conn grpc.ClientConnInterface) error {
+			return toOutdatedIfUnimplemented(printRequest(ctx, a, conn, id), "the ids of requests, but it explains a scope")
+		},
+		func(conn grpc.ClientConnInterface) error { return explainIDAtSidecar(ctx, a, conn, id) })
 }
 
-// sidecarExplainTimeout is above the time that a sidecar gives its authority.
-const sidecarExplainTimeout = 20 * time.Second
-
-// withRequestIDHint tells a user without credentials what `explain` can do for a job.
-func withRequestIDHint(err error) error {
-	if cli.LacksCredentials(err) {
-		return fmt.Errorf("%w. A job needs no such file for `forgeyard explain ID`, with the id of its request or $FORGEYARD_LEASE", err)
+func printRequest(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, id string) error {
+	x, err := pb.NewRequestServiceClient(conn).Explain(ctx, &pb.ExplainRequest{Id: id})
+	if err != nil {
+		return err
 	}
-	return err
+	return a.Print(x, func(g *show.Grid) { writeRequestLines(g, x) })
+}
+
+// explainIDAtSidecar finds the lease of another node only in the evidence of a scope that it keeps blocked.
+func explainIDAtSidecar(ctx context.Context, a *cli.App, conn grpc.ClientConnInterface, id string) error {
+	bounded, cancel := context.WithTimeout(ctx, sidecarTimeout)
+	defer cancel()
+	notOfNode := printRequest(bounded, a, conn, id)
+	if notOfNode == nil || !slices.Contains([]codes.Code{codes.InvalidArgument, codes.Internal}, status.Code(notOfNode)) {
+		return notOfNode
+	}
+	e, err := newSidecarClient(conn).findBlockOfLease(ctx, id)
+	if e == nil {
+		return cmp.Or(err, notOfNode)
+	}
+	return printEvidenceAsExplanation(a, e)
 }
 
 func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
@@ -95,6 +88,9 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 	}
 	for _, l := range x.GetLeases() {
 		g.Line("  lease %s of %s with epoch %d %s", l.GetId(), l.GetScope(), l.GetEpoch(), formatLeaseState(l))
+		if l.GetUnsettled() {
+			g.Line("  it keeps the scope closed. %s", lease.AdviseAtBlock(l.GetScope()))
+		}
 	}
 	if p := x.GetPicture(); len(p.GetBlockers()) > 0 {
 		g.Line("\n%s %s", show.Holder(job.GetHolder()), show.Yes(x.GetState() == "waiting", "waits for", "had to wait for"))
@@ -105,7 +101,7 @@ func writeRequestLines(g *show.Grid, x *pb.ExplainResponse) {
 	case device.IsQueue(s):
 		g.Line("\nAn operator sees the current state of the devices with:\n  forgeyard devices")
 	case x.GetReason() == string(lease.ScopeBlocked), x.GetReason() == string(lease.ScopeQuarantined):
-		g.Line("\nAn operator sees what to check, and how to reopen the scope, with:\n  forgeyard blocked --scope %s", x.GetScope())
+		g.Line("\nSee what to check, and how to reopen the scope, with:\n  forgeyard blocked --scope %s", x.GetScope())
 	default:
 		g.Line("\nAn operator sees the current state of the scope with:\n  forgeyard explain %s", x.GetScope())
 	}

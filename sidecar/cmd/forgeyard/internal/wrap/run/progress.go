@@ -163,7 +163,7 @@ func (p *waitProgress) formatHeldDuration() string {
 func describeWaitReason(e client.Event, a scopeRequest) string {
 	switch {
 	case e.Place.ParkedFor == lease.ScopeBlocked && len(a.scopes) == 1:
-		return a.String() + " is " + e.Place.Parked + ". " + lease.AskOperator
+		return a.String() + " is " + e.Place.Parked + ". " + lease.AdviseAtBlock(a.scopes[0].String())
 	case e.Place.Parked != "":
 		return a.String() + " cannot be granted yet: " + detailAsPhrase(e.Place.Parked)
 	case e.Successor != nil:

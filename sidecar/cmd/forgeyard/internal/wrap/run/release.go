@@ -50,7 +50,7 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 	defer cancelWait()
 	released := make(chan error, 1)
 	go func() {
-		unknown, err := h.Release(ctx, append(how, client.CancelledAt(r.cancelTimes...), wrap.WithResult(r.result))...)
+		unknown, err := h.Release(ctx, append(how, r.withCancelTimes, wrap.WithResult(r.result))...)
 		r.status.Unknown = unknown
 		released <- err
 	}()
@@ -81,6 +81,12 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 			timer.Reset(max(left()-grace, time.Second))
 		}
 	}
+}
+
+// withCancelTimes reports when processes were told to end, and whether a cancel of the job was the reason.
+func (r *scopeRun) withCancelTimes(request *pb.LocalReleaseRequest) {
+	client.CancelledAt(r.cancelTimes...)(request)
+	request.NotCancelled = len(r.cancelTimes) > 0 && !r.cancelled
 }
 
 // graceOfKeep returns how long a release with these options may wait beyond the hard deadline.

@@ -303,14 +303,9 @@ func formatRefusal(a scopeRequest, err *client.RefusedError) string {
 	return fmt.Sprintf("%s is %s. See `forgeyard explain %s`", err.Scope, err.Detail, cmp.Or(err.Request, err.Scope))
 }
 
-// formatBlocked names `explain` only with the id of a request. With a scope it needs an operator's file.
 func formatBlocked(a scopeRequest, err *client.RefusedError) string {
-	text := fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AskOperator)
 	if len(a.scopes) != 1 { // the response does not say which of them is blocked
-		text = fmt.Sprintf("%s was not granted: %s. %s", a, err.Detail, lease.AskOperator)
+		return fmt.Sprintf("%s was not granted: %s. %s", a, err.Detail, lease.AdviseAtBlock(""))
 	}
-	if err.Request == "" {
-		return text
-	}
-	return text + ". See `forgeyard explain " + err.Request + "`"
+	return fmt.Sprintf("%s is %s. %s", err.Scope, err.Detail, lease.AdviseAtBlock(err.Scope))
 }

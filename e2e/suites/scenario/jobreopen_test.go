@@ -1,0 +1,124 @@
+package scenario_test
+
+import (
+	"net"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/lease"
+)
+
+const (
+	adasLink = "https://ci.example.com/jobs/4711"
+	adasJob  = "ada's job (" + adasLink + ")"
+	runAsAda = "forgeyard run --by ada --link " + adasLink + " --scope "
+)
+
+func findAdvisedReopen(t *testing.T, printed string) string {
+	t.Helper()
+	advised := regexp.MustCompile(`forgeyard reopen .*`).FindString(printed)
+	require.NotEmpty(t, advised, printed)
+	return strings.ReplaceAll(advised, "OUTCOME", "failed")
+}
+
+func TestReopen_ByTheUserOfAnotherRunner(t *testing.T) {
+	t.Parallel()
+	const prod, staging = "acme/environment:prod", "acme/environment:staging"
+	b := startWith(t, "sqlite", map[string]any{"version": 1})
+	first := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	other := b.startSidecar(cluster.SidecarConfig{Node: "node-b", Session: longSession()})
+	foreign := b.startSidecar(cluster.SidecarConfig{Node: "node-c", Session: longSession(), Tenants: []string{"globex"}})
+	b.runAsJob(first, 137, runAsAda+prod+" sh -c 'kill -9 $$'")
+	refused := b.runAsJob(other, 118, "forgeyard run --scope "+prod+" true")
+	require.Contains(t, refused, prod+" is blocked: "+adasJob+" crashed")
+	id := regexp.MustCompile(`lease (\w{26})`).FindStringSubmatch(refused)[1]
+
+	advised := findAdvisedReopen(t, b.runAsJob(other, 0, "forgeyard explain "+prod))
+	for _, command := range []string{"explain " + id, "evidence " + prod, "blocked", "blocked --scope 'acme/*'", "blocked --scope " + prod} {
+		printed := b.runAsJob(other, 0, "forgeyard "+command)
+		require.Contains(t, printed, adasJob, command)
+		require.Equal(t, advised, findAdvisedReopen(t, printed), command)
+		require.NotContains(t, b.runAsJob(foreign, 0, "forgeyard "+command+" || true"), "4711", command)
+	}
+	require.Contains(t, b.runAsJob(first, 0, "forgeyard explain "+id), lease.AdviseAtBlock(prod))
+	b.runAsJob(foreign, 0, "! "+advised)
+
+	// A mistake must not outdate the advised command.
+	require.Contains(t, b.runAsJob(other, 118, "forgeyard reopen "+prod+" --seen x"), "--outcome OUTCOME")
+	require.Contains(t, b.runAsJob(other, 118, advised+" --epoch 1"), "check it again")
+	require.Contains(t, b.runAsJob(other, 0, "forgeyard reopen 'acme/*' --seen x"), "left out: 1")
+	b.runAsJob(other, 2, advised+" --without node-a")
+	b.runAsJob(other, 118, "forgeyard reopen acme/environment:prdo --seen x")
+
+	require.Contains(t, b.runAsJob(other, 0, advised), "the scope is open")
+	require.Contains(t, b.runAsJob(other, 0, advised), "open already")
+	b.runAsJob(other, 0, "forgeyard run --scope "+prod+" true")
+	require.Regexp(t, `run:reopen on node node-b as user \S+.* scope-reopened`, b.runAsOperator("audit", prod))
+
+	b.runAsJob(first, 137, runAsAda+staging+" sh -c 'kill -9 $$'")
+	require.Contains(t, b.runAsJob(first, 0, "forgeyard reopen "+staging+" --outcome failed --seen x"), "recorded the outcome failed")
+}
+
+func TestReopen_ThePolicyKeepsItToOperators(t *testing.T) {
+	t.Parallel()
+	const prod = "acme/environment:prod"
+	rules := []any{map[string]any{"match": "acme/*", "check": "allowed"}, map[string]any{"match": prod, "reopen": "operators"}}
+	b := startWith(t, "sqlite", map[string]any{"version": 1, "rules": rules})
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession()})
+	b.runAsJob(node, 137, runAsAda+prod+" sh -c 'kill -9 $$'")
+	for _, command := range []string{"explain " + prod, "evidence " + prod, "blocked"} {
+		printed := b.runAsJob(node, 0, "forgeyard "+command)
+		require.Contains(t, printed, lease.AskOperator, command)
+		require.NotContains(t, printed, "forgeyard reopen", command)
+	}
+	advised := findAdvisedReopen(t, b.runAsOperator("explain", prod))
+	require.Contains(t, b.runAsJob(node, 118, advised), "only an operator")
+	require.Contains(t, b.runAsJob(node, 118, "forgeyard run --scope "+prod+" --check true true"), "reopen: operators")
+	_, err := node.Local().Acquire(t.Context(), &pb.HoldRequest{Scope: prod, Purpose: string(lease.Reconcile), Pid: int32(os.Getpid())})
+	require.ErrorContains(t, err, "reopen: operators")
+
+	b.runAsJob(node, 0, advised+" -c "+b.authority.OperatorConfig)
+	b.runAsJob(node, 0, "forgeyard run --scope "+prod+" true")
+}
+
+// greetEach responds to the first bytes of each connection, and then leaves it open.
+func greetEach(t *testing.T, l net.Listener) {
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		go func() {
+			defer conn.Close()
+			_, _ = conn.Read(make([]byte, 64))
+			_, _ = conn.Write([]byte("hello\n"))
+			<-t.Context().Done()
+		}()
+	}
+}
+
+func TestBlockedScope_TellsACancelFromAFailure(t *testing.T) {
+	t.Parallel()
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	go greetEach(t, l)
+	b := startWith(t, "sqlite", map[string]any{"version": 1})
+	providers := []cluster.Provider{{Name: "db", URL: "tcp://" + l.Addr().String()}}
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
+	const talk = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; echo go >&3; read -r <&3; `
+
+	cancelled := b.runAsJob(node, 0, `cd `+t.TempDir()+`; mkfifo ready; `+runAsAda+`acme/environment:a bash -c '`+talk+
+		`echo >ready; read -r <&3' & read -r _ <ready; kill $!; wait $! || true`)
+	require.Contains(t, cancelled, "is blocked: "+adasJob+" was cancelled during the connection to db")
+
+	failed := b.runAsJob(node, 3, runAsAda+`acme/environment:b bash -c '`+talk+`cat <&3 & exit 3'`)
+	require.Contains(t, failed, "is blocked: the connection to db did not end cleanly")
+	require.Contains(t, failed, "started by ada, "+adasLink)
+}
