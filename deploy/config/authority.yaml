@@ -87,6 +87,7 @@ policy:
     #   confirm: per-effect   # one round trip more for each effect
     #   confine: required     # only for `forgeyard run --confine`
     #   check: allowed        # `forgeyard run --check` may reopen it
+    #   reopen: anyone        # operators: no user or check on a node may reopen it
   # How operations treat their idempotency keys.
   # operations:
   #   - match: acme/release.*
