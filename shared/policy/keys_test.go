@@ -89,3 +89,15 @@ func BenchmarkApplyRules(b *testing.B) {
 		c.ApplyRules(scope.Environment, []int{0, 1})
 	}
 }
+
+func TestReopen_RejectsAWrongValueAndACheckBesideIt(t *testing.T) {
+	t.Parallel()
+	for key, r := range map[string]policy.Rule{
+		"reopen": {Match: "*", Reopen: "operator"},
+		"check":  {Match: "*", Reopen: policy.ReopenByOperators, Check: policy.CheckAllowed},
+	} {
+		problems := policy.Config{Version: 1, Rules: []policy.Rule{r}}.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Path, key)
+	}
+}

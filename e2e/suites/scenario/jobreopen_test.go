@@ -87,7 +87,7 @@ func TestReopen_ThePolicyKeepsItToOperators(t *testing.T) {
 	b.runAsJob(node, 0, "forgeyard run --scope "+prod+" true")
 }
 
-// greetEach responds to the first bytes of each connection, and then leaves it open.
+// greetEach sends an interim response on each connection, and then leaves it open.
 func greetEach(t *testing.T, l net.Listener) {
 	for {
 		conn, err := l.Accept()
@@ -97,13 +97,13 @@ func greetEach(t *testing.T, l net.Listener) {
 		go func() {
 			defer conn.Close()
 			_, _ = conn.Read(make([]byte, 64))
-			_, _ = conn.Write([]byte("hello\n"))
+			_, _ = conn.Write([]byte("HTTP/1.1 100 Continue\r\n\r\n"))
 			<-t.Context().Done()
 		}()
 	}
 }
 
-func TestBlockedScope_TellsACancelFromAFailure(t *testing.T) {
+func TestBlockedScope_NamesWhatEndedTheJob(t *testing.T) {
 	t.Parallel()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -112,7 +112,7 @@ func TestBlockedScope_TellsACancelFromAFailure(t *testing.T) {
 	b := startWith(t, "sqlite", map[string]any{"version": 1})
 	providers := []cluster.Provider{{Name: "db", URL: "tcp://" + l.Addr().String()}}
 	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: providers})
-	const talk = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; echo go >&3; read -r <&3; `
+	const talk = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; echo go >&3; read -r <&3; read -r <&3; `
 
 	cancelled := b.runAsJob(node, 0, `cd `+t.TempDir()+`; mkfifo ready; `+runAsAda+`acme/environment:a bash -c '`+talk+
 		`echo >ready; read -r <&3' & read -r _ <ready; kill $!; wait $! || true`)
@@ -121,4 +121,11 @@ func TestBlockedScope_TellsACancelFromAFailure(t *testing.T) {
 	failed := b.runAsJob(node, 3, runAsAda+`acme/environment:b bash -c '`+talk+`cat <&3 & exit 3'`)
 	require.Contains(t, failed, "is blocked: the connection to db did not end cleanly")
 	require.Contains(t, failed, "started by ada, "+adasLink)
+
+	const post = `exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; printf "POST /a HTTP/1.1\r\nHost: db\r\n\r\n" >&3; read -r <&3; read -r <&3; exit 3`
+	require.Contains(t, b.runAsJob(node, 3, runAsAda+`acme/environment:c bash -c '`+post+`'`), "an HTTP write on the connection to db got no response")
+
+	const release = `forgeyard force-release acme/environment:d --epoch $FORGEYARD_EPOCH --reason test -c `
+	b.runAsJob(node, 0, runAsAda+`acme/environment:d bash -c '`+talk+release+b.authority.OperatorConfig+`; read -r <&3' || true`)
+	b.waitUntilExplained("acme/environment:d", adasJob+" lost its lease")
 }
