@@ -2,7 +2,6 @@ package effect
 
 import (
 	"fmt"
-	"net"
 	"net/http"
 	"strings"
 
@@ -16,7 +15,7 @@ const ConnectOperation = "connect"
 const maxNameRunes = 100
 
 // sshPort is the only port that a description reads as a protocol.
-const sshPort = "22"
+const sshPort = ":22"
 
 // Name returns a short name of e for a sentence, such as "POST /rollouts at plans" or "ssh to web1".
 func (e Effect) Name() string {
@@ -28,11 +27,11 @@ func (e Effect) Name() string {
 	}
 	// The provider of a connection with an address covers many hosts, so its name would only mislead.
 	address, isConnect := strings.CutPrefix(e.Operation, ConnectOperation+" ")
-	host, port, err := net.SplitHostPort(address)
+	host, isSSH := strings.CutSuffix(address, sshPort)
 	switch {
-	case !isConnect || err != nil:
+	case !isConnect || !strings.Contains(address, ":"):
 		return formatName(e.Operation) + " at " + formatName(e.Provider)
-	case port == sshPort:
+	case isSSH:
 		return "ssh to " + formatName(host)
 	}
 	return "the connection to " + formatName(address)

@@ -43,7 +43,7 @@ func TestName_LeavesOutTheProviderOfAnAddress(t *testing.T) {
 	t.Parallel()
 	for operation, want := range map[string]string{
 		"connect web1:22":   "ssh to web1",
-		"connect [::1]:22":  "ssh to ::1",
+		"connect [::1]:22":  "ssh to [::1]",
 		"connect web1:5432": "the connection to web1:5432",
 		"connect":           "the connection to all",
 		"connect the peers": "connect the peers at all",
