@@ -21,6 +21,8 @@ func setUnusualValue(field reflect.Value) {
 		*to = policy.ConfineRequired
 	case *policy.Check:
 		*to = policy.CheckAllowed
+	case *policy.Reopen:
+		*to = policy.ReopenByOperators
 	case *policy.Reservations:
 		*to = policy.Hard
 	case *bool:
@@ -85,5 +87,17 @@ func BenchmarkApplyRules(b *testing.B) {
 	b.ReportAllocs()
 	for b.Loop() {
 		c.ApplyRules(scope.Environment, []int{0, 1})
+	}
+}
+
+func TestReopen_RejectsAWrongValueAndACheckBesideIt(t *testing.T) {
+	t.Parallel()
+	for key, r := range map[string]policy.Rule{
+		"reopen": {Match: "*", Reopen: "operator"},
+		"check":  {Match: "*", Reopen: policy.ReopenByOperators, Check: policy.CheckAllowed},
+	} {
+		problems := policy.Config{Version: 1, Rules: []policy.Rule{r}}.Problems()
+		require.Len(t, problems, 1)
+		require.Contains(t, problems[0].Path, key)
 	}
 }
