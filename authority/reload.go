@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
-	"slices"
 	"sync"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -121,8 +120,8 @@ func (r *reloader) reportInvalidPolicies(wrong []policy.Problem) {
 // warnOfUnappliedChanges logs the changed fields that need a restart, and whether the next start
 // would fail.
 func (r *reloader) warnOfUnappliedChanges(cfg Config) {
-	if fields := diffConfigFields(reflect.ValueOf(r.running), reflect.ValueOf(cfg), ""); len(fields) > 0 {
-		r.log.Warn("these fields have changed and need a restart", zap.Strings("fields", fields))
+	if fields := conffile.ListChangedFields(r.running, cfg, reloadable...); len(fields) > 0 {
+		r.log.Warn(conffile.RestartWarning, zap.Strings("fields", fields))
 	}
 	cfg.Policy = r.running.Policy
 	if err := cfg.Validate(); err != nil {
@@ -132,23 +131,6 @@ func (r *reloader) warnOfUnappliedChanges(cfg Config) {
 
 // reloadable lists the fields that a reload applies.
 var reloadable = []string{"policy", "people.tokens", "people.users", "people.groups", "nodes", "join", "roles_file", "quotas", "devices", "webhooks"}
-
-// diffConfigFields lists the other fields in which two configurations differ, by their
-// paths. Values may be secrets.
-func diffConfigFields(a, b reflect.Value, prefix string) []string {
-	var out []string
-	for i := range a.NumField() {
-		path := prefix + a.Type().Field(i).Tag.Get("config")
-		switch x, y := a.Field(i), b.Field(i); {
-		case slices.Contains(reloadable, path):
-		case x.Kind() == reflect.Struct:
-			out = append(out, diffConfigFields(x, y, path+".")...)
-		case !reflect.DeepEqual(x.Interface(), y.Interface()):
-			out = append(out, path)
-		}
-	}
-	return out
-}
 
 // The parts of the rights. A reload applies each one by itself, so that a mistake in a quota
 // does not keep a removed token alive.

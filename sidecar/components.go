@@ -27,7 +27,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/declared"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/httptunnel"
 	"github.com/forgeyard/concurrency/sidecar/internal/localapi"
@@ -59,7 +58,9 @@ func (s *Sidecar) buildComponents() error {
 	}
 	s.gate = gate.New(s.clock)
 	s.staleWrites = stale.NewCounter()
-	if s.former, err = s.loadFormerTargets(); err != nil {
+	s.first = &tables{cfg: s.cfg, targets: s.cfg.listTargets()}
+	_ = s.gate.Configure(s.first, nil) // only its argument can fail
+	if err := s.loadFormerTargets(); err != nil {
 		return err
 	}
 	if s.resetHooks, err = s.newResetHookRunner(); err != nil {
@@ -75,6 +76,11 @@ func (s *Sidecar) buildComponents() error {
 	}); err != nil {
 		return err
 	}
+	return s.buildEgress()
+}
+
+// buildEgress makes the proxy and the forwarder, with the tables of the start.
+func (s *Sidecar) buildEgress() error {
 	to, err := s.cfg.buildProviders()
 	if err != nil {
 		return err
@@ -82,13 +88,22 @@ func (s *Sidecar) buildComponents() error {
 	if s.proxy, err = s.newProxy(to.http); err != nil {
 		return err
 	}
-	read, err := s.setUpInterception(to.intercepted)
-	if err != nil {
+	s.first.proxy = s.proxy.FirstTable()
+	if s.first.interception, err = s.openInterception(to.intercepted); err != nil {
 		return err
 	}
-	s.forward, err = forward.New(forward.Config{
+	if s.forward, err = s.newForwarder(s.listForwarded(s.first, to)); err != nil {
+		return err
+	}
+	s.first.forward = s.forward.FirstTables()
+	return s.first.publishInterception(nil)
+}
+
+func (s *Sidecar) newForwarder(providers, named []forward.Provider) (*forward.Forwarder, error) {
+	return forward.New(forward.Config{
 		Node:        s.cfg.Node,
-		Providers:   slices.Concat(to.raw, s.buildPerHoldProviders(to.perHold), read),
+		Providers:   providers,
+		FindTables:  func(key ownership.Key) *forward.Tables { return s.findTables(key).forward },
 		Gate:        s.gate,
 		Journal:     s.journal,
 		Confirmer:   s.keeper,
@@ -101,54 +116,12 @@ func (s *Sidecar) buildComponents() error {
 		Listen:      s.listenForHold,
 		Tracer:      s.traces.Tracer(),
 		MaxPause:    s.cfg.maxPause(),
-		CheckTarget: s.former.CheckProvider,
+		CheckTarget: s.checkTarget,
 		IsOwnPort:   s.isOwnPort,
-		Named:       s.buildNamedProviders(to.http, read),
+		Named:       named,
 		Stale:       s.staleWrites,
 		Interrupted: s.journal.ListInterrupted(),
 	})
-	return err
-}
-
-// buildPerHoldProviders are the HTTP providers for which each hold has a listener.
-func (s *Sidecar) buildPerHoldProviders(providers []perHoldProvider) []forward.Provider {
-	var out []forward.Provider
-	for _, p := range providers {
-		out = append(out, forward.Provider{Name: p.Name, Scopes: p.Scopes, Take: s.proxy.ConnHandler(p.Name), Socket: p.socket})
-	}
-	return out
-}
-
-// setUpInterception publishes the interception CA, and returns a provider for each name of the
-// intercepted HTTP providers. They serve clients that have no base URL.
-func (s *Sidecar) setUpInterception(providers []proxy.Provider) ([]forward.Provider, error) {
-	if len(providers) == 0 {
-		return nil, nil
-	}
-	var hosts []string
-	for _, p := range providers {
-		for _, own := range p.Names() {
-			hosts = append(hosts, own.Hostname())
-		}
-	}
-	ca, err := intercept.Open(filepath.Join(s.cfg.DataDir, "interception-ca.pem"), hosts, s.clock)
-	if err != nil {
-		return nil, err
-	}
-	if err := ca.Publish(s.cfg.Proxy.CAFile); err != nil && !isKeptOnFullDisk(err, s.cfg.Proxy.CAFile, ca.Certificate()) {
-		return nil, err
-	}
-	s.interception = ca
-	var out []forward.Provider
-	for _, p := range providers {
-		for _, own := range p.Names() {
-			to := newConnectProvider(p, own)
-			to.Take = s.proxy.InterceptHandler(p.Name, ca.TLS(own.Hostname()))
-			to.Dial = s.proxy.Predialer(p.Name)
-			out = append(out, to)
-		}
-	}
-	return out, nil
 }
 
 // fetchPause is about the time in which the responses of one transaction are read.
@@ -192,6 +165,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 	return proxy.New(proxy.Config{
 		Node:        s.cfg.Node,
 		Providers:   providers,
+		FindTable:   func(key ownership.Key) *proxy.Table { return s.findTables(key).proxy },
 		Gate:        s.gate,
 		Journal:     s.journal,
 		Confirmer:   s.keeper,
@@ -206,7 +180,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 		SpoolDir:    s.cfg.DataDir,
 		Tracer:      s.traces.Tracer(),
 		MaxPause:    s.cfg.maxPause(),
-		CheckTarget: s.former.CheckProvider,
+		CheckTarget: s.checkTarget,
 		Stale:       s.staleWrites,
 		ServeNamed:  func(w http.ResponseWriter, r *http.Request) { s.forward.ServeNamed(w, r) }, // that is made later
 	})
@@ -269,10 +243,6 @@ func (s *Sidecar) newUplink(ctx context.Context) (*uplink.Uplink, *credential.Cr
 }
 
 func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *localapi.Server {
-	var providers []string
-	for _, p := range s.cfg.Providers {
-		providers = append(providers, p.Name)
-	}
 	server := localapi.New(localapi.Config{
 		Node:          s.cfg.Node,
 		Software:      buildinfo.Software(Software),
@@ -300,7 +270,7 @@ func (s *Sidecar) newLocalAPI(up *uplink.Uplink, cred *credential.Credential) *l
 		Term:          s.gate.Term,
 		AwaitVerdict:  s.gate.AwaitVerdict,
 		ListJobHolds:  s.gate.ListJobHolds,
-		Providers:     providers,
+		Providers:     func() []string { return s.findTables(ownership.Key{}).cfg.providerNames() },
 		MaxPause:      s.cfg.maxPause(),
 	})
 	s.woken.setCallback(func() {

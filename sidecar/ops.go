@@ -63,6 +63,9 @@ func (s *Sidecar) formatWarnings() string {
 	if text := s.watchdogCheck.warningText(); text != "" {
 		all = append(all, text)
 	}
+	if text := s.reloadWarning.Load(); text != nil {
+		all = append(all, *text)
+	}
 	return strings.Join(all, "; ")
 }
 

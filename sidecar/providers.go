@@ -257,17 +257,16 @@ func parseScopePatterns(texts []string) (scope.Patterns, error) {
 	return out, nil
 }
 
-// buildNamedProviders returns how a confined job reaches each name of the HTTP providers. intercepted are
-// the names whose TLS the sidecar terminates.
-func (s *Sidecar) buildNamedProviders(providers []proxy.Provider, intercepted []forward.Provider) []forward.Provider {
-	out := intercepted[:len(intercepted):len(intercepted)]
+// buildNamedProviders returns how a confined job reaches each name of the HTTP providers without interception.
+func (s *Sidecar) buildNamedProviders(t *tables, providers []proxy.Provider) []forward.Provider {
+	var out []forward.Provider
 	for _, p := range providers {
 		for _, own := range p.Names() {
 			to := forward.Provider{Name: p.Name, Scopes: p.Scopes, URL: forward.ConnectURL(proxy.HostAndPort(own)), HTTPProxy: p.HTTPProxy}
 			if own.Scheme == "http" {
-				to.Take, to.Dial = s.proxy.PlainHostHandler(p.Name), s.proxy.Predialer(p.Name)
+				to.Take, to.Dial = s.proxy.PlainHostHandler(p.Name), t.proxy.Predialer(p.Name)
 			} else {
-				to.SkippedCheck = s.cfg.findCheckThatNeedsRequests(p, own)
+				to.SkippedCheck = t.cfg.findCheckThatNeedsRequests(p, own)
 			}
 			out = append(out, to)
 		}
@@ -327,7 +326,7 @@ func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
 		}
 		server, err := leader.Open(leader.Config{
 			Settings: *conf.Leader, Provider: conf.Name, CAFile: filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
-			ClusterCAFile: conf.CAFile, Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.interception,
+			ClusterCAFile: conf.CAFile, Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.first.interception,
 			Listen: s.listenForLeader, Clock: s.clock, Log: s.log,
 		})
 		if err != nil {

@@ -72,7 +72,7 @@ func (s *Sidecar) watchHoldDeadline(key ownership.Key) (stop func()) {
 
 // findFormerHook returns the hook of a scope that is still held under a lease of a former configuration.
 func (s *Sidecar) findFormerHook(of scope.Scope) (resethook.Hook, bool) {
-	return s.former.FindHook(of, s.isLeaseHeld)
+	return s.former.Load().FindHook(of, s.isLeaseHeld)
 }
 
 func (s *Sidecar) isLeaseHeld(id string) bool {
@@ -87,18 +87,17 @@ func (s *Sidecar) isLeaseHeld(id string) bool {
 	return false
 }
 
-// loadFormerTargets returns where the stored leases differ from the configuration.
-func (s *Sidecar) loadFormerTargets() (targets.Former, error) {
+// checkTarget rejects a provider whose URL has changed under a lease at a restart.
+func (s *Sidecar) checkTarget(t ownership.Term, provider string) error {
+	return s.former.Load().CheckProvider(t, provider)
+}
+
+// loadFormerTargets finds where the stored leases differ from the configuration.
+func (s *Sidecar) loadFormerTargets() error {
 	left, err := s.cache.Load()
 	if err != nil {
-		return targets.Former{}, fmt.Errorf("restore holds: %w", err)
+		return fmt.Errorf("restore holds: %w", err)
 	}
-	var config targets.Config
-	for _, p := range s.cfg.Providers {
-		config.AddProvider(p.Name, p.URL, p.Scopes)
-	}
-	for _, hook := range s.cfg.Cleaning {
-		config.Hooks = append(config.Hooks, targets.Hook(hook))
-	}
-	return targets.Load(s.cfg.DataDir, config, left.Holds, s.log.With(zap.String("node", s.cfg.Node))), nil
+	s.former.Store(new(targets.Load(s.cfg.DataDir, s.first.targets, left.Holds, s.log.With(zap.String("node", s.cfg.Node)))))
+	return nil
 }

@@ -21,7 +21,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/intercept"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
 	"github.com/forgeyard/concurrency/sidecar/internal/once"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
@@ -58,9 +57,11 @@ type Sidecar struct {
 	entrance      *drain.Entrance
 	proxy         *proxy.Proxy
 	forward       *forward.Forwarder
-	interception  *intercept.Authority // nil: no provider is intercepted
+	first         *tables // of the start; leaders keep them
+	reloads       chan func() (Config, error)
+	reloadWarning atomic.Pointer[string] // nil: the last reload has applied everything
 	resetHooks    *resethook.Runner
-	former        targets.Former
+	former        atomic.Pointer[targets.Former]
 	once          *once.Attempts
 	uplink        *uplink.Uplink // nil until the node has enrolled
 	woken         wakeRelay
@@ -83,6 +84,7 @@ func New(cfg Config, log *zap.Logger) (*Sidecar, error) {
 		cfg.Node = name
 	}
 	s := &Sidecar{cfg: cfg, log: log, clock: clock.System(), reg: telemetry.NewRegistry(), serving: make(chan Ready, 1), space: hasDiskSpace}
+	s.reloads = make(chan func() (Config, error), 1)
 	s.jobListeners = joblisten.New(s.clock)
 	s.entrance = drain.NewEntrance(s.clock)
 	s.sockets = hotrestart.NewSockets(s.wrapTCPListener, log)
@@ -140,6 +142,7 @@ func (s *Sidecar) serve(ctx context.Context) error {
 	}
 	startServer(func(ctx context.Context) error { return s.proxy.Serve(ctx, l.proxy) })
 	startServer(s.forward.Serve)
+	startServer(s.serveReloads)
 	for _, server := range leaders {
 		startServer(server.Serve)
 	}

@@ -8,8 +8,9 @@ import (
 // leaseCounter counts the admitted requests of one lease, over all holds that share it.
 type leaseCounter struct {
 	lease    string
-	restored bool // an earlier process may have admitted more
-	holds    int  // guarded by the mutex of leaseCounters
+	restored bool           // an earlier process may have admitted more
+	holds    int            // guarded by the mutex of leaseCounters
+	config   *configuration // of its grant; guarded by the mutex of configurations
 	admitted atomic.Int64
 	sent     atomic.Int64 // the writes among them that were sent
 }

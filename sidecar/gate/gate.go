@@ -23,6 +23,7 @@ type Gate struct {
 
 	cuts, finalCuts, releases, forgets holdCallbacks
 
+	configs  configurations
 	counters leaseCounters
 	verdicts verdictWaiters
 	ended    endedHolds

@@ -12,8 +12,9 @@ import (
 type hold struct {
 	entry    atomic.Pointer[node.Entry] // nil: forgotten
 	inFlight atomic.Int64
-	counter  atomic.Pointer[leaseCounter] // nil: it has no lease
-	lostAt   atomic.Pointer[time.Time]    // nil: it was not published as Lost
+	counter  atomic.Pointer[leaseCounter]  // nil: it has no lease
+	config   atomic.Pointer[configuration] // nil: it was not granted
+	lostAt   atomic.Pointer[time.Time]     // nil: it was not published as Lost
 
 	releaseReason ownership.Reason // why its release began; only Publish and Forget use it
 }
@@ -33,7 +34,7 @@ func (g *Gate) Publish(entries ...node.Entry) {
 		if e.Term.State == ownership.Releasing && h.releaseReason == ownership.NoReason {
 			h.releaseReason = e.Term.Reason
 		}
-		h.entry.Store(&e)
+		g.storeEntry(h, &e)
 		g.verdicts.wakeHold(e.Term.Key)
 	}
 }

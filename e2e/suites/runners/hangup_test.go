@@ -16,7 +16,7 @@ func TestASidecarKeepsItsLeasesAfterSIGHUP(t *testing.T) {
 	const scope = "acme/environment:prod"
 	j := s.newJob(t).startWorker([]inputs{{"scope": scope}}, work).awaitLog(holding)
 	require.NoError(t, s.runner.Signal(syscall.SIGHUP))
-	require.Eventually(t, func() bool { return strings.Contains(s.runner.Tail(), "SIGHUP is ignored") }, waitTimeout, pollInterval)
+	require.Eventually(t, func() bool { return strings.Contains(s.runner.Tail(), "the configuration is reloaded") }, waitTimeout, pollInterval)
 	s.requireHeld(t, scope)
 	j.finishWork(0)
 	require.True(t, j.awaitExit())

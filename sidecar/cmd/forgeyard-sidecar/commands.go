@@ -77,6 +77,12 @@ func addConfigFlags(cmd *cobra.Command) *cobra.Command {
 
 func newRunCommand(environ []string) *cobra.Command {
 	return addConfigFlags(&cobra.Command{Use: "run", Aliases: []string{"serve"}, Short: "Run the sidecar until SIGTERM, or until the end of one job", Args: cmdline.NoArgs,
+		Long: "Run the sidecar until SIGTERM, or until the end of one job.\n\n" +
+			"On SIGHUP the sidecar reloads its configuration. New leases get its providers and reset\n" +
+			"hooks, and live leases keep theirs. An invalid file changes nothing. Other changes need\n" +
+			"a restart.\n\n" +
+			"A stop waits until nothing is in flight: up to 10 minutes under systemd, and 25 s\n" +
+			"elsewhere. A second SIGTERM or SIGINT ends the wait.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			hangups := make(chan os.Signal, 1)
 			signal.Notify(hangups, syscall.SIGHUP) // signal.Ignore would pass on to reset hooks
@@ -87,24 +93,41 @@ func newRunCommand(environ []string) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runSidecar(cmd.Context(), cfg, environ, hangups, func(sidecar.Ready) {})
+			load := func() (loadedConfig, error) { return loadConfig(cmd, environ) }
+			return runSidecar(cmd.Context(), cfg, environ, reloader{hangups: hangups, load: load}, func(sidecar.Ready) {})
 		}})
 }
 
-// logHangups tells who expects a reload that there is none.
-func logHangups(ctx context.Context, hangups <-chan os.Signal, log *zap.Logger) {
+// reloader reads the configuration again at each SIGHUP. The zero value never does.
+type reloader struct {
+	hangups <-chan os.Signal
+	load    func() (loadedConfig, error)
+}
+
+func (r reloader) reloadOnSignal(ctx context.Context, s *sidecar.Sidecar, log *zap.Logger) {
+	read := func() (sidecar.Config, error) {
+		cfg, err := r.load()
+		cfg.warnOfIneffective(log)
+		return cfg.Config, err
+	}
 	for {
 		select {
 		case <-ctx.Done():
 			return
-		case <-hangups:
-			log.Info("SIGHUP is ignored: the ca_file of a provider is read for each new connection, and other changes need a restart")
+		case <-r.hangups:
+			s.Reload(read)
 		}
 	}
 }
 
-// runSidecar runs a sidecar until ctx is done. announced is called once it serves. hangups may be nil.
-func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups <-chan os.Signal, announced func(sidecar.Ready)) error {
+func (c loadedConfig) warnOfIneffective(log *zap.Logger) {
+	if err := c.ineffective.Err(); err != nil {
+		log.Warn(conffile.IneffectiveWarning, zap.Error(err))
+	}
+}
+
+// runSidecar runs a sidecar until ctx is done. announced is called once it serves.
+func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, reloads reloader, announced func(sidecar.Ready)) error {
 	defer runtime.KeepAlive(telemetry.NewGCBallast(4 << 20))
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE) // a closed log must not end the leases
 	log, err := telemetry.NewLogger(cfg.Log.Level, cfg.Log.Format)
@@ -112,9 +135,7 @@ func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups
 		return err
 	}
 	defer log.Sync()
-	if err := cfg.ineffective.Err(); err != nil {
-		log.Warn(conffile.IneffectiveWarning, zap.Error(err))
-	}
+	cfg.warnOfIneffective(log)
 	s, err := sidecar.New(cfg.Config, log)
 	if err != nil {
 		return err
@@ -123,7 +144,6 @@ func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups
 		defer publishSocketPath(cfg.Socket(), environ, log)()
 	}
 	s.KeepSockets(environ)
-	go logHangups(ctx, hangups, log)
 	go s.TrySwitch(ctx)
 	go func() {
 		select {
@@ -138,6 +158,7 @@ func runSidecar(ctx context.Context, cfg loadedConfig, environ []string, hangups
 	}()
 	running, exit := context.WithCancel(context.WithoutCancel(ctx))
 	defer exit()
+	go reloads.reloadOnSignal(running, s, log)
 	serving, stop := context.WithCancel(withDrainLimit(running, environ, log))
 	defer stop()
 	defer context.AfterFunc(ctx, func() {

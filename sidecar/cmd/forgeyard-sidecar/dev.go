@@ -48,7 +48,7 @@ func newDevCommand(environ []string) *cobra.Command {
 				return err
 			}
 			loaded.Config = d.cfg
-			return d.addDataDirAdvice(runSidecar(cmd.Context(), loaded, environ, nil, d.printNextSteps))
+			return d.addDataDirAdvice(runSidecar(cmd.Context(), loaded, environ, reloader{}, d.printNextSteps))
 		},
 	})
 	f := cmd.Flags()

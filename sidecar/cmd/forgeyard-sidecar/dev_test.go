@@ -66,7 +66,7 @@ func TestASidecarWithoutAConfiguredSocketIsFound(t *testing.T) {
 	ctx, stop := context.WithCancel(t.Context())
 	served, ended := make(chan sidecar.Ready, 1), make(chan error, 1)
 	go func() {
-		ended <- runSidecar(ctx, loadedConfig{Config: cfg}, environ, nil, func(r sidecar.Ready) { served <- r })
+		ended <- runSidecar(ctx, loadedConfig{Config: cfg}, environ, reloader{}, func(r sidecar.Ready) { served <- r })
 	}()
 	select {
 	case r := <-served:

@@ -105,7 +105,10 @@ func (v *service) buildStatus(peer Peer, held []node.Held) *pb.StatusResponse {
 	out := &pb.StatusResponse{
 		Node: v.s.cfg.Node, Session: s.Session, Authority: v.s.cfg.Uplink(), Connected: v.s.cfg.Uplink() != "",
 		State: s.State, Detail: s.Detail, Software: v.s.cfg.Software, Proxy: v.s.cfg.Proxy(),
-		Abilities: ability.List(), Providers: v.s.cfg.Providers,
+		Abilities: ability.List(),
+	}
+	if v.s.cfg.Providers != nil {
+		out.Providers = v.s.cfg.Providers()
 	}
 	if v.s.cfg.Site != nil {
 		out.Site = v.s.cfg.Site()

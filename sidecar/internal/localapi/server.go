@@ -122,7 +122,7 @@ type Config struct {
 	AwaitVerdict func(context.Context, ownership.Key) *gate.Refusal
 	// CountAdmitted returns how many requests the gate has admitted under a lease.
 	CountAdmitted func(lease string) (n int64, known bool)
-	Providers     []string // the names of the configured providers
+	Providers     func() []string // the names of the providers that new holds get; may be nil
 	// MaxPause is how long an outage can pause a caller. The timeouts for its requests allow for that.
 	// It is 0 on a node without a grace.
 	MaxPause time.Duration

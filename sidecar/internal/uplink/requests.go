@@ -59,7 +59,7 @@ func (u *Uplink) registerSession(ctx context.Context, c *conn) error {
 	for _, have := range r.Receipts {
 		msg.Receipts = append(msg.Receipts, &pb.Receipt{Scope: have.Scope, Epoch: uint64(have.Epoch), Seal: have.Seal})
 	}
-	for _, h := range u.cfg.ResetHooks {
+	for _, h := range *u.resetHooks.Load() {
 		msg.ResetHooks = append(msg.ResetHooks, &pb.ResetHook{Match: h.Match, Heals: h.Heals})
 	}
 	sentAt := u.cfg.Clock.Boot()

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -94,6 +95,7 @@ type Uplink struct {
 	timeoutFactor atomic.Int64   // multiplies the timeouts at present; 0 is 1
 	isRevoked     atomic.Bool    // according to the last attempt to register
 	dropsReports  atomic.Bool    // the authority has not taken the last report of rejected writes, and that is logged
+	resetHooks    atomic.Pointer[[]ResetHook]
 
 	mu      sync.Mutex
 	current *conn
@@ -111,7 +113,17 @@ var (
 
 // New returns an Uplink that is not connected.
 func New(cfg Config) *Uplink {
-	return &Uplink{cfg: cfg, needed: ability.Needed(), changed: make(chan struct{})}
+	u := &Uplink{cfg: cfg, needed: ability.Needed(), changed: make(chan struct{})}
+	u.resetHooks.Store(&cfg.ResetHooks)
+	return u
+}
+
+// SetResetHooks registers again if the hooks have changed, because only a registration declares them.
+func (u *Uplink) SetResetHooks(hooks []ResetHook) {
+	if !slices.Equal(hooks, *u.resetHooks.Load()) {
+		u.resetHooks.Store(&hooks)
+		u.Reregister()
+	}
 }
 
 // firstPause is the pause after a first failure.
@@ -222,6 +234,7 @@ func (u *Uplink) runConnection(ctx context.Context, addr string) (registered boo
 	defer c.closeWithError(errStreamEnded)
 	go c.runReadLoop()
 	go c.runWriteLoop()
+	declared := u.resetHooks.Load()
 	if err := u.registerSession(ctx, c); err != nil {
 		u.setCurrentConn(nil)
 		return false, err
@@ -229,6 +242,9 @@ func (u *Uplink) runConnection(ctx context.Context, addr string) (registered boo
 	u.isRevoked.Store(false)
 	u.failOverIfNotRenewing(c, true)
 	u.setCurrentConn(c)
+	if declared != u.resetHooks.Load() { // SetResetHooks has found no connection to close
+		u.Reregister()
+	}
 	defer u.setCurrentConn(nil)
 	defer u.cfg.Registrar.Disconnected()
 	u.cfg.Log.Info("uplink registered", zap.String("node", u.cfg.Node), zap.String("address", addr),

@@ -117,13 +117,13 @@ func lookUpHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	return addresses, err
 }
 
-// readHost returns the readings of a name or an address by all providers. So a pattern does not lead past one
-// that lists the host, whatever its scheme.
-func (b *addressBook) readHost(holds []ownership.Term, host string, port int) []reading {
-	names := []string{host}
-	if address, err := netip.ParseAddr(host); err == nil {
-		names = append(names, b.listHosts(netip.AddrPortFrom(address, uint16(port)))...)
+// readAddress returns a reading for each listed name of an address, and none if host is a name.
+func (b *addressBook) readAddress(holds []ownership.Term, host string, port int) []reading {
+	address, err := netip.ParseAddr(host)
+	if err != nil {
+		return nil
 	}
+	names := b.listHosts(netip.AddrPortFrom(address, uint16(port)))
 	readings := make([]reading, len(names))
 	for i, name := range names {
 		readings[i] = b.providers.chooseProvider(holds, []string{name}, port)

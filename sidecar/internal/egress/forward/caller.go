@@ -77,7 +77,10 @@ func (f *Forwarder) serveConn(c socketConn, w destination) {
 
 // serveCaller returns when the connection has ended, or when the Take function of its provider has it.
 func (f *Forwarder) serveCaller(from caller, w destination) {
+	refused := f.checkFurtherLease(w)
 	switch {
+	case refused != nil:
+		f.recordAndReject(from, w, refused)
 	case w.provider.Take != nil:
 		f.passToHandler(from, w)
 	case w.provider.ReadOnly:

@@ -18,10 +18,10 @@ import (
 
 // jobTarget is all that is known of a connection before its first byte.
 type jobTarget struct {
-	providers *providerTable
-	holds     []ownership.Term
-	to        netip.AddrPort
-	names     []jobnet.Name // the likeliest first. One without spellings stands for the address itself
+	tables *Tables
+	holds  []ownership.Term
+	to     netip.AddrPort
+	names  []jobnet.Name // the likeliest first. One without spellings stands for the address itself
 
 	isPlaceholder bool // the address only stands for the first name
 	isOnMachine   bool // it is on loopback, or an address of the sidecar's machine
@@ -40,9 +40,13 @@ func (r reading) isAllowed() bool { return !r.isUnlisted && r.refused == nil }
 
 // chooseProvider returns the reading for the spellings of one host. Every way to connect over the network asks it.
 func (t *providerTable) chooseProvider(holds []ownership.Term, spellings []string, port int) reading {
-	matches := t.listMatches(holds, spellings, port)
+	return chooseAmong(t.listMatches(holds, spellings, port), holds, spellings[0], port)
+}
+
+// chooseAmong is chooseProvider for a result of listMatches.
+func chooseAmong(matches []match, holds []ownership.Term, host string, port int) reading {
 	w := newConnectDestination()
-	w.hold, w.address = holds[0], net.JoinHostPort(spellings[0], strconv.Itoa(port))
+	w.hold, w.address = holds[0], net.JoinHostPort(host, strconv.Itoa(port))
 	if len(matches) == 0 || matches[0].isAnyHostOfOthers() {
 		return reading{dest: w, isUnlisted: true}
 	}
@@ -61,7 +65,8 @@ func (t jobTarget) readName(name jobnet.Name) reading {
 	if !t.isPlaceholder {
 		spellings = append(slices.Clip(spellings), t.to.Addr().String())
 	}
-	r := t.providers.chooseProvider(t.holds, spellings, int(t.to.Port()))
+	r := t.tables.named.chooseProvider(t.holds, spellings, int(t.to.Port()))
+	r.dest.tables = t.tables
 	if !r.isAllowed() {
 		return r
 	}
@@ -161,7 +166,7 @@ func (t jobTarget) isLookedUp() bool {
 // mayGreetWithListedName reports whether only the greeting can tell that an address is in a listed domain.
 func (t jobTarget) mayGreetWithListedName() bool {
 	isOwnDomain := func(p Provider) bool { return p.isPattern() && findHold(t.holds, p) != nil }
-	return !t.isLookedUp() && !t.isOnMachine && slices.ContainsFunc(t.providers.byPort[int(t.to.Port())], isOwnDomain)
+	return !t.isLookedUp() && !t.isOnMachine && slices.ContainsFunc(t.tables.named.byPort[int(t.to.Port())], isOwnDomain)
 }
 
 // findStrictest returns a refusal before any provider. A name that has no provider forbids nothing, but the

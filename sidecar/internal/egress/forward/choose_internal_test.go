@@ -14,7 +14,7 @@ import (
 
 // newTarget is a connection of staging. Without names the job has dialled the address itself.
 func newTarget(t *testing.T, providers []Provider, to string, lookedUp ...string) jobTarget {
-	target := jobTarget{providers: newProviderTable(providers), holds: []ownership.Term{staging(t)}, to: netip.MustParseAddrPort(to)}
+	target := jobTarget{tables: &Tables{named: newProviderTable(providers)}, holds: []ownership.Term{staging(t)}, to: netip.MustParseAddrPort(to)}
 	target.isOnMachine = target.to.Addr().IsLoopback()
 	for _, host := range lookedUp {
 		target.names = append(target.names, jobnet.Name{Spellings: []string{host}, IsLookedUp: true, IsForeign: host != "localhost"})

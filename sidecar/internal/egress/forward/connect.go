@@ -63,13 +63,17 @@ func (w *destination) selectTarget(target string) *gate.Refusal {
 	}
 	w.address = net.JoinHostPort(host, strconv.Itoa(port))
 	holds := []ownership.Term{w.hold}
-	if !slices.ContainsFunc(w.targets.listMatches(holds, []string{host}, port), match.isOwn) {
+	matches := w.targets.listMatches(holds, []string{host}, port)
+	if !slices.ContainsFunc(matches, match.isOwn) {
 		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: "CONNECT " + w.address + ": no configured provider with this address is allowed for the scope"}
 	}
-	stated := w.targets.chooseProvider(holds, []string{host}, port)
+	stated := chooseAmong(matches, holds, host, port)
 	readings := []reading{stated}
-	if stated.dest.provider.isPattern() && w.listed != nil {
-		readings = append(readings, w.listed.readHost(holds, host, port)...)
+	if stated.dest.provider.isPattern() {
+		readings = append(readings, w.tables.addresses.readAddress(holds, host, port)...)
+		if w.targets != w.tables.named { // a pattern does not lead past a provider that lists the host, whatever its scheme
+			readings = slices.Insert(readings, 1, w.tables.named.chooseProvider(holds, []string{host}, port))
+		}
 	}
 	strictest := findStrictest(readings)
 	w.provider, w.peers = stated.dest.provider, stated.dest.peers

@@ -163,7 +163,7 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
-	c.observer.calls.isUnreadable = c.f.named.hasHTTPProvider(c.dest.address) // a route may declare a GET a mutation
+	c.observer.calls.isUnreadable = c.dest.tables.named.hasHTTPProvider(c.dest.address) // a route may declare a GET a mutation
 	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && egress.HasCallerGone(c.caller) {
 		return false, errCallerLeft
 	}

@@ -20,7 +20,7 @@ type ConnectTarget struct {
 
 // FindConnectTarget finds host:port among the providers that a scope may use.
 func (f *Forwarder) FindConnectTarget(s scope.Scope, target string) (ConnectTarget, *gate.Refusal) {
-	w := f.newProxyDestination(f.forConnect)
+	w := f.first.newProxyDestination(f.first.forConnect)
 	w.hold.Scope, w.isConnect = s, true
 	if refused := w.selectTarget(target); refused != nil {
 		return ConnectTarget{}, refused

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"net"
 	"net/netip"
@@ -53,6 +52,8 @@ type Config struct {
 	Dir        string             // private; for the sockets of unix providers
 
 	Listen func(network, address string) (net.Listener, error) // nil: net.Listen
+	// FindTables returns the providers of a hold, and for the zero key those of new holds. Nil: all have Providers.
+	FindTables func(ownership.Key) *Tables
 	// CheckTarget rejects a provider that has another URL than at the grant of a lease. It may be nil.
 	CheckTarget func(t ownership.Term, provider string) error
 	// IsOwnPort reports whether a sidecar or an authority listens on an address of this machine. It may be nil.
@@ -61,15 +62,12 @@ type Config struct {
 
 // Forwarder gives each hold listeners of its own. Use New, then Serve.
 type Forwarder struct {
-	cfg        Config
-	forConnect *providerTable // the connect:// providers
-	named      *providerTable // all that have an address on the network
-	addresses  *addressBook   // of the names in named
-	sockets    *socketTable   // the unix:// providers
-	effects    egress.Effects
-	running    sync.WaitGroup
-	ending     context.Context // connections are asked to end
-	end        context.CancelFunc
+	cfg     Config
+	first   *Tables
+	effects egress.Effects
+	running sync.WaitGroup
+	ending  context.Context // connections are asked to end
+	end     context.CancelFunc
 
 	mu        sync.Mutex
 	listeners map[ownership.Key]holdListeners
@@ -85,40 +83,20 @@ type holdListeners struct {
 
 // New checks the configuration and removes the sockets of a former process.
 func New(cfg Config) (*Forwarder, error) {
-	var errs []error
-	for i, p := range cfg.Providers {
-		if err := p.Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("providers[%d].%w", i, err))
-		}
-	}
 	f := &Forwarder{
 		cfg: cfg, listeners: map[ownership.Key]holdListeners{}, effects: egress.Effects{
 			Intents: egress.Intents{Node: cfg.Node, Journal: cfg.Journal, Confirmer: cfg.Confirmer, Log: cfg.Log, Tracer: cfg.Tracer, TTL: cfg.TTL},
 			Clock:   cfg.Clock, Metrics: newMetrics(cfg.Registerer), Stale: cfg.Stale,
 		},
 	}
-	f.forConnect = newProviderTable(slices.DeleteFunc(slices.Clone(cfg.Providers), func(p Provider) bool { return !p.isForConnect() }))
-	f.named = newProviderTable(listNamed(cfg))
-	f.addresses = newAddressBook(f.named, cfg.Clock)
-	f.sockets = newSocketTable(cfg.Providers)
 	if cfg.Listen == nil {
 		f.cfg.Listen = net.Listen
 	}
 	f.ending, f.end = context.WithCancel(context.Background())
-	if len(cfg.Providers) > 0 {
-		errs = append(errs, os.RemoveAll(cfg.Dir), os.MkdirAll(cfg.Dir, 0o700))
-	}
-	return f, errors.Join(errs...)
-}
-
-// listNamed returns the providers that a confined job reaches under their real names.
-func listNamed(cfg Config) []Provider {
-	named := slices.DeleteFunc(slices.Clone(cfg.Providers), func(p Provider) bool { return p.Take != nil })
-	for _, p := range cfg.Named {
-		p.anyAddress, p.isOfHTTP = true, true
-		named = append(named, p)
-	}
-	return named
+	var err error
+	removeErr := os.RemoveAll(cfg.Dir)
+	f.first, err = f.NewTables(cfg.Providers, cfg.Named)
+	return f, errors.Join(removeErr, err)
 }
 
 // Serve runs until ctx ends; then it asks the connections to end, cuts
@@ -150,7 +128,7 @@ func (f *Forwarder) Serve(ctx context.Context) error {
 // of a socket. The listeners are there when it returns. It returns nil before the
 // hold is owned, and after it has ended.
 func (f *Forwarder) Addresses(key ownership.Key) map[string]string {
-	if len(f.cfg.Providers) == 0 {
+	if len(f.findTables(key).providers) == 0 {
 		return nil
 	}
 	f.mu.Lock()
@@ -212,7 +190,8 @@ func (d holdListeners) close() {
 func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 	d := holdListeners{addresses: map[string]string{}}
 	var forConnect []Provider
-	for _, p := range f.cfg.Providers {
+	tables := f.findTables(t.Key)
+	for _, p := range tables.providers {
 		if !p.Scopes.Admit(t.Scope) {
 			continue
 		}
@@ -228,12 +207,12 @@ func (f *Forwarder) openListeners(t ownership.Term) holdListeners {
 			f.logListenFailure(t, p.Name, err)
 			continue
 		}
-		f.addListener(&d, t, destination{provider: p, network: network, address: address})
+		f.addListener(&d, t, destination{tables: tables, provider: p, network: network, address: address})
 	}
 	if slices.ContainsFunc(forConnect, Provider.isAnyHost) {
-		f.addListener(&d, t, f.newProxyDestination(f.named))
+		f.addListener(&d, t, tables.newProxyDestination(tables.named))
 	} else if len(forConnect) > 0 {
-		f.addListener(&d, t, f.newProxyDestination(f.forConnect))
+		f.addListener(&d, t, tables.newProxyDestination(tables.forConnect))
 	}
 	return d
 }
@@ -261,12 +240,12 @@ func (f *Forwarder) logListenFailure(t ownership.Term, provider string, err erro
 // destination is where a connection goes, and under which hold.
 type destination struct {
 	hold             ownership.Term // only what never changes counts: key, scope, user and labels
+	tables           *Tables        // of the hold that the caller has named
 	provider         Provider
 	peers            []Provider // that lead other scopes to the same host
 	network, address string
 
 	targets   *providerTable // each caller says which one, by CONNECT; nil for the listener of one provider
-	listed    *addressBook   // of all providers, to check a pattern of targets against
 	isConnect bool           // the caller waits for an HTTP response
 	isNamed   bool           // that caller is a run of release 0.4
 	job       *jobRoute      // nil unless the caller is a confined job
@@ -286,21 +265,14 @@ func (w destination) mayBeUsedBy(t ownership.Term) bool {
 	if !p.Scopes.Admit(t.Scope) {
 		return slices.ContainsFunc(w.peers, func(peer Provider) bool { return peer.Scopes.Admit(t.Scope) })
 	}
-	own, _ := expandURL(cmp.Or(p.template, p.URL), w.hold) // the destination was made of it
-	other, err := expandURL(cmp.Or(p.template, p.URL), t)
+	own, _ := ExpandURL(cmp.Or(p.template, p.URL), w.hold) // the destination was made of it
+	other, err := ExpandURL(cmp.Or(p.template, p.URL), t)
 	return err == nil && other == own
 }
 
 // newConnectDestination is for a caller that has yet to name its provider.
 func newConnectDestination() destination {
 	return destination{provider: Provider{Name: ProxyName}, network: "tcp"}
-}
-
-// newProxyDestination is for a caller that names one of targets by CONNECT.
-func (f *Forwarder) newProxyDestination(targets *providerTable) destination {
-	w := newConnectDestination()
-	w.targets, w.listed = targets, f.addresses
-	return w
 }
 
 // acceptPause is between two attempts when this process has no descriptor left.

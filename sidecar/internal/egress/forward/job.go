@@ -25,12 +25,21 @@ func (f *Forwarder) ServeJob(run *jobnet.Stream, uid uint32, r jobnet.ConnectReq
 	}()
 	switch {
 	case r.ListsSockets:
-		job.send(jobnet.ConnectResponse{SocketPatterns: f.sockets.patterns})
+		job.send(jobnet.ConnectResponse{SocketPatterns: f.findTablesOfRun(r).sockets.patterns})
 	case len(r.SocketPaths) > 0:
 		f.serveJobSocket(job, uid, r)
 	default:
 		f.serveJobAddress(ctx, job, uid, r)
 	}
+}
+
+// findTablesOfRun returns those of new holds if the request names none.
+func (f *Forwarder) findTablesOfRun(r jobnet.ConnectRequest) *Tables {
+	var key ownership.Key
+	if len(r.HoldKeys) > 0 {
+		key, _ = ownership.ParseKey(r.HoldKeys[0]) // no hold has the zero key
+	}
+	return f.findTables(key)
 }
 
 // serveJobAddress serves a lookup, or a connection over TCP.
@@ -86,7 +95,7 @@ func (f *Forwarder) lookUpForJob(ctx context.Context, holds []ownership.Term, r 
 	if !isHostName(r.Lookup) {
 		return found
 	}
-	providers := f.named.listOwnByHost(holds, r.Lookup)
+	providers := f.findTables(holds[0].Key).named.listOwnByHost(holds, r.Lookup)
 	found.IsProxied = slices.ContainsFunc(providers, func(p Provider) bool { return p.HTTPProxy != nil })
 	isListed := slices.ContainsFunc(providers, func(p Provider) bool { return !p.isAnyHost() })
 	if isListed && !found.IsProxied {
@@ -102,7 +111,7 @@ func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r 
 	if err := checkConnectRequest(r); err != nil {
 		return jobTarget{}, &gate.Refusal{Code: gate.CodeBadRequest, Detail: err.Error()}
 	}
-	t := jobTarget{providers: f.named, holds: holds, to: r.To, names: keepHostNames(r.Names), isPlaceholder: r.IsPlaceholder}
+	t := jobTarget{tables: f.findTables(holds[0].Key), holds: holds, to: r.To, names: keepHostNames(r.Names), isPlaceholder: r.IsPlaceholder}
 	if t.isPlaceholder {
 		return t, nil
 	}
@@ -122,7 +131,7 @@ func (f *Forwarder) newJobTarget(ctx context.Context, holds []ownership.Term, r 
 	if len(t.names) == 0 {
 		t.names = []jobnet.Name{{}}
 	}
-	for _, host := range f.addresses.listHosts(r.To) {
+	for _, host := range t.tables.addresses.listHosts(r.To) {
 		t.names = append(t.names, jobnet.Name{Spellings: []string{host}, IsForeign: true})
 	}
 	return t, nil

@@ -23,8 +23,9 @@ func listUsualPorts() []int {
 // Hosts lists the real addresses of the providers of a hold, as host:port, *.domain:port or *:port.
 func (f *Forwarder) Hosts(key ownership.Key) []string {
 	holds := []ownership.Term{f.cfg.Gate.Term(key)}
-	own := f.named.listTemplated(holds)
-	for _, p := range f.named.all {
+	named := f.findTables(key).named
+	own := named.listTemplated(holds)
+	for _, p := range named.all {
 		if hold := findHold(holds, p); hold != nil {
 			own = append(own, match{provider: p, hold: hold})
 		}
@@ -56,7 +57,8 @@ func (f *Forwarder) ServeNamed(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	key, _ := ownership.ParseKey(r.Header.Get(control.HoldKeyHeader)) // no hold has the zero key
-	to := f.newProxyDestination(f.named)
+	tables := f.findTables(key)
+	to := tables.newProxyDestination(tables.named)
 	to.isConnect, to.isNamed = true, true
 	hold, refused := f.findHoldOfUser(key, func(holder uint32) *gate.Refusal { return checkCallerUser(tcp, holder) })
 	to.hold, to.hold.Key = hold, key

@@ -106,15 +106,15 @@ func (p Provider) dialAddress(t ownership.Term) (network, address string, err er
 	case p.Take != nil:
 		return "tcp", "", nil
 	}
-	full, err := expandURL(p.URL, t)
+	full, err := ExpandURL(p.URL, t)
 	if err != nil {
 		return "", "", err
 	}
 	return p.parseAddress(full)
 }
 
-// expandURL replaces the placeholders for one hold.
-func expandURL(template string, t ownership.Term) (full string, err error) {
+// ExpandURL replaces the placeholders for one hold.
+func ExpandURL(template string, t ownership.Term) (full string, err error) {
 	if !strings.Contains(template, "{") {
 		return template, nil
 	}

@@ -49,7 +49,9 @@ func (f *Forwarder) serveJobSocket(job *jobCaller, uid uint32, r jobnet.ConnectR
 	w := destination{address: r.SocketPaths[0]}
 	holds, refused := f.findJobHolds(uid, r.HoldKeys)
 	if refused == nil {
-		w, refused = f.sockets.chooseDestination(holds, r.SocketPaths)
+		tables := f.findTables(holds[0].Key)
+		w, refused = tables.sockets.chooseDestination(holds, r.SocketPaths)
+		w.tables = tables
 	}
 	if refused != nil {
 		f.recordAndReject(from, w, refused)

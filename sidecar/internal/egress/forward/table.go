@@ -20,6 +20,7 @@ type providerTable struct {
 	all       []Provider                    // with connect:// URLs; without those of templated
 	byHost    map[string]map[int][]Provider // by host, *.domain or *, and then by port; 0 stands for every port
 	byPort    map[int][]Provider            // those that name a host or a domain
+	reserved  []reservation                 // of templated
 	templated []Provider                    // whose address depends on the scope
 }
 
@@ -33,7 +34,7 @@ func newProviderTable(providers []Provider) *providerTable {
 			t.add(p)
 		case !isTCP || p.Take != nil:
 		case placeholder.MatchString(address):
-			t.templated = append(t.templated, p)
+			t.addTemplated(p, address)
 		default:
 			t.add(p.withOneAddress(address))
 		}
@@ -105,15 +106,30 @@ func (t *providerTable) listMatches(holds []ownership.Term, spellings []string, 
 	return matches
 }
 
-// listReserved returns the providers that have a host for some scope, by a placeholder. Each counts as a pattern
-// of its domain that is for other scopes. Without a fixed domain and port, it would take hosts that are not its own.
+// reservation is the hosts that a provider has for some scope, by a placeholder.
+type reservation struct {
+	pattern  string   // of host:port, for path.Match
+	provider Provider // as a pattern of its domain
+}
+
+// addTemplated reserves nothing without a fixed domain and port, because that would take the hosts of others.
+func (t *providerTable) addTemplated(p Provider, address string) {
+	t.templated = append(t.templated, p)
+	pattern := placeholder.ReplaceAllString(address, "*")
+	if _, domain, hasDomain := strings.Cut(pattern[strings.LastIndex(pattern, "*"):], "."); hasDomain {
+		t.reserved = append(t.reserved, reservation{pattern: pattern, provider: p.withOneAddress("*." + domain)})
+	}
+}
+
+// listReserved returns the reservations of a host. Each counts as a provider that is for other scopes.
 func (t *providerTable) listReserved(host string, port int) (matches []match) {
-	for _, p := range t.templated {
-		pattern := placeholder.ReplaceAllString(strings.TrimPrefix(p.URL, "tcp://"), "*")
-		_, domain, hasDomain := strings.Cut(pattern[strings.LastIndex(pattern, "*"):], ".")
-		isMatch, _ := path.Match(pattern, net.JoinHostPort(host, strconv.Itoa(port))) // a bad pattern matches nothing
-		if hasDomain && isMatch {
-			matches = append(matches, match{provider: p.withOneAddress("*." + domain), host: host})
+	if len(t.reserved) == 0 {
+		return nil
+	}
+	address := net.JoinHostPort(host, strconv.Itoa(port))
+	for _, r := range t.reserved {
+		if isMatch, _ := path.Match(r.pattern, address); isMatch { // a bad pattern matches nothing
+			matches = append(matches, match{provider: r.provider, host: host})
 		}
 	}
 	return matches

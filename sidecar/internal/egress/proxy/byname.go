@@ -7,6 +7,8 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+
+	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // This file completes a request to the provider's own name. Its connection only says to which job it belongs, and
@@ -31,7 +33,7 @@ func indexByOrigin(providers map[string]*upstream) map[origin][]*upstream {
 
 // chooseProviderByPath takes the provider with the longest path that fits, of those at the same server. Of equal
 // ones it keeps that of the connection.
-func (p *Proxy) chooseProviderByPath(c *call, r *http.Request) {
+func (c *call) chooseProviderByPath(r *http.Request) {
 	host := canonicalHost(&url.URL{Host: r.Host})
 	countRest := func(u *upstream) int {
 		if rest, fits := u.provider.trimBasePath(host, c.path); fits {
@@ -42,22 +44,28 @@ func (p *Proxy) chooseProviderByPath(c *call, r *http.Request) {
 	candidates := []*upstream{c.upstream}
 	for _, own := range c.upstream.provider.Names() {
 		if canonicalHost(own) == host {
-			candidates = append(candidates, p.byOrigin[originOf(own)]...)
+			candidates = append(candidates, c.table.byOrigin[originOf(own)]...)
 		}
 	}
 	c.upstream = slices.MinFunc(candidates, func(a, b *upstream) int { return cmp.Compare(countRest(a), countRest(b)) })
 }
 
-// chooseHoldOfJob takes the first hold of the job that may use the provider.
+// chooseHoldOfJob takes the first hold of the job that may use the provider, with the table of that hold.
 func (p *Proxy) chooseHoldOfJob(c *call) {
 	if !p.cfg.Gate.SharesJob(c.key) {
 		return
 	}
-	holds, lost := p.cfg.Gate.ListJobHolds(c.key, c.upstream.mayBeUsedBy)
+	u := c.upstream
+	holds, lost := p.cfg.Gate.ListJobHolds(c.key, func(t ownership.Term) bool { return p.isOpenedBy(u, t) })
 	if lost != nil {
 		holds = append(holds, lost.Term)
 	}
-	if len(holds) > 0 {
+	if len(holds) == 0 {
+		return
+	}
+	table := p.findTable(holds[0].Key)
+	if own := table.findSameProvider(u); own != nil { // else the hold has just been forgotten
 		c.job, c.key = c.key, holds[0].Key
+		c.table, c.upstream = table, own
 	}
 }

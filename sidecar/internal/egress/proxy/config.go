@@ -121,6 +121,8 @@ type Config struct {
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB
 	SpoolDir   string             // for bodies above 1 MiB; default the system's
 	Silence    SilenceLimits
+	// FindTable returns the providers of a hold, and for the zero key those of new holds. Nil: all have Providers.
+	FindTable func(ownership.Key) *Table
 	// ServeNamed takes the CONNECT requests of confined jobs. It may be nil.
 	ServeNamed http.HandlerFunc
 	// CheckTarget rejects a provider whose URL has changed since the lease was granted. It may be nil.

@@ -32,11 +32,12 @@ type FixedCall struct {
 
 // RouteFixed classifies a request. If it rejects the request, it writes the response and returns nil.
 func (p *Proxy) RouteFixed(w http.ResponseWriter, r *http.Request, to FixedTarget) *FixedCall {
-	binding := connBinding{provider: to.Provider, intercepted: to.Intercepted}
+	binding := connBinding{provider: to.Provider, intercepted: to.Intercepted, table: p.first}
 	r = r.WithContext(context.WithValue(r.Context(), bindingKey{}, binding))
 	belowPrefix := strings.TrimPrefix(r.URL.EscapedPath(), to.Prefix)
 	f := &FixedCall{p: p, r: r, call: call{
-		upstream:         p.providers[to.Provider],
+		table:            p.first,
+		upstream:         p.first.byName[to.Provider],
 		base:             to.Prefix,
 		path:             "/" + strings.TrimPrefix(belowPrefix, "/"),
 		fixedScope:       to.Scope,

@@ -24,8 +24,10 @@ func badRequest(detail string) *gate.Refusal {
 func (p *Proxy) checkHost(r *http.Request) *gate.Refusal {
 	binding, intercepted := interceptedConn(r)
 	switch {
+	case intercepted && binding.table.byName[binding.provider] == nil: // its hold has ended after a reload
+		return &gate.Refusal{Code: gate.CodeRouteDenied, Detail: fmt.Sprintf("provider %q: is not configured on this sidecar", binding.provider)}
 	case intercepted:
-		return p.providers[binding.provider].checkInterceptedHost(r)
+		return binding.table.byName[binding.provider].checkInterceptedHost(r)
 	case binding.socket:
 		return nil
 	}

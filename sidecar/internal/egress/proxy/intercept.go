@@ -22,8 +22,9 @@ import (
 type connBinding struct {
 	key         ownership.Key
 	provider    string
-	intercepted bool // the proxy responds in the provider's name, and terminates its TLS
-	socket      bool // a unix socket: no browser reaches it, and Host means nothing
+	table       *Table // of an intercepted connection
+	intercepted bool   // the proxy responds in the provider's name, and terminates its TLS
+	socket      bool   // a unix socket: no browser reaches it, and Host means nothing
 }
 
 type bindingKey struct{}
@@ -56,7 +57,7 @@ func (p *Proxy) ConnHandler(provider string) func(ownership.Key, net.Conn) {
 // InterceptHandler is ConnHandler with TLS interception. The client must trust the certificates of config.
 func (p *Proxy) InterceptHandler(provider string, config *tls.Config) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
-		binding := connBinding{key: key, provider: provider, intercepted: true}
+		binding := connBinding{key: key, provider: provider, table: p.findTable(key), intercepted: true}
 		p.handedOver.Put(newBoundConn(tls.Server(c, config), binding))
 	}
 }
@@ -64,7 +65,7 @@ func (p *Proxy) InterceptHandler(provider string, config *tls.Config) func(owner
 // PlainHostHandler is InterceptHandler for a provider without TLS: its requests name the provider's own host.
 func (p *Proxy) PlainHostHandler(provider string) func(ownership.Key, net.Conn) {
 	return func(key ownership.Key, c net.Conn) {
-		p.handedOver.Put(newBoundConn(c, connBinding{key: key, provider: provider, intercepted: true}))
+		p.handedOver.Put(newBoundConn(c, connBinding{key: key, provider: provider, table: p.findTable(key), intercepted: true}))
 	}
 }
 

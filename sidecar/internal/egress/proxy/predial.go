@@ -19,14 +19,14 @@ const maxUnusedAge = time.Second
 
 // Predialer returns a function that connects to a provider for a request that is about to come. So a confined
 // job learns at its own connect whether the provider is up, and the provider sees no further connection.
-func (p *Proxy) Predialer(provider string) func(context.Context) error {
-	u := p.providers[provider]
+func (t *Table) Predialer(provider string) func(context.Context) error {
+	u := t.byName[provider]
 	return func(ctx context.Context) error {
 		ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 		defer cancel()
 		c, err := u.predial(ctx, "tcp", u.address)
 		if err == nil {
-			u.unused.put(c, p.cfg.Clock)
+			u.unused.put(c, u.idle.clock)
 		}
 		return err
 	}

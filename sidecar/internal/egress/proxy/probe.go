@@ -87,7 +87,7 @@ func (s *mutation) startProbing(target *url.URL, header http.Header) {
 	}
 	q.target = s.call.providerURL(path, query)
 	q.header = q.buildProbeHeaders(header)
-	q.resource = resource{q.upstream, path}
+	q.resource = resource{q.upstream.url, path}
 	q.enqueueProbes(s.life.Effect.ID)
 }
 
@@ -419,9 +419,10 @@ type changeTracker struct {
 	at map[resource]map[*atomic.Bool]struct{}
 }
 
+// resource names its provider by the URL, because each table has an upstream of its own for that.
 type resource struct {
-	upstream *upstream
-	path     string
+	providerURL string
+	path        string
 }
 
 // watch sets changed when a mutation of the resource succeeds, until stop is called.
@@ -449,7 +450,7 @@ func (w *changeTracker) watch(r resource, changed *atomic.Bool) (stop func()) {
 func (w *changeTracker) markChanged(c call) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for changed := range w.at[resource{c.upstream, c.path}] {
+	for changed := range w.at[resource{c.upstream.url, c.path}] {
 		changed.Store(true)
 	}
 }

@@ -17,7 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -34,24 +33,22 @@ const (
 
 // Proxy is the base-URL listener. Use New, then Serve.
 type Proxy struct {
-	cfg          Config
-	effects      egress.Effects
-	tokens       *tokenCache
-	providers    map[string]*upstream
-	byOrigin     map[origin][]*upstream
-	byServerPath map[serverPath][]*upstream
-	metrics      metrics
-	buffers      bufferPool
-	origins      *http.CrossOriginProtection
-	calls        sync.WaitGroup // started effects, also those without a caller
-	callCtx      context.Context
-	cancelCalls  context.CancelFunc    // cancels callCtx
-	stopCtx      context.Context       // ends when the proxy begins to stop; waiting requests end with it too
-	beginStop    context.CancelFunc    // cancels stopCtx
-	handedOver   *egress.QueueListener // connections to the dedicated addresses of holds
-	probes       *probeQueue
-	watched      changeTracker
-	unsettled    unsettledAttempts
+	cfg         Config
+	effects     egress.Effects
+	tokens      *tokenCache
+	first       *Table
+	metrics     metrics
+	buffers     bufferPool
+	origins     *http.CrossOriginProtection
+	calls       sync.WaitGroup // started effects, also those without a caller
+	callCtx     context.Context
+	cancelCalls context.CancelFunc    // cancels callCtx
+	stopCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
+	beginStop   context.CancelFunc    // cancels stopCtx
+	handedOver  *egress.QueueListener // connections to the dedicated addresses of holds
+	probes      *probeQueue
+	watched     changeTracker
+	unsettled   unsettledAttempts
 
 	mu       sync.Mutex
 	address  string
@@ -62,7 +59,6 @@ type Proxy struct {
 func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		cfg:        cfg.withDefaults(),
-		providers:  map[string]*upstream{},
 		metrics:    newMetrics(cfg.Registerer),
 		origins:    http.NewCrossOriginProtection(),
 		probes:     newProbeQueue(cfg.Clock),
@@ -82,21 +78,9 @@ func New(cfg Config) (*Proxy, error) {
 	p.tokens = newTokenCache(p.cfg)
 	p.callCtx, p.cancelCalls = context.WithCancel(context.Background())
 	p.stopCtx, p.beginStop = context.WithCancel(context.Background())
-	client := &http1.Client{Clock: cfg.Clock}
-	var errs []error
-	for i, provider := range cfg.Providers {
-		if err := provider.Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("providers[%d].%w", i, err))
-			continue
-		}
-		if p.providers[provider.Name] != nil {
-			errs = append(errs, fmt.Errorf("providers[%d].name %q: is given twice", i, provider.Name))
-		}
-		p.providers[provider.Name] = newUpstream(provider, p.cfg, client)
-	}
-	p.byOrigin = indexByOrigin(p.providers)
-	p.byServerPath = indexByServerPath(p.byOrigin)
-	return p, errors.Join(errs...)
+	var err error
+	p.first, err = p.NewTable(cfg.Providers)
+	return p, err
 }
 
 // Serve handles requests until ctx ends. Then it stops accepting, gives running requests a grace
@@ -139,9 +123,7 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 // shutDown ends the running requests. The journal has every outcome when it returns.
 func (p *Proxy) shutDown(srv *http.Server) {
 	defer p.probes.awaitStop()
-	for _, u := range p.providers {
-		defer u.closeIdle()
-	}
+	defer p.findTable(ownership.Key{}).closeIdle()
 	p.beginStop()
 	grace, cancel := context.WithTimeout(context.Background(), min(stopGrace, p.cfg.TTL/5))
 	defer cancel()
@@ -182,8 +164,9 @@ func (p *Proxy) BaseURLs(key ownership.Key) map[string]string {
 	address := p.address
 	p.mu.Unlock()
 	held := p.cfg.Gate.Term(key).Scope
-	out := make(map[string]string, len(p.providers))
-	for name, u := range p.providers {
+	providers := p.findTable(key).byName
+	out := make(map[string]string, len(providers))
+	for name, u := range providers {
 		if !u.provider.Scopes.Admit(held) {
 			continue
 		}
@@ -208,6 +191,7 @@ func (p *Proxy) Address() string {
 type call struct {
 	key             ownership.Key
 	job             ownership.Key // the hold of the connection, if key is another one of its job; else zero
+	table           *Table        // that has upstream
 	upstream        *upstream
 	peers           []*upstream // other providers that have its path too
 	base            string      // the caller's path prefix for the provider
@@ -261,13 +245,14 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	c.key = key
 	c.base = base
 	c.path = path
-	c.upstream = p.providers[name]
+	c.table = p.findTable(key)
+	c.upstream = c.table.byName[name]
 	if c.upstream == nil {
 		detail := fmt.Sprintf("provider %q: is not configured on this sidecar%s", name, p.formatProviderNames(key))
 		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: detail}
 	}
 	if _, isByName := interceptedConn(r); isByName {
-		p.chooseProviderByPath(&c, r)
+		c.chooseProviderByPath(r)
 		p.chooseHoldOfJob(&c)
 	}
 	if refused := p.checkProviderScope(c); refused != nil {

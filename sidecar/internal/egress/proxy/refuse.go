@@ -154,8 +154,10 @@ func (p *Proxy) writeRefusal(w http.ResponseWriter, r *http.Request, why *gate.R
 
 // errorFormatFor returns the form in which the client of a request expects errors.
 func (p *Proxy) errorFormatFor(r *http.Request) errorform.Form {
-	if _, name, _, _, ok := parseTarget(r); ok && p.providers[name] != nil {
-		return p.providers[name].provider.Refusals
+	secret, name, _, _, ok := parseTarget(r)
+	key, _ := ownership.ParseKey(secret) // no hold has the zero key
+	if u := p.findTable(key).byName[name]; ok && u != nil {
+		return u.provider.Refusals
 	}
 	return ""
 }

@@ -155,7 +155,7 @@ func (l linkRewriter) toProxyURL(address string) (string, bool) {
 		return "", false
 	}
 	scope := cmp.Or(l.call.fixedScope, l.p.cfg.Gate.Term(l.call.key).Scope)
-	for _, other := range l.p.cfg.Providers {
+	for _, other := range l.call.table.providers {
 		if rest, ok := other.trimBasePath(host, path); ok && other.Scopes.Admit(scope) {
 			if !l.call.fixedScope.IsZero() {
 				return "http://" + l.host + "/" + other.Name + rest, true

@@ -47,9 +47,9 @@ func (p Provider) listNamesAt(at origin) []*url.URL {
 }
 
 // listLongest returns the providers with the longest path that a path begins with.
-func (p *Proxy) listLongest(at origin, segments []string) []*upstream {
+func (t *Table) listLongest(at origin, segments []string) []*upstream {
 	for n := len(segments); n >= 0; n-- {
-		if found := p.byServerPath[newServerPath(at, segments[:n])]; len(found) > 0 {
+		if found := t.byServerPath[newServerPath(at, segments[:n])]; len(found) > 0 {
 			return found
 		}
 	}
@@ -59,7 +59,7 @@ func (p *Proxy) listLongest(at origin, segments []string) []*upstream {
 // checkSharedServer rejects a request to a path of other scopes, and sets c.peers. It needs a classified call.
 func (p *Proxy) checkSharedServer(c *call, r *http.Request) *gate.Refusal {
 	at := c.findOrigin()
-	if len(p.byOrigin[at]) < 2 {
+	if len(c.table.byOrigin[at]) < 2 {
 		return nil
 	}
 	readings, err := route.ListPathReadings(c.targetURL(r).EscapedPath())
@@ -67,7 +67,7 @@ func (p *Proxy) checkSharedServer(c *call, r *http.Request) *gate.Refusal {
 		return badRequest(err.Error())
 	}
 	for _, segments := range readings {
-		longest := p.listLongest(at, segments)
+		longest := c.table.listLongest(at, segments)
 		if c.interceptedHost == "" && slices.Contains(longest, c.upstream) { // a base URL says which of them it means
 			continue
 		}
@@ -94,9 +94,11 @@ func (c call) findOrigin() origin {
 }
 
 func (p *Proxy) checkJobMayUseOne(c call, providers []*upstream) *gate.Refusal {
-	mayUse := func(t ownership.Term) bool { return mayUseOne(providers, t) }
+	mayUse := func(t ownership.Term) bool {
+		return slices.ContainsFunc(providers, func(u *upstream) bool { return p.isOpenedBy(u, t) })
+	}
 	t := p.cfg.Gate.Term(c.key)
-	if len(providers) == 0 || t.Scope.IsZero() || mayUse(t) {
+	if len(providers) == 0 || t.Scope.IsZero() || mayUseOne(providers, t) {
 		return nil
 	}
 	holds, lost := p.cfg.Gate.ListJobHolds(c.jobKey(), mayUse)

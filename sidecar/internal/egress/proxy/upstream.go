@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"strings"
 	"sync"
 	"time"
 
@@ -30,6 +31,7 @@ import (
 // request with an Idempotency-Key on a fresh connection (FC-63).
 type upstream struct {
 	provider    Provider
+	url         string // of the provider
 	address     string
 	tls         *tlsClient // nil: plain
 	client      *http1.Client
@@ -48,6 +50,7 @@ func newUpstream(p Provider, cfg Config, client *http1.Client) *upstream {
 	forReads := cfg.Dial.orDefault(&net.Dialer{})
 	u := &upstream{
 		provider:    p,
+		url:         strings.TrimSuffix(p.URL.String(), "/"),
 		address:     HostAndPort(p.URL),
 		tls:         secure,
 		client:      client,

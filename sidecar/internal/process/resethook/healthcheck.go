@@ -27,18 +27,20 @@ type Inventory interface {
 // grant too, so the other nodes leave a device to the one that has checked it last.
 type healthChecker struct {
 	*Runner
-	hook      int // its index in Config.Hooks
+	hooks     []Hook
+	hook      int             // its index in hooks
+	schedule  context.Context // ends when the hooks are replaced; no check starts after that
 	inventory Inventory
 	keeper    Keeper
 	taken     *scopeSet
 	epochs    map[scope.Scope]epoch.Epoch // as the last round has left them
 }
 
-// runRounds blocks until ctx ends. The interval begins at the end of a round, so slow checks never follow each other.
+// runRounds blocks until its schedule ends. The interval begins at the end of a round, so slow checks never follow each other.
 func (h *healthChecker) runRounds(ctx context.Context) {
 	for {
 		h.runRound(ctx)
-		if clock.Wait(ctx, h.cfg.Clock, h.cfg.Hooks[h.hook].Every) != nil {
+		if clock.Wait(h.schedule, h.cfg.Clock, h.hooks[h.hook].Every) != nil {
 			return
 		}
 	}
@@ -60,8 +62,8 @@ func (h *healthChecker) runRound(ctx context.Context) {
 			return
 		}
 		if size == 0 { // other nodes are checking
-			pause := max(pollInterval, h.cfg.Hooks[h.hook].Every/10)
-			if clock.Wait(ctx, h.cfg.Clock, pause) != nil {
+			pause := max(pollInterval, h.hooks[h.hook].Every/10)
+			if clock.Wait(h.schedule, h.cfg.Clock, pause) != nil {
 				return
 			}
 		}
@@ -76,12 +78,12 @@ func (h *healthChecker) runRound(ctx context.Context) {
 func (h *healthChecker) listIdleDevices(ctx context.Context) (idle []lease.Record, mayCheck int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	idle, mayCheck, err = h.inventory.ListIdleDevices(ctx, h.cfg.Hooks[h.hook].Match.String())
+	idle, mayCheck, err = h.inventory.ListIdleDevices(ctx, h.hooks[h.hook].Match.String())
 	if err != nil {
 		h.cfg.Log.Debug("ask for idle devices", zap.String("node", h.cfg.Node), zap.Error(err))
 		return nil, 0, err
 	}
-	return slices.DeleteFunc(idle, func(r lease.Record) bool { return h.findHookIndex(r.Scope) != h.hook }), mayCheck, nil
+	return slices.DeleteFunc(idle, func(r lease.Record) bool { return findHookIndex(h.hooks, r.Scope) != h.hook }), mayCheck, nil
 }
 
 // checkBatch blocks until the checks have ended. It records their epochs: its own check is no use of a device.
@@ -91,7 +93,7 @@ func (h *healthChecker) checkBatch(ctx context.Context, batch []lease.Record) {
 	granted := make([]epoch.Epoch, len(batch))
 	for i, r := range batch {
 		checks.Go(func() error {
-			if ctx.Err() == nil && h.taken.add(r.Scope) {
+			if h.schedule.Err() == nil && h.taken.add(r.Scope) {
 				defer h.taken.remove(r.Scope)
 				granted[i] = h.acquireAndReset(ctx, h.keeper, node.Ask{Scope: r.Scope, Expected: &r.Epoch})
 			}

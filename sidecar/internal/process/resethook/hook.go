@@ -3,6 +3,7 @@ package resethook
 import (
 	"fmt"
 	"os/exec"
+	"reflect"
 	"slices"
 	"time"
 
@@ -42,30 +43,39 @@ func (h Hook) Validate() error {
 }
 
 // Hooks returns the configured hooks, in their order. The caller must not change the list.
-func (c *Runner) Hooks() []Hook { return c.cfg.Hooks }
+func (c *Runner) Hooks() []Hook { return *c.hooks.Load() }
+
+// SetHooks replaces the hooks, which must be valid. A hook that runs is not interrupted.
+func (c *Runner) SetHooks(hooks []Hook) {
+	if !reflect.DeepEqual(hooks, c.Hooks()) {
+		c.hooks.Store(&hooks)
+		c.Wake()
+	}
+}
 
 // findHook returns the hook that a scope had at its grant, or else the first one that matches.
 func (c *Runner) findHook(s scope.Scope) (Hook, bool) {
+	hooks := c.Hooks() // first: a reload stores the former hooks before the new ones
 	if c.cfg.FindFormerHook != nil {
 		if former, found := c.cfg.FindFormerHook(s); found {
 			return former, true
 		}
 	}
-	i := c.findHookIndex(s)
+	i := findHookIndex(hooks, s)
 	if i < 0 {
 		return Hook{}, false
 	}
-	return c.cfg.Hooks[i], true
+	return hooks[i], true
 }
 
 // findHookIndex returns that of the first hook that matches, or -1.
-func (c *Runner) findHookIndex(s scope.Scope) int {
-	return slices.IndexFunc(c.cfg.Hooks, func(h Hook) bool { return h.Match.Matches(s) })
+func findHookIndex(hooks []Hook, s scope.Scope) int {
+	return slices.IndexFunc(hooks, func(h Hook) bool { return h.Match.Matches(s) })
 }
 
-func (c *Runner) hookPatterns() []string {
-	out := make([]string, len(c.cfg.Hooks))
-	for i, h := range c.cfg.Hooks {
+func listPatterns(hooks []Hook) []string {
+	out := make([]string, len(hooks))
+	for i, h := range hooks {
 		out[i] = h.Match.String()
 	}
 	return out

@@ -10,6 +10,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -42,9 +43,10 @@ type Config struct {
 
 // Runner runs reset hooks. Use New.
 type Runner struct {
-	cfg  Config
-	runs *prometheus.CounterVec
-	wake chan struct{}
+	cfg   Config
+	runs  *prometheus.CounterVec
+	wake  chan struct{}
+	hooks atomic.Pointer[[]Hook]
 }
 
 var _ keeper.Cleaner = (*Runner)(nil)
@@ -55,6 +57,7 @@ func New(cfg Config) *Runner {
 		Name: "forgeyard_sidecar_reset_hooks_total", Help: "Reset hooks that were run, by result.",
 	}, []string{"result"})}
 	cfg.Registerer.MustRegister(c.runs)
+	c.hooks.Store(&cfg.Hooks)
 	return c
 }
 

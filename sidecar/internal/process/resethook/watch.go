@@ -46,23 +46,19 @@ func (c *Runner) Wake() {
 // Watch resets the scopes that wait for a reset, each under a lease of its own with a new epoch.
 // If the authority is an Inventory, it also checks idle devices. It blocks until ctx ends.
 func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error {
-	if len(c.cfg.Hooks) == 0 {
-		<-ctx.Done()
-		return nil
-	}
 	var running sync.WaitGroup
 	defer running.Wait()
 	taken := newScopeSet()
-	inventory, listsDevices := authority.(Inventory)
-	for i, h := range c.cfg.Hooks {
-		if h.Heals() && listsDevices {
-			checker := &healthChecker{Runner: c, hook: i, inventory: inventory, keeper: k, taken: taken}
-			running.Go(func() { checker.runRounds(ctx) })
-		}
-	}
+	var scheduled *[]Hook
+	stopChecks := func() {}
 	timer := c.cfg.Clock.NewTimer(pollInterval)
 	defer timer.Stop()
 	for {
+		if hooks := c.hooks.Load(); hooks != scheduled {
+			stopChecks()
+			scheduled = hooks
+			stopChecks = startChecks(ctx, &running, authority, healthChecker{Runner: c, hooks: *hooks, keeper: k, taken: taken})
+		}
 		for _, s := range c.listDirtyScopes(ctx, authority) {
 			if taken.add(s) {
 				running.Go(func() {
@@ -81,12 +77,31 @@ func (c *Runner) Watch(ctx context.Context, authority Authority, k Keeper) error
 	}
 }
 
+// startChecks runs a copy of base for each hook that heals. stop lets the running checks finish.
+func startChecks(ctx context.Context, running *sync.WaitGroup, authority Authority, base healthChecker) (stop func()) {
+	inventory, listsDevices := authority.(Inventory)
+	base.inventory = inventory
+	base.schedule, stop = context.WithCancel(ctx)
+	for i, h := range base.hooks {
+		if h.Heals() && listsDevices {
+			checker := base
+			checker.hook = i
+			running.Go(func() { checker.runRounds(ctx) })
+		}
+	}
+	return stop
+}
+
 // listDirtyScopes returns the scopes that wait for a reset, or none if the authority is
 // unreachable.
 func (c *Runner) listDirtyScopes(ctx context.Context, authority Authority) []scope.Scope {
+	patterns := listPatterns(c.Hooks())
+	if len(patterns) == 0 {
+		return nil
+	}
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
-	records, err := authority.ToClean(ctx, c.hookPatterns())
+	records, err := authority.ToClean(ctx, patterns)
 	if err != nil {
 		c.cfg.Log.Debug("ask for scopes to clean", zap.String("node", c.cfg.Node), zap.Error(err))
 	}

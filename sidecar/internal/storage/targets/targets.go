@@ -28,7 +28,7 @@ const targetsFile = "targets.json"
 
 // storedTargets is the content of targetsFile.
 type storedTargets struct {
-	Last   Config                  `json:"last"`             // of the last start
+	Last   Config                  `json:"last"`             // of the last start or reload
 	Leases map[string]leaseTargets `json:"leases,omitempty"` // those for which Last is not true, by id
 }
 
@@ -114,10 +114,11 @@ func (t leaseTargets) listChangedProviders(present leaseTargets) []string {
 	return slices.DeleteFunc(names, func(name string) bool { return t.Digests[name] == present.Digests[name] })
 }
 
-// Former is where the leases of former processes differ from the configuration. It never changes.
+// Former is where live leases differ from the configuration. It never changes.
 type Former struct {
 	changedProviders map[string][]string // by lease
 	hooks            map[scope.Scope][]formerHook
+	stored           storedTargets // for the next start
 }
 
 type formerHook struct {
@@ -142,6 +143,7 @@ func compareTargets(stored storedTargets, config Config, holds []node.HoldRecord
 			next.Leases[h.Lease] = granted
 		}
 	}
+	former.stored = next
 	return former, next
 }
 

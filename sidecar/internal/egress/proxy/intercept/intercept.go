@@ -96,9 +96,9 @@ func (a *Authority) saveCA(file string) error {
 	return nil
 }
 
-// Publish writes the CA certificate to a file for clients.
-func (a *Authority) Publish(file string) error {
-	if err := atomicfile.Write(file, a.Certificate(), 0o644); err != nil {
+// Publish writes CA certificates to a file for clients.
+func Publish(file string, certificates []byte) error {
+	if err := atomicfile.Write(file, certificates, 0o644); err != nil {
 		return fmt.Errorf("write certificate for clients: %w", err)
 	}
 	return nil
