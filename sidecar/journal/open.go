@@ -61,8 +61,17 @@ func openBolt(path string, scratch bool) (*bbolt.DB, error) {
 	return bbolt.Open(path, 0o600, &bbolt.Options{Timeout: time.Second, FreelistType: bbolt.FreelistMapType, NoSync: scratch})
 }
 
-// initAndLoad creates what is missing in the file, and loads the state of the previous process.
+// initAndLoad creates what is missing in the file, and loads the state of the previous process. If nothing is
+// missing it writes nothing, so that a sidecar starts on a full disk.
 func (s *store) initAndLoad(path string, newID func() string, k *recoveredState) error {
+	isComplete := false
+	err := s.db.View(func(tx *bbolt.Tx) (err error) {
+		isComplete, err = s.loadIfComplete(tx, path, k)
+		return err
+	})
+	if err != nil || isComplete {
+		return err
+	}
 	return s.update(func(tx *bbolt.Tx, t *tally) (err error) {
 		if k.log, err = readLog(tx, logPath(path)); err != nil {
 			return err
@@ -83,11 +92,31 @@ func (s *store) initAndLoad(path string, newID func() string, k *recoveredState)
 				return err
 			}
 		}
-		k.reported = map[string]struct{}{}
-		return tx.Bucket([]byte(bucketTold)).ForEach(func(id, _ []byte) error {
-			k.reported[string(id)] = struct{}{}
-			return nil
-		})
+		return k.loadReported(tx)
+	})
+}
+
+// loadIfComplete reports whether the file has its ID and current indexes, and the log is intact.
+func (s *store) loadIfComplete(tx *bbolt.Tx, path string, k *recoveredState) (isComplete bool, err error) {
+	if k.id, err = readJournalID(tx, path); err != nil || k.id == "" {
+		return false, err
+	}
+	t := readTally(tx)
+	if t.Commit != uint64(tx.ID()) {
+		return false, nil
+	}
+	if k.log, err = readLog(tx, logPath(path)); err != nil || k.log.damage != nil {
+		return false, err
+	}
+	s.tally = t
+	return true, k.loadReported(tx)
+}
+
+func (k *recoveredState) loadReported(tx *bbolt.Tx) error {
+	k.reported = map[string]struct{}{}
+	return tx.Bucket([]byte(bucketTold)).ForEach(func(id, _ []byte) error {
+		k.reported[string(id)] = struct{}{}
+		return nil
 	})
 }
 
