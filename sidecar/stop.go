@@ -19,7 +19,8 @@ func (s *Sidecar) serveUntilDrained(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		defer end()
 		if s.isServing.Load() {
-			drain.Stop{Limit: limit, Gate: s.gate, Entrance: s.entrance, Clock: s.clock, Log: s.log}.Await(life)
+			stop := drain.Stop{Limit: limit, Gate: s.gate, Entrance: s.entrance, StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log}
+			stop.Await(life)
 		}
 	})()
 	return s.serve(life)

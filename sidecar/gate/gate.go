@@ -24,6 +24,7 @@ type Gate struct {
 	cuts, finalCuts, releases, forgets holdCallbacks
 
 	configs  configurations
+	pending  Pending
 	counters leaseCounters
 	verdicts verdictWaiters
 	ended    endedHolds

@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	checkURLAdvice = ". Check that it runs there, or restart the sidecar with the right URL"
+	checkURLAdvice = ". Check that it runs there, or correct its URL and reload the sidecar"
 	setProxyAdvice = ". If this machine reaches it only through an HTTP proxy, set `proxy` of the provider"
 )
 

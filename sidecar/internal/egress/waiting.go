@@ -56,6 +56,8 @@ type WaitingRequest struct {
 // Readmit waits for as long as the request CanWait, and returns a new permit or the final refusal. It returns
 // no permit if ctx has ended during the wait.
 func (w *WaitingRequest) Readmit(ctx context.Context, refused *gate.Refusal) (*Permit, *gate.Refusal) {
+	w.Call.Gate.Pending().Begin()
+	defer w.Call.Gate.Pending().End()
 	for CanWait(refused) {
 		if final := w.await(ctx, refused); final != nil {
 			return nil, final

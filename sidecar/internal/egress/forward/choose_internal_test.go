@@ -80,7 +80,7 @@ func TestRead_GivesAJobItsOwnMachine(t *testing.T) {
 	ownPort := newTarget(t, []Provider{all}, "127.0.0.1:7401")
 	ownPort.isOwnPort = true
 	require.Equal(t, "refused", describeReading(read(ownPort)), "a port of Forgeyard")
-	ownPort.providers = newProviderTable([]Provider{all, {Name: "listed", URL: "connect://127.0.0.1:7401"}})
+	ownPort.tables = &Tables{named: newProviderTable([]Provider{all, {Name: "listed", URL: "connect://127.0.0.1:7401"}})}
 	require.Equal(t, "listed", describeReading(read(ownPort)))
 
 	neighbour := newTarget(t, []Provider{all}, "169.254.0.7:80")

@@ -129,7 +129,7 @@ func TestSelectTarget_TreatsAllSpellingsAlike(t *testing.T) {
 			want = isRefused
 		}
 		for _, host := range []string{"web.prod.example", "WEB.Prod.example", "web.prod.example."} {
-			w := destination{targets: newProviderTable(providers), hold: staging(t)}
+			w := newStagingCaller(t, newProviderTable(providers))
 			refused := w.selectTarget(host + ":443")
 			require.Equal(t, want, classifyReading(reading{dest: w, refused: refused}), "seed %d: %+v, %s", seed, drawn, host)
 		}

@@ -300,12 +300,17 @@ func (f *Forwarder) serveInBackground(c socketConn, w destination) {
 	}
 }
 
-// start runs a function that Serve waits for. It returns false if the sidecar is stopping.
+// start runs a function that Serve and a quiet stop wait for. It returns false if the sidecar is stopping.
 func (f *Forwarder) start(serve func()) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if !f.stopping {
-		f.running.Go(serve)
+	if f.stopping {
+		return false
 	}
-	return !f.stopping
+	f.cfg.Gate.Pending().Begin()
+	f.running.Go(func() {
+		defer f.cfg.Gate.Pending().End()
+		serve()
+	})
+	return true
 }

@@ -49,7 +49,7 @@ func TestAnyHost_LeavesThisMachineAndItsLinkClosed(t *testing.T) {
 		"192.0.2.7:22": true, "192.0.2.7:25": true, "127.0.0.2:22": true,
 		"127.0.0.1:22": false, "[::1]:443": false, "[fe80::1]:80": false, "169.254.0.1:80": false,
 	} {
-		w := destination{targets: providers, hold: staging(t)}
+		w := newStagingCaller(t, providers)
 		require.Nil(t, w.selectTarget(target), target)
 		require.Equal(t, isAllowed, w.checkDialedAddress(target) == nil, target)
 	}
@@ -66,7 +66,7 @@ func TestSelectTarget_LetsNoWiderPatternLeadToAHostOfOtherScopes(t *testing.T) {
 		"web.prod.example:22": false, "vault.eu.prod.example:22": false,
 		"db.prod.example:22": true, "web.eu.prod.example:22": true, "web.example:22": true,
 	} {
-		w := destination{targets: providers, hold: staging(t)}
+		w := newStagingCaller(t, providers)
 		require.Equal(t, isAllowed, w.selectTarget(target) == nil, target)
 	}
 }
@@ -85,7 +85,7 @@ func TestSelectTarget_LetsNoAddressLeadPastItsName(t *testing.T) {
 		"192.0.2.1:22": "refused", "[::ffff:192.0.2.1]:22": "refused", "192.0.2.2:22": "all",
 		"192.0.2.3:22": "all without a fence", "192.0.2.1:80": "all without a fence",
 	} {
-		w := destination{targets: providers, listed: addresses, hold: staging(t)}
+		w := destination{targets: providers, tables: &Tables{named: providers, addresses: addresses}, hold: staging(t)}
 		refused := w.selectTarget(target)
 		require.Equal(t, want, describeReading(reading{dest: w, refused: refused}), target)
 	}
@@ -100,7 +100,7 @@ func TestSelectTarget_LetsNoDomainLeadPastAHostOfAnotherScheme(t *testing.T) {
 	for target, want := range map[string]string{
 		"prod.shop.example:22": "refused", "web.shop.example:22": "shop", "other.shop.example:22": "shop without a fence",
 	} {
-		w := destination{targets: newProviderTable([]Provider{domain}), listed: newAddressBook(all, nil), hold: staging(t)}
+		w := destination{targets: newProviderTable([]Provider{domain}), tables: &Tables{named: all, addresses: newAddressBook(all, nil)}, hold: staging(t)}
 		refused := w.selectTarget(target)
 		require.Equal(t, want, describeReading(reading{dest: w, refused: refused}), target)
 	}
@@ -120,4 +120,9 @@ func TestChooseProvider_KeepsTheHostsOfAPlaceholderForTheirScopes(t *testing.T) 
 		holds := []ownership.Term{staging(t)}
 		require.Equal(t, want, describeReading(providers.chooseProvider(holds, []string{host}, 22)), host)
 	}
+}
+
+// newStagingCaller is about to send CONNECT. It resolves no listed name.
+func newStagingCaller(t *testing.T, providers *providerTable) destination {
+	return destination{tables: &Tables{named: providers, addresses: &addressBook{}}, targets: providers, hold: staging(t)}
 }

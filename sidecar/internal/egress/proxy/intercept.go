@@ -150,13 +150,18 @@ func (c call) hostHeader() string {
 	return c.upstream.provider.URL.Host
 }
 
+// serverBasePath is the escaped path at the server that comes before c.path.
+func (c call) serverBasePath() string {
+	if c.interceptedHost != "" {
+		return c.base
+	}
+	return strings.TrimSuffix(c.upstream.provider.URL.EscapedPath(), "/")
+}
+
 // providerURL appends an escaped path to the provider's own. Its host is the one to connect to.
 func (c call) providerURL(path, rawQuery string) *url.URL {
 	out := *c.upstream.provider.URL
-	base := strings.TrimSuffix(out.EscapedPath(), "/")
-	if c.interceptedHost != "" {
-		base = c.base
-	}
+	base := c.serverBasePath()
 	if plain, err := url.PathUnescape(base + path); err == nil {
 		out.Path, out.RawPath = plain, base+path
 	}

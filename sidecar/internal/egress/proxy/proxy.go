@@ -52,7 +52,8 @@ type Proxy struct {
 
 	mu       sync.Mutex
 	address  string
-	stopping bool // no call is started any more
+	server   *http.Server // nil before Serve
+	stopping bool         // no call is started any more
 }
 
 // New checks the configuration and returns a Proxy. It starts nothing.
@@ -86,9 +87,6 @@ func New(cfg Config) (*Proxy, error) {
 // Serve handles requests until ctx ends. Then it stops accepting, gives running requests a grace
 // period, cuts the rest, and returns when every effect has its outcome.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
-	p.mu.Lock()
-	p.address = l.Addr().String()
-	p.mu.Unlock()
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true) // gRPC
@@ -102,6 +100,9 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
+	p.mu.Lock()
+	p.address, p.server = l.Addr().String(), srv
+	p.mu.Unlock()
 	go func() { _ = srv.Serve(p.handedOver) }() // ends with srv
 	stopped := make(chan struct{})
 	cancelStop := context.AfterFunc(ctx, func() {
@@ -118,6 +119,17 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	}
 	<-stopped
 	return nil
+}
+
+// StopKeepAlives closes the idle connections, and each other one after its response. So no further request
+// begins, and those that run go on until the context of Serve ends. It returns when none runs, or with ctx.
+func (p *Proxy) StopKeepAlives(ctx context.Context) {
+	p.mu.Lock()
+	srv := p.server
+	p.mu.Unlock()
+	if srv != nil {
+		_ = srv.Shutdown(ctx) // the error says only that requests still run
+	}
 }
 
 // shutDown ends the running requests. The journal has every outcome when it returns.
@@ -196,6 +208,7 @@ type call struct {
 	peers           []*upstream // other providers that have its path too
 	base            string      // the caller's path prefix for the provider
 	path            string      // escaped, below the provider
+	readings        [][]string  // of path
 	interceptedHost string      // the Host of an intercepted request; else empty
 	op              route.Operation
 	fixedScope      scope.Scope // of a request to a fixed address; else zero
@@ -268,7 +281,7 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	if refused := c.classify(r); refused != nil {
 		return c, refused
 	}
-	refused := p.checkSharedServer(&c, r)
+	refused := p.checkSharedServer(&c)
 	return c, refused
 }
 
@@ -282,7 +295,10 @@ func (c *call) classify(r *http.Request) *gate.Refusal {
 	content := &preview{r: r}
 	request := route.Request{Method: r.Method, Path: c.path, Query: r.URL.RawQuery, Value: content.valueAt}
 	var err error
-	c.op, err = c.upstream.provider.Routes.Classify(request)
+	if c.readings, err = route.ListPathReadings(c.path); err != nil {
+		return badRequest(err.Error())
+	}
+	c.op, err = c.upstream.provider.Routes.ClassifyReadings(request, c.readings)
 	if err != nil {
 		return badRequest(err.Error())
 	}

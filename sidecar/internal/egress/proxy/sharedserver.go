@@ -2,7 +2,6 @@ package proxy
 
 import (
 	"fmt"
-	"net/http"
 	"net/url"
 	"slices"
 	"strings"
@@ -57,12 +56,12 @@ func (t *Table) listLongest(at origin, segments []string) []*upstream {
 }
 
 // checkSharedServer rejects a request to a path of other scopes, and sets c.peers. It needs a classified call.
-func (p *Proxy) checkSharedServer(c *call, r *http.Request) *gate.Refusal {
+func (p *Proxy) checkSharedServer(c *call) *gate.Refusal {
 	at := c.findOrigin()
 	if len(c.table.byOrigin[at]) < 2 {
 		return nil
 	}
-	readings, err := route.ListPathReadings(c.targetURL(r).EscapedPath())
+	readings, err := c.listServerReadings()
 	if err != nil {
 		return badRequest(err.Error())
 	}
@@ -77,6 +76,24 @@ func (p *Proxy) checkSharedServer(c *call, r *http.Request) *gate.Refusal {
 		c.peers = append(c.peers, longest...)
 	}
 	return nil
+}
+
+// listServerReadings returns the readings of the whole path at the server. It decodes that again only if the
+// path of the provider can be read in several ways itself.
+func (c call) listServerReadings() ([][]string, error) {
+	base := c.serverBasePath()
+	if base == "" {
+		return c.readings, nil
+	}
+	if !route.HasOneReading(base + "/") {
+		return route.ListPathReadings(c.providerURL(c.path, "").EscapedPath())
+	}
+	prefix := strings.Split(base[1:], "/")
+	readings := make([][]string, len(c.readings))
+	for i, below := range c.readings {
+		readings[i] = slices.Concat(prefix, below)
+	}
+	return readings, nil
 }
 
 // findOrigin returns the server as the caller has named it.

@@ -140,7 +140,7 @@ func TestAProviderThatIsNotThereIsNotSent(t *testing.T) {
 	b := setup(t, addr, options{})
 	resp, text := b.sendRequest("POST", "/x", "body", "Idempotency-Key", "k")
 	b.requireRefusal(resp, text, "provider-unreachable")
-	require.Contains(t, text, " at "+addr+": dial: connection refused. Check that it runs there, or restart the sidecar with the right URL")
+	require.Contains(t, text, " at "+addr+": dial: connection refused. Check that it runs there, or correct its URL and reload the sidecar")
 	require.Equal(t, http.StatusBadGateway, resp.StatusCode)
 	e := b.awaitOutcome()
 	require.Equal(t, effect.Failed, e.State)

@@ -17,24 +17,14 @@ type PathError struct {
 func (e *PathError) Error() string { return fmt.Sprintf("path %q: %s", e.Path, e.Problem) }
 
 // decodedPath is the segments of a path as one kind of server reads it.
-type decodedPath []string
+type decodedPath = []string
 
 // maxPathVariants bounds the work for one path.
 const maxPathVariants = 64
 
-// ListPathReadings returns the segments of an escaped path, once for each way in which servers read it.
+// ListPathReadings returns the segments of an escaped path, once for each way in which servers read it. The first
+// reading is that of most APIs, and for most paths the only one.
 func ListPathReadings(escaped string) ([][]string, error) {
-	variants, err := decodePathVariants(escaped)
-	readings := make([][]string, len(variants))
-	for i, segments := range variants {
-		readings[i] = segments
-	}
-	return readings, err
-}
-
-// decodePathVariants decodes a path in every way that servers do. The first variant is that of most
-// APIs, and for most paths the only one.
-func decodePathVariants(escaped string) ([]decodedPath, error) {
 	texts := []string{escaped}
 	var out []decodedPath
 	for i := 0; i < len(texts); i++ {
@@ -43,7 +33,7 @@ func decodePathVariants(escaped string) ([]decodedPath, error) {
 			return nil, &PathError{Path: escaped, Problem: why}
 		}
 		out = append(out, splitAndUnescape(text))
-		if !strings.ContainsAny(text, `%;\`) && !strings.Contains(text, "//") {
+		if HasOneReading(text) {
 			continue
 		}
 		if dotted := encodedDot.ReplaceAllString(text, "%252$1"); dotted != text { // some servers leave it encoded
@@ -59,6 +49,11 @@ func decodePathVariants(escaped string) ([]decodedPath, error) {
 		}
 	}
 	return out, nil
+}
+
+// HasOneReading reports whether an escaped path has nothing that servers treat differently.
+func HasOneReading(escaped string) bool {
+	return !strings.ContainsAny(escaped, `%;\`) && !strings.Contains(escaped, "//")
 }
 
 // What servers treat differently in a path.

@@ -163,10 +163,15 @@ func (t Table) Match(method, escapedPath, rawQuery string) (Operation, error) {
 
 // Classify finds the operation of a request. It fails with *PathError or *QueryError.
 func (t Table) Classify(req Request) (Operation, error) {
-	readings, err := decodePathVariants(req.Path)
+	readings, err := ListPathReadings(req.Path)
 	if err != nil {
 		return Operation{}, err
 	}
+	return t.ClassifyReadings(req, readings)
+}
+
+// ClassifyReadings is Classify for a caller that has the result of ListPathReadings for the path.
+func (t Table) ClassifyReadings(req Request, readings [][]string) (Operation, error) {
 	found, err := t.findRouteIndex(req, readings[0])
 	if err != nil {
 		return Operation{}, err
@@ -222,7 +227,7 @@ func (t Table) findRouteIndex(req Request, path decodedPath) (int, error) {
 }
 
 func defaultOperation(method, escapedPath string) Operation {
-	path, _ := url.PathUnescape(escapedPath) // decodePathVariants has checked it
+	path, _ := url.PathUnescape(escapedPath) // ListPathReadings has checked it
 	op := Operation{Unrecognised: true, Route: Route{Name: method + " " + path, Kind: Mutation, Safety: effect.ManualOnly}}
 	switch method {
 	case "GET", "HEAD", "OPTIONS", "TRACE":

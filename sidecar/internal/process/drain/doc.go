@@ -9,8 +9,11 @@
 //   - A connection that was accepted just before is finished, if its call begins within a quarter of a
 //     second (TestAwait_FinishesACallThatWasAcceptedJustBefore).
 //   - A later connection stays in the queue of its socket (TestEntrance_LeavesLaterConnectionsToTheNextProcess).
+//   - It also waits for a connection without a permit, and for a request that waits for its hold
+//     (TestAwait_WaitsForWorkWithoutAPermit).
+//   - A write that comes on an idle connection in the instant of the stop is finished, or finds that connection
+//     closed and is not sent (TestAwait_FinishesAWriteOnAnIdleConnection).
 //   - The wait ends at its timeout, or when it is cut short (TestAwait_EndsAtItsTimeoutOrWhenCutShort).
 //
-// Not guaranteed: a request that comes on an idle connection in the instant of the stop. It has only the
-// grace of the proxy.
+// Not guaranteed: an HTTP read, which can be a watch without an end. It has only the grace of the proxy.
 package drain

@@ -10,7 +10,6 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // admissionTime is how long an accepted connection may take to reach the gate. Nothing signals that it
@@ -45,6 +44,9 @@ type Stop struct {
 	Entrance *Entrance
 	Clock    clock.Clock
 	Log      *zap.Logger
+	// StopKeepAlives lets no further request begin on an open connection. It returns when none runs, or with
+	// its context. It may be nil.
+	StopKeepAlives func(context.Context)
 }
 
 // Await blocks until nothing is in flight and the Entrance is shut, or until the Limit is reached or ctx ends.
@@ -56,15 +58,22 @@ func (s Stop) Await(ctx context.Context) {
 		go s.cancelAtLimit(ctx, s.Clock.NewTimer(timeout), cancel)
 		return timeout
 	})
+	const finishing = "the sidecar finishes its last calls, and new connections wait for the next process"
 	s.awaitIdle(ctx, begin, "the sidecar serves until nothing is in flight; a second signal stops it at once")
 	if ctx.Err() == nil {
 		if rest := s.Entrance.shut(); rest > 0 {
 			_ = clock.Wait(ctx, s.Clock, rest) // ctx has the error
 		}
-		s.awaitIdle(ctx, begin, "the sidecar finishes its last calls, and new connections wait for the next process")
+		s.awaitIdle(ctx, begin, finishing)
 	}
-	if busy := s.listBusyHolds(); ctx.Err() != nil && len(busy) > 0 {
-		s.Log.Warn("the sidecar stops, and cuts what is still in flight", describe(busy)...)
+	if ctx.Err() == nil && s.StopKeepAlives != nil {
+		admission, stop := context.WithTimeout(ctx, admissionTime) // a watch never ends, and is no reason to wait
+		s.StopKeepAlives(admission)
+		stop()
+		s.awaitIdle(ctx, begin, finishing)
+	}
+	if busy := s.findWork(); ctx.Err() != nil && len(busy.ends) > 0 {
+		s.Log.Warn("the sidecar stops, and cuts what is still in flight", busy.describe()...)
 	}
 }
 
@@ -80,14 +89,14 @@ func (s Stop) cancelAtLimit(ctx context.Context, timer clock.Timer, cancel func(
 
 // awaitIdle calls begin and logs the message if it has to wait.
 func (s Stop) awaitIdle(ctx context.Context, begin func() time.Duration, message string) {
-	busy := s.listBusyHolds()
-	if len(busy) > 0 {
-		s.Log.Info(message, append(describe(busy), zap.Duration("at_most", begin()))...)
+	busy := s.findWork()
+	if len(busy.ends) > 0 {
+		s.Log.Info(message, append(busy.describe(), zap.Duration("at_most", begin()))...)
 	}
-	for ; len(busy) > 0; busy = s.listBusyHolds() {
-		for _, h := range busy {
+	for ; len(busy.ends) > 0; busy = s.findWork() {
+		for _, end := range busy.ends {
 			select {
-			case <-s.Gate.Idle(h.Term.Key):
+			case <-end:
 			case <-ctx.Done():
 				return
 			}
@@ -95,22 +104,30 @@ func (s Stop) awaitIdle(ctx context.Context, begin func() time.Duration, message
 	}
 }
 
-func (s Stop) listBusyHolds() (busy []ownership.Entry) {
-	for _, h := range s.Gate.View().Holds {
-		if h.InFlight.Load() > 0 {
-			busy = append(busy, h)
-		}
-	}
-	return busy
+// work is what a stop would cut at one moment.
+type work struct {
+	scopes            []string
+	inFlight, pending int64
+	ends              []<-chan struct{} // empty: there is none
 }
 
-func describe(busy []ownership.Entry) []zap.Field {
-	var scopes []string
-	var calls int64
-	for _, h := range busy {
-		scopes = append(scopes, h.Term.Scope.String())
-		calls += h.InFlight.Load()
+// findWork reads the pending work first, because that has its permit before it ends.
+func (s Stop) findWork() work {
+	var w work
+	if count, idle := s.Gate.Pending().Watch(); count > 0 {
+		w.pending, w.ends = count, append(w.ends, idle)
 	}
-	slices.Sort(scopes)
-	return []zap.Field{zap.Strings("scopes", slices.Compact(scopes)), zap.Int64("in_flight", calls)}
+	for key, h := range s.Gate.View().Holds {
+		if calls := h.InFlight.Load(); calls > 0 {
+			w.scopes = append(w.scopes, h.Term.Scope.String())
+			w.inFlight += calls
+			w.ends = append(w.ends, s.Gate.Idle(key))
+		}
+	}
+	return w
+}
+
+func (w work) describe() []zap.Field {
+	scopes := slices.Compact(slices.Sorted(slices.Values(w.scopes)))
+	return []zap.Field{zap.Strings("scopes", scopes), zap.Int64("in_flight", w.inFlight), zap.Int64("open_or_waiting", w.pending)}
 }

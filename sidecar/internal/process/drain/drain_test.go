@@ -1,6 +1,7 @@
 package drain_test
 
 import (
+	"context"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -96,6 +97,36 @@ func TestAwait_FinishesACallThatWasAcceptedJustBefore(t *testing.T) {
 		require.False(t, f.Entrance.Enter())
 		late := f.admit()
 		f.advance(time.Second)
+		require.False(t, f.hasStopped())
+
+		late.Done()
+		require.True(t, f.hasStopped())
+	})
+}
+
+func TestAwait_WaitsForWorkWithoutAPermit(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := setup(t)
+		f.Gate.Pending().Begin()
+		f.beginStop()
+		require.False(t, f.hasStopped())
+		admitted := f.admit()
+		f.Gate.Pending().End()
+		require.False(t, f.hasStopped())
+
+		admitted.Done()
+		require.True(t, f.hasStopped())
+	})
+}
+
+func TestAwait_FinishesAWriteOnAnIdleConnection(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		f := setup(t)
+		var late gate.Permit
+		f.StopKeepAlives = func(context.Context) { late = f.admit() }
+		f.beginStop()
 		require.False(t, f.hasStopped())
 
 		late.Done()

@@ -92,7 +92,7 @@ func TestAClientThatTrustsTheCAConnects(t *testing.T) {
 	a, err := intercept.Open(filepath.Join(dir, "ca.pem"), []string{"a.test"}, clock.System())
 	require.NoError(t, err)
 	public := filepath.Join(dir, "public.pem")
-	require.NoError(t, a.Publish(public))
+	require.NoError(t, intercept.Publish(public, a.Certificate()))
 	text, err := os.ReadFile(public)
 	require.NoError(t, err)
 	require.NotContains(t, string(text), "PRIVATE")
