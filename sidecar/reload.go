@@ -177,7 +177,8 @@ func (s *Sidecar) listLeases(holds []gate.ConfiguredHold) []targets.Lease {
 func (s *Sidecar) listUnappliedChanges(cfg Config) []string {
 	cfg.Node = cfg.nodeName()
 	fields := conffile.ListChangedFields(s.cfg, cfg, "providers", "cleaning", "proxy.ca_file")
-	if !reflect.DeepEqual(s.cfg.listProvidersOfLeaders(), cfg.listProvidersOfLeaders()) {
+	isSame := func(a, b ProviderConfig) bool { return reflect.DeepEqual(a, b) }
+	if !slices.EqualFunc(s.cfg.listProvidersOfLeaders(), cfg.listProvidersOfLeaders(), isSame) {
 		fields = append(fields, "providers (for leaders)")
 	}
 	return fields

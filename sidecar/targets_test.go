@@ -72,16 +72,16 @@ func TestRestart_ALeaseCannotUseAProviderWithAnotherURL(t *testing.T) {
 	held := ownership.Term{Lease: "L1"}
 
 	s := d.restart(withProviders(second, added))
-	require.ErrorContains(t, s.former.CheckProvider(held, "api"), "its url has changed")
-	require.NoError(t, s.former.CheckProvider(held, "new"))
-	require.NoError(t, s.former.CheckProvider(ownership.Term{Lease: "L2"}, "api"), "a later lease")
+	require.ErrorContains(t, s.checkTarget(held, "api"), "its url has changed")
+	require.NoError(t, s.checkTarget(held, "new"))
+	require.NoError(t, s.checkTarget(ownership.Term{Lease: "L2"}, "api"), "a later lease")
 
 	s = d.restart(withProviders(second, moved))
-	require.Error(t, s.former.CheckProvider(held, "api"), "a second restart forgets nothing")
-	require.Error(t, s.former.CheckProvider(held, "new"))
+	require.Error(t, s.checkTarget(held, "api"), "a second restart forgets nothing")
+	require.Error(t, s.checkTarget(held, "new"))
 
 	s = d.restart(withProviders(first))
-	require.NoError(t, s.former.CheckProvider(held, "api"), "the change is undone")
+	require.NoError(t, s.checkTarget(held, "api"), "the change is undone")
 }
 
 func TestRestart_TheProxyAndTheForwarderRejectAChangedProvider(t *testing.T) {

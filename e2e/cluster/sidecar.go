@@ -82,6 +82,7 @@ type Sidecar struct {
 	opts    Options
 	dir     string
 	network string
+	config  map[string]any
 
 	contained bool
 }
@@ -127,6 +128,7 @@ func StartSidecar(ctx context.Context, opts Options, a *Authority, c SidecarConf
 		"providers": c.Providers, "cleaning": c.Cleaning, "log": map[string]any{"level": "info", "format": "console"},
 	}
 	maps.Copy(config, c.More)
+	s.config = config
 	if err := writeYAML(s.configPath(), config); err != nil {
 		return nil, fmt.Errorf("start sidecar: %w", err)
 	}
@@ -154,6 +156,15 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 	}
 	s.Process, s.SidecarReady = p, ready
 	return nil
+}
+
+// Reload replaces keys at the top of the configuration, and sends SIGHUP. It does not wait for the result.
+func (s *Sidecar) Reload(keys map[string]any) error {
+	maps.Copy(s.config, keys)
+	if err := writeYAML(s.configPath(), s.config); err != nil {
+		return fmt.Errorf("reload sidecar: %w", err)
+	}
+	return s.Signal(syscall.SIGHUP)
 }
 
 // Stop ends the sidecar at once, which cuts what is in flight. The second signal is another one, because the kernel

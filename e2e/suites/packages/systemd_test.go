@@ -103,3 +103,11 @@ func (c container) failReset(device string) string {
 	require.Equal(c, 118, exit.ExitCode())
 	return out
 }
+
+func TestSidecarUnit_ReloadsAndWaitsBeforeItStops(t *testing.T) {
+	requireSystemd(t)
+	if !rerunInNamespaces(t) {
+		return
+	}
+	startLab(t, "").runScript("/opt/lab/reload-and-stop.sh")
+}

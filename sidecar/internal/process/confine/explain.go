@@ -18,9 +18,12 @@ import (
 // maxExplained is how many destinations of each kind the log names.
 const maxExplained = 10
 
+// reloadAdvice follows a change of the providers, which only new leases get.
+const reloadAdvice = ". Then reload the sidecar (`systemctl reload forgeyard-sidecar`), and start the job again"
+
 // adviseProvider takes the host and port that the job has tried to reach.
 func adviseProvider(target string) string {
-	return fmt.Sprintf("with --confine only the sidecar is reachable, and through it the providers of the run's scopes. To fence this one, add `{name: NAME, url: %q}` to the sidecar's providers", "connect://"+target)
+	return fmt.Sprintf("with --confine only the sidecar is reachable, and through it the providers of the run's scopes. To fence this one, add `{name: NAME, url: %q}` to the sidecar's providers"+reloadAdvice, "connect://"+target)
 }
 
 // explainer writes to the job's log where the job finds something else than it would unconfined. It says so
@@ -67,7 +70,7 @@ func (e *explainer) explainUnfencedEngine(path string, isSidecarOlder bool) {
 		advice = "To fence it, upgrade the sidecar. Then"
 	}
 	e.sayOnce("unfenced engines", path, fmt.Sprintf("the container engine at %s is not fenced, so what it does for this job can outlive the lease. "+
-		"%s add `{name: docker, url: %q}` to the sidecar's providers", path, advice, "unix://"+path))
+		"%s add `{name: docker, url: %q}` to the sidecar's providers"+reloadAdvice, path, advice, "unix://"+path))
 }
 
 func (e *explainer) explainDatagram(to netip.AddrPort) {
