@@ -4,6 +4,8 @@
 // Config holds the settings of the configuration file. New checks them and
 // builds every part. Run starts the parts and stops them in order.
 //
+// Reload gives other providers and reset hooks to new leases.
+//
 // After SIGTERM the program serves until nothing is in flight (package drain).
 // The leases stay valid, and the next process resumes the session
 // if it starts within uncertain_after. With ReleaseOnStop the sidecar releases
