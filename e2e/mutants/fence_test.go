@@ -22,12 +22,12 @@ func fenceGuards() []mutant {
 		{"an outcome counts for each lease", "sidecar/internal/egress/effects.go", "l.settleRecord(r, state, reason, status)", "l.settleRecord(r, effect.Succeeded, reason, status)", forwarder + "TestLeases_TheLoss"},
 		{"a released lease gets the outcome so far", release, "l.endUnderLocked(lease, state, reason)", "l.endUnderLocked(lease, min(state, effect.Succeeded), reason)", forwarder + "TestLeases_ARequestThat"},
 		{"no connection outlasts the last lease that may use its provider", release, "s.HangUp()\n\t\t\t\treturn", "return", forwarder + "TestLeases_AConnectionEndsWith"},
-		{"the longest path decides for every spelling", "sidecar/internal/egress/proxy/proxy.go", "p.checkSharedServer(&c, r)", "(*gate.Refusal)(nil)", proxy + "TestLeases_ABaseURL"},
+		{"the longest path decides for every spelling", "sidecar/internal/egress/proxy/proxy.go", "p.checkSharedServer(&c)", "(*gate.Refusal)(nil)", proxy + "TestLeases_ABaseURL"},
 		{"a success settles no connection that the sidecar has cut", "sidecar/internal/egress/forward/outcome.go", " && !c.wasCutBySidecar(err)", "", forwarder + "TestJobSuccess_"},
 		{"a write after a read is unknown after a crash", "sidecar/internal/egress/forward/outcome.go", "case !isReading && r.isMarked:", "case false:", forwarder + "TestVisibleRead_Counts"},
 		{"only a stated success settles connections", "sidecar/node/releases.go", "if !h.statesSuccess || ", "if ", node + " -run=TestJobSuccess_"},
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
-		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "stated.dest.provider.isPattern() &&", "false &&", forwarder + "TestSelectTarget_"},
+		{"no address leads past the provider of its name", "sidecar/internal/egress/forward/connect.go", "if stated.dest.provider.isPattern() {", "if false {", forwarder + "TestSelectTarget_"},
 	}
 }
 
