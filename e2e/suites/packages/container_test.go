@@ -55,7 +55,20 @@ func bootContainer(t *testing.T, root string) container {
 		_ = notices.Close()
 	}()
 	t.Cleanup(func() { <-ended })
-	return container{T: t, leader: awaitBoot(t, notices)}
+	leader := awaitBoot(t, notices)
+	require.NoError(t, notices.SetReadDeadline(time.Time{}))
+	go discardNotices(notices)
+	return container{T: t, leader: leader}
+}
+
+// discardNotices reads until the socket is closed. With a full queue there, the systemd of the container blocks.
+func discardNotices(notices net.PacketConn) {
+	notice := make([]byte, 4096)
+	for {
+		if _, _, err := notices.ReadFrom(notice); err != nil {
+			return
+		}
+	}
 }
 
 // awaitBoot reads the notices of systemd-nspawn, and returns the pid of the container's systemd.
