@@ -23,6 +23,8 @@ type Gate struct {
 
 	cuts, finalCuts, releases, forgets holdCallbacks
 
+	configs  configurations
+	pending  Pending
 	counters leaseCounters
 	verdicts verdictWaiters
 	ended    endedHolds

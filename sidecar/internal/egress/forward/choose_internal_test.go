@@ -14,7 +14,7 @@ import (
 
 // newTarget is a connection of staging. Without names the job has dialled the address itself.
 func newTarget(t *testing.T, providers []Provider, to string, lookedUp ...string) jobTarget {
-	target := jobTarget{providers: newProviderTable(providers), holds: []ownership.Term{staging(t)}, to: netip.MustParseAddrPort(to)}
+	target := jobTarget{tables: &Tables{named: newProviderTable(providers)}, holds: []ownership.Term{staging(t)}, to: netip.MustParseAddrPort(to)}
 	target.isOnMachine = target.to.Addr().IsLoopback()
 	for _, host := range lookedUp {
 		target.names = append(target.names, jobnet.Name{Spellings: []string{host}, IsLookedUp: true, IsForeign: host != "localhost"})
@@ -80,7 +80,7 @@ func TestRead_GivesAJobItsOwnMachine(t *testing.T) {
 	ownPort := newTarget(t, []Provider{all}, "127.0.0.1:7401")
 	ownPort.isOwnPort = true
 	require.Equal(t, "refused", describeReading(read(ownPort)), "a port of Forgeyard")
-	ownPort.providers = newProviderTable([]Provider{all, {Name: "listed", URL: "connect://127.0.0.1:7401"}})
+	ownPort.tables = &Tables{named: newProviderTable([]Provider{all, {Name: "listed", URL: "connect://127.0.0.1:7401"}})}
 	require.Equal(t, "listed", describeReading(read(ownPort)))
 
 	neighbour := newTarget(t, []Provider{all}, "169.254.0.7:80")
