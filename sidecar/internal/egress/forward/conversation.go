@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -10,6 +11,8 @@ const (
 	// maxControlBytes is the size up to which a message may be an acknowledgement or a goodbye. The largest
 	// common one is the Finished of TLS 1.3, whose record has 69 bytes.
 	maxControlBytes = 80
+	// maxGoodbyeBytes bounds all control messages of one goodbye. For ssh nothing else tells it from an upload.
+	maxGoodbyeBytes = 512
 	// giveUpAfter is the silence after which a caller has visibly waited for a response.
 	giveUpAfter = 500 * time.Millisecond
 )
@@ -78,7 +81,10 @@ func (c *conversation) noteReceived(data []byte, hasCallerClosed bool) {
 	}
 	c.sent.endTurn()
 	c.hasResponse = true
-	c.start, c.sentBytes, c.plainBytes = "", 0, 0
+	if !strings.HasPrefix(sshGreeting, c.start) { // both sides of ssh greet at once
+		c.start = ""
+	}
+	c.sentBytes, c.plainBytes = 0, 0
 	c.lastSentAt, c.hasRequest, c.hasWaited = 0, false, false
 }
 
@@ -94,6 +100,8 @@ func (c *conversation) isSilentUntil(now boottime.Instant) bool {
 }
 
 func (c *conversation) isAwaitingResponse() bool { return c.lastSentAt != 0 }
+
+func (c *conversation) mayBeGoodbye() bool { return !c.hasRequest && c.sentBytes <= maxGoodbyeBytes }
 
 // providerEnd is how the provider's half has ended, after the caller has closed its own.
 type providerEnd int

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
@@ -27,7 +28,8 @@ type observer struct {
 	conversation conversation
 	calls        httpCalls
 	hungUp       error // of a control message that the provider did not take any more
-	leftWaiting  bool  // the provider or a cut has ended the connection before the caller was done
+	hungUpAt     boottime.Instant
+	leftWaiting  bool // the provider or a cut has ended the connection before the caller was done
 }
 
 func newObserver(ctx context.Context, c clock.Clock) *observer {
@@ -149,8 +151,8 @@ func (p observedProvider) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// Write implements io.Writer. It drops the first control message that comes too late, so that the
-// caller's close is seen if that comes next.
+// Write implements io.Writer. It drops a goodbye that comes too late, so that the caller's close is seen if that
+// comes next. A goodbye can come in several pieces.
 func (p observedProvider) Write(b []byte) (int, error) {
 	p.mu.Lock()
 	p.conversation.noteSent(b, p.clock.Boot())
@@ -161,10 +163,14 @@ func (p observedProvider) Write(b []byte) (int, error) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.conversation.hasRequest || p.hungUp != nil {
+	now := p.clock.Boot()
+	if p.hungUp == nil {
+		p.hungUpAt = now
+	}
+	if !p.conversation.mayBeGoodbye() || now.Sub(p.hungUpAt) > goodbyeTimeout {
 		return n, err
 	}
-	p.hungUp = err
+	p.hungUp = cmp.Or(p.hungUp, err)
 	return len(b), nil
 }
 

@@ -8,26 +8,44 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
-// judgeConnection takes the error with which the connection has ended. What the sidecar can read of it comes
-// first. Otherwise its end decides, and a later success of the job can still settle it.
+// verdict is the outcome of a connection, and what can still change it.
+type verdict struct {
+	state          effect.State
+	reason         string
+	hasNoOpenWrite bool // so no cancel makes it unknown
+	isJudgedByJob  bool // a success of the job settles it
+}
+
+// judgeConnection takes the error with which the connection has ended.
 func (c *connection) judgeConnection(err error) (effect.State, string) {
+	v := c.decideVerdict(err)
+	if v.hasNoOpenWrite {
+		c.life.MarkOnlyReads()
+	}
+	if v.isJudgedByJob {
+		c.life.MarkJudgedByJob()
+	}
+	return v.state, v.reason
+}
+
+// decideVerdict first asks what the sidecar can read of the connection. Otherwise its end decides.
+func (c *connection) decideVerdict(err error) verdict {
 	state, reason := c.classifyOutcome(err)
+	v := verdict{state: state, reason: reason}
 	if c.written == 0 {
-		return state, reason
+		return v
 	}
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
 	switch {
 	case hasOnlyReadsLeft:
-		c.life.MarkOnlyReads()
-		return effect.Succeeded, ""
+		return verdict{state: effect.Succeeded, hasNoOpenWrite: true}
 	case unansweredWrite != "" && state == effect.Unknown:
-		return state, reason
+		return v
 	case unansweredWrite != "":
-		return effect.Unknown, "a request with the method " + unansweredWrite + " got no response"
-	case state == effect.Unknown && !c.wasCutBySidecar(err):
-		c.life.MarkJudgedByJob()
+		return verdict{state: effect.Unknown, reason: "a request with the method " + unansweredWrite + " got no response"}
 	}
-	return state, reason
+	v.isJudgedByJob = state == effect.Unknown && !c.wasCutBySidecar(err)
+	return v
 }
 
 func (c *connection) wasCutBySidecar(err error) bool {
