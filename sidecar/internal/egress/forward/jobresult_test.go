@@ -88,6 +88,17 @@ func TestVisibleRead_BlocksNothingAtAnyEnding(t *testing.T) {
 	}
 }
 
+func TestCancel_LeavesAConnectionThatHasSentNothingDone(t *testing.T) {
+	t.Parallel()
+	r := sendFirstRequest(t, "")
+	r.cancelJob()
+	require.NoError(t, r.job.Close())
+	require.NoError(t, r.provider.Close())
+	require.False(t, r.isBlocking(), "it was open at the cancel")
+	r.cancelJob()
+	require.False(t, r.isBlocking(), "it had just ended")
+}
+
 func TestVisibleRead_CountsAfterACrashUntilAWriteFollows(t *testing.T) {
 	t.Parallel()
 	r := sendFirstRequest(t, getRequest)

@@ -33,6 +33,7 @@ func (c *connection) decideVerdict(err error) verdict {
 	state, reason := c.classifyOutcome(err)
 	v := verdict{state: state, reason: reason}
 	if c.written == 0 {
+		v.hasNoOpenWrite = state == effect.Succeeded
 		return v
 	}
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
