@@ -44,6 +44,7 @@ type conversation struct {
 	lastSentAt boottime.Instant // zero: the caller has sent nothing
 	hasRequest bool             // the caller has sent more than control messages
 	hasWaited  bool             // and then it has been silent for giveUpAfter
+	isDropped  bool             // the provider has closed TLS under a request that had waited that long
 }
 
 // noteSent takes data of the caller.
@@ -73,14 +74,20 @@ func (c *conversation) noteProtocol(sent []byte) {
 }
 
 // noteReceived takes data of the provider. The closing messages of TLS are no response.
-func (c *conversation) noteReceived(data []byte, hasCallerClosed bool) {
+func (c *conversation) noteReceived(data []byte, hasCallerClosed bool, now boottime.Instant) {
+	earlierDataBytes := c.received.dataBytes
 	largestRecord, plainBytes := c.received.scan(data)
 	isCallerLeaving := hasCallerClosed || c.sent.endsWithAlert
 	if isCallerLeaving && plainBytes == 0 && largestRecord <= maxControlBytes {
 		return
 	}
+	hasData := plainBytes > 0 || c.received.dataBytes > earlierDataBytes
+	if !hasData && c.hasSlowRequest(now) { // a quick alert is how TLS rejects a client
+		c.isDropped = c.received.endsWithAlert
+		return
+	}
 	c.sent.endTurn()
-	c.hasResponse = true
+	c.hasResponse, c.isDropped = true, false
 	if !strings.HasPrefix(sshGreeting, c.start) { // both sides of ssh greet at once
 		c.start = ""
 	}
@@ -97,6 +104,11 @@ func (c *conversation) noteSilenceUntil(now boottime.Instant) {
 
 func (c *conversation) isSilentUntil(now boottime.Instant) bool {
 	return c.isAwaitingResponse() && now.Sub(c.lastSentAt) >= giveUpAfter
+}
+
+// hasSlowRequest is false for the first message, which may be the hello of TLS.
+func (c *conversation) hasSlowRequest(now boottime.Instant) bool {
+	return c.hasResponse && c.hasRequest && c.isSilentUntil(now)
 }
 
 func (c *conversation) isAwaitingResponse() bool { return c.lastSentAt != 0 }

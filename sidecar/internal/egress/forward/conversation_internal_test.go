@@ -53,22 +53,36 @@ func TestConversation_HasGivenUp(t *testing.T) {
 			closed: true, reset: true, stillOpen: true,
 		},
 	} {
-		var conversation conversation
-		now := boottime.Instant(1)
-		for _, step := range c.steps {
-			switch step := step.(type) {
-			case sent:
-				conversation.noteSent([]byte(step), now)
-			case received:
-				conversation.noteReceived([]byte(step), false)
-			case time.Duration:
-				now = now.Add(step)
-			}
-		}
-		conversation.noteSilenceUntil(now)
+		conversation := playUntilCallerCloses(t, c.steps)
 		require.Equal(t, c.closed, conversation.hasGivenUp(providerClosed), "%s, closed", name)
 		require.Equal(t, c.reset, conversation.hasGivenUp(providerReset), "%s, reset", name)
 		require.Equal(t, c.stillOpen, conversation.hasGivenUp(providerStillOpen), "%s, still open", name)
+	}
+}
+
+func playUntilCallerCloses(t *testing.T, steps []any) conversation {
+	p := newPlayedConnection(t, keepWhole)
+	p.play(steps...)
+	require.NoError(t, p.closeByJob(nil))
+	return p.observer.conversation
+}
+
+func TestConversation_TakesALateAlertOfTLSForNoResponse(t *testing.T) {
+	t.Parallel()
+	hello, welcome, request := sent(records(500)), received(records(900)), sent(records(300))
+	alert := received(records(tlsHiddenAlertBytes))
+	for name, c := range map[string]struct {
+		steps     []any
+		isDropped bool
+	}{
+		"a timeout of the server":      {[]any{hello, welcome, request, time.Second, alert}, true},
+		"a rejected certificate":       {[]any{hello, welcome, request, alert}, false},
+		"a rejected hello":             {[]any{hello, time.Second, alert}, false},
+		"an idle timeout":              {[]any{hello, welcome, request, welcome, sent(records(30)), time.Minute, alert}, false},
+		"a short response":             {[]any{hello, welcome, request, time.Second, received(records(30)) + alert}, false},
+		"a response that begins alike": {[]any{hello, welcome, request, time.Second, alert, welcome}, false},
+	} {
+		require.Equal(t, c.isDropped, playUntilCallerCloses(t, c.steps).isDropped, name)
 	}
 }
 
@@ -88,10 +102,10 @@ func FuzzConversation(f *testing.F) {
 					if i%2 == 0 {
 						c.noteSent(piece, now)
 					} else {
-						c.noteReceived(piece, hasCallerClosed && i == 3)
+						c.noteReceived(piece, hasCallerClosed && i == 3, now)
 					}
 				}
-				states = append(states, []bool{c.isSSH, c.isOneWay, c.hasResponse, c.hasRequest, c.hasWaited, c.isAwaitingResponse()})
+				states = append(states, []bool{c.isSSH, c.isOneWay, c.hasResponse, c.hasRequest, c.hasWaited, c.isDropped, c.isAwaitingResponse()})
 				now = now.Add(time.Second)
 			}
 			return states

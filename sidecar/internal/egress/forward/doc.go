@@ -36,6 +36,7 @@
 //     provider that crashed looks the same (TestFC62_AProviderThatEndsWithoutAnAnswerIsUnknown,
 //     TestOutcome_AResetWhileTheJobWaitsIsUnknown), and if the sidecar ends it
 //     (TestOutcome_AConnectionThatIsOpenAtAStopIsUnknown). It is failed when nothing was sent.
+//   - An outcome does not depend on how TCP splits the bytes (TestOutcome_DoesNotDependOnHowTCPSplitsTheBytes).
 //   - What a provider sent before it closed the connection reaches the caller, also in the
 //     middle of an upload (TestFC62_AnAnswerThatComesBeforeTheUploadEndsArrives).
 //   - After a loss the addresses for HTTP stay open until the sidecar forgets the hold, so that

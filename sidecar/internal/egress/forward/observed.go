@@ -111,6 +111,12 @@ func (o *observer) isOneWay() bool {
 	return o.conversation.isOneWay
 }
 
+func (o *observer) isDropped() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.conversation.isDropped
+}
+
 func (o *observer) hasGivenUp(end providerEnd) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -138,7 +144,7 @@ func (p observedProvider) Read(b []byte) (int, error) {
 	n, err := p.Duplex.Read(b)
 	if n > 0 {
 		p.mu.Lock()
-		p.conversation.noteReceived(b[:n], p.hasCallerClosed())
+		p.conversation.noteReceived(b[:n], p.hasCallerClosed(), p.clock.Boot())
 		p.calls.noteReceived(b[:n])
 		p.mu.Unlock()
 	}

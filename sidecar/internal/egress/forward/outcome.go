@@ -104,7 +104,7 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 		return effect.Succeeded, ""
 	case errors.Is(err, egress.ErrClosedWithoutResponse) && c.observer.isOneWay():
 		return effect.Succeeded, ""
-	case errors.Is(err, egress.ErrClosedWithoutResponse):
+	case errors.Is(err, egress.ErrClosedWithoutResponse) || c.observer.isDropped():
 		return effect.Unknown, "the provider ended it without a response"
 	case isEndedByJob && c.observer.hasGivenUp(end):
 		return effect.Unknown, givenUpReason

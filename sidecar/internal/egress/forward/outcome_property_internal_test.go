@@ -59,7 +59,10 @@ func drawRecords(random *rand.Rand) string {
 func drawTLSSession(random *rand.Rand) []any {
 	alert := records(tlsHiddenAlertBytes)
 	handshake := []any{sent(records(500)), received(records(90, 900)), sent(records(69))}
-	goodbye := []any{sent(pick(random, "", records(22)) + alert), received(alert)}
+	goodbye := pick(random,
+		[]any{sent(pick(random, "", records(22)) + alert), received(alert)},
+		[]any{received(alert), sent(alert)},
+	)
 	return slices.Concat(handshake, drawChatter(random, drawRecords), goodbye)
 }
 

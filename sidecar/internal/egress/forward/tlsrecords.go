@@ -17,6 +17,7 @@ const (
 type recordScanner struct {
 	header        []byte // of the next record, as far as it has come
 	size, missing int    // the payload of the last record, and how much of that has not come
+	dataBytes     int64  // of all records but alerts, so far
 	endsWithAlert bool   // the last message was the alert with which TLS closes
 	isPlain       bool   // what has come in this turn is no TLS
 }
@@ -29,6 +30,9 @@ func (s *recordScanner) scan(data []byte) (largestRecord, plainBytes int) {
 			s.missing -= n
 			data = data[n:]
 			largestRecord = max(largestRecord, s.size)
+			if !s.endsWithAlert {
+				s.dataBytes += int64(n)
+			}
 			continue
 		}
 		s.header = append(s.header, data[0])
