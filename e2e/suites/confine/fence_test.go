@@ -16,7 +16,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/ownnet"
 	"github.com/forgeyard/concurrency/e2e/internal/poll"
 )
@@ -71,8 +70,9 @@ func listConnectings() []connecting {
 // fenceTable is a machine with one server behind all of these ways.
 type fenceTable struct {
 	*machine
+	policy scopePrefix
+
 	mu     sync.Mutex
-	jobs   int
 	writes map[string]chan struct{} // by body. The close of the channel makes the server drop the request
 }
 
@@ -81,7 +81,7 @@ func enterFenceTable(t *testing.T) *fenceTable {
 	if m == nil {
 		return nil
 	}
-	f := &fenceTable{machine: m, writes: map[string]chan struct{}{}}
+	f := &fenceTable{machine: m, policy: usualPolicy, writes: map[string]chan struct{}{}}
 	server := &http.Server{Handler: f, ErrorLog: log.New(io.Discard, "", 0)}
 	t.Cleanup(func() { server.Close() })
 	serve := func(l net.Listener, err error) {
@@ -125,54 +125,25 @@ func (f *fenceTable) findWrite(body string) chan struct{} {
 
 // fencedJob is one job of the table.
 type fencedJob struct {
-	*fenceTable
-	*cluster.Process
-	t      *testing.T
+	*job
+	table  *fenceTable
 	way    connecting
-	name   string
-	folder string
 	scopes []string
 }
 
 // startJob runs a script, which has the function `write PATH TEXT`. It returns when the text "first" has arrived.
 func (f *fenceTable) startJob(t *testing.T, h holding, way connecting, script string) *fencedJob {
-	f.mu.Lock()
-	f.jobs++
-	j := &fencedJob{fenceTable: f, t: t, way: way, name: fmt.Sprint("job-", f.jobs), folder: t.TempDir()}
-	f.mu.Unlock()
-	j.scopes = []string{"acme/environment:" + j.name + "-a", "acme/environment:" + j.name + "-b"}
-	job := fmt.Sprintf(`cd %s; write() { curl -sSfN -X POST %s$1 -d "%s $2"; }; %s`, j.folder, way.url, j.name, script)
-	args := []string{"S1=" + j.scopes[0], "S2=" + j.scopes[1], "JOB=" + job, "bash", "-c", "exec " + h.command}
-	j.scopes = j.scopes[:h.scopes]
-	j.Process = f.start(cluster.Command{Name: j.name, Path: "env", Args: args})
+	j := &fencedJob{job: f.newJob(t), table: f, way: way}
+	scope := string(f.policy) + j.name
+	j.scopes = []string{scope + "-a", scope + "-b"}[:h.scopes]
+	script = fmt.Sprintf(`cd %s; write() { curl -sSfN -X POST %s$1 -d "%s $2"; }; %s`, j.folder, way.url, j.name, script)
+	j.startCommand(h.command, "S1="+scope+"-a", "S2="+scope+"-b", "JOB="+script)
 	j.waitUntil("the first write has arrived", func() bool { return j.hasWritten("first") || j.hasEnded() })
 	require.True(t, j.hasWritten("first"), j.Tail())
 	return j
 }
 
-func (j *fencedJob) waitUntil(what string, done func() bool) {
-	j.t.Helper()
-	require.True(j.t, poll.Until(waitTimeout, pollInterval, done), "timeout while waiting until %s:\n%s", what, j.Tail())
-}
-
-func (j *fencedJob) hasWritten(text string) bool { return j.findWrite(j.name+" "+text) != nil }
-
-func (j *fencedJob) hasEnded() bool {
-	select {
-	case <-j.Gone():
-		return true
-	default:
-		return false
-	}
-}
-
-func (j *fencedJob) awaitFile(name string) {
-	j.t.Helper()
-	j.waitUntil("the script has made the file "+name, func() bool {
-		_, err := os.Stat(filepath.Join(j.folder, name))
-		return err == nil || j.hasEnded()
-	})
-}
+func (j *fencedJob) hasWritten(text string) bool { return j.table.findWrite(j.name+" "+text) != nil }
 
 // writesOnSignal is the end of a script that notices no loss.
 const writesOnSignal = `until [ -e go ]; do sleep 0.1; done; write /done stale; touch tried`
@@ -182,19 +153,6 @@ func (j *fencedJob) requireStaleWriteIsStopped() {
 	require.NoError(j.t, os.WriteFile(filepath.Join(j.folder, "go"), nil, 0o600))
 	j.awaitFile("tried")
 	require.False(j.t, j.hasWritten("stale"), "the stale write has arrived:\n%s", j.Tail())
-}
-
-// requireBlockedByWrite needs the job to have ended, or to be dead for the authority.
-func (j *fencedJob) requireBlockedByWrite(scope string) {
-	j.t.Run(scope[len(scope)-1:], func(t *testing.T) {
-		next := j.command("forgeyard", "run", "--scope", scope, "--wait", "1m", "--", "true")
-		out, _ := next.CombinedOutput() // the exit code tells
-		require.Equal(t, 118, next.ProcessState.ExitCode(), "%s\n%s", out, j.Tail())
-		namesWrite := func() bool {
-			return strings.Contains(j.run("forgeyard", "concurrency", "effects", "--scope", scope, "--state", "unknown", "-o", "json"), `"`+j.way.provider+`"`)
-		}
-		require.True(t, poll.Until(waitTimeout/4, 10*pollInterval, namesWrite), "the write is not among its unknown outcomes")
-	})
 }
 
 // forEachCell runs the cells side by side.
@@ -222,17 +180,31 @@ func TestOneFence_ForceRelease(t *testing.T) {
 				j := f.startJob(t, h, way, `trap "" TERM; write /done first; touch written; `+writesOnSignal)
 				j.awaitFile("written")
 				f.run("sh", "-ec", forceRelease, j.scopes[i])
-				j.waitUntil("the sidecar knows of the loss", func() bool { return f.hasSidecarLost(j.scopes[i]) })
+				j.waitUntil("the sidecar knows of the loss", func() bool { return hasLine(f.readSidecarLog(), j.scopes[i], "revoked") })
 				j.requireStaleWriteIsStopped()
 			})
 		}
 	})
 }
 
-func (f *fenceTable) hasSidecarLost(scope string) bool {
-	return slices.ContainsFunc(strings.Split(poll.ReadText(f.sidecar.Log), "\n"), func(line string) bool {
-		return strings.Contains(line, scope) && strings.Contains(line, "revoked")
-	})
+// reconfigureSidecar takes a script of sed.
+func (f *fenceTable) reconfigureSidecar(edit string) {
+	require.NoError(f.t, f.sidecar.Stop())
+	f.run("sed", "-i", edit, sidecarConfig)
+	f.startSidecar()
+}
+
+func (f *fenceTable) readSidecarLog() string { return poll.ReadText(f.sidecar.Log) }
+
+// hasLine reports whether a line of a log has the scope and one of the texts.
+func hasLine(log, scope string, texts ...string) bool {
+	for line := range strings.Lines(log) {
+		isInLine := func(text string) bool { return strings.Contains(line, text) }
+		if isInLine(scope) && slices.ContainsFunc(texts, isInLine) {
+			return true
+		}
+	}
+	return false
 }
 
 // The cancel ends a raw connection cleanly, and leaves a request of HTTP without its response.
@@ -259,7 +231,7 @@ func TestOneFence_Cancel(t *testing.T) {
 func (j *fencedJob) requireAllBlockedAfterItsEnd() {
 	j.waitUntil("the job has ended", j.hasEnded)
 	for _, scope := range j.scopes {
-		j.requireBlockedByWrite(scope)
+		j.requireBlockedBy(scope, j.way.provider)
 	}
 }
 
@@ -281,9 +253,7 @@ func TestOneFence_FrozenNode(t *testing.T) {
 	if f == nil {
 		return
 	}
-	require.NoError(t, f.sidecar.Stop())
-	f.run("sed", "-i", "s/grace: .*/grace: 2s/", "/etc/forgeyard/sidecar.yaml")
-	f.startSidecar()
+	f.reconfigureSidecar("s/grace: .*/grace: 2s/")
 	jobs := map[string]*fencedJob{}
 	for _, h := range listHoldings() {
 		for _, way := range listConnectings() {
@@ -316,7 +286,7 @@ func (f *fenceTable) signalJobs(s syscall.Signal) {
 	for _, file := range files {
 		var pid int
 		_, _ = fmt.Sscanf(file, "/proc/%d/", &pid) // the pattern has matched
-		if strings.Contains(poll.ReadText(file), "JOB=cd "+filepath.Dir(f.logs)+"/") {
+		if strings.Contains(poll.ReadText(file), "JOB=cd "+f.jobFolders()+"/") {
 			_ = syscall.Kill(pid, s) // it may have ended
 		}
 	}

@@ -31,15 +31,31 @@ const (
 
 	path          = "/usr/sbin:/usr/bin:/sbin:/bin"
 	sidecarSocket = "/run/forgeyard-sidecar/sidecar.sock"
+
+	authorityConfig = "/etc/forgeyard/authority.yaml"
+	sidecarConfig   = "/etc/forgeyard/sidecar.yaml"
+)
+
+// scopePrefix begins the name of a scope, and so chooses its policy.
+type scopePrefix string
+
+const (
+	usualPolicy     scopePrefix = "acme/environment:"
+	freePolicy      scopePrefix = "acme/environment:free-"
+	perEffectPolicy scopePrefix = "acme/environment:confirmed-"
+
+	policyRules = `[{match: "` + string(freePolicy) + `*", on_unclean_end: free}, ` +
+		`{match: "` + string(perEffectPolicy) + `*", on_unclean_end: reconcile, confirm: per-effect}]`
 )
 
 // machine runs the jobs. testdata/machine.sh lists the addresses.
 type machine struct {
-	t       *testing.T
-	logs    string
-	servers *servers
-	sidecar *cluster.Process
-	jobs    int // that have run; each has a scope of its own
+	t         *testing.T
+	logs      string
+	servers   *servers
+	authority *cluster.Process
+	sidecar   *cluster.Process
+	jobs      int // that have run; each has a scope of its own
 }
 
 // enterMachine runs the test again in namespaces of its own. It returns nil in the outer process. The sidecar
@@ -83,8 +99,8 @@ func skipUnlessCI(t *testing.T, name string) {
 // startForgeyard runs the commands of the guide. The sidecar runs as ci, and so serves that user and root.
 func (m *machine) startForgeyard(providers []string) {
 	m.run("forgeyard-authority", "init", "--user", "root")
-	authority := m.start(cluster.Command{Name: "authority", Path: "forgeyard-authority", Args: []string{"run", "-c", "/etc/forgeyard/authority.yaml"}})
-	m.awaitSuccess(authority, "forgeyard", "nodes")
+	m.run("sed", "-i", "s|rules: .*|rules: "+policyRules+"|", authorityConfig)
+	m.startAuthority()
 	initSidecar := []string{"sh", "-ec", `forgeyard token create --tenant acme | forgeyard-sidecar init "$@"`, "sh"}
 	for _, provider := range append(providers, "all=connect://*") {
 		initSidecar = append(initSidecar, "--provider", provider)
@@ -94,8 +110,13 @@ func (m *machine) startForgeyard(providers []string) {
 	m.startSidecar()
 }
 
+func (m *machine) startAuthority() {
+	m.authority = m.start(cluster.Command{Name: "authority", Path: "forgeyard-authority", Args: []string{"run", "-c", authorityConfig}})
+	m.awaitSuccess(m.authority, "forgeyard", "nodes")
+}
+
 func (m *machine) startSidecar() {
-	args := []string{"--reuid=ci", "--regid=ci", "--clear-groups", "--pdeathsig=KILL", "forgeyard-sidecar", "run", "-c", "/etc/forgeyard/sidecar.yaml"}
+	args := []string{"--reuid=ci", "--regid=ci", "--clear-groups", "--pdeathsig=KILL", "forgeyard-sidecar", "run", "-c", sidecarConfig}
 	m.sidecar = m.start(cluster.Command{Name: "sidecar", Path: "setpriv", Args: args})
 	m.awaitSuccess(m.sidecar, "forgeyard", "run", "--scope", "acme/custom:ready", "--", "true")
 }
