@@ -14,6 +14,10 @@
 //   - The recipe of the guide keeps groups, sudo and rootless podman (TestIdentity).
 //   - A write belongs to every lease of its job, for each way to hold, each way to connect and each event
 //     (TestOneFence_ForceRelease, TestOneFence_Cancel, TestOneFence_LostResponse, TestOneFence_FrozenNode).
+//   - A write on a connection that is held through an outage arrives when its holds resume, and never after a force
+//     release, a successor, a restore or the end of the grace (TestOneFence_HeldConnection).
+//   - Each ending of endingrows_test.go leaves its scope open or blocked, as its row says (TestEndings_OfScripts,
+//     TestEndings_OfDocker).
 //   - Leases that a job acquires itself do not disturb it, and fence it with any client
 //     (TestInnerLeases_LeaveAnOrdinaryJobAlone, TestInnerLeases_FenceAJobThatHidesThem).
 //   - A container starts with the option that its refusal names (TestDockerOptions).

@@ -31,7 +31,8 @@ import (
 //	8125                  echoes UDP
 //	3000                  HTTP on the job's own machine, on all of its addresses
 type servers struct {
-	m *machine
+	m           *machine
+	certificate tls.Certificate
 
 	mu        sync.Mutex
 	events    []string
@@ -41,11 +42,11 @@ type servers struct {
 }
 
 func startServers(m *machine) *servers {
-	s := &servers{m: m}
+	s := &servers{m: m, certificate: issueCertificate(m)}
 	for _, address := range []string{"192.0.2.10:80", "192.0.2.10:4646", ":8080"} {
 		s.serveHTTP(s.listen(serverNetwork, address))
 	}
-	s.serveHTTP(tls.NewListener(s.listen(serverNetwork, "192.0.2.10:443"), &tls.Config{Certificates: []tls.Certificate{issueCertificate(m)}}))
+	s.serveHTTP(tls.NewListener(s.listen(serverNetwork, "192.0.2.10:443"), &tls.Config{Certificates: []tls.Certificate{s.certificate}}))
 	s.serveRaw("192.0.2.10:7001", func(c net.Conn) {
 		fmt.Fprintln(c, "220 ready")
 		line, _ := bufio.NewReader(c).ReadString('\n') // an error leaves it empty
