@@ -1,6 +1,7 @@
 package forward
 
 import (
+	"strings"
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/boottime"
@@ -10,6 +11,8 @@ const (
 	// maxControlBytes is the size up to which a message may be an acknowledgement or a goodbye. The largest
 	// common one is the Finished of TLS 1.3, whose record has 69 bytes.
 	maxControlBytes = 80
+	// maxGoodbyeBytes bounds all control messages of one goodbye. For ssh nothing else tells it from an upload.
+	maxGoodbyeBytes = 512
 	// giveUpAfter is the silence after which a caller has visibly waited for a response.
 	giveUpAfter = 500 * time.Millisecond
 )
@@ -41,6 +44,7 @@ type conversation struct {
 	lastSentAt boottime.Instant // zero: the caller has sent nothing
 	hasRequest bool             // the caller has sent more than control messages
 	hasWaited  bool             // and then it has been silent for giveUpAfter
+	isDropped  bool             // the provider has closed TLS under a request that had waited that long
 }
 
 // noteSent takes data of the caller.
@@ -70,15 +74,24 @@ func (c *conversation) noteProtocol(sent []byte) {
 }
 
 // noteReceived takes data of the provider. The closing messages of TLS are no response.
-func (c *conversation) noteReceived(data []byte, hasCallerClosed bool) {
+func (c *conversation) noteReceived(data []byte, hasCallerClosed bool, now boottime.Instant) {
+	earlierDataBytes := c.received.dataBytes
 	largestRecord, plainBytes := c.received.scan(data)
 	isCallerLeaving := hasCallerClosed || c.sent.endsWithAlert
 	if isCallerLeaving && plainBytes == 0 && largestRecord <= maxControlBytes {
 		return
 	}
+	hasData := plainBytes > 0 || c.received.dataBytes > earlierDataBytes
+	if !hasData && c.hasSlowRequest(now) { // a quick alert is how TLS rejects a client
+		c.isDropped = c.received.endsWithAlert
+		return
+	}
 	c.sent.endTurn()
-	c.hasResponse = true
-	c.start, c.sentBytes, c.plainBytes = "", 0, 0
+	c.hasResponse, c.isDropped = true, false
+	if !strings.HasPrefix(sshGreeting, c.start) { // both sides of ssh greet at once
+		c.start = ""
+	}
+	c.sentBytes, c.plainBytes = 0, 0
 	c.lastSentAt, c.hasRequest, c.hasWaited = 0, false, false
 }
 
@@ -93,7 +106,14 @@ func (c *conversation) isSilentUntil(now boottime.Instant) bool {
 	return c.isAwaitingResponse() && now.Sub(c.lastSentAt) >= giveUpAfter
 }
 
+// hasSlowRequest is false for the first message, which may be the hello of TLS.
+func (c *conversation) hasSlowRequest(now boottime.Instant) bool {
+	return c.hasResponse && c.hasRequest && c.isSilentUntil(now)
+}
+
 func (c *conversation) isAwaitingResponse() bool { return c.lastSentAt != 0 }
+
+func (c *conversation) mayBeGoodbye() bool { return !c.hasRequest && c.sentBytes <= maxGoodbyeBytes }
 
 // providerEnd is how the provider's half has ended, after the caller has closed its own.
 type providerEnd int
