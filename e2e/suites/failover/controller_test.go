@@ -70,8 +70,9 @@ func (c *controller) startAPIServer() {
 	keyFile := c.writeFile("accounts.pem", string(pem.EncodeToMemory(&pem.Block{Type: "EC PRIVATE KEY", Bytes: der})))
 	port := reservePort(c.t)
 	c.server = "https://" + loopbackAddress(port)
+	etcd, _ := startEtcd(c.t, c.dir)
 	startProcess(c.t, cluster.Command{Name: "apiserver", Path: findProgram(c.t, "kube-apiserver"), Dir: c.dir, Args: []string{
-		"--etcd-servers", "http://" + startEtcd(c.t, c.dir), "--cert-dir", c.dir,
+		"--etcd-servers", "http://" + etcd, "--cert-dir", c.dir,
 		"--bind-address", "127.0.0.1", "--advertise-address", "127.0.0.1", "--secure-port", fmt.Sprint(port),
 		"--service-account-issuer", c.server, "--service-account-key-file", keyFile, "--service-account-signing-key-file", keyFile,
 		"--token-auth-file", c.writeFile("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",

@@ -65,7 +65,7 @@ func startMixedFleet(t *testing.T, mode replication, failover string) *mixedFlee
 // disruption causes an outage and returns when that is over. It calls begun as soon as no grant is possible.
 type disruption func(begun func()) outage
 
-func (f *mixedFleet) failOver(fail incident) disruption {
+func (f *fleet) failOver(fail incident) disruption {
 	return func(begun func()) outage {
 		primary, standby := f.db.awaitHealthy()
 		watching, stop := context.WithCancel(f.t.Context())
@@ -81,7 +81,7 @@ func (f *mixedFleet) failOver(fail incident) disruption {
 	}
 }
 
-func (f *mixedFleet) stopReplicas(signal syscall.Signal, d time.Duration) disruption {
+func (f *fleet) stopReplicas(signal syscall.Signal, d time.Duration) disruption {
 	return func(begun func()) outage {
 		for _, a := range f.replicas {
 			require.NoError(f.t, a.Signal(signal))
@@ -109,7 +109,7 @@ func (f *mixedFleet) restartReplicas() {
 	}
 }
 
-func (f *mixedFleet) restartAuthority(a *cluster.Authority) {
+func (f *fleet) restartAuthority(a *cluster.Authority) {
 	err := a.Resurrect(f.t.Context())
 	killAtCleanup(f.t, a.Process)
 	require.NoError(f.t, err)

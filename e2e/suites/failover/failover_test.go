@@ -31,9 +31,11 @@ type result struct {
 	blocked []string      // scopes
 }
 
+func isLong() bool { return os.Getenv("LONG") != "" }
+
 func skipUnlessLong(t *testing.T) {
 	t.Helper()
-	if os.Getenv("LONG") == "" {
+	if !isLong() {
 		t.Skip("it takes minutes: set LONG=1")
 	}
 	t.Parallel()

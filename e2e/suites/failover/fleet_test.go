@@ -28,9 +28,14 @@ const (
 	slowCall         = 25 * time.Second
 
 	// No job retries: the shell runs with -e, so the first failed write ends it.
-	writeOnce      = `curl -fsS --noproxy '*' -X PUT -d plan "$FORGEYARD_URL_PLANS/plans/$0"`
-	writeUntilFile = `until [ -e "$1" ]; do ` + writeOnce + `; sleep 1; done`
+	writeOnce = `curl -fsS --noproxy '*' -X PUT -d "${n:-1}" "$FORGEYARD_URL_PLANS/plans/$0"`
 )
+
+// repeatStep returns the script of a job whose name is $0. It runs step once a second until the file $1 exists,
+// and then writes the number of steps to the file $1.$0. $n is the number of the current step.
+func repeatStep(step string) string {
+	return `export n=0; until [ -e "$1" ]; do n=$((n + 1)); ` + step + `; sleep 1; done; echo "$n" >"$1.$0"`
+}
 
 // fleet is two replicas and three sidecars with a grace, and their jobs.
 type fleet struct {
@@ -59,6 +64,14 @@ type write struct {
 // startFleet returns when all jobs write. failover is store.failover; empty: not set.
 func startFleet(t *testing.T, mode replication, failover string) *fleet {
 	t.Helper()
+	f := startIdleFleet(t, mode, failover)
+	f.startJobs()
+	return f
+}
+
+// startIdleFleet starts no job. One more runner has used some scopes, and has died.
+func startIdleFleet(t *testing.T, mode replication, failover string) *fleet {
+	t.Helper()
 	db := startDatabase(t, mode)
 	bin, err := programs()
 	require.NoError(t, err)
@@ -77,7 +90,6 @@ func startFleet(t *testing.T, mode replication, failover string) *fleet {
 		require.NoError(t, f.runShortJob(dead, fmt.Sprintf("environment:idle-%d", i)))
 	}
 	require.NoError(t, dead.Kill())
-	f.startJobs()
 	return f
 }
 
@@ -115,6 +127,7 @@ func (f *fleet) startReplica(number int, failover string) {
 	serving := cluster.Serving{Replica: number, More: map[string]any{"store": store, "tls": tls}, Policy: map[string]any{"version": 1, "rules": []any{
 		map[string]any{"match": "acme/environment:*", "why": "deployments", "on_unclean_end": "reconcile"},
 		map[string]any{"match": "acme/workflow-group:*", "why": "builds", "on_unclean_end": "free"},
+		map[string]any{"match": "acme/device:*", "why": "boards", "on_unclean_end": "clean"},
 	}}}
 	if number > 0 {
 		serving.Of = f.replicas[0]
@@ -126,10 +139,14 @@ func (f *fleet) startReplica(number int, failover string) {
 }
 
 func (f *fleet) startSidecar(node string) *cluster.Sidecar {
-	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], cluster.SidecarConfig{
-		Node: node, Addresses: []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, Providers: []cluster.Provider{{Name: "plans", URL: f.guardURL}},
-		More: map[string]any{"session": sessionSettings()},
-	})
+	return f.startSidecarWith(cluster.SidecarConfig{Node: node, More: map[string]any{"session": sessionSettings()}})
+}
+
+// startSidecarWith adds the replicas and the provider plans to c.
+func (f *fleet) startSidecarWith(c cluster.SidecarConfig) *cluster.Sidecar {
+	c.Addresses = []string{f.replicas[0].Nodes, f.replicas[1].Nodes}
+	c.Providers = append(c.Providers, cluster.Provider{Name: "plans", URL: f.guardURL})
+	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], c)
 	require.NoError(f.t, err)
 	killAtCleanup(f.t, s.Process)
 	return s
@@ -138,11 +155,14 @@ func (f *fleet) startSidecar(node string) *cluster.Sidecar {
 // sessionSettings has the default times in the long form. The short form runs beside other suites,
 // where a run can need more than the default 5 s to pause its command.
 func sessionSettings() map[string]any {
-	if os.Getenv("LONG") != "" {
-		return map[string]any{"grace": "2m"}
+	if isLong() {
+		return installedSession()
 	}
 	return map[string]any{"grace": "2m", "ttl": "30s", "margin": "4s"}
 }
+
+// installedSession is what the packages and `forgeyard-sidecar init` write.
+func installedSession() map[string]any { return map[string]any{"grace": "2m"} }
 
 func (f *fleet) stopFile() string { return filepath.Join(f.opts.Dir, "stop") }
 
@@ -180,7 +200,7 @@ func (f *fleet) startJobs() {
 func (f *fleet) startJob(on *cluster.Sidecar, kind, name string) {
 	f.jobs = append(f.jobs, startProcess(f.t, cluster.Command{
 		Name: name, Path: filepath.Join(f.opts.Bin, "forgeyard"), Dir: f.opts.Dir,
-		Args: runArgs(on, kind+name, writeUntilFile, name, f.stopFile()),
+		Args: runArgs(on, kind+name, repeatStep(writeOnce), name, f.stopFile()),
 	}))
 }
 

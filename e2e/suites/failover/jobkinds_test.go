@@ -20,25 +20,35 @@ import (
 )
 
 // acquireScript holds its scope as the GitHub Action does. It writes directly, and in steps.
-const acquireScript = `
+var acquireScript = `
 variables=$(forgeyard acquire --with-key --scope "acme/environment:$0" --wait 3m --for 1h)
 eval "$variables"
-until [ -e "$1" ]; do
-	` + writeOnce + `
-	forgeyard run --scope "acme/environment:$0" -- sh -ec "$2" "$0"
-	sleep 1
-done
+` + repeatStep(writeOnce+`; n=$((n + 1)); forgeyard run --scope "acme/environment:$0" -- sh -ec "$2" "$0"`) + `
 forgeyard release --succeeded`
 
-const pythonScript = `
-import os, sys, time, urllib.request
+// pythonSteps is repeatStep for Python.
+const pythonSteps = `
+import os, pathlib, sys, time
+
+name, stop_file = sys.argv[1:3]
+
+def steps():
+    n = 0
+    while not os.path.exists(stop_file):
+        n += 1
+        yield str(n).encode()
+        time.sleep(1)
+    pathlib.Path(stop_file + "." + name).write_text(str(n))
+`
+
+const pythonScript = pythonSteps + `
+import urllib.request
 import forgeyard
 
 direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-with forgeyard.hold("acme/environment:python", wait=180, grace=True) as held:
-    while not os.path.exists(sys.argv[1]):
-        direct.open(urllib.request.Request(held.base_urls["plans"] + "/plans/python", data=b"plan", method="PUT")).close()
-        time.sleep(1)
+with forgeyard.hold("acme/environment:" + name, wait=180, grace=sys.argv[3] == "true") as held:
+    for n in steps():
+        direct.open(urllib.request.Request(held.base_urls["plans"] + "/plans/" + name, data=n, method="PUT")).close()
 `
 
 // podScript is the job beside a sidecar of its own. It writes once, and ends when a file exists.
@@ -50,19 +60,27 @@ func (f *fleet) jobEnv(socket string) []string {
 	return []string{"PATH=" + f.opts.Bin + ":" + os.Getenv("PATH"), "FORGEYARD_SOCKET=" + socket}
 }
 
-// startOtherJobs adds a job of acquire, one in Python, and one with slow calls.
-func (f *fleet) startOtherJobs() {
+func (f *fleet) acquireCommand(on *cluster.Sidecar, name, stopFile string) cluster.Command {
+	return cluster.Command{
+		Name: name, Path: "sh", Dir: f.opts.Dir, Env: f.jobEnv(on.Socket),
+		Args: []string{"-ec", acquireScript, name, stopFile, writeOnce},
+	}
+}
+
+func (f *fleet) pythonCommand(on *cluster.Sidecar, name, stopFile string, grace bool) cluster.Command {
 	module, err := filepath.Abs("../../../sidecar/client/python")
 	require.NoError(f.t, err)
+	return cluster.Command{
+		Name: name, Path: findProgram(f.t, "python3"), Dir: f.opts.Dir, Env: append(f.jobEnv(on.Socket), "PYTHONPATH="+module),
+		Args: []string{"-B", "-c", pythonScript, name, stopFile, fmt.Sprint(grace)},
+	}
+}
+
+// startOtherJobs adds a job of acquire, one in Python, and one with slow calls.
+func (f *fleet) startOtherJobs() {
 	f.jobs = append(f.jobs,
-		startProcess(f.t, cluster.Command{
-			Name: "acquire", Path: "sh", Dir: f.opts.Dir, Env: f.jobEnv(f.sidecars[0].Socket),
-			Args: []string{"-ec", acquireScript, "acquire", f.stopFile(), writeOnce},
-		}),
-		startProcess(f.t, cluster.Command{
-			Name: "python", Path: findProgram(f.t, "python3"), Dir: f.opts.Dir, Env: append(f.jobEnv(f.sidecars[1].Socket), "PYTHONPATH="+module),
-			Args: []string{"-B", "-c", pythonScript, f.stopFile()},
-		}),
+		startProcess(f.t, f.acquireCommand(f.sidecars[0], "acquire", f.stopFile())),
+		startProcess(f.t, f.pythonCommand(f.sidecars[1], "python", f.stopFile(), true)),
 	)
 	f.startJob(f.sidecars[2], "environment:", "slow")
 	require.Empty(f.t, f.awaitJobs(time.Time{}))

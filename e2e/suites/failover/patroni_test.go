@@ -21,6 +21,7 @@ import (
 
 	"github.com/forgeyard/concurrency/e2e/cluster"
 	"github.com/forgeyard/concurrency/e2e/internal/shortdir"
+	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/pgtest"
 )
 
@@ -40,7 +41,9 @@ type database struct {
 	mode    replication
 	port    int // of HAProxy
 	members []*member
-	etcd    string
+
+	etcd        string // its URL
+	etcdProcess *cluster.Process
 
 	expiresAtOnce bool // the leader key of a killed primary, as under a very short ttl
 }
@@ -59,8 +62,8 @@ func startDatabase(t *testing.T, mode replication) *database {
 	d := &database{t: t, dir: shortdir.NewForLogs(t), mode: mode, port: reservePort(t)}
 	require.NoError(t, os.Chmod(d.dir, 0o711))
 
-	clients := startEtcd(t, d.dir)
-	d.etcd = "http://" + clients
+	clients, etcd := startEtcd(t, d.dir)
+	d.etcd, d.etcdProcess = "http://"+clients, etcd
 
 	addresses := []string{"127.0.0.1:5000", loopbackAddress(d.port)}
 	names := []string{"db-1", "db-2", "db-3"}
@@ -84,10 +87,7 @@ func startDatabase(t *testing.T, mode replication) *database {
 func (d *database) configureMember(name, etcd string) *member {
 	t := d.t
 	m := &member{name: name, dir: filepath.Join(d.dir, name), port: reservePort(t), api: reservePort(t)}
-	require.NoError(t, os.Mkdir(m.dir, 0o700))
-	if c := postgresCredential(t); c != nil {
-		require.NoError(t, os.Chown(m.dir, int(c.Uid), int(c.Gid)))
-	}
+	createPostgresDir(t, m.dir)
 	bin, err := pgtest.BinDir()
 	require.NoError(t, err)
 	var settings map[string]any
@@ -113,22 +113,10 @@ func (d *database) configureMember(name, etcd string) *member {
 	return m
 }
 
-// stopPostgresAtExit covers a test process that dies too: Patroni detaches its Postgres. A shell
-// waits for the end of a pipe that only this process holds open.
+// stopPostgresAtExit covers a test process that dies too: Patroni detaches its Postgres.
 func (d *database) stopPostgresAtExit(m *member) {
 	const script = `cat >/dev/null; pid=$(head -n1 "$1/postmaster.pid"); while [ "/proc/$pid/cwd" -ef "$1" ]; do kill -QUIT "$pid"; sleep 0.1; done`
-	read, write, err := os.Pipe()
-	require.NoError(d.t, err)
-	defer read.Close()
-	p, err := cluster.Start(cluster.Command{
-		Name: m.name + "-stop", Path: "sh", Args: []string{"-c", script, "stop", m.dataDir()}, Dir: d.dir, Detached: true,
-		Prepare: func(c *exec.Cmd) { c.Stdin, c.SysProcAttr.Credential = read, postgresCredential(d.t) },
-	})
-	require.NoError(d.t, err)
-	d.t.Cleanup(func() {
-		write.Close()
-		<-p.Gone()
-	})
+	startUntilExit(d.t, cluster.Command{Name: m.name + "-stop", Args: []string{"-c", script, "stop", m.dataDir()}, Dir: d.dir}, postgresCredential(d.t))
 }
 
 func (d *database) startMember(m *member) {
@@ -223,15 +211,8 @@ func (d *database) switchOver(primary, standby *member) {
 // killPrimary kills Patroni and every process of Postgres, as the loss of their machine does. They
 // start again when the standby was promoted.
 func (d *database) killPrimary(primary, standby *member, others ...*cluster.Process) {
-	text, err := os.ReadFile(filepath.Join(primary.dataDir(), "postmaster.pid"))
-	require.NoError(d.t, err)
-	line, _, _ := strings.Cut(string(text), "\n")
-	postmaster := parseInt(d.t, line)
 	require.NoError(d.t, primary.patroni.Kill())
-	require.NoError(d.t, syscall.Kill(postmaster, syscall.SIGSTOP)) // so that it starts no other child
-	for _, pid := range append(listChildren(d.t, postmaster), postmaster) {
-		_ = syscall.Kill(pid, syscall.SIGKILL) // a child may have ended
-	}
+	d.killPostgres(primary)
 	for _, p := range others { // on the same machine
 		require.NoError(d.t, p.Kill())
 	}
@@ -240,10 +221,58 @@ func (d *database) killPrimary(primary, standby *member, others ...*cluster.Proc
 		require.Contains(d.t, response, "deleted")
 	}
 	waitUntil(d.t, "the standby is promoted", func() bool { return standby.hasRole(d.t, "primary") })
-	// Postgres takes a postmaster that nobody has reaped for a running one.
-	require.NoError(d.t, os.Remove(filepath.Join(primary.dataDir(), "postmaster.pid")))
-	require.NoError(d.t, os.Remove(filepath.Join(primary.dir, fmt.Sprintf(".s.PGSQL.%d.lock", primary.port))))
 	d.startMember(primary)
+}
+
+// killPostgres kills every process of the member's Postgres.
+func (d *database) killPostgres(m *member) {
+	pidFile := filepath.Join(m.dataDir(), "postmaster.pid")
+	text, err := os.ReadFile(pidFile)
+	require.NoError(d.t, err)
+	line, _, _ := strings.Cut(string(text), "\n")
+	postmaster := parseInt(d.t, line)
+	require.NoError(d.t, syscall.Kill(postmaster, syscall.SIGSTOP)) // so that it starts no other child
+	for _, pid := range append(listChildren(d.t, postmaster), postmaster) {
+		_ = syscall.Kill(pid, syscall.SIGKILL) // a child may have ended
+	}
+	// Postgres takes a postmaster that nobody has reaped for a running one.
+	require.NoError(d.t, os.Remove(pidFile))
+	require.NoError(d.t, os.Remove(filepath.Join(m.dir, fmt.Sprintf(".s.PGSQL.%d.lock", m.port))))
+}
+
+// crashPostgres kills only the Postgres of the primary. Its recovery hangs until the standby is promoted, because
+// a file that it reads has become a named pipe. A recovery that fails would not test primary_start_timeout:
+// Patroni then gives up the leader key at once.
+func (d *database) crashPostgres(primary, standby *member) {
+	file := filepath.Join(primary.dataDir(), "pg_logical", "replorigin_checkpoint")
+	require.NoError(d.t, primary.patroni.Pause()) // so that it starts no recovery before the pipe is there
+	d.killPostgres(primary)
+	require.NoError(d.t, os.RemoveAll(file))
+	require.NoError(d.t, syscall.Mkfifo(file, 0o644))
+	require.NoError(d.t, os.Chmod(file, 0o644))
+	pipe, err := os.OpenFile(file, os.O_RDWR, 0)
+	require.NoError(d.t, err)
+	defer pipe.Close()
+	require.NoError(d.t, primary.patroni.Resume())
+
+	waitUntil(d.t, "the standby is promoted", func() bool { return standby.hasRole(d.t, "primary") })
+	require.False(d.t, hasEnded(primary.patroni), primary.patroni.Tail())
+	require.NoError(d.t, os.Remove(file))
+}
+
+// pauseEtcd lets etcd hang, and requires that the primary is never demoted.
+func (d *database) pauseEtcd(duration time.Duration) {
+	d.awaitHealthy()
+	before, err := d.queryInt(d.t.Context(), timelineOfCommit)
+	require.NoError(d.t, err)
+	require.NoError(d.t, d.etcdProcess.Pause())
+	require.NoError(d.t, clock.Wait(d.t.Context(), clock.System(), duration))
+	require.NoError(d.t, d.etcdProcess.Resume())
+
+	d.awaitHealthy()
+	after, err := d.queryInt(d.t.Context(), timelineOfCommit)
+	require.NoError(d.t, err)
+	require.Equal(d.t, before, after, "a promotion has started a new timeline")
 }
 
 // pauseReplication keeps every later commit from the standby, until the primary is killed.

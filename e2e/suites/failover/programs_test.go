@@ -143,12 +143,44 @@ func readDeployFile(t *testing.T, name string) []byte {
 }
 
 // startEtcd returns the address for its clients.
-func startEtcd(t *testing.T, dir string) string {
+func startEtcd(t *testing.T, dir string) (string, *cluster.Process) {
 	clients, peers := loopbackAddress(reservePort(t)), "http://"+loopbackAddress(reservePort(t))
-	startProcess(t, cluster.Command{Name: "etcd", Path: findProgram(t, "etcd"), Dir: dir, Args: []string{
+	p := startProcess(t, cluster.Command{Name: "etcd", Path: findProgram(t, "etcd"), Dir: dir, Args: []string{
 		"--data-dir", filepath.Join(dir, "etcd"), "--listen-client-urls", "http://" + clients, "--advertise-client-urls", "http://" + clients,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default=" + peers,
 	}})
 	waitUntil(t, "etcd serves", func() bool { return respondsOK(t, "http://"+clients+"/health") })
-	return clients
+	return clients, p
+}
+
+// startUntilExit starts a shell whose input ends when the test does, also if the test process dies: only
+// this process holds the pipe open. The script must end then. user may be nil.
+func startUntilExit(t *testing.T, c cluster.Command, user *syscall.Credential) *cluster.Process {
+	read, write, err := os.Pipe()
+	require.NoError(t, err)
+	defer read.Close()
+	c.Path, c.Detached = "sh", true
+	c.Prepare = func(c *exec.Cmd) { c.Stdin, c.SysProcAttr.Credential = read, user }
+	p, err := cluster.Start(c)
+	require.NoError(t, err)
+	t.Cleanup(func() {
+		write.Close()
+		<-p.Gone()
+	})
+	return p
+}
+
+// startIdleProcesses makes the machine as large as a busy runner.
+func startIdleProcesses(t *testing.T, dir string, count int) {
+	const script = `exec 3<&0; for _ in $(seq "$0"); do read -r _ <&3 & done; wait`
+	p := startUntilExit(t, cluster.Command{Name: "idle", Args: []string{"-c", script, strconv.Itoa(count)}, Dir: dir}, nil)
+	waitUntil(t, "the idle processes run", func() bool { return len(listChildren(t, p.PID())) == count })
+}
+
+// createPostgresDir creates a folder for a process with postgresCredential.
+func createPostgresDir(t *testing.T, dir string) {
+	require.NoError(t, os.Mkdir(dir, 0o700))
+	if c := postgresCredential(t); c != nil {
+		require.NoError(t, os.Chown(dir, int(c.Uid), int(c.Gid)))
+	}
 }
