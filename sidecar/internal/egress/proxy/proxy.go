@@ -17,7 +17,6 @@ import (
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
-	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/http1"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/confine/control"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -34,35 +33,33 @@ const (
 
 // Proxy is the base-URL listener. Use New, then Serve.
 type Proxy struct {
-	cfg          Config
-	effects      egress.Effects
-	tokens       *tokenCache
-	providers    map[string]*upstream
-	byOrigin     map[origin][]*upstream
-	byServerPath map[serverPath][]*upstream
-	metrics      metrics
-	buffers      bufferPool
-	origins      *http.CrossOriginProtection
-	calls        sync.WaitGroup // started effects, also those without a caller
-	callCtx      context.Context
-	cancelCalls  context.CancelFunc    // cancels callCtx
-	stopCtx      context.Context       // ends when the proxy begins to stop; waiting requests end with it too
-	beginStop    context.CancelFunc    // cancels stopCtx
-	handedOver   *egress.QueueListener // connections to the dedicated addresses of holds
-	probes       *probeQueue
-	watched      changeTracker
-	unsettled    unsettledAttempts
+	cfg         Config
+	effects     egress.Effects
+	tokens      *tokenCache
+	first       *Table
+	metrics     metrics
+	buffers     bufferPool
+	origins     *http.CrossOriginProtection
+	calls       sync.WaitGroup // started effects, also those without a caller
+	callCtx     context.Context
+	cancelCalls context.CancelFunc    // cancels callCtx
+	stopCtx     context.Context       // ends when the proxy begins to stop; waiting requests end with it too
+	beginStop   context.CancelFunc    // cancels stopCtx
+	handedOver  *egress.QueueListener // connections to the dedicated addresses of holds
+	probes      *probeQueue
+	watched     changeTracker
+	unsettled   unsettledAttempts
 
 	mu       sync.Mutex
 	address  string
-	stopping bool // no call is started any more
+	server   *http.Server // nil before Serve
+	stopping bool         // no call is started any more
 }
 
 // New checks the configuration and returns a Proxy. It starts nothing.
 func New(cfg Config) (*Proxy, error) {
 	p := &Proxy{
 		cfg:        cfg.withDefaults(),
-		providers:  map[string]*upstream{},
 		metrics:    newMetrics(cfg.Registerer),
 		origins:    http.NewCrossOriginProtection(),
 		probes:     newProbeQueue(cfg.Clock),
@@ -82,29 +79,14 @@ func New(cfg Config) (*Proxy, error) {
 	p.tokens = newTokenCache(p.cfg)
 	p.callCtx, p.cancelCalls = context.WithCancel(context.Background())
 	p.stopCtx, p.beginStop = context.WithCancel(context.Background())
-	client := &http1.Client{Clock: cfg.Clock}
-	var errs []error
-	for i, provider := range cfg.Providers {
-		if err := provider.Validate(); err != nil {
-			errs = append(errs, fmt.Errorf("providers[%d].%w", i, err))
-			continue
-		}
-		if p.providers[provider.Name] != nil {
-			errs = append(errs, fmt.Errorf("providers[%d].name %q: is given twice", i, provider.Name))
-		}
-		p.providers[provider.Name] = newUpstream(provider, p.cfg, client)
-	}
-	p.byOrigin = indexByOrigin(p.providers)
-	p.byServerPath = indexByServerPath(p.byOrigin)
-	return p, errors.Join(errs...)
+	var err error
+	p.first, err = p.NewTable(cfg.Providers)
+	return p, err
 }
 
 // Serve handles requests until ctx ends. Then it stops accepting, gives running requests a grace
 // period, cuts the rest, and returns when every effect has its outcome.
 func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
-	p.mu.Lock()
-	p.address = l.Addr().String()
-	p.mu.Unlock()
 	protocols := &http.Protocols{}
 	protocols.SetHTTP1(true)
 	protocols.SetUnencryptedHTTP2(true) // gRPC
@@ -118,6 +100,9 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 		Protocols:         protocols,
 		HTTP2:             &http.HTTP2Config{MaxConcurrentStreams: maxStreams},
 	}
+	p.mu.Lock()
+	p.address, p.server = l.Addr().String(), srv
+	p.mu.Unlock()
 	go func() { _ = srv.Serve(p.handedOver) }() // ends with srv
 	stopped := make(chan struct{})
 	cancelStop := context.AfterFunc(ctx, func() {
@@ -136,12 +121,21 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	return nil
 }
 
+// StopKeepAlives closes the idle connections, and each other one after its response. So no further request
+// begins, and those that run go on until the context of Serve ends. It returns when none runs, or with ctx.
+func (p *Proxy) StopKeepAlives(ctx context.Context) {
+	p.mu.Lock()
+	srv := p.server
+	p.mu.Unlock()
+	if srv != nil {
+		_ = srv.Shutdown(ctx) // the error says only that requests still run
+	}
+}
+
 // shutDown ends the running requests. The journal has every outcome when it returns.
 func (p *Proxy) shutDown(srv *http.Server) {
 	defer p.probes.awaitStop()
-	for _, u := range p.providers {
-		defer u.closeIdle()
-	}
+	defer p.findTable(ownership.Key{}).closeIdle()
 	p.beginStop()
 	grace, cancel := context.WithTimeout(context.Background(), min(stopGrace, p.cfg.TTL/5))
 	defer cancel()
@@ -182,8 +176,9 @@ func (p *Proxy) BaseURLs(key ownership.Key) map[string]string {
 	address := p.address
 	p.mu.Unlock()
 	held := p.cfg.Gate.Term(key).Scope
-	out := make(map[string]string, len(p.providers))
-	for name, u := range p.providers {
+	providers := p.findTable(key).byName
+	out := make(map[string]string, len(providers))
+	for name, u := range providers {
 		if !u.provider.Scopes.Admit(held) {
 			continue
 		}
@@ -208,10 +203,12 @@ func (p *Proxy) Address() string {
 type call struct {
 	key             ownership.Key
 	job             ownership.Key // the hold of the connection, if key is another one of its job; else zero
+	table           *Table        // that has upstream
 	upstream        *upstream
 	peers           []*upstream // other providers that have its path too
 	base            string      // the caller's path prefix for the provider
 	path            string      // escaped, below the provider
+	readings        [][]string  // of path
 	interceptedHost string      // the Host of an intercepted request; else empty
 	op              route.Operation
 	fixedScope      scope.Scope // of a request to a fixed address; else zero
@@ -261,13 +258,14 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	c.key = key
 	c.base = base
 	c.path = path
-	c.upstream = p.providers[name]
+	c.table = p.findTable(key)
+	c.upstream = c.table.byName[name]
 	if c.upstream == nil {
 		detail := fmt.Sprintf("provider %q: is not configured on this sidecar%s", name, p.formatProviderNames(key))
 		return c, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: detail}
 	}
 	if _, isByName := interceptedConn(r); isByName {
-		p.chooseProviderByPath(&c, r)
+		c.chooseProviderByPath(r)
 		p.chooseHoldOfJob(&c)
 	}
 	if refused := p.checkProviderScope(c); refused != nil {
@@ -283,7 +281,7 @@ func (p *Proxy) checkAndRoute(r *http.Request) (call, *gate.Refusal) {
 	if refused := c.classify(r); refused != nil {
 		return c, refused
 	}
-	refused := p.checkSharedServer(&c, r)
+	refused := p.checkSharedServer(&c)
 	return c, refused
 }
 
@@ -297,7 +295,10 @@ func (c *call) classify(r *http.Request) *gate.Refusal {
 	content := &preview{r: r}
 	request := route.Request{Method: r.Method, Path: c.path, Query: r.URL.RawQuery, Value: content.valueAt}
 	var err error
-	c.op, err = c.upstream.provider.Routes.Classify(request)
+	if c.readings, err = route.ListPathReadings(c.path); err != nil {
+		return badRequest(err.Error())
+	}
+	c.op, err = c.upstream.provider.Routes.ClassifyReadings(request, c.readings)
 	if err != nil {
 		return badRequest(err.Error())
 	}
