@@ -145,11 +145,15 @@ func (f *fleet) startSidecar(node string) *cluster.Sidecar {
 // startSidecarWith adds the replicas and the provider plans to c.
 func (f *fleet) startSidecarWith(c cluster.SidecarConfig) *cluster.Sidecar {
 	c.Addresses = []string{f.replicas[0].Nodes, f.replicas[1].Nodes}
-	c.Providers = append(c.Providers, cluster.Provider{Name: "plans", URL: f.guardURL})
+	c.Providers = append(c.Providers, f.plansProvider())
 	s, err := cluster.StartSidecar(f.t.Context(), f.opts, f.replicas[0], c)
 	require.NoError(f.t, err)
 	killAtCleanup(f.t, s.Process)
 	return s
+}
+
+func (f *fleet) plansProvider() cluster.Provider {
+	return cluster.Provider{Name: "plans", URL: f.guardURL}
 }
 
 // sessionSettings has the default times in the long form. The short form runs beside other suites,

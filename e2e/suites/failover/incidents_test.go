@@ -1,12 +1,17 @@
 package failover_test
 
 import (
+	"net/http"
+	"net/http/httptest"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/e2e/cluster"
+	"github.com/forgeyard/concurrency/e2e/internal/poll"
 	"github.com/forgeyard/concurrency/shared/lease"
 )
 
@@ -28,8 +33,10 @@ func TestConfinedJobs_OutlastIncidents(t *testing.T) {
 	r.outlast("all replicas away", r.stopReplicas(syscall.SIGKILL, replicasAway))
 	r.outlast("Postgres of the primary does not recover", r.failOver(r.db.crashPostgres))
 
+	r.reloadSidecar()
+	require.Empty(t, r.requireNoHarm("a reload of the sidecar"))
 	r.upgradeSidecar()
-	r.requireNoHarm("an upgrade of the sidecar")
+	require.Empty(t, r.requireNoHarm("an upgrade of the sidecar"))
 	r.finish()
 }
 
@@ -41,6 +48,20 @@ func (r *runner) outlast(incident string, disrupt disruption) {
 	r.t.Logf("%s: away for %.1f s, a new job was done %.1f s later", incident, away.Seconds(), time.Since(o.until).Seconds())
 	require.Greater(r.t, away, lease.DefaultBudget().TTL, incident)
 	r.requireNoHarm(incident)
+}
+
+// reloadSidecar adds a provider, and requires that a new job can write to it.
+func (r *runner) reloadSidecar() {
+	server := httptest.NewServer(http.HandlerFunc(r.targets.recordRequest))
+	r.t.Cleanup(server.Close)
+	providers := append(r.targets.listProviders(), r.plansProvider(), cluster.Provider{Name: "added", URL: server.URL})
+	require.NoError(r.t, r.sidecar.Reload(map[string]any{"providers": providers}))
+	waitUntil(r.t, "the sidecar has reloaded", func() bool {
+		return strings.Contains(poll.ReadText(r.sidecar.Log), "the configuration is reloaded")
+	})
+	_, err := r.runCommand(runArgs(r.sidecar, "environment:idle-0", `curl -fsS --noproxy '*' -d 1 "$FORGEYARD_URL_ADDED/added"`)...)
+	require.NoError(r.t, err)
+	require.Equal(r.t, countTo(1), r.targets.readRecord("added"))
 }
 
 // upgradeSidecar sends SIGTERM while a slow call and raw connections are open. Their jobs end within the 25 s that

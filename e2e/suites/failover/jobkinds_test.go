@@ -152,7 +152,7 @@ func (f *fleet) startPod(name, joinToken string) *pod {
 	config, err := yaml.Marshal(map[string]any{
 		"node": name, "data_dir": file(".d"), "local": map[string]any{"socket": file(".sock")}, "ops": map[string]any{"listen": "127.0.0.1:0"},
 		"session": sessionSettings(), "job": map[string]any{"enabled": true, "pid_file": file(".pid")},
-		"providers": []cluster.Provider{{Name: "plans", URL: f.guardURL}},
+		"providers": []cluster.Provider{f.plansProvider()},
 		"authority": map[string]any{
 			"addresses": []string{f.replicas[0].Nodes, f.replicas[1].Nodes}, "people_address": f.replicas[0].People,
 			"ca_file": f.replicas[0].CA, "join_token_file": joinToken,

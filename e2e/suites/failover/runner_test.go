@@ -52,6 +52,9 @@ var confinedScripts = map[string]string{
 		psql -XAtq -v ON_ERROR_STOP=1 "$DATABASE_URL" >"$RECORDS/$0"`,
 }
 
+// consoleScript checks that it has made all its steps, because the client can take a cut for a normal end.
+var consoleScript = `{ ` + repeatStep(`echo "step $n"`) + `; } | demo device console: >/dev/null; test -e "$1.$0"`
+
 // runner is one sidecar with the times of an installed one, and its jobs. No job retries.
 type runner struct {
 	*fleet
@@ -79,11 +82,7 @@ func startRunner(t *testing.T) *runner {
 	startIdleProcesses(t, r.opts.Dir, idleProcesses)
 	demo := filepath.Join(r.opts.Bin, "demo")
 	r.sidecar = r.startSidecarWith(cluster.SidecarConfig{
-		Node: "installed",
-		Providers: []cluster.Provider{
-			{Name: "all", URL: "connect://*"},
-			{Name: "console", URL: "tcp://" + r.targets.board, Scopes: []string{"acme/device:*"}},
-		},
+		Node: "installed", Providers: r.targets.listProviders(),
 		Cleaning: []cluster.Cleaning{{Match: "acme/device:*", Timeout: time.Minute, Command: []string{demo, "-board", r.targets.board, "device", "reset:"}}},
 		More:     map[string]any{"session": installedSession(), "proxy": map[string]any{"listen": loopbackAddress(reservePort(t))}},
 	})
@@ -114,7 +113,7 @@ func (r *runner) startCountingJobs() {
 	}
 
 	r.scopes = append(r.scopes, "device:board")
-	console := r.scriptCommand("console", "device:board", `{ `+repeatStep(`echo "step $n"`)+`; } | demo device console: >/dev/null`)
+	console := r.scriptCommand("console", "device:board", consoleScript)
 	r.startCountingJob(&countingJob{command: console, readSteps: r.targets.readConsole, mayBeLost: true})
 }
 
@@ -172,9 +171,9 @@ func (r *runner) awaitProgress(names ...string) (lost []string) {
 }
 
 // requireNoHarm requires that the jobs go on, and that no scope needs an operator. A job that may be lost
-// starts again, and must get its scope.
-func (r *runner) requireNoHarm(incident string) {
-	lost := r.awaitProgress(r.listJobs()...)
+// starts again, and must get its scope. It returns the names of those.
+func (r *runner) requireNoHarm(incident string) (lost []string) {
+	lost = r.awaitProgress(r.listJobs()...)
 	for _, name := range lost {
 		job := r.running[name]
 		steps := job.readSteps(name)
@@ -186,6 +185,7 @@ func (r *runner) requireNoHarm(incident string) {
 	require.Empty(r.t, r.listBlockedScopes(), incident)
 	promise.Kept(r.t, provider.Judge(r.guard.Log(), true))
 	r.t.Logf("%s: %d of %d jobs went on; no scope blocked", incident, len(r.running)-len(lost), len(r.running))
+	return lost
 }
 
 // askToEnd lets jobs end after their current step.

@@ -106,6 +106,13 @@ func (s *targets) recordRequest(_ http.ResponseWriter, r *http.Request) {
 	assert.NoError(s.t, err)
 }
 
+func (s *targets) listProviders() []cluster.Provider {
+	return []cluster.Provider{
+		{Name: "all", URL: "connect://*"},
+		{Name: "console", URL: "tcp://" + s.board, Scopes: []string{"acme/device:*"}},
+	}
+}
+
 // jobEnv tells a job where the servers are.
 func (s *targets) jobEnv() []string {
 	return []string{"RECORDS=" + s.records, "HTTPS_URL=" + s.httpsURL, "DATABASE_URL=" + s.database}
