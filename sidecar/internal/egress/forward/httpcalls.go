@@ -19,7 +19,7 @@ var requestLine = regexp.MustCompile(`^[A-Z-]+ \S+ HTTP/1\.[01]$`)
 // httpCalls follows a raw connection for as long as it carries plain HTTP/1. It changes no byte.
 type httpCalls struct {
 	isUnreadable bool // for good
-	mayGoOn      bool // the status of a write has left its outcome open, as 202 does
+	mayGoOn      bool // a write has an open outcome despite its response, as after 202
 	hasRead      bool // the last request was a read
 
 	requests, responses messageScanner
@@ -41,14 +41,21 @@ func (c *httpCalls) noteReceived(data []byte) {
 	c.isUnreadable = c.isUnreadable || !c.responses.scan(data, responseHandler{c})
 }
 
+// noteCallerClosed leaves the outcome of each pending write open. A server may end its response only because its
+// client has left, while the work goes on.
+func (c *httpCalls) noteCallerClosed() { c.mayGoOn = c.mayGoOn || c.hasPendingWrite() }
+
+func (c *httpCalls) hasPendingWrite() bool {
+	return slices.ContainsFunc(c.pending, func(call httpCall) bool { return !call.isRead })
+}
+
 // hasOnlyReadsLeft reports whether each request is a read, or a write with a known outcome.
 func (c *httpCalls) hasOnlyReadsLeft() bool {
-	isWrite := func(call httpCall) bool { return !call.isRead }
 	hasPartOfHead := c.requests.part == inHead && !c.requests.isBetweenMessages()
 	if c.isUnreadable || c.mayGoOn || hasPartOfHead {
 		return false
 	}
-	return !slices.ContainsFunc(c.pending, isWrite)
+	return !c.hasPendingWrite()
 }
 
 // findUnansweredWrite returns the method of a write that has no response, or "".

@@ -1,6 +1,7 @@
 package forward_test
 
 import (
+	"io"
 	"net"
 	"path/filepath"
 	"testing"
@@ -97,6 +98,19 @@ func TestCancel_LeavesAConnectionThatHasSentNothingDone(t *testing.T) {
 	require.False(t, r.isBlocking(), "it was open at the cancel")
 	r.cancelJob()
 	require.False(t, r.isBlocking(), "it had just ended")
+}
+
+func TestCancel_DoesNotTrustAResponseAfterTheJobHasLeft(t *testing.T) {
+	t.Parallel()
+	r := sendFirstRequest(t, postRequest)
+	require.NoError(t, r.job.Close())
+	_, err := io.ReadAll(r.provider)
+	require.NoError(t, err)
+	write(t, r.provider, okResponse)
+	require.NoError(t, r.provider.Close())
+	require.False(t, r.isBlocking())
+	r.cancelJob()
+	require.True(t, r.isBlocking())
 }
 
 func TestVisibleRead_CountsAfterACrashUntilAWriteFollows(t *testing.T) {

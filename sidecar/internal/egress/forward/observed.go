@@ -184,6 +184,7 @@ func (p observedProvider) Write(b []byte) (int, error) {
 func (p observedProvider) CloseWrite() error {
 	p.mu.Lock()
 	p.conversation.noteSilenceUntil(p.clock.Boot())
+	p.calls.noteCallerClosed()
 	p.leftWaiting = p.leftWaiting || p.ctx.Err() != nil // a cut ends the caller's half too
 	close(p.callerClosed)
 	p.mu.Unlock()
