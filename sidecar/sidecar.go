@@ -109,7 +109,8 @@ func (s *Sidecar) serve(ctx context.Context) error {
 		return err
 	}
 	s.awaitReady = sync.OnceFunc(func() { s.awaitHoldsConfirmed(ctx) })
-	isStopping := func() bool { return ctx.Err() != nil }
+	// A stop that waits closes the listener of the proxy before ctx ends.
+	isStopping := func() bool { return ctx.Err() != nil || s.entrance.IsShut() }
 	s.sockets.Inherit(s.hotRestartSocketPath(), s.awaitReady, isStopping)
 	l, err := s.openListeners()
 	if err != nil {

@@ -45,6 +45,13 @@ func (e *Entrance) Wrap(inner net.Listener) net.Listener {
 	return l
 }
 
+// IsShut reports whether a stop lets no further connection in.
+func (e *Entrance) IsShut() bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return e.isShut
+}
+
 // HasShutPort reports whether a listener with this TCP port was shut.
 func (e *Entrance) HasShutPort(port uint16) bool {
 	e.mu.Lock()
