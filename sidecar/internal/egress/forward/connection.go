@@ -291,7 +291,7 @@ func (c *connection) closeAtStop() {
 func (c *connection) copyUntilDelivered() error {
 	var source socketConn = &readMarker{socketConn: c.caller, link: c}
 	if c.dest.network == "unix" {
-		source = attachReader{source, c}
+		source = &attachReader{socketConn: source, link: c}
 	}
 	caller := observedCaller{cleanCloseConn{source}, c.observer}
 	provider := observedProvider{c.provider, c.observer}

@@ -5,6 +5,8 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"net"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -33,13 +35,32 @@ const (
 // attachReader is the caller's side of a connection to a unix socket.
 type attachReader struct {
 	socketConn
-	link *connection
+	link       *connection
+	unfinished []byte // a POST request, as far as it has come
+}
+
+// findAttach takes data that the observer has seen. A request can come in several pieces.
+func (r *attachReader) findAttach(data []byte) (_ dockerapi.Process, isAttach bool) {
+	if r.unfinished != nil {
+		data = append(r.unfinished, data...)
+		r.unfinished = nil
+	}
+	process, isAttach := dockerapi.ParseAttach(data)
+	if isAttach || len(data) > maxHeadBytes {
+		return process, isAttach
+	}
+	const post = "POST /"
+	mayBePost := strings.HasPrefix(post, string(data[:min(len(data), len(post))]))
+	if mayBePost && r.link.observer.isInsideRequest() {
+		r.unfinished = slices.Clone(data)
+	}
+	return process, false
 }
 
 // Read holds a request to attach back until its process is followed. If that fails, the request is not sent.
-func (r attachReader) Read(b []byte) (int, error) {
+func (r *attachReader) Read(b []byte) (int, error) {
 	n, err := r.socketConn.Read(b)
-	process, isAttach := dockerapi.ParseAttach(b[:n])
+	process, isAttach := r.findAttach(b[:n])
 	if !isAttach {
 		return n, err
 	}

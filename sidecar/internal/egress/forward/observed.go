@@ -111,6 +111,12 @@ func (o *observer) isOneWay() bool {
 	return o.conversation.isOneWay
 }
 
+func (o *observer) isInsideRequest() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return !o.calls.isUnreadable && !o.calls.requests.isBetweenMessages()
+}
+
 func (o *observer) isDropped() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
