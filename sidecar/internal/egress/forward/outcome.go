@@ -12,8 +12,9 @@ import (
 type verdict struct {
 	state          effect.State
 	reason         string
-	hasNoOpenWrite bool // so no cancel makes it unknown
-	isJudgedByJob  bool // a success of the job settles it
+	cause          effect.UnknownCause // what is known beyond an unclean end; may be empty
+	hasNoOpenWrite bool                // so no cancel makes it unknown
+	isJudgedByJob  bool                // a success of the job settles it
 }
 
 // judgeConnection takes the error with which the connection has ended.
@@ -21,6 +22,9 @@ func (c *connection) judgeConnection(err error) (effect.State, string) {
 	v := c.decideVerdict(err)
 	if v.hasNoOpenWrite {
 		c.life.MarkOnlyReads()
+	}
+	if v.cause != "" {
+		c.life.MarkUnknownCause(v.cause)
 	}
 	if v.isJudgedByJob {
 		c.life.MarkJudgedByJob()
@@ -37,27 +41,28 @@ func (c *connection) decideVerdict(err error) verdict {
 		return v
 	}
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
-	c.markUnknownCause(unansweredWrite != "")
+	v.cause = c.findUnknownCause(unansweredWrite != "")
 	switch {
 	case hasOnlyReadsLeft:
 		return verdict{state: effect.Succeeded, hasNoOpenWrite: true}
 	case unansweredWrite != "" && state == effect.Unknown:
 		return v
 	case unansweredWrite != "":
-		return verdict{state: effect.Unknown, reason: "a request with the method " + unansweredWrite + " got no response"}
+		v.state, v.reason = effect.Unknown, "a request with the method "+unansweredWrite+" got no response"
+		return v
 	}
 	v.isJudgedByJob = state == effect.Unknown && !c.wasCutBySidecar(err)
 	return v
 }
 
-// markUnknownCause records what is known beyond an unclean end. It counts only if the outcome is unknown.
-func (c *connection) markUnknownCause(hasUnansweredWrite bool) {
+func (c *connection) findUnknownCause(hasUnansweredWrite bool) effect.UnknownCause {
 	switch {
 	case c.stopped.Load():
-		c.life.MarkUnknownCause(effect.CauseSidecarStop)
+		return effect.CauseSidecarStop
 	case hasUnansweredWrite:
-		c.life.MarkUnknownCause(effect.CauseConnectionWrite)
+		return effect.CauseConnectionWrite
 	}
+	return ""
 }
 
 func (c *connection) wasCutBySidecar(err error) bool {
