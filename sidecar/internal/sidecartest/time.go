@@ -203,3 +203,21 @@ func (c patientClock) NewTimer(d time.Duration) clock.Timer {
 	}
 	return c.Clock.NewTimer(d)
 }
+
+// ReportingClock is the system's clock. It sends to timers when one is made, unless that would block.
+func ReportingClock(timers chan<- struct{}) clock.Clock {
+	return reportingClock{clock.System(), timers}
+}
+
+type reportingClock struct {
+	clock.Clock
+	timers chan<- struct{}
+}
+
+func (c reportingClock) NewTimer(d time.Duration) clock.Timer {
+	select {
+	case c.timers <- struct{}{}:
+	default:
+	}
+	return c.Clock.NewTimer(d)
+}

@@ -32,8 +32,15 @@ func setupOutage(t *testing.T, policy lease.OnUncleanEnd) outage {
 	return o
 }
 
-func (o outage) beginUncertainty() {
+// holdBack returns when the hold is uncertain and the text waits. So no earlier write is still under way.
+func (o outage) holdBack(job *net.TCPConn, text string) {
 	o.publish(func(x *ownership.Term) { x.State = ownership.Uncertain })
+	write(o.t, job, text)
+	select {
+	case <-o.gateWaits:
+	case <-time.After(patience):
+		require.FailNow(o.t, "the write does not wait")
+	}
 }
 
 // suspend is what the keeper does at the hard deadline.
@@ -67,8 +74,7 @@ func TestOutage_HoldsBackBytesAndTheEOFUntilTheHoldIsConfirmed(t *testing.T) {
 	t.Parallel()
 	o := setupOutage(t, lease.ReconcileAfter)
 	job, provider := o.openSession()
-	o.beginUncertainty()
-	write(t, job, "held")
+	o.holdBack(job, "held")
 	require.NoError(t, job.CloseWrite())
 	requireNothingArrives(t, job, provider)
 	o.suspend()
@@ -86,8 +92,8 @@ func TestOutage_DeliversNoHeldByteAfterALoss(t *testing.T) {
 	t.Parallel()
 	o := setupOutage(t, lease.ReconcileAfter)
 	job, provider := o.openSession()
+	o.holdBack(job, "stale")
 	o.suspend()
-	write(t, job, "stale")
 	requireNothingArrives(t, job, provider)
 	o.lose()
 	rest, err := io.ReadAll(provider)
@@ -100,7 +106,8 @@ func TestOutage_CutsAConnectionWhereASuccessorCanStart(t *testing.T) {
 	t.Parallel()
 	for _, policy := range []lease.OnUncleanEnd{lease.FreeAfter, lease.CleanAfter, ""} {
 		o := setupOutage(t, policy)
-		_, provider := o.openSession()
+		job, provider := o.openSession()
+		o.holdBack(job, "stale")
 		o.suspend()
 		require.Eventually(t, func() bool { return egress.HasEnded(provider) }, patience, time.Millisecond, policy)
 		require.Equal(t, effect.Unknown, o.only().State)

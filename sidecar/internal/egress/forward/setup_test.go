@@ -44,6 +44,8 @@ type bench struct {
 	hold    node.Entry
 	stop    func()
 	stale   *stale.Counter
+
+	gateWaits chan struct{} // a connection has begun to wait for its hold
 }
 
 // setup forwards to a device at url, which all scopes may use.
@@ -57,7 +59,8 @@ func setupWith(t *testing.T, p forward.Provider, commit func(func() error) error
 	dir, err := os.MkdirTemp("", "fy-forward-") // a socket's path must be short
 	require.NoError(t, err)
 	t.Cleanup(func() { os.RemoveAll(dir) })
-	b := &bench{t: t, dir: dir, gate: gate.New(clock.System()), clock: sidecartest.PatientClock(), skipped: new(atomic.Int64)}
+	b := &bench{t: t, dir: dir, clock: sidecartest.PatientClock(), skipped: new(atomic.Int64), gateWaits: make(chan struct{}, 1)}
+	b.gate = gate.New(sidecartest.ReportingClock(b.gateWaits))
 	b.openJournal(commit)
 	t.Cleanup(func() { b.journal.Close() })
 	sc, err := scope.Parse("acme/device:pixel-7")

@@ -31,6 +31,7 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy/errorform"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/stale"
+	"github.com/forgeyard/concurrency/sidecar/internal/sidecartest"
 	"github.com/forgeyard/concurrency/sidecar/journal"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -49,20 +50,6 @@ type bench struct {
 	client  *http.Client
 
 	gateWaits chan struct{} // a call has begun to wait for its hold
-}
-
-// reportingClock tells of each timer.
-type reportingClock struct {
-	clock.Clock
-	timers chan<- struct{}
-}
-
-func (c reportingClock) NewTimer(d time.Duration) clock.Timer {
-	select {
-	case c.timers <- struct{}{}:
-	default: // the last one is still unread
-	}
-	return c.Clock.NewTimer(d)
 }
 
 // options change a bench.
@@ -119,7 +106,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 		u.Scheme = "https"
 	}
 	b := &bench{t: t, journal: j, file: path, logs: logs, gateWaits: make(chan struct{}, 1)}
-	b.gate = gate.New(reportingClock{clock.System(), b.gateWaits})
+	b.gate = gate.New(sidecartest.ReportingClock(b.gateWaits))
 	provider := proxy.Provider{
 		Name: "p", URL: u, Aliases: o.aliases, Routes: table, Scopes: o.scopes,
 		Signed: o.signed, Limits: o.limits, Outcomes: o.rules, Refusals: o.form,
