@@ -196,7 +196,7 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	x := &pb.ExplainScopeResponse{Scope: s.GetScope(), State: s.GetState(), Epoch: s.GetEpoch(), Reason: s.GetReason()}
 	holder := e.GetHolder()
 	if !isClosed(e) {
-		x.State = show.Yes(holder == nil, "free", show.Yes(holder.GetState() == string(lease.Draining), "draining", "owned"))
+		x.State = formatOpenState(holder)
 		x.Advice = []string{"Only an operator sees its queue, its reservations and its history."}
 	}
 	if holder != nil {
@@ -210,6 +210,16 @@ func printEvidenceAsExplanation(a *cli.App, e *pb.Evidence) error {
 	}
 	x.Advice = append(x.Advice, adviseAtClosedScope(e)...)
 	return a.Print(x, func(g *show.Grid) { writeScopeExplanation(g, x) })
+}
+
+func formatOpenState(holder *pb.Lease) string {
+	switch {
+	case holder == nil:
+		return "free"
+	case holder.GetState() == string(lease.Draining):
+		return "draining"
+	}
+	return "owned"
 }
 
 func describeLeaseHolder(l *pb.Lease) string {
