@@ -74,11 +74,11 @@ func (s *Sidecar) applyConfig(read Config) error {
 		return err
 	}
 	inUse := s.listTablesInUse()
-	moves := map[*tables][]targets.Move{}
+	changes := map[*tables]targets.Change{}
 	for _, t := range inUse {
-		moves[t] = targets.ListMoves(t.cfg.listServers(), cfg.listServers())
+		changes[t] = targets.NewChange(t.cfg.listServers(), cfg.listServers())
 	}
-	if err := s.checkMoves(moves, s.gate.ListConfiguredHolds()); err != nil { // before a file is written
+	if err := s.checkMoves(changes, s.gate.ListConfiguredHolds()); err != nil { // before a file is written
 		return err
 	}
 	next, err := s.buildNextTables(cfg, inUse)
@@ -86,7 +86,7 @@ func (s *Sidecar) applyConfig(read Config) error {
 		return err
 	}
 	err = s.gate.Configure(next, func(holds []gate.ConfiguredHold) error {
-		if err := s.checkMoves(moves, holds); err != nil { // with the leases that were granted meanwhile
+		if err := s.checkMoves(changes, holds); err != nil { // with the leases that were granted meanwhile
 			return err
 		}
 		s.former.Store(new(s.former.Load().Reload(next.targets, s.listLeases(holds))))
@@ -143,13 +143,12 @@ func (s *Sidecar) listLeaders() []gate.ConfiguredHold {
 }
 
 // checkMoves rejects a configuration that would give a server a second owner.
-func (s *Sidecar) checkMoves(moves map[*tables][]targets.Move, holds []gate.ConfiguredHold) error {
+func (s *Sidecar) checkMoves(changes map[*tables]targets.Change, holds []gate.ConfiguredHold) error {
 	check := func(holds []gate.ConfiguredHold, advice string) error {
 		for _, h := range holds {
-			for _, move := range moves[h.Configuration.(*tables)] {
-				if err := move.CheckLease(h.Term); err != nil && h.Term.State != ownership.Lost {
-					return fmt.Errorf("%w. %s", err, advice)
-				}
+			err := changes[h.Configuration.(*tables)].CheckLease(h.Term)
+			if err != nil && h.Term.State != ownership.Lost {
+				return fmt.Errorf("%w. %s", err, advice)
 			}
 		}
 		return nil

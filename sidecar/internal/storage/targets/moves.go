@@ -86,20 +86,58 @@ func listDeciding(servers []Server, target Server) []Server {
 	})
 }
 
-// Move is a target that a new configuration opens to further scopes.
-type Move struct {
+// Change compares two configurations by the names in them. It resolves none.
+type Change struct {
+	former, next []Server
+	moves        []move // of the addresses as they are configured
+}
+
+// NewChange takes the servers of both configurations.
+func NewChange(former, next []Server) Change {
+	c := Change{former: former, next: next}
+	c.moves = c.listMoves(slices.Concat(former, next))
+	return c
+}
+
+// CheckLease rejects a change that takes a target from a live lease. The lease would keep it, so it would have two
+// owners that neither configuration allows together. A provider for all hosts reserves none.
+func (c Change) CheckLease(t ownership.Term) error {
+	for _, m := range slices.Concat(c.moves, c.listMoves(c.expandTemplates(t))) {
+		if err := m.checkLease(t); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// expandTemplates returns the addresses that the former placeholders stand for under a lease.
+func (c Change) expandTemplates(t ownership.Term) []Server {
+	var own []Server
+	for _, s := range c.former {
+		if !s.isTemplate() || !s.scopes.Admit(t.Scope) {
+			continue
+		}
+		if address, err := forward.ExpandURL(s.address, t); err == nil {
+			own = append(own, Server{address: address, pattern: address})
+		}
+	}
+	return own
+}
+
+// move is a target that a new configuration opens to further scopes.
+type move struct {
 	target   Server
 	from, to []Server
 	opener   string // the provider that does so
 }
 
-// ListMoves compares two configurations by the names in them. It resolves none.
-func ListMoves(former, next []Server) []Move {
-	var moves []Move
-	for _, target := range slices.Concat(former, next) {
-		from, to := listDeciding(former, target), listDeciding(next, target)
-		if i := slices.IndexFunc(to, func(s Server) bool { return s.addsScopesTo(from) }); i >= 0 && len(from) > 0 {
-			moves = append(moves, Move{target: target, from: from, to: to, opener: to[i].provider})
+func (c Change) listMoves(targets []Server) []move {
+	var moves []move
+	for _, target := range targets {
+		from, to := listDeciding(c.former, target), listDeciding(c.next, target)
+		i := slices.IndexFunc(to, func(s Server) bool { return s.addsScopesTo(from) })
+		if i >= 0 && len(from) > 0 {
+			moves = append(moves, move{target: target, from: from, to: to, opener: to[i].provider})
 		}
 	}
 	return moves
@@ -123,9 +161,7 @@ func (s Server) addsScopesTo(others []Server) bool {
 	return len(s.scopes) == 0 || slices.ContainsFunc(s.scopes, isNew)
 }
 
-// CheckLease rejects a move that takes a target from a live lease. The lease would keep it, so it would have two
-// owners that neither configuration allows together. A provider for all hosts reserves none.
-func (m Move) CheckLease(t ownership.Term) error {
+func (m move) checkLease(t ownership.Term) error {
 	for _, from := range m.from {
 		if from.isAnyHost() || !from.scopes.Admit(t.Scope) {
 			continue
