@@ -18,27 +18,37 @@ var requestLine = regexp.MustCompile(`^[A-Z-]+ \S+ HTTP/1\.[01]$`)
 
 // httpCalls follows a raw connection for as long as it carries plain HTTP/1. It changes no byte.
 type httpCalls struct {
-	isUnreadable bool // for good
-	mayGoOn      bool // a write has an open outcome despite its response, as after 202
-	hasRead      bool // the last request was a read
+	mayHaveRoutes bool // so a GET may be declared a mutation
+	mayGoOn       bool // a write has an open outcome despite its response, as after 202
+	hasRead       bool // the last request was a read
+
+	// Each lasts for good. The responses to earlier requests are still followed after an unreadable one.
+	hasUnreadableRequest, hasUnreadableResponse bool
 
 	requests, responses messageScanner
 	pending             []httpCall // without a whole response, the oldest first
 }
 
+// httpCall is a read, a write, or neither, as a GET that asks for an upgrade is.
 type httpCall struct {
-	method      string
-	isRead      bool
-	isSent      bool // the whole request
-	hasResponse bool // at least its head
+	method          string
+	isRead, isWrite bool
+	isSent          bool // the whole request
+	hasResponse     bool // at least its head
 }
 
+func (c *httpCalls) isUnreadable() bool { return c.hasUnreadableRequest || c.hasUnreadableResponse }
+
 func (c *httpCalls) noteSent(data []byte) {
-	c.isUnreadable = c.isUnreadable || !c.requests.scanMessages(data, requestHandler{c})
+	if !c.isUnreadable() {
+		c.hasUnreadableRequest = !c.requests.scanMessages(data, requestHandler{c})
+	}
 }
 
 func (c *httpCalls) noteReceived(data []byte) {
-	c.isUnreadable = c.isUnreadable || !c.responses.scanMessages(data, responseHandler{c})
+	if !c.hasUnreadableResponse {
+		c.hasUnreadableResponse = !c.responses.scanMessages(data, responseHandler{c})
+	}
 }
 
 // noteCallerClosed leaves the outcome of each pending write open. A server may end its response only because its
@@ -52,16 +62,16 @@ func (c *httpCalls) hasPendingWrite() bool {
 // hasOnlyReadsLeft reports whether each request is a read, or a write with a known outcome.
 func (c *httpCalls) hasOnlyReadsLeft() bool {
 	hasPartOfHead := c.requests.part == inHead && !c.requests.isBetweenMessages()
-	if c.isUnreadable || c.mayGoOn || hasPartOfHead {
+	if c.isUnreadable() || c.mayHaveRoutes || hasPartOfHead {
 		return false
 	}
-	return !c.hasPendingWrite()
+	return !c.mayGoOn && !c.hasPendingWrite()
 }
 
 // findUnansweredWrite returns the method of a write that has no response, or "".
 func (c *httpCalls) findUnansweredWrite() string {
-	i := slices.IndexFunc(c.pending, func(call httpCall) bool { return !call.isRead && !call.hasResponse })
-	if c.isUnreadable || i < 0 {
+	i := slices.IndexFunc(c.pending, func(call httpCall) bool { return call.isWrite && !call.hasResponse })
+	if c.hasUnreadableResponse || i < 0 {
 		return ""
 	}
 	return c.pending[i].method
@@ -71,16 +81,23 @@ type requestHandler struct{ *httpCalls }
 
 func (h requestHandler) checkFirstLine(line []byte) bool { return requestLine.Match(line) }
 
+// beginMessage also records a request that it cannot parse, because a server may be more lenient.
 func (h requestHandler) beginMessage(head []byte) (bodyFraming, bool) {
+	if len(h.pending) == maxPipelinedCalls {
+		return bodyFraming{}, false
+	}
+	method, _, _ := bytes.Cut(head, []byte(" "))
+	call := httpCall{method: string(method)}
+	call.isWrite = !route.IsSafeMethod(call.method) && call.method != http.MethodConnect
 	r, err := http.ReadRequest(bufio.NewReader(bytes.NewReader(head)))
-	if err != nil || len(h.pending) == maxPipelinedCalls {
+	if err != nil || r.Method == http.MethodConnect {
+		h.pending = append(h.pending, call)
 		return bodyFraming{}, false
 	}
-	if r.Method == http.MethodConnect || len(r.Header["Upgrade"]) > 0 {
-		return bodyFraming{}, false
-	}
-	h.hasRead = route.IsSafeMethod(r.Method) && route.FindMethodOverride(r.Header) == ""
-	h.pending = append(h.pending, httpCall{method: r.Method, isRead: h.hasRead})
+	call.isWrite = call.isWrite || route.FindMethodOverride(r.Header) != ""
+	call.isRead = !call.isWrite && len(r.Header["Upgrade"]) == 0
+	h.hasRead = call.isRead
+	h.pending = append(h.pending, call)
 	return bodyFraming{isChunked: len(r.TransferEncoding) > 0, length: r.ContentLength}, true
 }
 

@@ -57,6 +57,13 @@ func TestHTTPCalls_HaveOneOutcomeHoweverTCPSplitsThem(t *testing.T) {
 		"a poll after 202":             {[]string{postRequest, "<HTTP/1.1 202 Accepted\r\nContent-Length: 0\r\n\r\n", getRequest}, "not seen"},
 		"a response before the body":   {[]string{strings.TrimSuffix(postRequest, "v41"), okResponse}, "not seen"},
 		"an upgrade":                   {[]string{">GET /exec HTTP/1.1\r\nUpgrade: websocket\r\n\r\n"}, "not seen"},
+		"an upgrade of a write":        {[]string{">POST /a HTTP/1.1\r\nUpgrade: h2c\r\n\r\n"}, "unanswered"},
+		"a declined upgrade":           {[]string{">POST /a HTTP/1.1\r\nUpgrade: h2c\r\n\r\n", okResponse}, "done"},
+		"an accepted upgrade":          {[]string{">POST /a HTTP/1.1\r\nUpgrade: tcp\r\n\r\n", "<HTTP/1.1 101 OK\r\n\r\n", getRequest}, "not seen"},
+		"an empty line after a write":  {[]string{postRequest + "\r\n"}, "unanswered"},
+		"other data after a write":     {[]string{postRequest + "bye"}, "unanswered"},
+		"a write with a bad path":      {[]string{">POST /100% HTTP/1.1\r\n\r\n"}, "unanswered"},
+		"a response to a bad path":     {[]string{">POST /100% HTTP/1.1\r\n\r\n", okResponse}, "not seen"},
 		"an overridden method":         {[]string{">GET / HTTP/1.1\r\nX-HTTP-Method-Override: DELETE\r\n\r\n"}, "unanswered"},
 		"a part of a head":             {[]string{getRequest, okResponse, ">POST /dep"}, "not seen"},
 		"commands of Redis":            {[]string{">GET release\r\nSET release v41\r\n\r\n"}, "not seen"},
@@ -79,4 +86,14 @@ func FuzzHTTPCalls(f *testing.F) {
 		messages := []string{">" + first, "<" + response, ">" + second}
 		require.Equal(t, judgeMessages(messages, func(left int) int { return left }), judgeMessages(messages, func(int) int { return 1 }))
 	})
+}
+
+func TestHTTPCalls_BesideRoutesFindAWriteAndTrustNoRead(t *testing.T) {
+	t.Parallel()
+	calls := httpCalls{mayHaveRoutes: true}
+	calls.noteSent([]byte(getRequest[1:]))
+	require.False(t, calls.hasOnlyReadsLeft())
+	require.Empty(t, calls.findUnansweredWrite())
+	calls.noteSent([]byte(postRequest[1:]))
+	require.Equal(t, "POST", calls.findUnansweredWrite())
 }

@@ -49,9 +49,13 @@ func (s *messageScanner) isBetweenMessages() bool { return s.part == inHead && l
 func (s *messageScanner) scanMessages(data []byte, h messageHandler) bool {
 	ok := true
 	for ok && len(data) > 0 && s.part != inEndlessBody {
-		if s.part == inSizedBody || s.part == inChunkData {
+		isLineEnd := data[0] == '\r' || data[0] == '\n'
+		switch {
+		case isLineEnd && s.isBetweenMessages(): // servers ignore that (RFC 9112 section 2.2)
+			data = data[1:]
+		case s.part == inSizedBody || s.part == inChunkData:
 			data, ok = s.skipContent(data, h)
-		} else {
+		default:
 			data, ok = s.readLine(data, h)
 		}
 	}

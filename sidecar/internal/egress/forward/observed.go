@@ -114,7 +114,7 @@ func (o *observer) isOneWay() bool {
 func (o *observer) isInsideRequest() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return !o.calls.isUnreadable && !o.calls.requests.isBetweenMessages()
+	return !o.calls.isUnreadable() && !o.calls.requests.isBetweenMessages()
 }
 
 func (o *observer) isDropped() bool {
