@@ -173,9 +173,10 @@ func (l *RunningEffect) countSentWrites(records []record) {
 }
 
 // endUnderLocked records the outcome under one lease.
-func (l *RunningEffect) endUnderLocked(lease gate.Permit, state effect.State, reason string) {
+func (l *RunningEffect) endUnderLocked(lease gate.Permit, v Verdict) {
 	i := slices.IndexFunc(l.records, func(r record) bool { return r.lease == lease })
-	l.settleRecord(l.records[i], state, reason, 0)
+	l.markRecord(l.records[i], v)
+	l.settleRecord(l.records[i], v.State, v.Reason, 0)
 	l.records = slices.Delete(l.records, i, i+1)
 }
 

@@ -42,6 +42,8 @@ func (r *record) Refuse(_ effect.Effect, code string) { r.refused = append(r.ref
 
 func (*record) MarkOnlyReads(string) {}
 
+func (*record) MarkUnknownCause(string, effect.UnknownCause) {}
+
 func (*record) MarkJudgedByJob(_, _ string) {}
 
 func (r *record) Summarize(string) bool { return false }

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/forgeyard/concurrency/shared/clock"
-	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/jobnet"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -26,7 +25,7 @@ type Stream struct {
 	// IsIdle reports whether the provider has all that was written, and no end is due.
 	IsIdle func() bool
 	// Judge returns the outcome so far.
-	Judge func() (effect.State, string)
+	Judge func() Verdict
 }
 
 // EndAtRelease hangs a stream up when its last lease is released. While the job has another lease that may use the
@@ -91,7 +90,7 @@ func (l *RunningEffect) awaitQuiet(ctx context.Context, s Stream) {
 
 // leaveLease ends the call under one lease, with the outcome that judge returns. It returns false if the call has no
 // other lease.
-func (p *Permit) leaveLease(lease gate.Permit, judge func() (effect.State, string)) bool {
+func (p *Permit) leaveLease(lease gate.Permit, judge func() Verdict) bool {
 	p.changing.Lock()
 	defer p.changing.Unlock()
 	if p.isDone || !slices.Contains(p.Leases(), lease) {
@@ -104,8 +103,7 @@ func (p *Permit) leaveLease(lease gate.Permit, judge func() (effect.State, strin
 		return false
 	}
 	if p.effect != nil {
-		state, reason := judge()
-		p.effect.endUnderLocked(lease, state, reason)
+		p.effect.endUnderLocked(lease, judge())
 		p.effect.AppendOutcome()
 	}
 	p.removeLeaseLocked(lease)
@@ -138,6 +136,6 @@ func (p *Permit) outlastRelease(call Call, lease gate.Permit) {
 		return
 	}
 	if isReleased(lease.Term()) && p.Term().State.IsHeld() {
-		p.leaveLease(lease, func() (effect.State, string) { return effect.Succeeded, "" })
+		p.leaveLease(lease, JudgeAsSucceeded)
 	}
 }

@@ -87,11 +87,10 @@ func (f *Forwarder) forwardFenced(from caller, w destination) {
 	c := &connection{f: f, dest: w, life: life, permit: life.Permit, caller: from.connectedSocket(), arrived: arrived}
 	defer c.followers.Wait()
 	isAccepted, err := c.dialAndForward(from)
-	state, reason := c.judgeConnection(err)
 	if c.written == 0 {
 		life.MarkUnsent()
 	}
-	life.End(state, reason, 0, zap.Int64("sent_bytes", c.written))
+	life.EndWithVerdict(c.judgeConnection(err), zap.Int64("sent_bytes", c.written))
 	life.AppendOutcome()
 	defer life.Done()
 	if !isAccepted {
@@ -163,13 +162,13 @@ func (c *connection) dialAndForward(from caller) (isAccepted bool, _ error) {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	defer c.cancel()
 	c.observer = newObserver(c.ctx, c.f.cfg.Clock)
-	c.observer.calls.isUnreadable = c.dest.tables.named.hasHTTPProvider(c.dest.address) // a route may declare a GET a mutation
+	c.observer.calls.mayHaveRoutes = c.dest.tables.named.hasHTTPProvider(c.dest.address)
 	if egress.MayHaveTimedOut(c.f.cfg.Clock, c.arrived) && c.caller != nil && hasClosedBothHalves(c.caller) {
 		return false, errCallerLeft
 	}
 	c.guard = c.f.guardDeadline(c.ctx, c.permit, c.resetBothSides)
 	defer c.guard.Release()
-	defer c.life.EndAtRelease(c.ctx, egress.Stream{HangUp: c.closeAtRelease, IsIdle: c.isDelivered, Judge: c.classifySoFar})()
+	defer c.life.EndAtRelease(c.ctx, egress.Stream{HangUp: c.closeAtRelease, IsIdle: c.isDelivered, Judge: c.judgeSoFar})()
 	defer context.AfterFunc(c.f.ending, c.closeAtStop)()
 	if err := c.dialProvider(); err != nil {
 		return false, err
@@ -285,7 +284,10 @@ func (c *connection) closeAtStop() {
 		return
 	}
 	c.stopped.Store(!c.observer.hasCallerClosed())
-	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, c.resetBothSides)
+	egress.HangUp(c.ctx, c.f.cfg.Clock, caller, func() {
+		c.stopped.Store(true) // also if the job had closed it, because the provider has not
+		c.resetBothSides()
+	})
 }
 
 func (c *connection) copyUntilDelivered() error {

@@ -194,7 +194,7 @@ func (p *foreground) awaitOutcome() (effect.State, string) {
 		HangUp:      forbid,
 		IsAbandoned: p.link.isCallerGone,
 		IsIdle:      func() bool { return true },
-		Judge:       func() (effect.State, string) { return effect.Succeeded, "" },
+		Judge:       egress.JudgeAsSucceeded,
 	})()
 
 	// A call that is cancelled closes the connection, which the kill needs.

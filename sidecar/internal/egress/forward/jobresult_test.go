@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/egresstest"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -74,6 +75,18 @@ func TestJobSuccess_SettlesOnlyWhatTheSidecarHasNeitherCutNorRead(t *testing.T) 
 		r.journal.SettleByJob(r.hold.Term.Lease, r.hold.Term.Key.Secret())
 		require.Equal(t, c.blocks, r.isBlocking(), name)
 	}
+}
+
+func TestJobSuccess_SettlesNothingThatAStopHasCutAfterTheJobHadClosedIt(t *testing.T) {
+	t.Parallel()
+	exectest.SkipIfShort(t) // the stop gives the provider its time to close
+	r := sendFirstRequest(t, "SET release v41\r\n")
+	require.NoError(t, r.job.Close())
+	_, err := io.Copy(io.Discard, r.provider)
+	require.NoError(t, err)
+	r.stop()
+	r.journal.SettleByJob(r.hold.Term.Lease, "")
+	require.True(t, r.isBlocking())
 }
 
 func TestVisibleRead_BlocksNothingAtAnyEnding(t *testing.T) {

@@ -171,4 +171,25 @@ func TestLeases_ARequestThatTheJobHasGivenUpIsUnknownForTheReleasedOne(t *testin
 	other.release()
 	other.idle()
 	require.Equal(t, []effect.State{effect.Unknown}, other.listStates())
+	b.journal.SettleByJob(other.hold.Term.Lease, "")
+	require.NotContains(t, other.listStates(), effect.Unknown, "its job has succeeded")
+}
+
+func TestLeases_AWriteWithoutAResponseStaysUnknownForTheReleasedOne(t *testing.T) {
+	t.Parallel()
+	url, accepted := device(t)
+	b := setup(t, url, nil)
+	other := b.addLease("acme/environment:prod")
+	job := b.dial()
+	provider := <-accepted
+	write(t, job, postRequest)
+	read(t, provider, len(postRequest))
+	const interim = "HTTP/1.1 100 Continue\r\n\r\n"
+	write(t, provider, interim)
+	read(t, job, len(interim))
+	require.NoError(t, job.Close())
+	other.release()
+	other.idle()
+	b.journal.SettleByJob(other.hold.Term.Lease, "")
+	require.Equal(t, []effect.State{effect.Unknown}, other.listStates())
 }

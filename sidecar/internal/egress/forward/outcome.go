@@ -8,50 +8,38 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
-// verdict is the outcome of a connection, and what can still change it.
-type verdict struct {
-	state          effect.State
-	reason         string
-	cause          effect.UnknownCause // what is known beyond an unclean end; may be empty
-	hasNoOpenWrite bool                // so no cancel makes it unknown
-	isJudgedByJob  bool                // a success of the job settles it
-}
-
 // judgeConnection takes the error with which the connection has ended.
-func (c *connection) judgeConnection(err error) (effect.State, string) {
-	v := c.decideVerdict(err)
-	if v.hasNoOpenWrite {
-		c.life.MarkOnlyReads()
+func (c *connection) judgeConnection(err error) egress.Verdict {
+	state, reason := c.classifyOutcome(err)
+	if c.written == 0 {
+		return egress.Verdict{State: state, Reason: reason, HasNoOpenWrite: state == effect.Succeeded}
 	}
-	if v.cause != "" {
-		c.life.MarkUnknownCause(v.cause)
-	}
-	if v.isJudgedByJob {
-		c.life.MarkJudgedByJob()
-	}
-	return v.state, v.reason
+	return c.decideVerdict(state, reason, c.wasCutBySidecar(err))
 }
 
-// decideVerdict first asks what the sidecar can read of the connection. Otherwise its end decides.
-func (c *connection) decideVerdict(err error) verdict {
-	state, reason := c.classifyOutcome(err)
-	v := verdict{state: state, reason: reason}
-	if c.written == 0 {
-		v.hasNoOpenWrite = state == effect.Succeeded
-		return v
+// judgeSoFar returns the verdict for a released lease, while the connection goes on under another one. What is
+// still in use belongs to another part of the job.
+func (c *connection) judgeSoFar() egress.Verdict {
+	state, reason := c.classifySoFar()
+	if state == effect.Failed || !egress.HasPeerClosed(c.loadCaller()) {
+		return egress.Verdict{State: state, Reason: reason}
 	}
+	return c.decideVerdict(state, reason, false)
+}
+
+// decideVerdict takes the outcome that the end of the connection suggests. What the sidecar can read comes first.
+func (c *connection) decideVerdict(state effect.State, reason string, wasCut bool) egress.Verdict {
 	hasOnlyReadsLeft, unansweredWrite := c.observer.judgeHTTP()
-	v.cause = c.findUnknownCause(unansweredWrite != "")
-	switch {
-	case hasOnlyReadsLeft:
-		return verdict{state: effect.Succeeded, hasNoOpenWrite: true}
-	case unansweredWrite != "" && state == effect.Unknown:
-		return v
-	case unansweredWrite != "":
-		v.state, v.reason = effect.Unknown, "a request with the method "+unansweredWrite+" got no response"
-		return v
+	if hasOnlyReadsLeft {
+		return egress.Verdict{State: effect.Succeeded, HasNoOpenWrite: true}
 	}
-	v.isJudgedByJob = state == effect.Unknown && !c.wasCutBySidecar(err)
+	v := egress.Verdict{State: state, Reason: reason, Cause: c.findUnknownCause(unansweredWrite != "")}
+	switch {
+	case unansweredWrite == "":
+		v.IsJudgedByJob = state == effect.Unknown && !wasCut
+	case state != effect.Unknown:
+		v.State, v.Reason = effect.Unknown, "a request with the method "+unansweredWrite+" got no response"
+	}
 	return v
 }
 
@@ -132,7 +120,7 @@ func (c *connection) classifyOutcome(err error) (effect.State, string) {
 
 const givenUpReason = "the job closed it without a response to its last request"
 
-// classifySoFar returns the outcome for a released lease, while the connection goes on under another one.
+// classifySoFar is classifyOutcome for a connection that has not ended.
 func (c *connection) classifySoFar() (effect.State, string) {
 	caller := c.loadCaller()
 	switch {

@@ -250,7 +250,7 @@ func TestOutcome_DoesNotDependOnHowTCPSplitsTheBytes(t *testing.T) {
 					story := fmt.Sprintf("seed %d, %s", seed, name)
 					require.Equal(t, whole, inPieces, story)
 					require.Equal(t, wasReading, isReading, story)
-					states[whole.state] = true
+					states[whole.State] = true
 				}
 			}
 			require.Len(t, states, 2, "some connections succeed, and some are unknown")
@@ -258,14 +258,14 @@ func TestOutcome_DoesNotDependOnHowTCPSplitsTheBytes(t *testing.T) {
 	}
 }
 
-func playToEnd(t *testing.T, steps []any, end playedEnding, split func(string) []string) (_ verdict, isReading bool) {
+func playToEnd(t *testing.T, steps []any, end playedEnding, split func(string) []string) (_ egress.Verdict, isReading bool) {
 	if _, isCrossing := steps[len(steps)-1].(crossing); isCrossing { // an ending would depend on which side is first
 		steps = append(slices.Clip(steps), time.Duration(0))
 	}
 	p := newPlayedConnection(t, split)
 	p.play(steps[:len(steps)-1]...)
 	err := end(p, steps[len(steps)-1])
-	v := p.decideVerdict(err)
-	v.reason = "" // of two true reasons, it can name either
+	v := p.judgeConnection(err)
+	v.Reason = "" // of two true reasons, it can name either
 	return v, p.isReading
 }

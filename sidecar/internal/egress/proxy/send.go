@@ -134,10 +134,12 @@ func (s *mutation) recordOutcome() {
 		reason = "abandoned, because it leaves nothing that others use: " + reason
 		status = 0
 	}
-	if s.attempt.Sent == effect.NotSent {
+	switch {
+	case s.attempt.Sent == effect.NotSent:
 		s.life.MarkUnsent()
-	}
-	if s.attempt.Sent == effect.Partly {
+	case s.attempt.Sent == effect.Partly && s.p.callCtx.Err() != nil:
+		s.life.MarkUnknownCause(effect.CauseSidecarStop)
+	case s.attempt.Sent == effect.Partly:
 		s.life.MarkUnanswered()
 	}
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
@@ -384,11 +386,11 @@ func (s *mutation) toStream(hangUp func()) egress.Stream {
 	return egress.Stream{
 		HangUp: hangUp,
 		IsIdle: func() bool { return !egress.HasUnackedBytes(s.conn.raw) && !isAbandoned() },
-		Judge: func() (effect.State, string) {
+		Judge: func() egress.Verdict {
 			if isAbandoned() {
-				return effect.Unknown, "its caller had left it before its end"
+				return egress.Verdict{State: effect.Unknown, Reason: "its caller had left it before its end"}
 			}
-			return effect.Succeeded, ""
+			return egress.JudgeAsSucceeded()
 		},
 	}
 }

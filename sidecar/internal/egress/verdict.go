@@ -1,0 +1,41 @@
+package egress
+
+import (
+	"go.uber.org/zap"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+)
+
+// Verdict is the outcome of a stream, and what can still change it.
+type Verdict struct {
+	State  effect.State
+	Reason string
+	Cause  effect.UnknownCause // what is known beyond an unclean end; may be empty
+
+	HasNoOpenWrite bool // so no cancel makes it unknown
+	IsJudgedByJob  bool // a success of the job settles it. Never set it if the sidecar has cut the stream
+}
+
+// EndWithVerdict is End for a stream.
+func (l *RunningEffect) EndWithVerdict(v Verdict, more ...zap.Field) {
+	for _, r := range l.listRecords() {
+		l.markRecord(r, v)
+	}
+	l.End(v.State, v.Reason, 0, more...)
+}
+
+func (l *RunningEffect) markRecord(r record, v Verdict) {
+	journal := l.effects.Journal
+	if v.HasNoOpenWrite {
+		journal.MarkOnlyReads(r.effect.ID)
+	}
+	if v.Cause != "" {
+		journal.MarkUnknownCause(r.effect.ID, v.Cause)
+	}
+	if v.IsJudgedByJob {
+		journal.MarkJudgedByJob(r.effect.ID, r.lease.Key().Secret())
+	}
+}
+
+// JudgeAsSucceeded is the Stream.Judge of a call that owes a released lease nothing.
+func JudgeAsSucceeded() Verdict { return Verdict{State: effect.Succeeded} }
