@@ -1,9 +1,13 @@
 package scenario_test
 
 import (
+	"errors"
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -128,4 +132,41 @@ func TestBlockedScope_NamesWhatEndedTheJob(t *testing.T) {
 	const release = `forgeyard force-release acme/environment:d --epoch $FORGEYARD_EPOCH --reason test -c `
 	b.runAsJob(node, 0, runAsAda+`acme/environment:d bash -c '`+talk+release+b.authority.OperatorConfig+`; read -r <&3' || true`)
 	b.waitUntilExplained("acme/environment:d", adasJob+" lost its lease")
+}
+
+func TestBlockedScope_NamesTheStopThatHasCutAnHTTPWrite(t *testing.T) {
+	t.Parallel()
+	const scope = "acme/environment:prod"
+	arrived := make(chan struct{})
+	plans := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		close(arrived)
+		<-r.Context().Done()
+	}))
+	t.Cleanup(plans.Close)
+	b := startWith(t, "sqlite", map[string]any{"version": 1})
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL}}})
+	restarted := make(chan error, 1)
+	go func() {
+		<-arrived
+		restarted <- errors.Join(node.Stop(), node.Restart(t.Context()))
+	}()
+	b.runAsJob(node, 0, runAsAda+scope+` sh -c 'curl -s -X POST $FORGEYARD_URL_PLANS/rollouts' || true`)
+	require.NoError(t, <-restarted)
+	b.waitUntilExplained(scope, adasJob+" was cut by a stop of its sidecar during POST /rollouts at plans")
+}
+
+func TestBlockedScope_AJobThatAnOutageHasEndedWasNotCancelled(t *testing.T) {
+	t.Parallel()
+	const scope = "acme/environment:prod"
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	t.Cleanup(func() { l.Close() })
+	go greetEach(t, l)
+	b := startWith(t, "sqlite", map[string]any{"version": 1})
+	node := b.startSidecar(cluster.SidecarConfig{Node: "node-a", Session: longSession(), Providers: []cluster.Provider{{Name: "db", URL: "tcp://" + l.Addr().String()}}})
+	authority := strconv.Itoa(b.authority.PID())
+	script := `trap "kill -CONT ` + authority + `; exit 1" TERM; exec 3<>/dev/tcp/${FORGEYARD_ADDR_DB/://}; echo go >&3; read -r <&3; read -r <&3; ` +
+		`kill -STOP ` + authority + `; read -r <&3`
+	b.runAsJob(node, 115, runAsAda+scope+` --no-grace bash -c '`+script+`'`)
+	b.waitUntilExplained(scope, adasJob+" lost its lease")
 }

@@ -331,7 +331,10 @@ func parseJobResult(r *pb.LocalReleaseRequest) (lease.JobResult, error) {
 	if r.GetSucceeded() && !wasCancelled {
 		result.Status = lease.JobSucceeded
 	}
-	if wasCancelled && !r.GetNotCancelled() {
+	switch {
+	case r.GetEndedFor() == string(lease.JobLostLease):
+		result.Interruption = lease.JobLostLease
+	case wasCancelled && r.GetEndedFor() == "":
 		result.Interruption = lease.JobCancelled
 	}
 	return result, nil

@@ -1113,9 +1113,9 @@ type LocalReleaseRequest struct {
 	// is empty, the result is unknown, unless succeeded is true.
 	Result   string `protobuf:"bytes,1002,opt,name=result,proto3" json:"result,omitempty"`
 	ExitCode int32  `protobuf:"varint,1003,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"` // of a command that failed; only with the result failed
-	// With cancelled_at: nobody has cancelled the job. The caller has ended processes for another reason, for
-	// example because the command left them behind. It changes only the message of a block.
-	NotCancelled  bool `protobuf:"varint,1004,opt,name=not_cancelled,json=notCancelled,proto3" json:"not_cancelled,omitempty"`
+	// With cancelled_at: why the caller has ended processes, if nobody has cancelled the job. lease-lost: the
+	// lease was about to end. left-behind: the command had left them. It changes only the message of a block.
+	EndedFor      string `protobuf:"bytes,1004,opt,name=ended_for,json=endedFor,proto3" json:"ended_for,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1199,11 +1199,11 @@ func (x *LocalReleaseRequest) GetExitCode() int32 {
 	return 0
 }
 
-func (x *LocalReleaseRequest) GetNotCancelled() bool {
+func (x *LocalReleaseRequest) GetEndedFor() string {
 	if x != nil {
-		return x.NotCancelled
+		return x.EndedFor
 	}
-	return false
+	return ""
 }
 
 type LocalClaimRequest struct {
@@ -3119,7 +3119,7 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01B\x12\n" +
 	"\x10_fenced_requestsB\v\n" +
-	"\t_block_id\"\xa3\x02\n" +
+	"\t_block_id\"\x9b\x02\n" +
 	"\x13LocalReleaseRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\x12\x1c\n" +
 	"\tsucceeded\x18\x02 \x01(\bR\tsucceeded\x12\x1c\n" +
@@ -3128,8 +3128,8 @@ const file_forgeyard_concurrency_v1_local_proto_rawDesc = "" +
 	"\ano_wait\x18\xe8\a \x01(\bR\x06noWait\x12>\n" +
 	"\fcancelled_at\x18\xe9\a \x03(\v2\x1a.google.protobuf.TimestampR\vcancelledAt\x12\x17\n" +
 	"\x06result\x18\xea\a \x01(\tR\x06result\x12\x1c\n" +
-	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\x12$\n" +
-	"\rnot_cancelled\x18\xec\a \x01(\bR\fnotCancelled\".\n" +
+	"\texit_code\x18\xeb\a \x01(\x05R\bexitCode\x12\x1c\n" +
+	"\tended_for\x18\xec\a \x01(\tR\bendedFor\".\n" +
 	"\x11LocalClaimRequest\x12\x19\n" +
 	"\bhold_key\x18\x01 \x01(\tR\aholdKey\"\x14\n" +
 	"\x12LocalClaimResponse\"/\n" +

@@ -86,7 +86,12 @@ func (r *scopeRun) releaseHold(ctx context.Context, h *client.Hold, signals <-ch
 // withCancelTimes reports when processes were told to end, and whether a cancel of the job was the reason.
 func (r *scopeRun) withCancelTimes(request *pb.LocalReleaseRequest) {
 	client.CancelledAt(r.cancelTimes...)(request)
-	request.NotCancelled = len(r.cancelTimes) > 0 && !r.cancelled
+	switch {
+	case r.wasUnconfirmed:
+		request.EndedFor = string(lease.JobLostLease)
+	case len(r.cancelTimes) > 0 && !r.cancelled:
+		request.EndedFor = "left-behind"
+	}
 }
 
 // graceOfKeep returns how long a release with these options may wait beyond the hard deadline.

@@ -54,27 +54,28 @@ func NewCommand(a *cli.App) *cobra.Command {
 
 // scopeRun is one run: a checked request and its command.
 type scopeRun struct {
-	app         *cli.App
-	flags       runFlags
-	request     scopeRequest
-	args        []string
-	clock       clock.Clock
-	secrets     redact.Process
-	network     *confine.Network // of the command; nil without a namespace of its own
-	sshFolder   sshmux.Folder
-	status      Status
-	job         ownership.Job   // that it asks for; empty: it has inherited none
-	parent      string          // secret: the key of the hold in which the run is nested; empty: none
-	outerSocket string          // see wrap.OuterSocket
-	awaited     bool            // the sidecar knows of the command, and waits for its end
-	killed      bool            // the command, because the hold had ended
-	cancelled   bool            // the last command was told to end while it ran
-	cancelTimes []time.Time     // at which it, or a part of it, was told to end
-	result      lease.JobResult // for the history of the scope
-	unkept      error           // why the release has made no keep, if the sidecar has said so
-	releaseErr  error           // of the release
-	checker     checker
-	grace       wrap.GraceWait // before the start of the command
+	app            *cli.App
+	flags          runFlags
+	request        scopeRequest
+	args           []string
+	clock          clock.Clock
+	secrets        redact.Process
+	network        *confine.Network // of the command; nil without a namespace of its own
+	sshFolder      sshmux.Folder
+	status         Status
+	job            ownership.Job   // that it asks for; empty: it has inherited none
+	parent         string          // secret: the key of the hold in which the run is nested; empty: none
+	outerSocket    string          // see wrap.OuterSocket
+	awaited        bool            // the sidecar knows of the command, and waits for its end
+	killed         bool            // the command, because the hold had ended
+	cancelled      bool            // the last command was told to end while it ran
+	wasUnconfirmed bool            // it was told to end, because its lease was about to
+	cancelTimes    []time.Time     // at which it, or a part of it, was told to end
+	result         lease.JobResult // for the history of the scope
+	unkept         error           // why the release has made no keep, if the sidecar has said so
+	releaseErr     error           // of the release
+	checker        checker
+	grace          wrap.GraceWait // before the start of the command
 }
 
 // newRun checks everything that can be checked without the sidecar.
@@ -157,9 +158,10 @@ func (r *scopeRun) runAndRelease(ctx context.Context, at *sidecarConn, hold *cli
 	err = r.watchCommand(group, hold, signals, at)
 	r.status.CommandExitCode = new(group.Code())
 	r.reportFencedRequests(parts, fencedBefore, r.countFencedRequests(hold.Context(), at.Client))
-	var unconfirmed *wrap.UnconfirmedError
-	var superseded *client.SupersededError
-	if err != nil && !errors.As(err, &unconfirmed) && !errors.As(err, &superseded) {
+	unconfirmed, _ := errors.AsType[*wrap.UnconfirmedError](err)
+	superseded, _ := errors.AsType[*client.SupersededError](err)
+	r.wasUnconfirmed = unconfirmed != nil
+	if err != nil && unconfirmed == nil && superseded == nil {
 		if !r.killed && !isKilledExitCode(group.Code()) { // else the end of this process tells the sidecar that the outcome is unknown
 			r.releaseHold(ctx, hold, signals)
 		}
