@@ -159,7 +159,7 @@ func adviseExpired(x Explanation) []string {
 	case lease.FreeAfter:
 		out = append(out, fmt.Sprintf("You can acquire the scope: the lease ends %s after its expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay))
 	case lease.ReconcileAfter:
-		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until an operator has checked what the holder left behind (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
+		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until somebody has checked what the holder left behind (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
 	case lease.CleanAfter:
 		out = append(out, fmt.Sprintf("%s after the expiry the scope is blocked until it has been reset (policy %s).", x.Policy.LockDelay, x.Policy.OnUncleanEnd))
 	}
@@ -201,7 +201,7 @@ func mayBlockWarning(x Explanation) string {
 	if x.Policy.OnUncleanEnd != lease.ReconcileAfter || x.Drain != nil && x.Drain.Reason == lease.ForcedUnreconciled {
 		return ""
 	}
-	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until an operator reopens it."
+	return " If a command is killed or an outcome stays unknown, the scope is blocked instead, until somebody reopens it."
 }
 
 func adviseFree(x Explanation) []string {

@@ -34,7 +34,7 @@ var exitMeanings = []struct {
 	{ExitLost, "the lease was lost or could not be confirmed in time; the command was ended"},
 	{ExitUnreachable, "the sidecar or the authority did not respond; the command was not started"},
 	{ExitRefused, "the request was rejected; with --patient the run waits for a closed scope"},
-	{ExitBlocked, "the scope is blocked or quarantined until an operator reopens it"},
+	{ExitBlocked, "the scope is blocked or quarantined until somebody reopens it"},
 	{ExitNotStarted, "the command was not found or could not be started"},
 	{ExitInterrupted, "interrupted while waiting; the command was not started"},
 	{ExitUsage, "invalid arguments"},

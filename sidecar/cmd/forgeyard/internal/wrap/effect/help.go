@@ -34,7 +34,7 @@ A command that was ended by a signal, or because the scope was lost, has an unkn
 So has one that fails and leaves processes behind, which are ended.
 
 A later run does not repeat an unknown effect. With the policy ` + "`reconcile`" + `, it keeps the
-scope blocked until an operator reopens it. With other policies, check the service and then
+scope blocked until somebody reopens it. With other policies, check the service and then
 continue with a new key.
 
 The command's environment, beside that of the run:

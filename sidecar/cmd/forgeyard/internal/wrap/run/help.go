@@ -88,7 +88,7 @@ Signals:
   When ` + "`forgeyard run`" + ` itself is killed, all processes of the command are killed too, and
   the outcome of the command is unknown. It is also unknown when a signal other than HUP,
   INT, QUIT or TERM ended the command. With the policy ` + "`reconcile`" + `, the scope then stays
-  blocked until an operator reopens it.
+  blocked until somebody reopens it.
 
 Losing the lease:
   When the sidecar cannot confirm the lease, it sends no new request to a provider. With
