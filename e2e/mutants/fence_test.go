@@ -23,7 +23,7 @@ func fenceGuards() []mutant {
 		{"a released lease gets the outcome so far", release, "p.effect.endUnderLocked(lease, judge())", "p.effect.endUnderLocked(lease, JudgeAsSucceeded())", forwarder + "TestLeases_ARequestThat"},
 		{"no connection outlasts the last lease that may use its provider", release, "s.HangUp()\n\t\t\t\treturn", "return", forwarder + "TestLeases_AConnectionEndsWith"},
 		{"the longest path decides for every spelling", "sidecar/internal/egress/proxy/proxy.go", "p.checkSharedServer(&c)", "(*gate.Refusal)(nil)", proxy + "TestLeases_ABaseURL"},
-		{"a success settles no connection that the sidecar has cut", "sidecar/internal/egress/forward/outcome.go", " && !c.wasCutBySidecar(err)", "", forwarder + "TestJobSuccess_"},
+		{"a success settles no connection that the sidecar has cut", "sidecar/internal/egress/forward/outcome.go", " && !wasCut", "", forwarder + "TestJobSuccess_"},
 		{"a write after a read is unknown after a crash", "sidecar/internal/egress/forward/outcome.go", "case !isReading && r.isMarked:", "case false:", forwarder + "TestVisibleRead_Counts"},
 		{"only a stated success settles connections", "sidecar/node/releases.go", "if !h.statesSuccess || ", "if ", node + " -run=TestJobSuccess_"},
 		{"the narrowest provider decides", "sidecar/internal/egress/forward/table.go", "cmp.Compare(b.provider.narrowness(), a.provider.narrowness()),", "", forwarder + "TestChoose"},
