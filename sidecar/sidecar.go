@@ -68,6 +68,7 @@ type Sidecar struct {
 	signer        uplinkSigner
 	serving       chan Ready
 	isServing     atomic.Bool           // the keeper and the servers have been started
+	isDraining    atomic.Bool           // a stop waits for what is in flight
 	space         func(dir string) bool // reports whether the disk has some
 }
 

@@ -19,6 +19,7 @@ func (s *Sidecar) serveUntilDrained(ctx context.Context) error {
 	defer context.AfterFunc(ctx, func() {
 		defer end()
 		if s.isServing.Load() {
+			s.isDraining.Store(true)
 			stop := drain.Stop{Limit: limit, Gate: s.gate, Entrance: s.entrance, StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log}
 			stop.Await(life)
 		}

@@ -49,6 +49,7 @@ func TestStop_ServesUntilTheLastConnectionEndsOrASecondSignalComes(t *testing.T)
 
 			require.NoError(t, s.Signal(syscall.SIGTERM))
 			(&pod{bench: b}).waitForLog(s.Process, "serves until nothing is in flight")
+			require.Contains(t, b.runAsJob(s, 0, "forgeyard sidecar status"), "stops as soon as nothing is in flight")
 			second, secondServed := connect()
 
 			if ending == "close" {
