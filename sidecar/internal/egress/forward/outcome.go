@@ -55,7 +55,8 @@ func (c *connection) findUnknownCause(hasUnansweredWrite bool) effect.UnknownCau
 
 func (c *connection) wasCutBySidecar(err error) bool {
 	_, wasRefused := errors.AsType[*gate.Refusal](err)
-	return wasRefused || c.guard.WasCut() || c.stopped.Load() || c.interrupted.Load()
+	isEndedByLease := wasRefused || c.guard.WasCut()
+	return isEndedByLease || c.stopped.Load() || c.interrupted.Load()
 }
 
 // readMarker is the caller's side of a connection. It keeps the journal's mark of a connection that only reads, so

@@ -49,7 +49,8 @@ func (c *Cache) writeChanges(changes []node.Change, sync, toFile bool) (err erro
 		return nil
 	}
 	if err := c.commitWithLog(b.applyEdits); err != nil {
-		if !toFile && b.touchesSession && atomicfile.NoSpace(err) && c.tryAppendSessionToLog(b) {
+		mayGoToLog := !toFile && b.touchesSession && atomicfile.NoSpace(err)
+		if mayGoToLog && c.tryAppendSessionToLog(b) {
 			return nil
 		}
 		return err
