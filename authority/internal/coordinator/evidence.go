@@ -21,7 +21,9 @@ type Finding struct {
 	Seen        string   // of the whole, with Reopen
 	Without     []string // silent nodes that an operator does not wait for, with Reopen
 	Reason      string   // for Without
-	User        string   // of a node: the caller on its machine; may be empty
+
+	// User is the caller on the machine of a node, or empty. It is no part of a command's digest.
+	User string `json:"-"`
 }
 
 // AddSilentNodes adds to a reopening the nodes that have not reported since a data loss.
