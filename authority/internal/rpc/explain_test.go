@@ -175,8 +175,8 @@ func TestFC85_ExplainPromisesNoReopeningAfterAForcedRelease(t *testing.T) {
 	require.Equal(t, "blocked-for-reconciliation", state)
 	require.NotContains(t, advice, "by itself")
 	require.Contains(t, advice, "the outcome of 1 of its effects is unknown.")
-	require.Contains(t, whileOwned, "blocked instead, until an operator")
-	require.Contains(t, whileDraining, "blocked instead, until an operator")
+	require.Contains(t, whileOwned, "blocked instead, until somebody")
+	require.Contains(t, whileDraining, "blocked instead, until somebody")
 }
 
 func TestFC85_ExplainSaysThatASilentNodeCanStillReopenItsScope(t *testing.T) {
