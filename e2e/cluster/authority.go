@@ -46,7 +46,14 @@ func StartAuthority(ctx context.Context, opts Options, policy string) (*Authorit
 	if err := os.MkdirAll(a.dir(), 0o700); err != nil {
 		return nil, fmt.Errorf("start authority: %w", err)
 	}
+	ports, err := a.freePorts()
+	if err != nil {
+		return nil, fmt.Errorf("start authority: %w", err)
+	}
 	a.args = []string{"dev", "--data-dir", a.dir(), "--log.format", "console"}
+	for i, flag := range []string{"--listen-nodes", "--listen-people", "--listen-ops"} {
+		a.args = append(a.args, flag, "127.0.0.1:"+ports[i])
+	}
 	if policy != "" {
 		file := filepath.Join(opts.Dir, "policy.yaml")
 		if err := os.WriteFile(file, []byte(policy), 0o600); err != nil {
@@ -64,7 +71,6 @@ func StartAuthority(ctx context.Context, opts Options, policy string) (*Authorit
 	if err := a.start(ctx, a.args); err != nil {
 		return nil, err
 	}
-	a.args = append(a.args, "--listen-nodes", a.Nodes, "--listen-people", a.People, "--listen-ops", a.Ops)
 	return a, nil
 }
 
