@@ -142,6 +142,9 @@ func (p *Process) Kill() error {
 // Stop asks the process to end, kills it after ten seconds, and waits.
 func (p *Process) Stop() error { return p.stopWith(syscall.SIGTERM) }
 
+// StopAtOnce is Stop with a second signal. That is another one, because the kernel may merge two of a kind.
+func (p *Process) StopAtOnce() error { return p.stopWith(syscall.SIGTERM, syscall.SIGINT) }
+
 func (p *Process) stopWith(signals ...syscall.Signal) error {
 	select {
 	case <-p.gone:

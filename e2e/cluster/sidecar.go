@@ -167,9 +167,8 @@ func (s *Sidecar) Reload(keys map[string]any) error {
 	return s.Signal(syscall.SIGHUP)
 }
 
-// Stop ends the sidecar at once, which cuts what is in flight. The second signal is another one, because the kernel
-// may merge two of a kind. After SIGTERM alone, the sidecar waits.
-func (s *Sidecar) Stop() error { return s.stopWith(syscall.SIGTERM, syscall.SIGINT) }
+// Stop ends the sidecar at once, which cuts what is in flight. After SIGTERM alone, it waits.
+func (s *Sidecar) Stop() error { return s.StopAtOnce() }
 
 // Wake continues a paused sidecar. One that was paused in the middle of a call until
 // the kernel ended it is started again, as its service manager does.

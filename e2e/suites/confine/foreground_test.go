@@ -112,7 +112,7 @@ func listEnds() map[string]func(*dockerJob) {
 		"force release": func(j *dockerJob) {
 			j.run("sh", "-ec", `forgeyard force-release $0 --reason hangs --epoch "$(forgeyard explain $0 -o json | jq -r 'first(.. | .epoch? // empty)')"`, j.scope)
 		},
-		"stopped sidecar": func(j *dockerJob) { j.restartSidecar(j.sidecar.Stop) },
+		"stopped sidecar": func(j *dockerJob) { j.restartSidecar(j.sidecar.StopAtOnce) },
 		"killed sidecar":  func(j *dockerJob) { j.restartSidecar(j.sidecar.Kill) },
 	}
 }
