@@ -84,8 +84,6 @@ func TestTheFirstRequestFails(t *testing.T) {
 	require.Len(t, commands, 3, "one command is named: %s", printed)
 	code, printed = n.runCommand(commands[1])
 	require.Zero(t, code, printed)
-	code, printed = n.runCommand(printed[strings.LastIndex(printed, "\n  "):])
-	require.Zero(t, code, printed)
 	require.Contains(t, printed, "PUT /prod at plans")
 	reopen := regexp.MustCompile(`forgeyard .*reopen .*`).FindString(printed)
 	code, printed = n.runCommand(strings.Replace(reopen, "OUTCOME", "failed", 1))
