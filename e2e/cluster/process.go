@@ -22,6 +22,7 @@ type Process struct {
 	err  error // of Wait, once gone is closed
 
 	contained bool
+	drains    bool // after one signal it waits for what is in flight
 }
 
 // Command describes a process before it runs.
@@ -139,8 +140,13 @@ func (p *Process) Kill() error {
 	return err
 }
 
-// Stop asks the process to end, kills it after ten seconds, and waits.
-func (p *Process) Stop() error { return p.stopWith(syscall.SIGTERM) }
+// Stop asks the process to end, kills it after ten seconds, and waits. A Sidecar cuts what is in flight.
+func (p *Process) Stop() error {
+	if p.drains {
+		return p.StopAtOnce()
+	}
+	return p.stopWith(syscall.SIGTERM)
+}
 
 // StopAtOnce is Stop with a second signal. That is another one, because the kernel may merge two of a kind.
 func (p *Process) StopAtOnce() error { return p.stopWith(syscall.SIGTERM, syscall.SIGINT) }

@@ -277,7 +277,14 @@ func writeYAML(path string, v any) error {
 // Reconfigure changes one section of a served authority's file, or removes it if v is nil, and
 // makes it read the file again.
 func (a *Authority) Reconfigure(section string, v any) error {
-	path := filepath.Join(a.dir(), "authority.yaml")
+	if err := replaceKeys(filepath.Join(a.dir(), "authority.yaml"), map[string]any{section: v}); err != nil {
+		return err
+	}
+	return a.Signal(syscall.SIGHUP)
+}
+
+// replaceKeys sets keys at the top of a YAML file, and removes those whose value is nil.
+func replaceKeys(path string, keys map[string]any) error {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		return err
@@ -286,12 +293,11 @@ func (a *Authority) Reconfigure(section string, v any) error {
 	if err := yaml.Unmarshal(text, &config); err != nil {
 		return err
 	}
-	config[section] = v
-	if v == nil {
-		delete(config, section)
+	for key, value := range keys {
+		config[key] = value
+		if value == nil {
+			delete(config, key)
+		}
 	}
-	if err := writeYAML(path, config); err != nil {
-		return err
-	}
-	return a.Signal(syscall.SIGHUP)
+	return writeYAML(path, config)
 }

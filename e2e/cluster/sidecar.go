@@ -82,7 +82,6 @@ type Sidecar struct {
 	opts    Options
 	dir     string
 	network string
-	config  map[string]any
 
 	contained bool
 }
@@ -128,7 +127,6 @@ func StartSidecar(ctx context.Context, opts Options, a *Authority, c SidecarConf
 		"providers": c.Providers, "cleaning": c.Cleaning, "log": map[string]any{"level": "info", "format": "console"},
 	}
 	maps.Copy(config, c.More)
-	s.config = config
 	if err := writeYAML(s.configPath(), config); err != nil {
 		return nil, fmt.Errorf("start sidecar: %w", err)
 	}
@@ -150,6 +148,7 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	p.drains = true
 	ready, err := awaitReady[SidecarReady](ctx, p, announced)
 	if err != nil {
 		return errors.Join(err, p.Stop())
@@ -160,15 +159,11 @@ func (s *Sidecar) Restart(ctx context.Context) error {
 
 // Reload replaces keys at the top of the configuration, and sends SIGHUP. It does not wait for the result.
 func (s *Sidecar) Reload(keys map[string]any) error {
-	maps.Copy(s.config, keys)
-	if err := writeYAML(s.configPath(), s.config); err != nil {
+	if err := replaceKeys(s.configPath(), keys); err != nil {
 		return fmt.Errorf("reload sidecar: %w", err)
 	}
 	return s.Signal(syscall.SIGHUP)
 }
-
-// Stop ends the sidecar at once, which cuts what is in flight. After SIGTERM alone, it waits.
-func (s *Sidecar) Stop() error { return s.StopAtOnce() }
 
 // Wake continues a paused sidecar. One that was paused in the middle of a call until
 // the kernel ended it is started again, as its service manager does.
