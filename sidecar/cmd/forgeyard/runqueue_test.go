@@ -100,7 +100,8 @@ func TestRunHandsItsScopeOnWhenItSucceeds(t *testing.T) {
 	code, _ := p.end()
 	require.Zero(t, code, p.stderr())
 	// The command was told to end, so its result is unknown, but it has exited with 0.
-	require.Equal(t, node.Ending{HandOnTo: heir.status().Request}, released(t, s).Ending)
+	cancelled := lease.JobResult{Interruption: lease.JobCancelled}
+	require.Equal(t, node.Ending{HandOnTo: heir.status().Request, Result: cancelled}, released(t, s).Ending)
 	code, _ = heir.end()
 	require.Zero(t, code)
 	stranger.end()
