@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/forgeyard/concurrency/shared/exectest"
+	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
 // way is how a run keeps its command together.
@@ -73,7 +74,7 @@ func (w way) awaitFrozen(p *program, pid int, frozen bool) {
 			require.NoError(p.t, err)
 			return strings.Contains(string(text), "frozen 1") == frozen
 		}
-		return (stat(p.t, pid)[0] == "T") == frozen
+		return observe.AllThreads(pid, observe.Stat.IsPaused) == frozen // a shell in vfork never shows as stopped
 	})
 }
 
