@@ -360,14 +360,18 @@ func MayReopen(f Facts, p Policy, c Case, r ReopenRequest) (Answer, bool) {
 	return Answer{}, true
 }
 
+// PermitsCheck reports whether the policy lets the check of a job reopen a blocked scope.
+func (p Policy) PermitsCheck() bool {
+	return p.AllowCheck && p.OnUncleanEnd == ReconcileAfter && !p.OnlyOperatorsReopen
+}
+
 // MayCheck reports whether the check of a job may reopen a scope (DESIGN 5.9). The scope must be blocked,
 // and its policy must allow checks. Every node that held the scope must have reported that its work has
 // stopped. The confirmation of an effect is no such report, because the node may still send that effect.
 //
 // silent is true if some node has not reported since a data loss.
 func (f Facts) MayCheck(p Policy, r Record, unsettled []Lease, silent bool) bool {
-	policyAllows := p.AllowCheck && p.OnUncleanEnd == ReconcileAfter && !p.OnlyOperatorsReopen
-	if !policyAllows || r.State != Blocked {
+	if !p.PermitsCheck() || r.State != Blocked {
 		return false
 	}
 	if f.AwaitsOperator(r) {

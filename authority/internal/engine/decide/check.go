@@ -91,7 +91,7 @@ func (c Check) findObstacle(f lease.Facts, checked jobScope, all []jobScope) *le
 		return &refusal
 	}
 	isResetInstead := checked.policy.OnUncleanEnd == lease.CleanAfter // checkMayLiftBlock gives a better reason for it
-	if !allowsCheck(checked.policy) && !isResetInstead {
+	if !checked.policy.PermitsCheck() && !isResetInstead {
 		return newCheckRefusal(lease.NotAllowed, policyForbidsCheck)
 	}
 	for _, j := range all {
@@ -134,10 +134,6 @@ func (c Check) findScopeObstacle(f lease.Facts, j jobScope) *lease.Answer {
 
 const policyForbidsCheck = "a check needs `check: allowed` and `on_unclean_end: reconcile` in the policy of the scope, and no `reopen: operators`"
 
-func allowsCheck(p lease.Policy) bool {
-	return p.AllowCheck && p.OnUncleanEnd == lease.ReconcileAfter && !p.OnlyOperatorsReopen
-}
-
 // checkMayLiftBlock returns why no check may reopen a blocked scope for the job, or nil.
 func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {
 	rec := j.records.Scope
@@ -147,7 +143,7 @@ func (c Check) checkMayLiftBlock(f lease.Facts, j jobScope) *lease.Answer {
 	switch {
 	case j.policy.OnUncleanEnd == lease.CleanAfter:
 		return newCheckRefusal(lease.ScopeCleaning, "it is reset first")
-	case !allowsCheck(j.policy):
+	case !j.policy.PermitsCheck():
 		return newCheckRefusal(lease.ScopeBlocked, policyForbidsCheck)
 	case !f.MayCheck(j.policy, rec, unsettled, !hasAllReports):
 		return newCheckRefusal(lease.ScopeBlocked, describeMissingReport(unsettled, reports))
