@@ -197,30 +197,8 @@ func (l *RunningEffect) MarkUnsent() {
 // MarkUnanswered notes that the effect was sent and got no response. Call it before End.
 func (l *RunningEffect) MarkUnanswered() { l.isUnanswered = true }
 
-// MarkOnlyReads notes that no write of a stream waits for its outcome.
-func (l *RunningEffect) MarkOnlyReads() {
-	for _, r := range l.listRecords() {
-		l.effects.Journal.MarkOnlyReads(r.effect.ID)
-	}
-}
-
-// MarkJudgedByJob lets a success of the job settle a stream whose outcome is unknown. Call it before End, and only
-// if the sidecar has not cut the stream.
-func (l *RunningEffect) MarkJudgedByJob() {
-	for _, r := range l.listRecords() {
-		l.effects.Journal.MarkJudgedByJob(r.effect.ID, r.lease.Key().Secret())
-	}
-}
-
-// MarkUnknownCause notes why the outcome is unknown. Call it before End.
-func (l *RunningEffect) MarkUnknownCause(cause effect.UnknownCause) {
-	for _, r := range l.listRecords() {
-		l.effects.Journal.MarkUnknownCause(r.effect.ID, cause)
-	}
-}
-
 // MarkComplete must succeed before the last byte of an Incomplete effect is sent, and before a write that follows
-// MarkOnlyReads. It waits for the disk.
+// the mark HasNoOpenWrite. It waits for the disk.
 func (l *RunningEffect) MarkComplete() error {
 	ctx, cancel := l.limitDiskWait(context.Background())
 	defer cancel()

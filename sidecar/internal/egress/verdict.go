@@ -18,10 +18,15 @@ type Verdict struct {
 
 // EndWithVerdict is End for a stream.
 func (l *RunningEffect) EndWithVerdict(v Verdict, more ...zap.Field) {
+	l.Mark(v)
+	l.End(v.State, v.Reason, 0, more...)
+}
+
+// Mark records what a verdict knows beyond its state and reason, under each lease. Call it before End.
+func (l *RunningEffect) Mark(v Verdict) {
 	for _, r := range l.listRecords() {
 		l.markRecord(r, v)
 	}
-	l.End(v.State, v.Reason, 0, more...)
 }
 
 func (l *RunningEffect) markRecord(r record, v Verdict) {

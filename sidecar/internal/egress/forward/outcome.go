@@ -77,7 +77,7 @@ func (r *readMarker) Read(b []byte) (int, error) {
 	isReading := c.observer.noteHTTPRequests(b[:n])
 	switch {
 	case isReading && !r.isMarked:
-		c.life.MarkOnlyReads()
+		c.life.Mark(egress.Verdict{HasNoOpenWrite: true})
 		c.life.AppendOutcome()
 	case !isReading && r.isMarked:
 		if err := c.life.MarkComplete(); err != nil {

@@ -138,7 +138,7 @@ func (s *mutation) recordOutcome() {
 	case s.attempt.Sent == effect.NotSent:
 		s.life.MarkUnsent()
 	case s.attempt.Sent == effect.Partly && s.p.callCtx.Err() != nil:
-		s.life.MarkUnknownCause(effect.CauseSidecarStop)
+		s.life.Mark(egress.Verdict{Cause: effect.CauseSidecarStop})
 	case s.attempt.Sent == effect.Partly:
 		s.life.MarkUnanswered()
 	}

@@ -85,7 +85,7 @@ func (s *mutation) runTunnel(w http.ResponseWriter, req *http.Request) effect.At
 	err = watched.ignoreErrorAfterClose(err)
 	if err != nil {
 		if !wasHungUp.Load() && s.localAbortReason() == "" {
-			s.life.MarkJudgedByJob()
+			s.life.Mark(egress.Verdict{IsJudgedByJob: true})
 		}
 		return effect.Attempt{Sent: effect.Partly, Cause: egress.Cause(err)}
 	}
