@@ -13,9 +13,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 	"go.etcd.io/bbolt"
 	bbolterrors "go.etcd.io/bbolt/errors"
+
+	"github.com/forgeyard/concurrency/sidecar/internal/storage/wal"
 )
 
 // The buckets, and the keys of single values.
@@ -201,7 +202,7 @@ func (c *Cache) Close() (err error) {
 // readBucket decodes every value of a bucket. what names a value in errors.
 func readBucket[T any](c *Cache, bucket, what string) ([]T, error) {
 	var out []T
-	err := c.view(func(tx *bbolt.Tx) error {
+	err := c.readWithLog(func(tx *bbolt.Tx) error {
 		return tx.Bucket([]byte(bucket)).ForEach(func(_, v []byte) error {
 			var one T
 			if err := json.Unmarshal(v, &one); err != nil {
@@ -220,7 +221,7 @@ func (c *Cache) remove(bucket, key string) error {
 
 // get leaves into as it is if there is no such key.
 func (c *Cache) get(bucket, key string, into any) error {
-	err := c.view(func(tx *bbolt.Tx) error {
+	err := c.readWithLog(func(tx *bbolt.Tx) error {
 		text := tx.Bucket([]byte(bucket)).Get([]byte(key))
 		if text == nil {
 			return nil

@@ -82,7 +82,7 @@ func (c *Cache) spellOutDeletions(b batch) ([]edit, error) {
 	buckets := []string{bucketHolds, bucketWaiting}
 	last := slices.Max(b.emptied)
 	edits := slices.DeleteFunc(slices.Clone(b.edits[:last]), func(e edit) bool { return slices.Contains(buckets, e.bucket) })
-	err := c.viewLocked(func(tx *bbolt.Tx) (err error) {
+	err := c.readWithLogLocked(func(tx *bbolt.Tx) (err error) {
 		for _, bucket := range buckets {
 			err = errors.Join(err, tx.Bucket([]byte(bucket)).ForEach(func(key, _ []byte) error {
 				edits = append(edits, edit{bucketKey: bucketKey{bucket, string(key)}})

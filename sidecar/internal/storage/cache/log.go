@@ -157,14 +157,14 @@ func (c *Cache) tryAppendToLog(edits []edit, sync bool) bool {
 	return err == nil
 }
 
-// view lets read see the file together with its log. It writes nothing, because the disk may be full.
-func (c *Cache) view(read func(*bbolt.Tx) error) error {
+// readWithLog lets read see the file together with its log. It writes nothing, because the disk may be full.
+func (c *Cache) readWithLog(read func(*bbolt.Tx) error) error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.viewLocked(read)
+	return c.readWithLogLocked(read)
 }
 
-func (c *Cache) viewLocked(read func(*bbolt.Tx) error) error {
+func (c *Cache) readWithLogLocked(read func(*bbolt.Tx) error) error {
 	tx, err := c.db.Begin(len(c.onlyInLog) > 0)
 	if err != nil {
 		return err
