@@ -180,6 +180,10 @@ func (m *machine) startEndingServers() {
 	m.startOnServers("haproxy", "Loading success", "haproxy", "-W", "-db", "-f", "/run/haproxy.cfg")
 }
 
+// serverTimeout is an input of the rows, and no wait for an event. It is longer than the silence after which the
+// sidecar takes a caller for waiting, so a freeze of the machine changes no outcome.
+const serverTimeout = time.Second
+
 // serveEnding responds at once to /done. The paths that wait for their client to leave write the job's file "started".
 func serveEnding(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body) // the client notices an error
@@ -187,8 +191,8 @@ func serveEnding(w http.ResponseWriter, r *http.Request) {
 	case "/done":
 	case "/accept":
 		w.WriteHeader(http.StatusAccepted)
-	case "/drop": // as at a timeout of the server
-		<-time.After(time.Second)
+	case "/drop":
+		<-time.After(serverTimeout)
 		panic(http.ErrAbortHandler)
 	case "/hang":
 		serveUntilClientLeaves(w, r, nil)
