@@ -75,8 +75,9 @@ func (s *Sidecar) applyConfig(read Config) error {
 	}
 	inUse := s.listTablesInUse()
 	changes := map[*tables]targets.Change{}
+	servers := cfg.listServers()
 	for _, t := range inUse {
-		changes[t] = targets.NewChange(t.cfg.listServers(), cfg.listServers())
+		changes[t] = targets.NewChange(t.cfg.listServers(), servers)
 	}
 	if err := s.checkMoves(changes, s.gate.ListConfiguredHolds()); err != nil { // before a file is written
 		return err

@@ -50,6 +50,9 @@ func Schemes() []string { return []string{"tcp://", unixScheme, connectScheme} }
 // placeholder matches {name}, the name of the scope, and {labels.NAME}, a label of the device.
 var placeholder = regexp.MustCompile(`\{(name|labels\.([a-z][a-z0-9_]*))\}`)
 
+// ToWildcards replaces each placeholder of an address with a star.
+func ToWildcards(address string) string { return placeholder.ReplaceAllString(address, "*") }
+
 // addressSafeName matches names that are one host, or one element of a path.
 var addressSafeName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 

@@ -38,7 +38,7 @@ func newSocketTable(providers []Provider) *socketTable {
 // socketPattern matches the path of a unix:// provider for every scope.
 func (p Provider) socketPattern() string {
 	escaper := strings.NewReplacer(`\`, `\\`, "*", `\*`, "?", `\?`, "[", `\[`)
-	return placeholder.ReplaceAllString(escaper.Replace(strings.TrimPrefix(p.URL, unixScheme)), "*")
+	return ToWildcards(escaper.Replace(strings.TrimPrefix(p.URL, unixScheme)))
 }
 
 // socketMatch is a provider that leads to a socket for some scope.

@@ -115,7 +115,7 @@ type reservation struct {
 // addTemplated reserves nothing without a fixed domain and port, because that would take the hosts of others.
 func (t *providerTable) addTemplated(p Provider, address string) {
 	t.templated = append(t.templated, p)
-	pattern := placeholder.ReplaceAllString(address, "*")
+	pattern := ToWildcards(address)
 	if _, domain, hasDomain := strings.Cut(pattern[strings.LastIndex(pattern, "*"):], "."); hasDomain {
 		t.reserved = append(t.reserved, reservation{pattern: pattern, provider: p.withOneAddress("*." + domain)})
 	}

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/url"
 	"path"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -23,8 +22,6 @@ type Server struct {
 	pattern  string // address for path.Match
 	path     string // of an HTTP provider, with a last slash; else empty
 }
-
-var placeholder = regexp.MustCompile(`\{[^}]*\}`)
 
 // NewServer takes a valid URL or alias of a provider.
 func NewServer(provider, rawURL string, scopes scope.Patterns) Server {
@@ -45,7 +42,7 @@ func (s Server) isTemplate() bool { return strings.Contains(s.address, "{") }
 func (s Server) isAnyHost() bool { return s.address == "*" || strings.HasPrefix(s.address, "*:") }
 
 // formatTarget returns the address with a star for each placeholder.
-func (s Server) formatTarget() string { return placeholder.ReplaceAllString(s.address, "*") }
+func (s Server) formatTarget() string { return forward.ToWildcards(s.address) }
 
 func (s Server) hasAddress(address string) bool {
 	if !strings.Contains(s.pattern, "*") {
@@ -102,7 +99,14 @@ func NewChange(former, next []Server) Change {
 // CheckLease rejects a change that takes a target from a live lease. The lease would keep it, so it would have two
 // owners that neither configuration allows together. A provider for all hosts reserves none.
 func (c Change) CheckLease(t ownership.Term) error {
-	for _, m := range slices.Concat(c.moves, c.listMoves(c.expandTemplates(t))) {
+	if err := checkMoves(c.moves, t); err != nil {
+		return err
+	}
+	return checkMoves(c.listMoves(c.expandTemplates(t)), t)
+}
+
+func checkMoves(moves []move, t ownership.Term) error {
+	for _, m := range moves {
 		if err := m.checkLease(t); err != nil {
 			return err
 		}
