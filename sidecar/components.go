@@ -105,6 +105,7 @@ func (s *Sidecar) newForwarder(providers, named []forward.Provider) (*forward.Fo
 		Providers:   providers,
 		FindTables:  func(key ownership.Key) *forward.Tables { return s.findTables(key).forward },
 		Gate:        s.gate,
+		Pending:     &s.pending,
 		Journal:     s.journal,
 		Confirmer:   s.keeper,
 		Clock:       s.clock,
@@ -167,6 +168,7 @@ func (s *Sidecar) newProxy(providers []proxy.Provider) (*proxy.Proxy, error) {
 		Providers:   providers,
 		FindTable:   func(key ownership.Key) *proxy.Table { return s.findTables(key).proxy },
 		Gate:        s.gate,
+		Pending:     &s.pending,
 		Journal:     s.journal,
 		Confirmer:   s.keeper,
 		Signer:      &s.signer,
@@ -291,6 +293,7 @@ func (s *Sidecar) newAttemptTracker(up *uplink.Uplink) (*once.Attempts, error) {
 func (s *Sidecar) newDeclaredEffects() *declared.Effects {
 	return declared.New(declared.Config{
 		Gate:       s.gate,
+		Pending:    &s.pending,
 		Stale:      s.staleWrites,
 		Journal:    s.journal,
 		Clock:      s.clock,

@@ -18,6 +18,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/telemetry"
 	"github.com/forgeyard/concurrency/shared/tracing/otlp"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/forward"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/joblisten"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
@@ -55,6 +56,7 @@ type Sidecar struct {
 	awaitReady    func()              // blocks after a restart until the holds are confirmed
 	jobListeners  *joblisten.Listeners
 	entrance      *drain.Entrance
+	pending       egress.Pending
 	proxy         *proxy.Proxy
 	forward       *forward.Forwarder
 	first         *tables // of the start; leaders keep them

@@ -20,7 +20,10 @@ func (s *Sidecar) serveUntilDrained(ctx context.Context) error {
 		defer end()
 		if s.isServing.Load() {
 			s.isDraining.Store(true)
-			stop := drain.Stop{Limit: limit, Gate: s.gate, Entrance: s.entrance, StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log}
+			stop := drain.Stop{
+				Limit: limit, Gate: s.gate, Pending: &s.pending, Entrance: s.entrance,
+				StopKeepAlives: s.proxy.StopKeepAlives, Clock: s.clock, Log: s.log,
+			}
 			stop.Await(life)
 		}
 	})()

@@ -24,7 +24,6 @@ type Gate struct {
 	cuts, finalCuts, releases, forgets holdCallbacks
 
 	configs  configurations
-	pending  Pending
 	counters leaseCounters
 	verdicts verdictWaiters
 	ended    endedHolds

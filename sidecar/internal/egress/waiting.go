@@ -48,7 +48,8 @@ type WaitingRequest struct {
 	Clock clock.Clock
 	// TTL is that of the session. A hold becomes uncertain sooner if the authority is away, so a request that
 	// stays unanswered for longer is refused.
-	TTL time.Duration
+	TTL     time.Duration
+	Pending *Pending // counts the request while it waits
 
 	pauses   backoff.BackOff // nil unless the last refusal was for a missing response
 	giveUpAt boottime.Instant
@@ -82,8 +83,8 @@ func (w *WaitingRequest) Begin(ctx context.Context, x Effects, e effect.Effect, 
 // Readmit waits for as long as the request CanWait, and returns a new permit or the final refusal. It returns
 // no permit if ctx has ended during the wait.
 func (w *WaitingRequest) Readmit(ctx context.Context, refused *gate.Refusal) (*Permit, *gate.Refusal) {
-	w.Call.Gate.Pending().Begin()
-	defer w.Call.Gate.Pending().End()
+	w.Pending.Begin()
+	defer w.Pending.End()
 	for CanWait(refused) {
 		if final := w.await(ctx, refused); final != nil {
 			return nil, final

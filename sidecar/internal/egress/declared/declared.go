@@ -38,6 +38,7 @@ type Config struct {
 	Clock      clock.Clock
 	Log        *zap.Logger
 	Registerer prometheus.Registerer
+	Pending    *egress.Pending // counts what a stop waits for; may be nil
 }
 
 // Effects are those that are under way. Use New.
@@ -128,7 +129,7 @@ func (d *Effects) Begin(ctx context.Context, a Declaration) (effect.Effect, erro
 
 func (d *Effects) admitAndBegin(ctx context.Context, a Declaration) (effect.Effect, error) {
 	call := egress.Call{Gate: d.cfg.Gate, Hold: a.Hold} // the caller has said which scope the effect is for
-	waiting := egress.WaitingRequest{Call: call, Clock: d.cfg.Clock, TTL: d.cfg.Intents.TTL}
+	waiting := egress.WaitingRequest{Call: call, Clock: d.cfg.Clock, TTL: d.cfg.Intents.TTL, Pending: d.cfg.Pending}
 	retry := egress.RetryPolicy{Terms: effect.Terms{Safety: a.Safety}}
 	life, prior, refused := waiting.Begin(ctx, d.lifecycle.WithTraceParent(a.Trace), a.toEffect(), retry)
 	switch {

@@ -108,7 +108,7 @@ func (f *Forwarder) beginConnection(w destination) (*egress.RunningEffect, *gate
 	if w.job != nil {
 		ctx = w.job.run.ctx
 	}
-	waiting := egress.WaitingRequest{Call: f.newCall(w), Clock: f.cfg.Clock, TTL: f.cfg.TTL}
+	waiting := egress.WaitingRequest{Call: f.newCall(w), Clock: f.cfg.Clock, TTL: f.cfg.TTL, Pending: f.cfg.Pending}
 	life, _, refused := waiting.Begin(ctx, f.effects, w.newConnectEffect(), egress.RetryPolicy{})
 	return life, refused
 }

@@ -48,6 +48,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 	Watchdog   *watchdog.Watchdog // nil: none
 	TTL        time.Duration      // of the session: the wait for a confirmation stays below it
+	Pending    *egress.Pending    // counts what a stop waits for; may be nil
 	MaxPause   time.Duration      // for which an outage can pause a caller; the timeouts for its requests allow for that
 	Dir        string             // private; for the sockets of unix providers
 
@@ -307,9 +308,9 @@ func (f *Forwarder) start(serve func()) bool {
 	if f.stopping {
 		return false
 	}
-	f.cfg.Gate.Pending().Begin()
+	f.cfg.Pending.Begin()
 	f.running.Go(func() {
-		defer f.cfg.Gate.Pending().End()
+		defer f.cfg.Pending.End()
 		serve()
 	})
 	return true

@@ -116,6 +116,7 @@ type Config struct {
 	Registerer prometheus.Registerer
 	Watchdog   *watchdog.Watchdog // nil: none
 	TTL        time.Duration      // the session's ttl; the wait for a confirmation is shorter
+	Pending    *egress.Pending    // counts what a stop waits for; may be nil
 	MaxPause   time.Duration      // how long an outage can pause a caller; the timeouts for its requests allow for that
 	CallLimit  time.Duration      // timeout for a whole response, or for the start of a stream; default 15 min
 	BodyLimit  int64              // largest body of a mutation, in bytes; default 1 GiB

@@ -216,7 +216,7 @@ func (p *Proxy) newJobCall(r *http.Request, c call) egress.Call {
 func (u *upstream) mayBeUsedBy(t ownership.Term) bool { return u.provider.Scopes.Admit(t.Scope) }
 
 func (p *Proxy) newWaitingRequest(c egress.Call) egress.WaitingRequest {
-	return egress.WaitingRequest{Call: c, Clock: p.cfg.Clock, TTL: p.cfg.TTL}
+	return egress.WaitingRequest{Call: c, Clock: p.cfg.Clock, TTL: p.cfg.TTL, Pending: p.cfg.Pending}
 }
 
 // readmitWrite is readmit for a request whose body has been read.

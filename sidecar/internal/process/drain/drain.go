@@ -10,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 )
 
 // admissionTime is how long an accepted connection may take to reach the gate. Nothing signals that it
@@ -41,6 +42,7 @@ func FindLimit(ctx context.Context) (Limit, bool) {
 type Stop struct {
 	Limit    Limit
 	Gate     *gate.Gate
+	Pending  *egress.Pending
 	Entrance *Entrance
 	Clock    clock.Clock
 	Log      *zap.Logger
@@ -61,7 +63,7 @@ func (s Stop) Await(ctx context.Context) {
 	const finishing = "the sidecar finishes its last calls, and new connections wait for the next process"
 	s.awaitIdle(ctx, begin, "the sidecar serves until nothing is in flight; a second signal stops it at once")
 	if ctx.Err() == nil {
-		if rest := s.Entrance.shut(); rest > 0 {
+		if rest := s.Entrance.shutListeners(); rest > 0 {
 			_ = clock.Wait(ctx, s.Clock, rest) // ctx has the error
 		}
 		s.awaitIdle(ctx, begin, finishing)
@@ -73,7 +75,7 @@ func (s Stop) Await(ctx context.Context) {
 		s.awaitIdle(ctx, begin, finishing)
 	}
 	if busy := s.findWork(); ctx.Err() != nil && len(busy.ends) > 0 {
-		s.Log.Warn("the sidecar stops, and cuts what is still in flight", busy.describe()...)
+		s.Log.Warn("the sidecar stops, and cuts what is still in flight", busy.toLogFields()...)
 	}
 }
 
@@ -91,7 +93,7 @@ func (s Stop) cancelAtLimit(ctx context.Context, timer clock.Timer, cancel func(
 func (s Stop) awaitIdle(ctx context.Context, begin func() time.Duration, message string) {
 	busy := s.findWork()
 	if len(busy.ends) > 0 {
-		s.Log.Info(message, append(busy.describe(), zap.Duration("at_most", begin()))...)
+		s.Log.Info(message, append(busy.toLogFields(), zap.Duration("at_most", begin()))...)
 	}
 	for ; len(busy.ends) > 0; busy = s.findWork() {
 		for _, end := range busy.ends {
@@ -114,7 +116,7 @@ type work struct {
 // findWork reads the pending work first, because that has its permit before it ends.
 func (s Stop) findWork() work {
 	var w work
-	if count, idle := s.Gate.Pending().Watch(); count > 0 {
+	if count, idle := s.Pending.Watch(); count > 0 {
 		w.pending, w.ends = count, append(w.ends, idle)
 	}
 	for key, h := range s.Gate.View().Holds {
@@ -127,7 +129,7 @@ func (s Stop) findWork() work {
 	return w
 }
 
-func (w work) describe() []zap.Field {
+func (w work) toLogFields() []zap.Field {
 	scopes := slices.Compact(slices.Sorted(slices.Values(w.scopes)))
 	return []zap.Field{zap.Strings("scopes", scopes), zap.Int64("in_flight", w.inFlight), zap.Int64("open_or_waiting", w.pending)}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
+	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/drain"
 	"github.com/forgeyard/concurrency/sidecar/node"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
@@ -35,7 +36,7 @@ func setup(t *testing.T) *fixture {
 	core, logs := observer.New(zap.InfoLevel)
 	f := &fixture{t: t, advance: func(d time.Duration) { c.Advance(d) }, logs: logs, cutShort: make(chan struct{}), ended: make(chan struct{})}
 	limit := drain.Limit{Begin: func() time.Duration { return timeout }, CutShort: f.cutShort}
-	f.Stop = drain.Stop{Limit: limit, Gate: gate.New(c), Entrance: drain.NewEntrance(c), Clock: c, Log: zap.New(core)}
+	f.Stop = drain.Stop{Limit: limit, Gate: gate.New(c), Pending: &egress.Pending{}, Entrance: drain.NewEntrance(c), Clock: c, Log: zap.New(core)}
 	return f
 }
 
@@ -108,11 +109,11 @@ func TestAwait_WaitsForWorkWithoutAPermit(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		f := setup(t)
-		f.Gate.Pending().Begin()
+		f.Pending.Begin()
 		f.beginStop()
 		require.False(t, f.hasStopped())
 		admitted := f.admit()
-		f.Gate.Pending().End()
+		f.Pending.End()
 		require.False(t, f.hasStopped())
 
 		admitted.Done()

@@ -67,8 +67,8 @@ func (e *Entrance) HasShutPort(port uint16) bool {
 	return false
 }
 
-// shut lets no further connection in. It returns how long the last one may still take to reach the gate.
-func (e *Entrance) shut() time.Duration {
+// shutListeners lets no further connection in. It returns how long the last one may still take to reach the gate.
+func (e *Entrance) shutListeners() time.Duration {
 	e.mu.Lock()
 	e.isShut = true
 	for l := range e.listeners {

@@ -1,20 +1,20 @@
-package gate
+package egress
 
 import "sync"
 
 // Pending counts the work for jobs that a stop must wait for although it may have no permit: a request that waits
-// for its hold, or a connection outside its effect. The zero value has none.
+// for its hold, or a connection outside its effect. The zero value has none, and nil counts nothing.
 type Pending struct {
 	mu    sync.Mutex
 	count int64
 	idle  chan struct{} // nil: nobody waits
 }
 
-// Pending returns the counter of this gate.
-func (g *Gate) Pending() *Pending { return &g.pending }
-
 // Begin counts one piece of work, until End.
 func (p *Pending) Begin() {
+	if p == nil {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.count++
@@ -22,6 +22,9 @@ func (p *Pending) Begin() {
 
 // End follows each Begin once.
 func (p *Pending) End() {
+	if p == nil {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.count--
