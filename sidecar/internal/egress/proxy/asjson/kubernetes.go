@@ -42,7 +42,8 @@ func schemaForKind(kind string) messageSchema {
 	case "Status":
 		return messageSchema{3: {name: "message"}}
 	case "Lease":
-		spec := messageSchema{1: {name: "holderIdentity"}, 2: {name: "leaseDurationSeconds", number: true}}
+		microTime := messageSchema{1: {name: "seconds", number: true}, 2: {name: "nanos", number: true}}
+		spec := messageSchema{1: {name: "holderIdentity"}, 2: {name: "leaseDurationSeconds", number: true}, 3: {name: "acquireTime", of: microTime}}
 		return messageSchema{1: metadata, 2: {name: "spec", of: spec}}
 	case "Eviction":
 		return messageSchema{1: metadata, 2: {name: "deleteOptions", of: deleteOptions}}
