@@ -27,8 +27,9 @@ type Effects struct {
 	Stale   *stale.Counter // nil: stale writes are not counted
 	Success zapcore.Level  // of the log line of an effect that succeeded; zero is info
 
-	parent string // see Within
-	isRead bool   // see WithRead
+	parent      string // see Within
+	isRead      bool   // see WithRead
+	requestName string // see WithRequestName
 }
 
 // RunningEffect is an effect that has begun. Call End, then Done. Call AppendOutcome between End
@@ -321,6 +322,9 @@ func (x Effects) logRefusal(span tracing.Span, e effect.Effect, why *gate.Refusa
 	if !e.Scope.IsZero() {
 		fields = append(fields, zap.Stringer("scope", e.Scope), zap.Stringer("epoch", e.Epoch),
 			zap.String("state", string(why.Term.State)), zap.String("lease", e.Lease), zap.Stringer("holder", why.Term.Holder))
+	}
+	if x.requestName != "" {
+		fields = append(fields, zap.String("request", x.requestName))
 	}
 	if count.staleWrites > 0 {
 		fields = append(fields, zap.Uint64("rejected_writes", count.staleWrites))

@@ -15,6 +15,12 @@ func (x Effects) WithRead(isRead bool) Effects {
 	return x
 }
 
+// WithRequestName returns x for one request, whose refusal is logged with this name unless it is empty.
+func (x Effects) WithRequestName(name string) Effects {
+	x.requestName = name
+	return x
+}
+
 // refusalCount says whether a refusal is logged, and with which numbers.
 type refusalCount struct {
 	isLogged     bool

@@ -42,6 +42,9 @@ type Provider struct {
 	Signed  []route.Signature // requests that have one are sent with nothing added
 	Limits  int               // the status with which it rejects a request before any work (rate limit); 0: none
 
+	// OwnRoutes are the names of the routes that no profile has brought. Their paths may hold secrets.
+	OwnRoutes []string
+
 	Outcomes route.Outcomes // for all its mutations, after those of the route
 	Refusals errorform.Form
 

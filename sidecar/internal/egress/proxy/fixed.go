@@ -4,8 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/route"
@@ -47,7 +49,27 @@ func (p *Proxy) RouteFixed(w http.ResponseWriter, r *http.Request, to FixedTarge
 		f.Reject(w, refused)
 		return nil
 	}
+	if f.NeedsHold() {
+		f.r = f.r.WithContext(context.WithValue(f.r.Context(), requestNameKey{}, f.formatRequestName()))
+	}
 	return f
+}
+
+type requestNameKey struct{}
+
+// requestNameOf returns the name of a write to a fixed address, and "" for any other request. A controller
+// sends many writes, and does not say which of them was rejected.
+func requestNameOf(r *http.Request) string {
+	name, _ := r.Context().Value(requestNameKey{}).(string)
+	return name
+}
+
+// formatRequestName returns the method and the path, without what may be a secret.
+func (f *FixedCall) formatRequestName() string {
+	if slices.Contains(f.call.upstream.provider.OwnRoutes, f.call.op.Name) {
+		return fmt.Sprintf("%.20s of the route %q", f.r.Method, f.call.op.Name)
+	}
+	return fmt.Sprintf("%.20s %.500s", f.r.Method, effect.MaskSecrets(f.call.path))
 }
 
 func (f *FixedCall) checkAndRoute(to FixedTarget) *gate.Refusal {

@@ -110,7 +110,7 @@ func (p *Proxy) rejectRequest(w http.ResponseWriter, r *http.Request, c call, wh
 
 // effectsFor returns the lifecycle for the effect of one request.
 func (p *Proxy) effectsFor(r *http.Request, c call) egress.Effects {
-	return p.effects.WithTraceParent(tracing.ParentOf(r)).WithRead(!c.isFencedWrite())
+	return p.effects.WithTraceParent(tracing.ParentOf(r)).WithRead(!c.isFencedWrite()).WithRequestName(requestNameOf(r))
 }
 
 func (c call) newEffect(r *http.Request) effect.Effect {
@@ -123,6 +123,10 @@ func (c call) newEffect(r *http.Request) effect.Effect {
 
 // writeRefusal drains the request body up to a limit, so that the caller can read the response.
 func (p *Proxy) writeRefusal(w http.ResponseWriter, r *http.Request, why *gate.Refusal) {
+	if name := requestNameOf(r); name != "" {
+		why = new(*why)
+		why.Detail += " (" + name + ")"
+	}
 	if isGRPC(r) {
 		setGRPCRefusal(w.Header(), "", why)
 		w.WriteHeader(http.StatusOK)
