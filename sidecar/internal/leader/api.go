@@ -7,7 +7,6 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/egress/proxy"
-	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
 // handleAPIRequest serves a request for the API server.
@@ -17,7 +16,7 @@ func (s *Server) handleAPIRequest(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if !call.NeedsHold() {
-		call.SendUnfenced(w)
+		s.sendAPIRead(w, call)
 		return
 	}
 	r = call.Request()
@@ -38,13 +37,23 @@ func (s *Server) handleAPIRequest(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
+func (s *Server) sendAPIRead(w http.ResponseWriter, call *proxy.FixedCall) {
+	r := call.Request()
+	if isLeaseRead(r, s.cfg.Lease) && s.election.shouldHideLease(callerOf(r)) {
+		w.Header().Set(proxy.HeaderRefusal, string(gate.CodeLost))
+		http.Error(w, "forgeyard: lost: this process cannot recover the Lease "+s.cfg.Lease+", and needs a new election", http.StatusNotFound)
+		return
+	}
+	call.SendUnfenced(w)
+}
+
 func (s *Server) isStandbyRoute(r *http.Request) bool {
 	op, err := s.standby.Match(r.Method, r.URL.EscapedPath(), r.URL.RawQuery)
 	return err == nil && !op.Unrecognised
 }
 
 func (s *Server) sendLeaseWrite(w http.ResponseWriter, call *proxy.FixedCall, write leaseWrite) {
-	p, refused := s.identifyProcess(call.Request())
+	p, refused := s.election.findLeaseWriter(callerOf(call.Request()))
 	var finish func(accepted bool)
 	if refused == nil {
 		finish, refused = s.election.admitLeaseWrite(call.Request().Context(), p, write)
@@ -59,28 +68,16 @@ func (s *Server) sendLeaseWrite(w http.ResponseWriter, call *proxy.FixedCall, wr
 }
 
 func (s *Server) sendAsLeader(w http.ResponseWriter, call *proxy.FixedCall) {
-	if key, refused := s.findCallerHold(call.Request()); refused != nil {
-		call.Reject(w, refused)
-	} else {
-		call.SendUnderHold(w, key)
+	r := call.Request()
+	key, refused := s.election.findCallerHold(w, callerOf(r))
+	if refused == nil && mayChangeLease(r, s.cfg.Lease) {
+		refused = s.election.checkNotDescendant(callerOf(r))
 	}
-}
-
-// findCallerHold runs for each request, because a connection can outlive a leadership or precede it.
-func (s *Server) findCallerHold(r *http.Request) (ownership.Key, *gate.Refusal) {
-	p, refused := s.identifyProcess(r)
 	if refused != nil {
-		return ownership.Key{}, refused
+		call.Reject(w, refused)
+		return
 	}
-	return s.election.findHold(p)
-}
-
-func (s *Server) identifyProcess(r *http.Request) (process, *gate.Refusal) {
-	p, err := callerOf(r).findProcess(s.election.leaderPID())
-	if err != nil {
-		return p, &gate.Refusal{Code: gate.CodeRouteDenied, Detail: err.Error()}
-	}
-	return p, nil
+	call.SendUnderHold(w, key)
 }
 
 // statusObserver reports the status of a response before the caller receives it. A new leader writes

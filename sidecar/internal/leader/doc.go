@@ -7,13 +7,20 @@
 //
 // A request names no hold. The kernel says which socket has sent it, and /proc which process has
 // that socket. A credential could not replace this: replicas share a service account, and its token
-// changes.
+// changes. A descendant of the leader is known by a mark that it has inherited (see mark).
 //
 // # Guarantees
 //
-//   - Only the process that has written the Lease writes under the hold, over whatever connection
-//     (TestAFormerLeaderCannotWriteUnderItsSuccessorsHold), and only after the API server has accepted
-//     that (TestARejectedClaimElectsNobody).
+//   - Only the process that has written the Lease and its descendants write under the hold, over whatever
+//     connection (TestAFormerLeaderCannotWriteUnderItsSuccessorsHold), and only after the API server has
+//     accepted that (TestARejectedClaimElectsNobody).
+//   - A descendant writes only under the hold under which the leader started it or its ancestor
+//     (TestDescendant_NeverWritesUnderALaterHold), also as an adopted orphan
+//     (TestDescendant_KeepsItsHoldWhenTheLeaderAdoptsIt), over an inherited connection
+//     (TestDescendant_NeverWritesOverAConnectionOfALaterHold), and after a restart of the sidecar
+//     (TestRestart_GivesNoLaterHoldToAnOldChild). It never writes the Lease (TestDescendant_CannotWriteTheLease).
+//   - A write costs no more beside other processes (TestDescendant_CostsNoMoreBesideOtherProcesses). They are
+//     read only to find a candidate, and once for a connection that is older than the hold.
 //   - No other process ends a leadership, whatever it writes into the Lease
 //     (TestAnotherProcessCannotOustTheLeader).
 //   - A renewal counts from its arrival, and revives no leadership
@@ -21,11 +28,14 @@
 //   - No successor is elected while a write is in flight (TestASuccessorWaitsForWritesInFlight).
 //   - After a loss the renewals of a process are rejected for one duration of the Lease
 //     (TestAfterALossRenewalsAreRejectedForOneDuration).
-//   - A leader keeps its epoch over a restart of the sidecar (TestALeaderKeepsItsHoldOverARestart).
+//   - A leader recovers only if it has merely failed to renew, and nobody has held the scope since
+//     (TestRecovery_GivesUpIfItsWorkMayBeOutdated).
+//   - A leader keeps its epoch over a restart of the sidecar (TestALeaderKeepsItsHoldOverARestart), and
+//     need not renew before it writes (TestRestart_LeaderWritesBeforeItsNextRenewal).
 //   - With session.grace, a leader renews while the authority is away, and its other writes wait
 //     (TestElection_LeaderOutlastsAnOutage). A candidate needs a confirmed hold
 //     (TestElection_OnlyALeaderRenewsAfterARestartInAnOutage).
-//   - A standby keeps its reads and the declared routes (TestAStandbyKeepsReadsAndDeclaredRoutes).
+//   - A standby keeps its reads, its LeaseCandidate and the declared routes (TestAStandbyKeepsReadsAndDeclaredRoutes).
 //   - Calls to other providers are fenced in the same way (TestOtherProvidersAreFencedByTheLease).
 //   - Reads and renewals use HTTP/2, whose pings find a silent connection (TestServer_ReadsAndRenewsOverHTTP2).
 //   - The controller keeps the cluster's CA, also after its rotation (TestClientFiles_FollowTheClustersCA).
@@ -34,5 +44,6 @@
 // # Not guaranteed
 //
 // Anything about controllers that share a process, or that reach the sidecar through one relay. A
-// process that is elected again can send what it prepared in its earlier leadership.
+// process that wins another election can itself send what it prepared in its earlier leadership. A child
+// that uses a connection which the leader still has open counts as the leader.
 package leader

@@ -3,7 +3,6 @@ package leader
 import (
 	"context"
 	"fmt"
-	"maps"
 	"sync"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/sidecar/gate"
@@ -27,7 +27,11 @@ type election struct {
 	log      *zap.Logger
 	restored []ownership.Key // holds on the scope that the previous sidecar process has left
 
-	releases     sync.WaitGroup
+	stateFile string
+	bootID    string
+	storing   sync.Mutex // of stateFile; taken before mu
+
+	background   sync.WaitGroup // releases, and writes of stateFile
 	releaseCtx   context.Context
 	stopReleases context.CancelFunc
 
@@ -38,67 +42,51 @@ type election struct {
 	stopped   bool
 }
 
-// leadership is one hold, and the only process that may use it.
+// leadership is one hold, and the process that may use it with its descendants.
 type leadership struct {
 	process  process
 	identity string
 	key      ownership.Key
+	epoch    epoch.Epoch
 	resumed  bool             // the hold is from before a restart of the sidecar
-	elected  bool             // the API server has accepted a write of the Lease through this sidecar process
-	hasLed   bool             // it is elected, or was before the restart
+	elected  bool             // the API server has accepted a write of the Lease, so it may write
+	hasLed   bool             // it is elected, or was before a restart that has left no state file
 	expires  boottime.Instant // the Lease's duration after the arrival of the last accepted write
-}
 
-// loss is how the leadership of a process has ended against its will.
-type loss struct {
-	refusal gate.Refusal
-	retryAt boottime.Instant // when it may be elected again; zero: it has not tried to renew yet
-}
+	acquireTime string // of the last accepted write
 
-// leaderPID returns 0 if there is no leader.
-func (e *election) leaderPID() int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.current == nil {
-		return 0
-	}
-	return e.current.process.pid
-}
-
-// findHold returns the hold under which p may write. The gate still has to admit each request, so
-// one that is delayed after this check fails with that hold, and cannot use a later one.
-func (e *election) findHold(p process) (ownership.Key, *gate.Refusal) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.endIfLostLocked()
-	if l := e.current; l != nil && l.process == p && l.elected {
-		return l.key, nil
-	}
-	if lost := e.former[p]; lost != nil {
-		return ownership.Key{}, new(lost.refusal)
-	}
-	return ownership.Key{}, e.newStandbyRefusal("this process has not renewed it")
+	// These do not change once it is elected.
+	mark     mark  // 0: it could not be set
+	previous *loss // of the same process; nil: none
 }
 
 // admitLeaseWrite acquires the scope if p does not hold it. Unless it rejects the write, the caller must
 // call finish once, with the API server's verdict and before p can read that.
 func (e *election) admitLeaseWrite(ctx context.Context, p process, w leaseWrite) (finish func(accepted bool), _ *gate.Refusal) {
 	if w.identity == "" {
-		return func(bool) {}, e.stepDown(p)
+		refused := e.stepDown(p)
+		if refused == nil {
+			e.storeState()
+		}
+		return func(bool) {}, refused
 	}
 	// A standby counts from the moment when it sees the write, which is later.
 	expires := e.clock.Boot().Add(w.duration)
 	l, refused := e.findOrReserve(p, w)
 	if l == nil && refused == nil {
-		l, refused = e.acquire(ctx, &leadership{process: p, identity: w.identity, expires: expires})
+		candidate := &leadership{process: p, identity: w.identity, expires: expires, acquireTime: w.acquireTime}
+		l, refused = e.acquire(ctx, candidate, e.findEpochToRecover(p, w))
 	}
 	if refused != nil {
 		return nil, refused
 	}
 	finish = func(accepted bool) {
-		beginsToLead := e.recordLeaseWrite(l, expires, accepted)
+		beginsToLead := e.recordLeaseWrite(l, w, expires, accepted)
 		if beginsToLead {
 			e.storeElection(l)
+			e.storeState()
+		} else if accepted {
+			e.startStoringState()
 		}
 	}
 	if refused := e.checkHoldForLeaseWrite(l); refused != nil {
@@ -146,33 +134,20 @@ func (e *election) findOrReserve(p process, w leaseWrite) (*leadership, *gate.Re
 	return nil, nil
 }
 
-// checkNotFormerLocked rejects the renewals of a former leader for one duration of the Lease. That is
-// longer than its renew deadline, so it stops leading before it can be elected again.
-func (e *election) checkNotFormerLocked(p process, w leaseWrite) *gate.Refusal {
-	lost, now := e.former[p], e.clock.Boot()
-	if lost == nil {
-		return nil
-	}
-	if lost.retryAt == 0 {
-		lost.retryAt = now.Add(w.duration)
-	}
-	if now.Before(lost.retryAt) {
-		return new(lost.refusal)
-	}
-	delete(e.former, p)
-	return nil
-}
-
-// acquire makes l the current leadership, if it gets a hold for it.
-func (e *election) acquire(ctx context.Context, l *leadership) (*leadership, *gate.Refusal) {
+// acquire makes l the current leadership, if it gets a hold for it. recoverAt is nil unless l is a recovery.
+func (e *election) acquire(ctx context.Context, l *leadership, recoverAt *epoch.Epoch) (*leadership, *gate.Refusal) {
 	var refused *gate.Refusal
 	e.resumeHold(ctx, l)
 	if !l.resumed {
-		l.key, refused = e.acquireHold(ctx, l)
+		refused = e.acquireHold(ctx, l, recoverAt)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if e.acquiring = false; refused != nil {
+	e.acquiring = false
+	if recoverAt != nil {
+		refused = e.recordRecoveryLocked(l, refused)
+	}
+	if refused != nil {
 		return nil, refused
 	}
 	e.current = l
@@ -180,7 +155,7 @@ func (e *election) acquire(ctx context.Context, l *leadership) (*leadership, *ga
 }
 
 // recordLeaseWrite never revives a leadership that has expired while the write was in flight.
-func (e *election) recordLeaseWrite(l *leadership, expires boottime.Instant, accepted bool) (beginsToLead bool) {
+func (e *election) recordLeaseWrite(l *leadership, w leaseWrite, expires boottime.Instant, accepted bool) (beginsToLead bool) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.endIfLostLocked()
@@ -188,15 +163,27 @@ func (e *election) recordLeaseWrite(l *leadership, expires boottime.Instant, acc
 	case e.current != l:
 	case accepted:
 		if !l.elected {
-			e.logLeadership("controller leads", l)
+			e.electLocked(l)
+			beginsToLead = true
 		}
-		beginsToLead = !l.hasLed
-		l.elected, l.hasLed = true, true
+		l.acquireTime = w.acquireTime
 		l.expires = max(l.expires, expires)
 	case !l.elected && !l.resumed:
 		e.endLocked("the write of the Lease has failed")
 	}
 	return beginsToLead
+}
+
+// electLocked marks the process before it learns of its election, and so before it starts any work.
+func (e *election) electLocked(l *leadership) {
+	var err error
+	if l.mark, err = l.process.setNewMark(); err != nil {
+		e.log.Warn("mark a controller; the processes that it starts cannot write", zap.Stringer("scope", e.scope), zap.Error(err))
+	}
+	l.previous = e.former[l.process]
+	delete(e.former, l.process)
+	l.elected, l.hasLed = true, true
+	e.logLeadership("controller leads", l)
 }
 
 // stepDown closes the gate before the Lease is free. Only the leader may clear the holder.
@@ -235,6 +222,7 @@ func (e *election) endIfLostLocked() {
 		return
 	}
 	var why string
+	var recoverAt epoch.Epoch
 	t := e.gate.Term(l.key)
 	switch {
 	case !t.State.IsHeld():
@@ -246,15 +234,16 @@ func (e *election) endIfLostLocked() {
 		why = "its hold was superseded"
 	case !e.clock.Boot().Before(l.expires):
 		why = "it has not renewed the Lease " + e.lease + " within leaseDurationSeconds"
+		recoverAt = l.epoch
 	default:
 		return
 	}
 	if l.elected || l.resumed {
-		maps.DeleteFunc(e.former, func(p process, _ *loss) bool { return !p.isAlive() })
 		t.State = ownership.Lost
 		endedAt := moment.Format(e.clock.Now().UTC())
 		detail := fmt.Sprintf("ownership of %s was lost by %q at %s: %s; nothing was sent", e.scope, l.identity, endedAt, why)
-		e.former[l.process] = &loss{refusal: gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail}}
+		lost := e.addFormerLocked(l, gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail})
+		lost.recoverAt = recoverAt
 	}
 	e.endLocked(why)
 }
@@ -267,7 +256,7 @@ func (e *election) endLocked(why string) {
 }
 
 func (e *election) logLeadership(message string, l *leadership, more ...zap.Field) {
-	e.log.Info(message, append(more, zap.Stringer("scope", e.scope), zap.Stringer("epoch", e.gate.Term(l.key).Epoch),
+	e.log.Info(message, append(more, zap.Stringer("scope", e.scope), zap.Stringer("epoch", l.epoch),
 		zap.String("identity", l.identity), zap.Int("pid", l.process.pid))...)
 }
 

@@ -165,7 +165,6 @@ func TestALeaderKeepsItsHoldOverARestart(t *testing.T) {
 	f.restart()
 	f.requireRefusal(other.renew(), 412, notLeader)
 	f.requireRefusal(other.createPod(), 412, notLeader)
-	f.requireRefusal(leader.send(request{Method: "POST", URL: pods, Fresh: true}), 412, notLeader)
 	f.handleNext(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusConflict) }) // the restart has lost a response
 	require.Equal(t, token, leader.lead())
 }
@@ -179,12 +178,15 @@ func TestAStandbyKeepsReadsAndDeclaredRoutes(t *testing.T) {
 		{Method: "GET", URL: leases + "/shop"},
 		{Method: "POST", URL: "/apis/authorization.k8s.io/v1/subjectaccessreviews", Body: "{}"},
 		{Method: "POST", URL: "/api/v1/namespaces/default/events", Body: "{}"},
+		{Method: "POST", URL: "/apis/coordination.k8s.io/v1beta1/namespaces/system/leasecandidates", Body: "{}"},
+		{Method: "PUT", URL: "/apis/coordination.k8s.io/v1alpha2/namespaces/system/leasecandidates/b", Body: "{}"},
 	} {
 		require.Equal(t, "token ", standby.send(r).Body, r.URL)
 	}
 	for _, r := range []request{
 		{Method: "DELETE", URL: "/api/v1/namespaces/default/events"},
 		{Method: "GET", URL: pods + "/web/exec"},
+		{Method: "POST", URL: "/apis/coordination.k8s.io/v1beta1/namespaces/other/leasecandidates", Body: "{}"},
 		{Method: "POST", URL: leases, Body: `{"metadata": {"name": "other"}, "spec": {"holderIdentity": "b"}}`},
 	} {
 		f.requireRefusal(standby.send(r), 412, "this process has not renewed it")

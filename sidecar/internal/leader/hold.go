@@ -8,6 +8,7 @@ import (
 
 	"go.uber.org/zap"
 
+	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/sidecar/gate"
 	"github.com/forgeyard/concurrency/sidecar/keeper"
@@ -29,7 +30,7 @@ func (l *leadership) holder() lease.Holder {
 }
 
 // binding is stored with the hold. As that of a stream, it makes a restarted sidecar release the hold
-// unless the process renews within session.uncertain_after.
+// unless it is resumed within session.uncertain_after.
 func (l *leadership) binding(elected bool) node.Binding {
 	return node.Binding{PID: l.process.pid, StartTime: l.process.startTime, Stream: true, Elected: elected}
 }
@@ -43,6 +44,7 @@ func (e *election) storeElection(l *leadership) {
 }
 
 // resumeHold gives l the hold that the same process had with the same identity before a restart, if there is one.
+// If l has an epoch, only the hold with that epoch counts.
 func (e *election) resumeHold(ctx context.Context, l *leadership) {
 	for i, key := range e.restored {
 		h, err := e.keeper.Held(ctx, key)
@@ -52,10 +54,14 @@ func (e *election) resumeHold(ctx context.Context, l *leadership) {
 		if h.Binding != l.binding(h.Binding.Elected) || h.Term.Holder != l.holder() {
 			continue
 		}
+		if l.epoch != 0 && l.epoch != h.Term.Epoch {
+			continue
+		}
 		// A hold that is reattached and not resumed would have nobody to release it.
 		if e.keeper.Reattach(context.WithoutCancel(ctx), key, l.process.uid, h.Binding) == nil {
 			e.restored = slices.Delete(e.restored, i, i+1)
-			l.key, l.resumed, l.hasLed = key, true, h.Binding.Elected
+			l.key, l.epoch = key, h.Term.Epoch
+			l.resumed, l.hasLed = true, h.Binding.Elected
 			return
 		}
 	}
@@ -75,25 +81,26 @@ func (e *election) resumeReleases(ctx context.Context) {
 	}
 }
 
-// acquireHold does not wait, and supersedes nobody: the controller retries by itself.
-func (e *election) acquireHold(ctx context.Context, l *leadership) (ownership.Key, *gate.Refusal) {
+// acquireHold gives l a new hold. It does not wait, and supersedes nobody: the controller retries by itself.
+func (e *election) acquireHold(ctx context.Context, l *leadership, expected *epoch.Epoch) *gate.Refusal {
 	granted, err := e.keeper.Acquire(ctx, node.Request{
-		Ask: node.Ask{Scope: e.scope}, Holder: l.holder(), UID: l.process.uid, Binding: l.binding(false),
+		Ask: node.Ask{Scope: e.scope, Expected: expected}, Holder: l.holder(), UID: l.process.uid, Binding: l.binding(false),
 		Grace: true, Manner: node.Manner{Mode: lease.ModeRejectNew},
 	})
 	if refused, ok := errors.AsType[*keeper.RefusedError](err); ok {
 		standby := e.newStandbyRefusal(fmt.Sprintf("%s is not granted (%s): %s", e.scope, refused.Term.Reason, refused.Term.Detail))
-		standby.Term.Cause = refused.Term.Cause
-		return ownership.Key{}, standby
+		standby.Term.Reason, standby.Term.Cause = refused.Term.Reason, refused.Term.Cause
+		return standby
 	}
 	if err != nil {
-		return ownership.Key{}, e.newStandbyRefusal(fmt.Sprintf("acquire %s: %v", e.scope, err))
+		return e.newStandbyRefusal(fmt.Sprintf("acquire %s: %v", e.scope, err))
 	}
 	if granted.Grant.Fence != ownership.FenceToken {
 		e.startRelease(granted.Key)
-		return ownership.Key{}, e.newStandbyRefusal(fmt.Sprintf("the policy lets several holders share %s; make it exclusive", e.scope))
+		return e.newStandbyRefusal(fmt.Sprintf("the policy lets several holders share %s; make it exclusive", e.scope))
 	}
-	return granted.Key, nil
+	l.key, l.epoch = granted.Key, granted.Epoch
+	return nil
 }
 
 func (e *election) startRelease(key ownership.Key) {
@@ -104,7 +111,7 @@ func (e *election) startRelease(key ownership.Key) {
 
 func (e *election) startReleaseLocked(key ownership.Key) {
 	if !e.stopped {
-		e.releases.Go(func() { e.releaseHold(key) })
+		e.background.Go(func() { e.releaseHold(key) })
 	}
 }
 
@@ -116,15 +123,15 @@ func (e *election) releaseHold(key ownership.Key) {
 	if e.gate.Term(key).GraceUntil != 0 {
 		// A release that waits leaves the gate as it is, so waiting writes could leave at the confirmation.
 		// Settle rejects them now. It has no timeout, so the release must not wait for it.
-		e.releases.Go(func() { _, _ = e.keeper.Settle(ctx, key) }) // it fails if the release was faster
+		e.background.Go(func() { _, _ = e.keeper.Settle(ctx, key) }) // it fails if the release was faster
 	}
 	if _, err := e.keeper.Release(ctx, key, node.Ending{}); err != nil && !errors.Is(err, node.ErrNoHold) {
 		e.log.Warn("release the scope of a controller", zap.Stringer("scope", e.scope), zap.Error(err))
 	}
 }
 
-// stop waits for the releases that have begun, until ctx ends. The hold of a live leader stays, for the
-// next sidecar process.
+// stop waits for the state file, and until ctx ends for the releases that have begun. The hold of a live
+// leader stays, for the next sidecar process.
 func (e *election) stop(ctx context.Context) {
 	e.checkLeader()
 	e.mu.Lock()
@@ -132,5 +139,5 @@ func (e *election) stop(ctx context.Context) {
 	e.mu.Unlock()
 	defer e.stopReleases()
 	defer context.AfterFunc(ctx, e.stopReleases)()
-	e.releases.Wait()
+	e.background.Wait()
 }

@@ -105,10 +105,7 @@ func (w waitingWrite) send(text string) {
 func (w waitingWrite) readResponse() response {
 	resp, err := http.ReadResponse(w.in, nil)
 	require.NoError(w.t, err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	require.NoError(w.t, err)
-	return response{Status: resp.StatusCode, Body: string(body)}
+	return toResponse(resp)
 }
 
 func TestElection_LeaderOutlastsAnOutage(t *testing.T) {

@@ -1,14 +1,11 @@
 package leader
 
 import (
-	"errors"
-	"fmt"
-	"net"
-	"sync"
+	"math/rand/v2"
+	"os"
 
 	"golang.org/x/sys/unix"
 
-	"github.com/forgeyard/concurrency/sidecar/internal/egress"
 	"github.com/forgeyard/concurrency/sidecar/internal/process/observe"
 )
 
@@ -22,67 +19,51 @@ type process struct {
 // isAlive is also true if the kernel cannot tell.
 func (p process) isAlive() bool { return observe.MayRun(p.pid, p.startTime) }
 
-var errProcessNotVisible = errors.New("the sidecar cannot see the calling process, so it cannot tell a leader from a former one: " +
-	"run both with one user and group, and in a pod set shareProcessNamespace: true")
+// mark says under which hold a process was started. 0 is no mark.
+//
+// The sidecar sets a new mark on each process that it elects, and the kernel copies it at every fork. So
+// whatever an old child starts has the old mark. Start times could not replace this: they are rounded to
+// 10 ms, and a leader that adopts orphans seems to have started them itself.
+//
+// The mark is the soft limit RLIMIT_LOCKS, which Linux has not enforced since 2.4.25 (getrlimit(2)).
+type mark uint64
 
-// caller is the other end of one connection. All requests of a connection come from one process,
-// however many streams it has.
-type caller struct {
-	conn        *net.TCPConn
-	intercepted string // the provider in whose name the sidecar terminates TLS; empty: none
+// Marks are random, because one process may lead at several sidecars. They fit a limit of 32 bits.
+const (
+	minMark mark = 1 << 30
+	maxMark mark = 1<<31 - 1
+)
 
-	mu    sync.Mutex
-	found process
-}
-
-// findProcess returns the process that has the caller's socket open. It tries the pid likely first.
-func (c *caller) findProcess(likely int) (process, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.found != (process{}) {
-		return c.found, nil
-	}
-	socket, err := egress.CallerSocket(c.conn)
-	if err == nil {
-		err = checkConnected(c.conn)
-	}
+// setNewMark changes the mark of p, and of no process that p has already started.
+func (p process) setNewMark() (mark, error) {
+	limit, err := p.readLockLimit()
 	if err != nil {
-		return process{}, fmt.Errorf("find the calling process: %w", err)
+		return 0, err
 	}
-	p, ok := findSocketHolder(socket, []int{likely})
-	if !ok {
-		pids, _ := observe.ListPIDs() // without them no process is found
-		p, ok = findSocketHolder(socket, pids)
+	m := minMark + rand.N(maxMark-minMark)
+	limit.Cur = uint64(m)
+	if err := unix.Prlimit(p.pid, unix.RLIMIT_LOCKS, &limit, nil); err != nil {
+		return 0, os.NewSyscallError("prlimit", err)
 	}
-	if !ok {
-		return process{}, errProcessNotVisible
-	}
-	c.found = p
-	return p, nil
+	return m, nil
 }
 
-// checkConnected fails after a reset. The socket with the caller's port may then be a new one, of
-// another process.
-func checkConnected(c *net.TCPConn) error {
-	raw, err := c.SyscallConn()
-	if err != nil {
-		return err
+// readMark also returns 0 for a process that has ended.
+func (p process) readMark() mark {
+	limit, err := p.readLockLimit()
+	m := mark(limit.Cur)
+	if err != nil || m < minMark || m > maxMark {
+		return 0
 	}
-	control := raw.Control(func(fd uintptr) { _, err = unix.Getpeername(int(fd)) })
-	return errors.Join(control, err)
+	return m
 }
 
-// findSocketHolder returns the oldest process with the socket: between fork and exec a child has it too.
-func findSocketHolder(socket egress.SocketOwner, pids []int) (oldest process, found bool) {
-	for _, pid := range pids {
-		candidate, err := observe.Identify(pid)
-		couldBeOldest := !found || candidate.StartTime < oldest.startTime
-		if err != nil || !couldBeOldest || !observe.HasSocket(pid, socket.Inode) {
-			continue
-		}
-		if candidate.State() == observe.Alive { // else the pid may have been reused
-			oldest, found = process{pid: pid, startTime: candidate.StartTime, uid: socket.UID}, true
-		}
+func (p process) readLockLimit() (limit unix.Rlimit, _ error) {
+	if err := unix.Prlimit(p.pid, unix.RLIMIT_LOCKS, nil, &limit); err != nil {
+		return limit, os.NewSyscallError("prlimit", err)
 	}
-	return oldest, found
+	if !p.isAlive() { // the limit is that of a process that has reused the pid
+		return limit, os.ErrProcessDone
+	}
+	return limit, nil
 }

@@ -41,7 +41,7 @@ func (s *Server) sendToProvider(w http.ResponseWriter, r *http.Request, to proxy
 }
 
 // handleConnect lets everybody connect to an intercepted provider, whose requests are checked one by
-// one. The sidecar cannot read any other connection, so that needs the leader.
+// one. The sidecar cannot read any other connection, so that needs the leader's hold.
 func (s *Server) handleConnect(w http.ResponseWriter, r *http.Request) {
 	to, refused := s.cfg.Forwarder.FindConnectTarget(s.election.scope, r.RequestURI)
 	if refused != nil {
@@ -50,7 +50,7 @@ func (s *Server) handleConnect(w http.ResponseWriter, r *http.Request) {
 	}
 	var key ownership.Key
 	if !to.Intercepted {
-		key, refused = s.findCallerHold(r)
+		key, refused = s.election.findCallerHold(w, callerOf(r))
 	}
 	if refused != nil {
 		s.cfg.Forwarder.RecordConnectRefusal(to, refused)
@@ -68,7 +68,8 @@ func (s *Server) handleConnect(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	_, _ = io.WriteString(conn, "HTTP/1.1 200 Connection established\r\n\r\n") // the handshake fails if the caller is gone
-	s.intercepted.Put(tls.Server(interceptedConn{TCPConn: conn, read: buffered.Reader, provider: to.Provider}, s.cfg.Interception.TLS(to.Host)))
+	inner := interceptedConn{TCPConn: conn, read: buffered.Reader, provider: to.Provider, openedUnder: callerOf(r).openedUnder}
+	s.intercepted.Put(tls.Server(inner, s.cfg.Interception.TLS(to.Host)))
 }
 
 // rejectConnect logs the reason, because most clients show only the status.
@@ -86,8 +87,9 @@ func writeConnectRefusal(w http.ResponseWriter, why *gate.Refusal) {
 // interceptedConn is a connection after its CONNECT request.
 type interceptedConn struct {
 	*net.TCPConn
-	read     *bufio.Reader
-	provider string
+	read        *bufio.Reader
+	provider    string
+	openedUnder *leadership // see caller
 }
 
 func (c interceptedConn) Read(b []byte) (int, error) { return c.read.Read(b) }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"go.uber.org/zap"
@@ -34,6 +35,7 @@ type Config struct {
 	Settings
 	Provider      string // the API server, as the Proxy knows it
 	CAFile        string // private; keeps the CA of Listen over restarts
+	StateFile     string // private; keeps the election over restarts
 	ClusterCAFile string // the ca_file of the provider; empty: none
 	Keeper        Keeper
 	Gate          *gate.Gate
@@ -63,7 +65,7 @@ func Open(cfg Config) (*Server, error) {
 	if s.election, err = newElection(cfg); err != nil {
 		return nil, err
 	}
-	if s.standby, err = compileStandbyRoutes(cfg.Standby); err != nil {
+	if s.standby, err = compileStandbyRoutes(slices.Concat(cfg.Standby, listCandidateRoutes(cfg.Lease))); err != nil {
 		return nil, fmt.Errorf("leader.standby: %w", err)
 	}
 	host, _, _ := net.SplitHostPort(cfg.Settings.Listen) // it is valid
@@ -97,6 +99,10 @@ func newElection(cfg Config) (*election, error) {
 		return nil, fmt.Errorf("leader.scope: %w", err)
 	}
 	e := &election{scope: held, lease: cfg.Lease, keeper: cfg.Keeper, gate: cfg.Gate, clock: cfg.Clock, log: cfg.Log, former: map[process]*loss{}}
+	e.stateFile = cfg.StateFile
+	if e.bootID, err = clock.BootID(); err != nil {
+		return nil, err
+	}
 	e.releaseCtx, e.stopReleases = context.WithCancel(context.Background())
 	for key, h := range cfg.Gate.View().Holds {
 		if h.Term.Scope == held {
@@ -109,6 +115,7 @@ func newElection(cfg Config) (*election, error) {
 // Serve handles requests until ctx ends.
 func (s *Server) Serve(ctx context.Context) error {
 	s.election.resumeReleases(ctx)
+	s.election.restoreState(ctx)
 	stopChecks := clock.Repeat(s.cfg.Clock, checkInterval, s.election.checkLeader)
 	if s.cfg.ClusterCAFile != "" {
 		stopRefresh := clock.Repeat(s.cfg.Clock, clusterCAInterval, s.files.followClusterCA)
@@ -133,7 +140,7 @@ func (s *Server) serveListener(ctx context.Context, l net.Listener, handler http
 	protocols.SetHTTP1(true)
 	protocols.SetHTTP2(true)
 	srv := &http.Server{
-		Handler: handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, ConnContext: withCaller, Protocols: protocols,
+		Handler: handler, ReadHeaderTimeout: headerTimeout, IdleTimeout: idleTimeout, ConnContext: s.withCaller, Protocols: protocols,
 		HTTP2: &http.HTTP2Config{MaxConcurrentStreams: maxStreams}, ErrorLog: zap.NewStdLog(s.cfg.Log.Named("leader")),
 	}
 	failed := make(chan error, 1)
@@ -154,15 +161,15 @@ func (s *Server) serveListener(ctx context.Context, l net.Listener, handler http
 type callerKey struct{}
 
 // withCaller is the http.Server's ConnContext.
-func withCaller(ctx context.Context, conn net.Conn) context.Context {
+func (s *Server) withCaller(ctx context.Context, conn net.Conn) context.Context {
 	if t, ok := conn.(*tls.Conn); ok {
 		conn = t.NetConn()
 	}
 	found := &caller{}
 	if c, ok := conn.(interceptedConn); ok {
-		found.conn, found.intercepted = c.TCPConn, c.provider
+		found.conn, found.intercepted, found.openedUnder = c.TCPConn, c.provider, c.openedUnder
 	} else {
-		found.conn = conn.(*net.TCPConn)
+		found.conn, found.openedUnder = conn.(*net.TCPConn), s.election.findLeader()
 	}
 	ctx = proxy.WithCallerSocket(ctx, found.conn)
 	return context.WithValue(ctx, callerKey{}, found)

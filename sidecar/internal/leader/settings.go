@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/forgeyard/concurrency/shared/conffile"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -96,6 +97,17 @@ func (r StandbyRoute) check() error {
 		return fmt.Errorf("methods %q: must be one or more of %q", r.Methods, writes)
 	}
 	return route.CheckPath(r.Path)
+}
+
+// listCandidateRoutes returns the writes by which a replica stands in a coordinated election. The API server
+// then writes its choice into the Lease, and that replica renews it like any other.
+func listCandidateRoutes(namespaced string) []StandbyRoute {
+	namespace, _, _ := strings.Cut(namespaced, "/")
+	candidates := "/apis/coordination.k8s.io/*/namespaces/" + namespace + "/leasecandidates"
+	return []StandbyRoute{
+		{Methods: []string{http.MethodPost}, Path: candidates},
+		{Methods: []string{http.MethodPut}, Path: candidates + "/*"},
+	}
 }
 
 func compileStandbyRoutes(all []StandbyRoute) (route.Table, error) {

@@ -27,9 +27,13 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"go.uber.org/zap"
+	"go.uber.org/zap/zapcore"
 	"go.uber.org/zap/zaptest"
+	"go.uber.org/zap/zaptest/observer"
 
 	"github.com/forgeyard/concurrency/shared/clock/clocktest"
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/exectest"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -66,23 +70,34 @@ type request struct {
 	Proxy             string // for CONNECT; empty: none
 	Roots             []byte
 	Fresh             bool // on a new HTTP/1.1 connection
+	Shared            bool // on the plain connection that the process shares with its later children
+
+	StartChild   string // in place of a request: the directory with the pipes of a child to start
+	AdoptOrphans bool   // in place of a request: become a subreaper
 }
 
 type response struct {
 	Status                int
 	Proto, Body, Location string
 	Cause                 string
+	PID                   int  // of a new child
+	Closes                bool // the server closes the connection
 }
 
 // runController sends the requests of its input. It keeps its connections, as client-go does.
 func runController() {
 	transports := map[string]*http.Transport{}
+	family := newFamily()
 	for in, out := json.NewDecoder(os.Stdin), json.NewEncoder(os.Stdout); ; {
 		var r request
 		if in.Decode(&r) != nil {
 			return
 		}
-		kind := fmt.Sprint(r.Proxy, r.Fresh)
+		if resp, isHandled := family.handleRequest(r); isHandled {
+			_ = out.Encode(resp) // the test has ended
+			continue
+		}
+		kind := fmt.Sprint(r.Proxy, r.Fresh, r.Roots)
 		if transports[kind] == nil {
 			transports[kind] = newTransport(r)
 		}
@@ -109,10 +124,15 @@ func roundTrip(transport *http.Transport, r request) response {
 	if err != nil {
 		return response{Body: err.Error()}
 	}
+	return toResponse(resp)
+}
+
+func toResponse(resp *http.Response) response {
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(resp.Body) // the test compares it
 	return response{
 		Status: resp.StatusCode, Proto: resp.Proto, Body: string(body), Location: resp.Header.Get("Location"), Cause: resp.Header.Get(proxy.HeaderCause),
+		Closes: resp.Close,
 	}
 }
 
@@ -120,7 +140,8 @@ func roundTrip(transport *http.Transport, r request) response {
 type controller struct {
 	*fixture
 	identity string
-	cmd      *exec.Cmd
+	pid      int
+	cmd      *exec.Cmd // nil for a descendant
 	in       io.Writer
 	out      *bufio.Reader
 }
@@ -134,7 +155,7 @@ func (f *fixture) startController(identity string) *controller {
 	out, err := cmd.StdoutPipe()
 	require.NoError(f.t, err)
 	require.NoError(f.t, cmd.Start())
-	c := &controller{fixture: f, identity: identity, cmd: cmd, in: in, out: bufio.NewReader(out)}
+	c := &controller{fixture: f, identity: identity, pid: cmd.Process.Pid, cmd: cmd, in: in, out: bufio.NewReader(out)}
 	f.t.Cleanup(c.kill)
 	return c
 }
@@ -193,6 +214,7 @@ type fixture struct {
 	provider *httptest.Server
 	roots    []byte
 	stale    *stale.Counter
+	logs     *observer.ObservedLogs
 	stop     func()
 
 	clusterCAFile string // empty: none
@@ -205,6 +227,10 @@ func setup(t *testing.T) *fixture { return setupWith(t, sidecartest.Options{}) }
 
 func setupWith(t *testing.T, opts sidecartest.Options) *fixture {
 	t.Parallel()
+	return newFixture(t, opts)
+}
+
+func newFixture(t *testing.T, opts sidecartest.Options) *fixture {
 	f := &fixture{t: t, sidecar: sidecartest.Start(t, opts), clock: clocktest.New(time.Now()), private: t.TempDir()}
 	f.stale = stale.NewCounter()
 	var err error
@@ -267,17 +293,22 @@ func (f *fixture) newProviders() []proxy.Provider {
 	require.NoError(f.t, err)
 	routes, err := route.Compile(known.Routes)
 	require.NoError(f.t, err)
+	hooks, err := route.Compile([]route.Route{{Name: "notify", Methods: []string{"POST"}, Path: "/hooks/*", Kind: route.Mutation, Safety: effect.ManualOnly}})
+	require.NoError(f.t, err)
 	foreign, err := scope.ParsePattern("acme/custom:other")
 	require.NoError(f.t, err)
 	return []proxy.Provider{
 		{Name: "cluster", URL: address, Roots: roots, Routes: routes},
-		{Name: "cloud", URL: address, Roots: roots, Aliases: []*url.URL{{Scheme: "https", Host: "cloud.test"}}},
+		{Name: "cloud", URL: address, Roots: roots, Aliases: []*url.URL{{Scheme: "https", Host: "cloud.test"}}, Routes: hooks, OwnRoutes: []string{"notify"}},
 		{Name: "foreign", URL: address, Roots: roots, Scopes: scope.Patterns{foreign}},
 	}
 }
 
 func (f *fixture) serve() {
-	t, s, log := f.t, f.sidecar, zaptest.NewLogger(f.t)
+	t, s := f.t, f.sidecar
+	observed, logs := observer.New(zap.InfoLevel)
+	f.logs = logs
+	log := zap.New(zapcore.NewTee(observed, zaptest.NewLogger(t).Core()))
 	ttl := sidecartest.Lasting().TTL
 	p, err := proxy.New(proxy.Config{
 		Providers: f.newProviders(), Gate: s.Gate, Journal: s.Journal, Confirmer: s.Keeper, Clock: s.Clock, Log: log, Registerer: prometheus.NewRegistry(), TTL: ttl,
@@ -297,6 +328,7 @@ func (f *fixture) serve() {
 	require.NoError(t, err)
 	server, err := leader.Open(leader.Config{
 		Settings: f.settings, Provider: "cluster", CAFile: filepath.Join(f.private, "ca.pem"), Keeper: s.Keeper, Gate: s.Gate,
+		StateFile:     f.stateFile(),
 		ClusterCAFile: f.clusterCAFile, Proxy: p, Forwarder: forwarder, Interception: ca, Listen: net.Listen, Clock: f.clock, Log: log,
 	})
 	require.NoError(t, err)
@@ -315,6 +347,8 @@ func (f *fixture) serve() {
 		running.Wait()
 	}
 }
+
+func (f *fixture) stateFile() string { return filepath.Join(f.private, "state.json") }
 
 func (f *fixture) restart() {
 	f.stop()
