@@ -207,6 +207,9 @@ func (c ProviderConfig) applyRoutesAndProfile(provider *proxy.Provider) error {
 			return err
 		}
 	}
+	for _, own := range c.Routes {
+		provider.OwnRoutes = append(provider.OwnRoutes, own.Name)
+	}
 	var err error
 	provider.Signed, provider.Limits = known.Signed, known.Limits.Status
 	provider.Outcomes, provider.Refusals = known.Outcomes, known.Refusals
@@ -326,6 +329,7 @@ func (s *Sidecar) openLeaderServers() ([]*leader.Server, error) {
 		}
 		server, err := leader.Open(leader.Config{
 			Settings: *conf.Leader, Provider: conf.Name, CAFile: filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+"-ca.pem"),
+			StateFile:     filepath.Join(s.cfg.DataDir, "leader-"+conf.Name+".json"),
 			ClusterCAFile: conf.CAFile, Keeper: s.keeper, Gate: s.gate, Proxy: s.proxy, Forwarder: s.forward, Interception: s.first.interception,
 			Listen: s.listenForLeader, Clock: s.clock, Log: s.log,
 		})
