@@ -188,6 +188,8 @@ func (a *Authority) getOrIssueLeaf(host string) (*tls.Certificate, error) {
 	template.ExtKeyUsage = []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth}
 	if ip := net.ParseIP(host); ip != nil {
 		template.IPAddresses = []net.IP{ip}
+		// Without a DNS name, GnuTLS holds any common name against those constraints.
+		template.Subject = pkix.Name{Organization: []string{template.Subject.CommonName}}
 	} else {
 		template.DNSNames = []string{host}
 	}

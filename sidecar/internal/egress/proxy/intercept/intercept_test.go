@@ -110,3 +110,13 @@ func TestAClientThatTrustsTheCAConnects(t *testing.T) {
 	}
 	require.Equal(t, serials[0], serials[1], "one certificate for a host")
 }
+
+// Debian's git uses GnuTLS.
+func TestTLS_GivesAnAddressNoCommonName(t *testing.T) {
+	t.Parallel()
+	a, err := intercept.Open(filepath.Join(t.TempDir(), "ca.pem"), []string{"192.0.2.1"}, clock.System())
+	require.NoError(t, err)
+	cert, err := a.TLS("192.0.2.1").GetCertificate(nil)
+	require.NoError(t, err)
+	require.Empty(t, cert.Leaf.Subject.CommonName, "GnuTLS holds it against the constraints on DNS names")
+}
