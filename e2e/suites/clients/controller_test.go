@@ -186,14 +186,17 @@ type controlPlane struct {
 	kubeconfig, tokenFile string // without a sidecar
 	created               atomic.Int64
 	authority             *cluster.Authority // nil without a sidecar
-	listen                string             // of the last sidecar
+	providers             []any              // of each sidecar, beside the API server
+	listen, proxyListen   string             // of the last sidecar
 	lease                 string             // its name in kube-system; empty: shop
 }
 
-func newControlPlane(t *testing.T) *controlPlane {
+func newControlPlane(t *testing.T, apiServerFlags ...string) *controlPlane {
 	s := newSite(t)
 	k := &controlPlane{site: s, tokenFile: s.writeServerFile("token", "dummy")}
-	server := startAPIServer(s).(*httputil.ReverseProxy)
+	address, start := prepareAPIServer(s, apiServerFlags...)
+	start()
+	server := passTo("https", address).(*httputil.ReverseProxy)
 	server.ModifyResponse = func(r *http.Response) error {
 		if r.StatusCode == http.StatusCreated && strings.HasSuffix(r.Request.URL.Path, "/pods") {
 			k.created.Add(1)
@@ -222,17 +225,22 @@ func (k *controlPlane) startSidecar(c cluster.SidecarConfig, tokenFile string) (
 		t.Cleanup(func() { k.authority.Kill() })
 	}
 	dir := filepath.Join(k.site.dir, c.Node+"-files")
-	k.listen = randomLoopbackAddress()
-	c.More = map[string]any{
-		"providers": []any{map[string]any{
-			"name": "cluster", "url": k.front.url, "ca_file": k.front.caFile, "profile": "kubernetes",
-			"leader": map[string]any{"lease": "kube-system/" + cmp.Or(k.lease, "shop"), "scope": leaderScope, "listen": k.listen, "dir": dir, "token_file": tokenFile},
-		}},
+	k.listen, k.proxyListen = randomLoopbackAddress(), randomLoopbackAddress()
+	leader := map[string]any{"lease": "kube-system/" + cmp.Or(k.lease, "shop"), "scope": leaderScope, "listen": k.listen, "dir": dir, "token_file": tokenFile}
+	apiServer := map[string]any{"name": "cluster", "url": k.front.url, "ca_file": k.front.caFile, "profile": "kubernetes", "leader": leader}
+	c.More = map[string]any{"providers": append([]any{apiServer}, k.providers...)}
+	if len(k.providers) > 0 {
+		leader["proxy_listen"] = k.proxyListen
+		c.More["proxy"] = map[string]any{"listen": "127.0.0.1:0", "ca_file": k.interceptionCAFile(c.Node)}
 	}
 	sidecar, err := cluster.StartSidecar(t.Context(), opts, k.authority, c)
 	require.NoError(t, err)
 	t.Cleanup(func() { sidecar.Kill() })
 	return sidecar, dir
+}
+
+func (k *controlPlane) interceptionCAFile(node string) string {
+	return filepath.Join(k.site.dir, node+"-interception.pem")
 }
 
 // controllerFlags leave the times of the election at their defaults. The rate limit makes a batch last.

@@ -24,6 +24,11 @@
 //   - docs/guides/scripts.md works as printed, from the set-up of the machine on (TestTheScriptGuideWorksAsPrinted).
 //   - A kube-controller-manager that wakes after a takeover creates no pod, and does without a sidecar
 //     (TestAFormerLeaderCreatesNoPod). LONG=1 runs five rounds, and also freezes the sidecar.
+//   - A controller with client-go's election deploys with git and kubectl in child processes. After a takeover they
+//     land no write, and all land without a sidecar (TestController_ChildrenDeployOnlyWhileItLeads, with LONG=1).
+//   - A leader that recovers without exiting continues after a pause, and gives up after a force release
+//     (TestController_RecoversOnlyIfItsWorkIsNotOutdated, with LONG=1).
+//   - Coordinated leader election needs no setting (TestController_LeadsAfterACoordinatedElection).
 //   - After silent connections, restarts, errors of the API server, a new token and a rolling update, a fenced
 //     kube-controller-manager works again within 60 s beside its own backoff, and exits only if a plain one does
 //     (TestController_RecoversFromFaultsAsWithoutASidecar, with LONG=1). The test prints a table that compares the two.

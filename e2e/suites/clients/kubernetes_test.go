@@ -93,7 +93,7 @@ func startAPIServer(s *site) http.Handler {
 }
 
 // prepareAPIServer runs etcd. start runs kube-apiserver, also again after its end, and waits until it is ready.
-func prepareAPIServer(s *site) (address string, start func() *cluster.Process) {
+func prepareAPIServer(s *site, moreFlags ...string) (address string, start func() *cluster.Process) {
 	store, peers, address := "http://"+randomLoopbackAddress(), "http://"+randomLoopbackAddress(), randomLoopbackAddress()
 	etcd := s.startServer("etcd", "--data-dir", filepath.Join(s.dir, "etcd"), "--listen-client-urls", store, "--advertise-client-urls", store,
 		"--listen-peer-urls", peers, "--initial-advertise-peer-urls", peers, "--initial-cluster", "default="+peers)
@@ -107,7 +107,7 @@ func prepareAPIServer(s *site) (address string, start func() *cluster.Process) {
 		"--token-auth-file", s.writeServerFile("tokens.csv", "dummy,ci,1,system:masters\n"), "--anonymous-auth=false", "--authorization-mode", "AlwaysAllow",
 		"--service-cluster-ip-range", "10.0.0.0/24", "--disable-admission-plugins", "ServiceAccount", "--endpoint-reconciler-type", "none"}
 	return address, func() *cluster.Process {
-		apiserver := s.startServer("kube-apiserver", flags...)
+		apiserver := s.startServer("kube-apiserver", append(flags, moreFlags...)...)
 		for _, path := range []string{"/readyz", "/api/v1/namespaces/default"} {
 			s.waitUntilReady(apiserver, "https://"+address+path, http.Header{"Authorization": {"Bearer dummy"}})
 		}

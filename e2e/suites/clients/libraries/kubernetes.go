@@ -9,6 +9,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	applycore "k8s.io/client-go/applyconfigurations/core/v1"
 	typedcore "k8s.io/client-go/kubernetes/typed/core/v1"
+	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
 )
 
@@ -49,7 +50,7 @@ func callKubernetes(ctx context.Context, call string) (string, error) {
 	return "", unknownCallError(call)
 }
 
-func configMaps() (typedcore.ConfigMapInterface, error) {
+func loadKubeconfig() (*rest.Config, error) {
 	file, err := requiredEnv("KUBECONFIG")
 	if err != nil {
 		return nil, err
@@ -58,7 +59,11 @@ func configMaps() (typedcore.ConfigMapInterface, error) {
 	if err != nil {
 		return nil, err
 	}
-	config, err := clientcmd.NewDefaultClientConfig(*loaded, nil).ClientConfig()
+	return clientcmd.NewDefaultClientConfig(*loaded, nil).ClientConfig()
+}
+
+func configMaps() (typedcore.ConfigMapInterface, error) {
+	config, err := loadKubeconfig()
 	if err != nil {
 		return nil, err
 	}

@@ -9,7 +9,7 @@ import (
 
 func main() {
 	if len(os.Args) != 3 {
-		fmt.Fprintln(os.Stderr, "usage: libraries kubernetes|s3|github|stripe CALL, or libraries version MODULE")
+		fmt.Fprintln(os.Stderr, "usage: libraries kubernetes|controller|s3|github|stripe CALL, or libraries version MODULE")
 		os.Exit(2)
 	}
 	result, err := run(context.Background(), os.Args[1], os.Args[2])
@@ -24,6 +24,8 @@ func run(ctx context.Context, library, call string) (string, error) {
 	switch library {
 	case "kubernetes":
 		return callKubernetes(ctx, call)
+	case "controller":
+		return "", runController(ctx, call)
 	case "s3":
 		return callS3(ctx, call)
 	case "github":
@@ -33,7 +35,7 @@ func run(ctx context.Context, library, call string) (string, error) {
 	case "version":
 		return moduleVersion(call)
 	}
-	return "", fmt.Errorf("library %q: must be kubernetes, s3, github or stripe", library)
+	return "", fmt.Errorf("library %q: must be kubernetes, controller, s3, github or stripe", library)
 }
 
 func moduleVersion(module string) (string, error) {
