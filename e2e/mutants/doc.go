@@ -31,5 +31,7 @@
 //
 // checks_test.go has the guards of `forgeyard run --check`.
 //
+// leaders_test.go has the guards that keep the work of a controller from a later hold.
+//
 // Torture lists the six guards that `make chaos WITHOUT=NAME` removes.
 package mutants

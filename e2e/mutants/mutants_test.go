@@ -46,7 +46,7 @@ func TestPrograms_HaveDistinctNames(t *testing.T) {
 func everyMutant() []mutant {
 	return slices.Concat(
 		all(), core(), featureGuards(), graceGuards(), gatedGuards(), resetGuards(), coverGuards(), jobGuards(), fenceGuards(),
-		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
+		containerGuards(), otherUserGuards(), leftoverGuards(), survivorGuards(), checkGuards(), leaderGuards(), siteRules(), furtherSiteRules(), snapshotRules(),
 	)
 }
 
