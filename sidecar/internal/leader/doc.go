@@ -28,7 +28,7 @@
 //   - No successor is elected while a write is in flight (TestASuccessorWaitsForWritesInFlight).
 //   - After a loss the renewals of a process are rejected for one duration of the Lease
 //     (TestAfterALossRenewalsAreRejectedForOneDuration).
-//   - A leader recovers only if it has merely failed to renew, and nobody has held the scope since
+//   - A leader recovers only if the scope has had neither another holder nor a force release since
 //     (TestRecovery_GivesUpIfItsWorkMayBeOutdated).
 //   - A leader keeps its epoch over a restart of the sidecar (TestALeaderKeepsItsHoldOverARestart), and
 //     need not renew before it writes (TestRestart_LeaderWritesBeforeItsNextRenewal).

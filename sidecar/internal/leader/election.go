@@ -134,17 +134,17 @@ func (e *election) findOrReserve(p process, w leaseWrite) (*leadership, *gate.Re
 	return nil, nil
 }
 
-// acquire makes l the current leadership, if it gets a hold for it. recoverAt is nil unless l is a recovery.
-func (e *election) acquire(ctx context.Context, l *leadership, recoverAt *epoch.Epoch) (*leadership, *gate.Refusal) {
+// acquire makes l the current leadership, if it gets a hold for it. expected is nil unless l is a recovery.
+func (e *election) acquire(ctx context.Context, l *leadership, expected *epoch.Epoch) (*leadership, *gate.Refusal) {
 	var refused *gate.Refusal
 	e.resumeHold(ctx, l)
 	if !l.resumed {
-		refused = e.acquireHold(ctx, l, recoverAt)
+		refused = e.acquireHold(ctx, l, expected)
 	}
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.acquiring = false
-	if recoverAt != nil {
+	if expected != nil {
 		refused = e.recordRecoveryLocked(l, refused)
 	}
 	if refused != nil {
@@ -222,7 +222,6 @@ func (e *election) endIfLostLocked() {
 		return
 	}
 	var why string
-	var recoverAt epoch.Epoch
 	t := e.gate.Term(l.key)
 	switch {
 	case !t.State.IsHeld():
@@ -234,7 +233,6 @@ func (e *election) endIfLostLocked() {
 		why = "its hold was superseded"
 	case !e.clock.Boot().Before(l.expires):
 		why = "it has not renewed the Lease " + e.lease + " within leaseDurationSeconds"
-		recoverAt = l.epoch
 	default:
 		return
 	}
@@ -242,8 +240,7 @@ func (e *election) endIfLostLocked() {
 		t.State = ownership.Lost
 		endedAt := moment.Format(e.clock.Now().UTC())
 		detail := fmt.Sprintf("ownership of %s was lost by %q at %s: %s; nothing was sent", e.scope, l.identity, endedAt, why)
-		lost := e.addFormerLocked(l, gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail})
-		lost.recoverAt = recoverAt
+		e.addFormerLocked(l, gate.Refusal{Code: gate.CodeLost, Term: t, Detail: detail})
 	}
 	e.endLocked(why)
 }

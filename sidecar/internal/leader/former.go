@@ -13,8 +13,8 @@ import (
 // This file decides when a process that has lost its hold may lead again.
 //
 // A leader with client-go's Recovery never stops its work, and renews for as long as the Lease names it. That
-// work may continue under a new hold only if the leader has merely failed to renew, and nobody has held the
-// scope since. Every other former leader needs a new election.
+// work may continue under a new hold only if the scope still has the epoch that was lost. Another holder raises
+// it, and so does a force release. The process then needs a new election.
 
 // loss is how the leadership of a process has ended against its will.
 type loss struct {
@@ -24,7 +24,7 @@ type loss struct {
 	retryAt  boottime.Instant // when it may be elected again; zero: it has not tried to renew yet
 
 	acquireTime string      // of the Lease that it held; empty: none of its writes counts as a recovery
-	recoverAt   epoch.Epoch // that the scope must still have for a recovery; 0: it may not recover
+	epoch       epoch.Epoch // of its last hold, which the scope must still have for a recovery
 	hidesLease  bool        // a recovery was rejected, and the process has not read the Lease since
 }
 
@@ -34,11 +34,9 @@ func (lost *loss) isRecovery(w leaseWrite) bool {
 }
 
 // addFormerLocked remembers the loss of l, and forgets those of processes that have exited.
-func (e *election) addFormerLocked(l *leadership, refusal gate.Refusal) *loss {
+func (e *election) addFormerLocked(l *leadership, refusal gate.Refusal) {
 	maps.DeleteFunc(e.former, func(p process, _ *loss) bool { return !p.isAlive() })
-	lost := &loss{refusal: refusal, identity: l.identity, mark: l.mark, acquireTime: l.acquireTime}
-	e.former[l.process] = lost
-	return lost
+	e.former[l.process] = &loss{refusal: refusal, identity: l.identity, mark: l.mark, acquireTime: l.acquireTime, epoch: l.epoch}
 }
 
 // checkNotFormerLocked rejects the renewals of a former leader for one duration of the Lease. That is
@@ -57,9 +55,6 @@ func (e *election) checkNotFormerLocked(p process, w leaseWrite) *gate.Refusal {
 	if w.isCreate {
 		lost.acquireTime = "" // a leader that recovers never creates the Lease
 	}
-	if lost.isRecovery(w) && lost.recoverAt == 0 {
-		return e.rejectRecoveryLocked(lost)
-	}
 	return nil
 }
 
@@ -68,7 +63,7 @@ func (e *election) findEpochToRecover(p process, w leaseWrite) *epoch.Epoch {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if lost := e.former[p]; lost.isRecovery(w) {
-		return new(lost.recoverAt)
+		return new(lost.epoch)
 	}
 	return nil
 }
@@ -79,9 +74,8 @@ func (e *election) recordRecoveryLocked(l *leadership, refused *gate.Refusal) *g
 	switch {
 	case lost == nil: // the process has exited
 	case refused == nil:
-		lost.recoverAt = l.epoch // if the write of the Lease fails, this hold must not count as that of another
+		lost.epoch = l.epoch // if the write of the Lease fails, this hold must not count as that of another
 	case refused.Term.Reason == ownership.VersionConflict:
-		lost.recoverAt = 0
 		return e.rejectRecoveryLocked(lost)
 	}
 	return refused

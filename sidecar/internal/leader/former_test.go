@@ -62,10 +62,13 @@ func TestRecovery_ContinuesIfNobodyElseHasHeldTheScope(t *testing.T) {
 	c := f.startController("a")
 	token := c.leadInTerm(1)
 	old := c.startChild()
-	c.loseBySilence()
-	require.True(t, c.recoverLease())
-	require.Greater(t, f.requireToken(c.createPod()), token)
-	f.requireRefusal(old.createPod(), 412, earlierHold)
+	for _, meanwhile := range []func(){func() {}, f.restart} {
+		c.loseBySilence()
+		meanwhile()
+		require.True(t, c.recoverLease())
+		require.Greater(t, f.requireToken(c.createPod()), token)
+		require.Equal(t, http.StatusPreconditionFailed, old.createPod().Status)
+	}
 }
 
 func TestRecovery_OutlastsARenewalThatFails(t *testing.T) {
@@ -87,8 +90,8 @@ func TestRecovery_GivesUpIfItsWorkMayBeOutdated(t *testing.T) {
 			c.sidecar.Authority.Occupy(c.scope)
 			c.sidecar.Authority.Vacate(c.scope)
 		},
-		"restart of the sidecar": func(c *controller) {
-			c.loseBySilence()
+		"force release before a restart of the sidecar": func(c *controller) {
+			c.loseByForce()
 			c.restart()
 		},
 	} {

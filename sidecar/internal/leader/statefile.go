@@ -24,7 +24,7 @@ type storedState struct {
 	Former []storedLeader `json:"former,omitempty"`
 }
 
-// storedLeader is a leadership. That of a former leader has no Epoch and no Expires.
+// storedLeader is a leadership. That of a former leader has no Expires.
 type storedLeader struct {
 	PID         int              `json:"pid"`
 	StartTime   uint64           `json:"start_time"`
@@ -32,12 +32,12 @@ type storedLeader struct {
 	Identity    string           `json:"identity"`
 	Mark        mark             `json:"mark,omitempty"`
 	AcquireTime string           `json:"acquire_time,omitempty"`
-	Epoch       epoch.Epoch      `json:"epoch,omitempty"`
+	Epoch       epoch.Epoch      `json:"epoch"`
 	Expires     boottime.Instant `json:"expires,omitempty"`
 }
 
-func newStoredLeader(p process, identity string, m mark, acquireTime string) storedLeader {
-	return storedLeader{PID: p.pid, StartTime: p.startTime, UID: p.uid, Identity: identity, Mark: m, AcquireTime: acquireTime}
+func newStoredLeader(p process, identity string, m mark, acquireTime string, e epoch.Epoch) storedLeader {
+	return storedLeader{PID: p.pid, StartTime: p.startTime, UID: p.uid, Identity: identity, Mark: m, AcquireTime: acquireTime, Epoch: e}
 }
 
 func (s storedLeader) toLeadership() *leadership {
@@ -74,12 +74,12 @@ func (e *election) buildState() storedState {
 	defer e.mu.Unlock()
 	state := storedState{BootID: e.bootID}
 	if l := e.findLeaderLocked(); l != nil {
-		leader := newStoredLeader(l.process, l.identity, l.mark, l.acquireTime)
-		leader.Epoch, leader.Expires = l.epoch, l.expires
+		leader := newStoredLeader(l.process, l.identity, l.mark, l.acquireTime, l.epoch)
+		leader.Expires = l.expires
 		state.Leader = &leader
 	}
 	for p, lost := range e.former {
-		state.Former = append(state.Former, newStoredLeader(p, lost.identity, lost.mark, lost.acquireTime))
+		state.Former = append(state.Former, newStoredLeader(p, lost.identity, lost.mark, lost.acquireTime, lost.epoch))
 	}
 	return state
 }
@@ -125,7 +125,6 @@ func (e *election) restoreState(ctx context.Context) {
 	e.logLeadership("controller leads", l)
 }
 
-// restoreFormer allows no recovery, because the cause of the loss is not known.
 func (e *election) restoreFormer(l *leadership) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
