@@ -23,7 +23,7 @@ func leaderGuards() []mutant {
 		{"no descendant renews the Lease", writers, "return process{}, e.newDescendantRefusal(from)", "return from.controller, nil", run + "TestDescendant_CannotWriteTheLease"},
 		{"no descendant deletes the Lease", dir + "api.go", "if refused == nil && mayChangeLease(r, s.cfg.Lease) {", "if false {", run + "TestDescendant_CannotWriteTheLease"},
 		{"a recovery needs the epoch that was lost", dir + "hold.go", "Expected: expected", "Expected: nil", run + "TestRecovery_GivesUp"},
-		{"only a leader that has failed to renew may recover", dir + "election.go", "lost.recoverAt = recoverAt", "lost.recoverAt = max(recoverAt, l.epoch)", run + "TestRecovery_GivesUp"},
+		{"a restart forgets no lost term", dir + "statefile.go", "if !l.resumed {\n\t\te.restoreFormer(l)", "if !l.resumed {", run + "TestRecovery_GivesUp"},
 		{"a write of the lost term is a recovery", former, "lost.acquireTime == w.acquireTime", "false", run + "TestRecovery_GivesUp"},
 	}
 }
