@@ -1217,7 +1217,12 @@ type Effect struct {
 	// With the state unknown: no-response, connection (a raw one did not end cleanly), connection-write (an HTTP
 	// write on a raw one got no response), sidecar-stop, container or other. Absent if a release before 0.5 has
 	// recorded the effect.
-	UnknownCause  *string `protobuf:"bytes,1000,opt,name=unknown_cause,json=unknownCause,proto3,oneof" json:"unknown_cause,omitempty"`
+	UnknownCause *string `protobuf:"bytes,1000,opt,name=unknown_cause,json=unknownCause,proto3,oneof" json:"unknown_cause,omitempty"`
+	// With the state unknown: scheduled (the sidecar probes for the outcome) or skipped (its route has a probe that
+	// the sidecar cannot send). Absent if the route has none, or a release before 0.5 has recorded the effect.
+	Probe *string `protobuf:"bytes,1001,opt,name=probe,proto3,oneof" json:"probe,omitempty"`
+	// Of a scheduled probe: the end of its window. The probe is pending until then, by the clock of the node.
+	ProbeDueAt    *timestamppb.Timestamp `protobuf:"bytes,1002,opt,name=probe_due_at,json=probeDueAt,proto3,oneof" json:"probe_due_at,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1362,6 +1367,20 @@ func (x *Effect) GetUnknownCause() string {
 		return *x.UnknownCause
 	}
 	return ""
+}
+
+func (x *Effect) GetProbe() string {
+	if x != nil && x.Probe != nil {
+		return *x.Probe
+	}
+	return ""
+}
+
+func (x *Effect) GetProbeDueAt() *timestamppb.Timestamp {
+	if x != nil {
+		return x.ProbeDueAt
+	}
+	return nil
 }
 
 // Resolution is the outcome that a person or controller has found for an effect.
@@ -1953,7 +1972,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\aReceipt\x12\x14\n" +
 	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x12\n" +
-	"\x04seal\x18\x03 \x01(\fR\x04seal\"\x94\x04\n" +
+	"\x04seal\x18\x03 \x01(\fR\x04seal\"\x8f\x05\n" +
 	"\x06Effect\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05lease\x18\x02 \x01(\tR\x05lease\x12\x14\n" +
@@ -1973,8 +1992,13 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"settled_at\x18\x0e \x01(\v2\x1a.google.protobuf.TimestampR\tsettledAt\x12%\n" +
 	"\x0erequest_digest\x18\x0f \x01(\fR\rrequestDigest\x12)\n" +
-	"\runknown_cause\x18\xe8\a \x01(\tH\x00R\funknownCause\x88\x01\x01B\x10\n" +
-	"\x0e_unknown_cause\"R\n" +
+	"\runknown_cause\x18\xe8\a \x01(\tH\x00R\funknownCause\x88\x01\x01\x12\x1a\n" +
+	"\x05probe\x18\xe9\a \x01(\tH\x01R\x05probe\x88\x01\x01\x12B\n" +
+	"\fprobe_due_at\x18\xea\a \x01(\v2\x1a.google.protobuf.TimestampH\x02R\n" +
+	"probeDueAt\x88\x01\x01B\x10\n" +
+	"\x0e_unknown_causeB\b\n" +
+	"\x06_probeB\x0f\n" +
+	"\r_probe_due_at\"R\n" +
 	"\n" +
 	"Resolution\x12\x16\n" +
 	"\x06effect\x18\x01 \x01(\tR\x06effect\x12\x18\n" +
@@ -2097,24 +2121,25 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	1,  // 34: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
 	18, // 35: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
 	18, // 36: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	13, // 37: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 38: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 39: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 40: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	14, // 41: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	18, // 42: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 43: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 44: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 45: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	10, // 46: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	18, // 47: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 48: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	18, // 49: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	18, // 37: forgeyard.concurrency.v1.Effect.probe_due_at:type_name -> google.protobuf.Timestamp
+	13, // 38: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 39: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 40: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	15, // 41: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	14, // 42: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	18, // 43: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 44: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 45: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 46: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	10, // 47: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	18, // 48: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 49: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	18, // 50: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }
