@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
 )
 
@@ -44,7 +45,20 @@ func (e Effect) WasCut() bool {
 
 // DescribeUnknown says for users why e has no known outcome. It does not quote Reason, which
 // can hold the text of a provider or of a job. It reads only fields that the authority gets too.
+// The text is stored with a blocked scope, so it must stay true after the probe.
 func (e Effect) DescribeUnknown() string {
+	if !e.HasScheduledProbe() {
+		return e.describeCause()
+	}
+	return e.describeCause() + "; a probe for its outcome is due at " + moment.Format(e.ProbePlan.DueAt.UTC())
+}
+
+// HasScheduledProbe reports whether e is unknown, and its sidecar has scheduled a probe for it.
+func (e Effect) HasScheduledProbe() bool {
+	return e.State == Unknown && e.ProbePlan.State == ProbeScheduled
+}
+
+func (e Effect) describeCause() string {
 	write := e.Name()
 	switch {
 	case e.IsKilledCommand():
@@ -78,6 +92,8 @@ func (e Effect) DescribePrevention() string {
 		return "If the next job need not wait for that work, set `done: [202]` on the route"
 	case e.Status == http.StatusFound:
 		return "If this redirect means success, set `done: [302]` on the route"
+	case e.ProbePlan.State != "": // the route has its probe
+		return ""
 	case e.hasCause(CauseNoResponse), e.Status >= http.StatusInternalServerError:
 		return "The sidecar can resolve such a write itself if its route has a `probe`, and a `retry_safety` other than manual-only"
 	}

@@ -78,7 +78,28 @@ type Effect struct {
 	// UnknownCause counts only while State is Unknown. It is set from the start of each attempt, because a
 	// restart can end the effect at any time. Empty: not recorded, as by releases before 0.5.
 	UnknownCause UnknownCause `json:"unknown_cause,omitempty"`
+	// ProbePlan counts only while State is Unknown. The authority keeps the first one that is reported.
+	ProbePlan ProbePlan `json:"probe_plan,omitzero"`
+	// SavedProbe is what the next sidecar needs to go on probing, in a form that only the proxy reads. It has no
+	// credentials, and never leaves the journal.
+	SavedProbe string `json:"saved_probe,omitempty"`
 }
+
+// ProbePlan says whether the sidecar probes for the outcome of an effect. It is zero if the route has no probe
+// that could settle it.
+type ProbePlan struct {
+	State ProbeState `json:"state"`
+	DueAt time.Time  `json:"due_at,omitzero"` // of a scheduled probe: the end of its window, by the node's wall clock
+}
+
+// ProbeState is what the sidecar has decided about the probe of a route. A later release may add states.
+type ProbeState string
+
+// The states of a ProbePlan.
+const (
+	ProbeScheduled ProbeState = "scheduled"
+	ProbeSkipped   ProbeState = "skipped" // the request is signed, for example, or too many effects wait for a probe
+)
 
 // UnknownCause says for programs why the outcome of an effect is unknown. Effect.Reason says it for users.
 type UnknownCause string

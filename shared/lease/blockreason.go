@@ -5,8 +5,10 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/shared/moment"
 )
 
 // formatBlockReason says for users why the end of l blocks its scope. It completes the sentence
@@ -264,6 +266,25 @@ func BlockPrevention(open []effect.Effect) string {
 		return ""
 	}
 	return firstEffect(open).DescribePrevention()
+}
+
+// AdviseAtProbe says until when a block needs no operator. open are the effects without an outcome. It is
+// empty unless each of them has a scheduled probe.
+func AdviseAtProbe(open []effect.Effect) string {
+	var last time.Time
+	for _, e := range open {
+		if !e.HasScheduledProbe() {
+			return ""
+		}
+		if e.ProbePlan.DueAt.After(last) {
+			last = e.ProbePlan.DueAt
+		}
+	}
+	if last.IsZero() {
+		return ""
+	}
+	return "A probe that finds proof resolves its write by itself. An operator is needed only if the scope is still blocked after " +
+		moment.Format(last.UTC())
 }
 
 // ReopenCommand is the next step at a blocked scope for an operator. open are its effects without an

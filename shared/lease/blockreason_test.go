@@ -235,3 +235,21 @@ func TestBlockReason_NamesTheJobAndWhatEndedIt(t *testing.T) {
 		require.Equal(t, 1, strings.Count(ch.Scope.Reason, "ada"), ch.Scope.Reason)
 	}
 }
+
+func TestBlock_NamesAScheduledProbeAndAdvisesNoOther(t *testing.T) {
+	t.Parallel()
+	plain := effect.Effect{ID: "E1", Provider: "plans", Operation: "put", State: effect.Unknown, Status: 503}
+	skipped, probed, later := plain, plain, plain
+	skipped.ProbePlan.State = effect.ProbeSkipped
+	probed.ProbePlan = effect.ProbePlan{State: effect.ProbeScheduled, DueAt: time.Date(2027, 1, 2, 3, 4, 5, 0, time.UTC)}
+	later.ProbePlan = effect.ProbePlan{State: effect.ProbeScheduled, DueAt: probed.ProbePlan.DueAt.Add(time.Hour)}
+
+	require.Contains(t, probed.DescribeUnknown(), "may have been applied; a probe for its outcome is due at 2027-01-02 03:04:05 UTC")
+	require.Equal(t, plain.DescribeUnknown(), skipped.DescribeUnknown())
+	require.Contains(t, lease.BlockPrevention([]effect.Effect{plain}), "`probe`")
+	require.Empty(t, lease.BlockPrevention([]effect.Effect{probed}))
+	require.Empty(t, lease.BlockPrevention([]effect.Effect{skipped}))
+	require.Contains(t, lease.AdviseAtProbe([]effect.Effect{later, probed}), "still blocked after 2027-01-02 04:04:05 UTC")
+	require.Empty(t, lease.AdviseAtProbe([]effect.Effect{probed, skipped}), "an operator is needed now")
+	require.Empty(t, lease.AdviseAtProbe(nil))
+}

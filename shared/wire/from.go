@@ -124,6 +124,7 @@ func FromEffect(m *pb.Effect) (effect.Effect, error) {
 		Operation: m.GetOperation(), Safety: effect.Safety(m.GetRetrySafety()), Key: m.GetIdempotencyKey(),
 		State: effect.State(m.GetState()), Reason: m.GetReason(), Status: int(m.GetStatus()),
 		StartedAt: FromTime(m.GetStartedAt()), SettledAt: FromTime(m.GetSettledAt()), UnknownCause: effect.UnknownCause(m.GetUnknownCause()),
+		ProbePlan: effect.ProbePlan{State: effect.ProbeState(m.GetProbe()), DueAt: FromTime(m.GetProbeDueAt())},
 	}
 	copy(e.Digest[:], m.GetRequestDigest())
 	return e, nil

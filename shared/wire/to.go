@@ -136,6 +136,10 @@ func ToEffect(e effect.Effect, node string) *pb.Effect {
 	if e.State == effect.Unknown && e.UnknownCause != "" {
 		out.UnknownCause = new(sanitizeText(string(e.UnknownCause)))
 	}
+	if e.State == effect.Unknown && e.ProbePlan.State != "" {
+		out.Probe = new(sanitizeText(string(e.ProbePlan.State)))
+		out.ProbeDueAt = ToTime(e.ProbePlan.DueAt)
+	}
 	return out
 }
 

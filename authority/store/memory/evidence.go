@@ -28,6 +28,7 @@ func (db *Database) putEvidence(e lease.Evidence) {
 	}
 	row.Effect.State, row.Effect.Reason, row.Effect.Status, row.Effect.SettledAt = said.State, said.Reason, said.Status, said.SettledAt
 	row.Effect.UnknownCause = said.UnknownCause
+	row.Effect.ProbePlan = said.ProbePlan
 	row.ReportedAt, row.Observation = db.now(), e.Observation
 	db.effects.put(row)
 }

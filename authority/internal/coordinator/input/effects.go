@@ -33,7 +33,7 @@ func CheckEffects(effects []effect.Effect) error {
 		}
 		for name, text := range map[string]string{
 			"provider": e.Provider, "operation": e.Operation, "retry_safety": string(e.Safety), "idempotency_key": e.Key, "reason": e.Reason,
-			"unknown_cause": string(e.UnknownCause),
+			"unknown_cause": string(e.UnknownCause), "probe": string(e.ProbePlan.State),
 		} {
 			if err := CheckOptionalText(field+name, text, MaxReason); err != nil {
 				return err

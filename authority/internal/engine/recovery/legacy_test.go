@@ -104,7 +104,7 @@ func TestCheckIn_HasOnlyTheFieldsOfRelease03(t *testing.T) {
 	}
 	want = append(want, "Commits.Changes.Scopes.listing") // detachListings
 	// Only the journal of a sidecar sets these fields, and JSON omits them otherwise.
-	for _, field := range []string{"stream", "incomplete", "only_reads", "judged_by", "copy_of", "container", "engine_socket"} {
+	for _, field := range []string{"stream", "incomplete", "only_reads", "judged_by", "copy_of", "container", "engine_socket", "saved_probe"} {
 		want = append(want, "Effects.effect."+field, "Commits.Changes.Evidence.effect."+field)
 	}
 

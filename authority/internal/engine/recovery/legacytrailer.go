@@ -82,11 +82,12 @@ func (l Lost) attachHistories(trailer *json.Decoder) (Lost, error) {
 type laterFields struct {
 	Options map[string]lease.RequestOptions `json:"options,omitempty"` // by the id of the waiter; they never change
 	Causes  map[string]effect.UnknownCause  `json:"causes,omitempty"`  // by the id of the effect, for its state Unknown
+	Probes  map[string]effect.ProbePlan     `json:"probes,omitempty"`  // like Causes
 }
 
 // detachLaterFields returns l without laterFields, and their JSON. That is empty if none is set.
 func (l Lost) detachLaterFields() (_ Lost, text []byte) {
-	later := laterFields{Options: map[string]lease.RequestOptions{}, Causes: map[string]effect.UnknownCause{}}
+	later := laterFields{Options: map[string]lease.RequestOptions{}, Causes: map[string]effect.UnknownCause{}, Probes: map[string]effect.ProbePlan{}}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) {
 		if w.Options != (lease.RequestOptions{}) {
 			later.Options[w.ID] = w.Options
@@ -97,9 +98,13 @@ func (l Lost) detachLaterFields() (_ Lost, text []byte) {
 		if e.Effect.State == effect.Unknown && e.Effect.UnknownCause != "" {
 			later.Causes[e.Effect.ID] = e.Effect.UnknownCause
 		}
+		if e.Effect.State == effect.Unknown && e.Effect.ProbePlan.State != "" {
+			later.Probes[e.Effect.ID] = e.Effect.ProbePlan
+		}
 		e.Effect.UnknownCause = ""
+		e.Effect.ProbePlan = effect.ProbePlan{}
 	})
-	if len(later.Options) > 0 || len(later.Causes) > 0 {
+	if len(later.Options) > 0 || len(later.Causes) > 0 || len(later.Probes) > 0 {
 		text, _ = json.Marshal(later) // plain values always encode
 	}
 	return l, text
@@ -119,7 +124,10 @@ func (l Lost) attachLaterFields(trailer *json.Decoder) (Lost, error) {
 		return Lost{}, err
 	}
 	l = l.mapWaiters(func(w *waitqueue.Waiter) { w.Options = later.Options[w.ID] })
-	l = l.mapEvidence(func(e *lease.Evidence) { e.Effect.UnknownCause = later.Causes[e.Effect.ID] })
+	l = l.mapEvidence(func(e *lease.Evidence) {
+		e.Effect.UnknownCause = later.Causes[e.Effect.ID]
+		e.Effect.ProbePlan = later.Probes[e.Effect.ID]
+	})
 	return l, nil
 }
 

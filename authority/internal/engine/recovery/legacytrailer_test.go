@@ -15,7 +15,8 @@ import (
 
 // isLaterField reports whether detachLaterFields takes the field with this path out of a check-in.
 func isLaterField(path string) bool {
-	return strings.HasPrefix(path, "Commits.Changes.Waiters.options.") || strings.HasSuffix(path, ".effect.unknown_cause")
+	isOfEffect := strings.HasSuffix(path, ".effect.unknown_cause") || strings.Contains(path, ".effect.probe_plan.")
+	return isOfEffect || strings.HasPrefix(path, "Commits.Changes.Waiters.options.")
 }
 
 // splitCheckIn returns the check-in of l, and the values of its trailer. It checks that they give l again.
@@ -56,6 +57,14 @@ func TestCheckIn_HasCausesOnlyWhereRelease04DoesNotRead(t *testing.T) {
 	})
 	require.NotContains(t, text, "unknown_cause")
 	require.Equal(t, []string{"[]", "[]", `{"causes":{"E1":"no-response","E2":"connection"}}`}, trailer)
+}
+
+func TestCheckIn_HasProbePlansOnlyWhereRelease04DoesNotRead(t *testing.T) {
+	t.Parallel()
+	skipped := effect.Effect{ID: "E1", State: effect.Unknown, ProbePlan: effect.ProbePlan{State: effect.ProbeSkipped}}
+	text, trailer := splitCheckIn(t, Lost{Effects: []lease.Evidence{{Effect: skipped}}})
+	require.NotContains(t, text, "probe")
+	require.Equal(t, []string{"[]", "[]", `{"probes":{"E1":{"state":"skipped"}}}`}, trailer)
 }
 
 func TestDecodeCheckIn_AcceptsTheOptionsOfALaterRelease(t *testing.T) {

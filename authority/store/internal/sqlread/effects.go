@@ -1,6 +1,10 @@
 package sqlread
 
 import (
+	"encoding/json"
+	"strings"
+
+	"github.com/forgeyard/concurrency/shared/effect"
 	"github.com/forgeyard/concurrency/shared/epoch"
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/scope"
@@ -9,11 +13,12 @@ import (
 // EffectRow is the evidence of an effect with the values that its row has in another form.
 type EffectRow struct {
 	lease.Evidence
-	scope       string
-	epoch       int64
-	digest      []byte
-	certainty   int
-	observation lease.Observation // zero: there is none
+	scope        string
+	epoch        int64
+	digest       []byte
+	certainty    int
+	observation  lease.Observation // zero: there is none
+	unknownCause string            // see encodeUnknownCause
 }
 
 // Effects returns the table effect. A store writes the epoch of the lease, and its own time as reported_at.
@@ -43,7 +48,7 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 		{"seen", Updated, func(r *EffectRow) any { return &r.observation.Seen }},
 		{"observed_by", Updated, func(r *EffectRow) any { return &r.observation.By }},
 		{"observed_at", Updated, func(r *EffectRow) any { return &r.observation.At }},
-		{"unknown_cause", Updated, func(r *EffectRow) any { return (*string)(&r.Effect.UnknownCause) }},
+		{"unknown_cause", Updated, func(r *EffectRow) any { return &r.unknownCause }},
 	},
 	ToRow:   effectToRow,
 	fromRow: effectFromRow,
@@ -52,7 +57,7 @@ var effectTable = Table[lease.Evidence, EffectRow]{
 func effectToRow(e *lease.Evidence) EffectRow {
 	row := EffectRow{
 		Evidence: *e, scope: e.Effect.Scope.String(), epoch: int64(e.Effect.Epoch),
-		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State),
+		digest: e.Effect.Digest[:], certainty: lease.Certainty(e.Effect.State), unknownCause: encodeUnknownCause(e.Effect),
 	}
 	if e.Observation != nil {
 		row.observation = *e.Observation
@@ -66,8 +71,35 @@ func effectFromRow(r *EffectRow) (_ lease.Evidence, err error) {
 	if !r.observation.At.IsZero() {
 		r.Observation = new(r.observation)
 	}
+	r.Effect.UnknownCause, r.Effect.ProbePlan = decodeUnknownCause(r.unknownCause)
 	r.Effect.Scope, err = scope.Parse(r.scope)
 	return r.Evidence, err
+}
+
+// causeWithProbe is the column unknown_cause of an effect that has a probe plan. No query reads into that column.
+type causeWithProbe struct {
+	Cause effect.UnknownCause `json:"cause"`
+	Probe effect.ProbePlan    `json:"probe"`
+}
+
+// encodeUnknownCause returns the bare cause, or the JSON of a causeWithProbe.
+func encodeUnknownCause(e effect.Effect) string {
+	if e.ProbePlan.State == "" {
+		return string(e.UnknownCause)
+	}
+	text, err := json.Marshal(causeWithProbe{e.UnknownCause, e.ProbePlan})
+	if err != nil { // a year beyond 9999
+		return string(e.UnknownCause)
+	}
+	return string(text)
+}
+
+func decodeUnknownCause(column string) (effect.UnknownCause, effect.ProbePlan) {
+	var both causeWithProbe
+	if !strings.HasPrefix(column, "{") || json.Unmarshal([]byte(column), &both) != nil {
+		return effect.UnknownCause(column), effect.ProbePlan{}
+	}
+	return both.Cause, both.Probe
 }
 
 // EffectColumns are the columns that ScanEvidence reads, of the table effect named e.
