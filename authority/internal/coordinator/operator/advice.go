@@ -308,6 +308,9 @@ func adviseBlocked(x Explanation) []string {
 		left := coordinator.RoundForDisplay(x.TimePause)
 		return append(out, fmt.Sprintf("The nodes report their unfinished requests in %s, and a scope without any then reopens by itself. Run this command again after that.", left))
 	}
+	if advice := lease.AdviseAtProbe(x.OpenEffects); advice != "" {
+		out = append(out, advice+".")
+	}
 	out = append(out, adviseReopen(x, "Check the provider"))
 	if prevention := lease.BlockPrevention(x.OpenEffects); prevention != "" {
 		out = append(out, prevention+".")

@@ -84,6 +84,9 @@ func (c Closure) ReopenCommand() string {
 	return lease.ReopenCommand(c.Record, lease.UnresolvedEffects(c.Calls), c.Silent)
 }
 
+// ProbeAdvice says until when the block needs no operator. It is empty unless each call has a scheduled probe.
+func (c Closure) ProbeAdvice() string { return lease.AdviseAtProbe(lease.UnresolvedEffects(c.Calls)) }
+
 // Prevention names the setting that prevents such a block. It is empty if there is none.
 func (c Closure) Prevention() string { return lease.BlockPrevention(lease.UnresolvedEffects(c.Calls)) }
 

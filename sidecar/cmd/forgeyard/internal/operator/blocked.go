@@ -201,11 +201,8 @@ func adviseReopen(s *pb.ClosedState, calls []*pb.Effect, silent []string) []stri
 	if s.GetReopenDenied() {
 		step = lease.AskOperator
 	}
-	prevention := lease.BlockPrevention(open)
-	if prevention == "" {
-		return []string{step}
-	}
-	return []string{step, prevention}
+	lines := []string{lease.AdviseAtProbe(open), step, lease.BlockPrevention(open)}
+	return slices.DeleteFunc(lines, func(line string) bool { return line == "" })
 }
 
 // writeEvidenceNextStep ends the evidence of a blocked scope that nobody holds and no reset hook takes.
