@@ -112,6 +112,7 @@ func defaultDuration(d *time.Duration, v time.Duration) {
 // last case the intent may still become durable, and Settle must be called for it.
 func (j *Journal) Begin(ctx context.Context, e effect.Effect) error {
 	e.State = effect.Started
+	e.ProbePlan, e.SavedProbe = effect.ProbePlan{}, "" // a retry has a window of its own
 	done := make(chan error, 1)
 	if err := j.enqueue(&write{effect: e, done: done}); err != nil {
 		return err

@@ -88,6 +88,37 @@ func (j *Journal) Prove(e effect.Effect, outcome effect.State, seen string) {
 	}
 }
 
+// SetProbePlan gives a plan to the latest attempt of e, and to its copies. It changes nothing if that attempt is
+// settled, or there was another one since. Call it before Settle, so that the first report has the plan.
+func (j *Journal) SetProbePlan(e effect.Effect, plan effect.ProbePlan) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	if _, ok := j.findUnsettledAttemptLocked(e); !ok {
+		return
+	}
+	for _, id := range append(sortedKeys(j.index.copies[e.ID]), e.ID) {
+		planned, _ := j.index.get(id)
+		planned.ProbePlan = plan
+		_ = j.enqueueLocked(&write{effect: planned}) // without the plan, only a message is less exact
+	}
+}
+
+// SaveProbe sets SavedProbe of the latest attempt of e, under the conditions of SetProbePlan.
+func (j *Journal) SaveProbe(e effect.Effect, saved string) {
+	j.mu.Lock()
+	defer j.mu.Unlock()
+	now, ok := j.findUnsettledAttemptLocked(e)
+	if ok && now.SavedProbe != saved {
+		now.SavedProbe = saved
+		_ = j.enqueueLocked(&write{effect: now}) // if this write is lost, so are all later ones
+	}
+}
+
+func (j *Journal) findUnsettledAttemptLocked(e effect.Effect) (effect.Effect, bool) {
+	now, ok := j.index.get(e.ID)
+	return now, ok && now.Repeats == e.Repeats && !isSettled(now.State)
+}
+
 func (j *Journal) reconcileCopiesLocked(id string, outcome effect.State, seen string) {
 	for _, copyID := range sortedKeys(j.index.copies[id]) {
 		e, _ := j.index.get(copyID)
@@ -101,6 +132,7 @@ func (j *Journal) reconcileLocked(e effect.Effect, outcome effect.State, seen st
 		return
 	}
 	e.State, e.Observed, e.Reason, e.SettledAt = effect.Reconciled, outcome, string(outcome)+": "+seen, j.cfg.Clock.Now()
+	e.SavedProbe = ""
 	_ = j.enqueueLocked(&write{effect: e}) // if this write is lost, the effect stays Unknown and can be resolved again
 }
 

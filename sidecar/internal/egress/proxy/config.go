@@ -98,6 +98,9 @@ type Journal interface {
 	Find(scope, provider, key string) (effect.Effect, bool)
 	Get(id string) (effect.Effect, bool)
 	Prove(e effect.Effect, outcome effect.State, seen string)
+	List(f journal.Filter) []effect.Effect
+	SetProbePlan(e effect.Effect, plan effect.ProbePlan)
+	SaveProbe(e effect.Effect, saved string)
 }
 
 var _ Journal = (*journal.Journal)(nil)

@@ -46,8 +46,10 @@
 //     credentials of the caller. Only proof settles the effect
 //     (TestFC62_APublishThatLandedIsFoundByItsDigest,
 //     TestFC70_NothingFoundInsideTheWindowFreesNoKey,
-//     TestFC70_WhatWasThereAndIsGoneIsNotAbsent). The search ends with a restart, because
-//     credentials are never written to disk. Probes are bounded in number and rate
+//     TestFC70_WhatWasThereAndIsGoneIsNotAbsent). One probe is sent at the end of the window
+//     (TestProbeOffset_HasOneAtTheEndOfTheWindow). The search goes on after a restart
+//     (TestProbe_GoesOnAfterARestart), unless it needs credentials, which are never written to disk
+//     (TestProbe_IsNotSavedWithCredentials). Probes are bounded in number and rate
 //     (TestProbeQueue_BoundsNumberAndRate), and an effect beyond that is logged
 //     (TestProbe_LogsAnEffectBeyondTheLimit). None is sent if no decision depends on the outcome
 //     (TestProbe_IsSentOnlyIfTheOutcomeIsNeeded).

@@ -24,18 +24,25 @@ import (
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
-// Limits of the probes for the outcome of an Unknown effect. The pauses between them double, from a
-// sixteenth of the probe's window. Four probes are inside the window, where only a found result
-// counts. Three follow it, the last one after eight windows. A busy probeQueue delays them.
+// Limits of the probes for the outcome of an Unknown effect.
 const (
-	maxProbes         = 7
-	firstPauseDivisor = 16 // the first pause is the window divided by this
-	probeTimeout      = 30 * time.Second
-	maxResponseSize   = 16 << 20 // bytes; a longer response is not inspected
+	maxProbes       = 7
+	probesInWindow  = 3 // only a found result counts for these
+	probeTimeout    = 30 * time.Second
+	maxResponseSize = 16 << 20 // bytes; a longer response is not inspected
 )
 
+// probeOffset returns how long after the end of an attempt its probe with this index is due: after 1/16, 3/16
+// and 7/16 of the window, at its end, and after 2, 4 and 8 windows. A busy probeQueue delays them.
+func probeOffset(window time.Duration, index int) time.Duration {
+	if index < probesInWindow {
+		return window / 16 * (2<<index - 1)
+	}
+	return window << (index - probesInWindow)
+}
+
 // prober finds the outcome of an effect without a response. It uses the probe of the route and the
-// credentials of the caller. They stay in memory, so a restart ends the probing.
+// credentials of the caller. Those stay in memory, so only a prober without any outlasts a restart.
 type prober struct {
 	p             *Proxy
 	upstream      *upstream
@@ -47,48 +54,86 @@ type prober struct {
 	header        http.Header
 	requestValues map[route.Place]string // what the request had
 	resource      resource
-	changed       atomic.Bool   // something else was at the resource, or was put there, since the attempt
-	stopWatching  func()        // ends the updates of changed
-	probes        int           // how many probes were sent
-	pause         time.Duration // before the next one
+	changed       atomic.Bool // something else was at the resource, or was put there, since the attempt
+	stopWatching  func()      // ends the updates of changed
+	probes        int         // the index of the next probe
+
+	saving sync.Mutex
+	saved  *savedProbe // nil: it ends with this process
 }
 
-// shouldProbe is false if no decision depends on the outcome, if an operator must decide, or if the caller's
-// signature is valid for one request only.
+// planProbe records whether an attempt that is about to end in this state will be probed, and reports that.
+func (s *mutation) planProbe(state effect.State) (isScheduled bool) {
+	op := s.call.op
+	mayEndUnknown := state == effect.Unknown || s.life.Effect.Repeats > 0 // a failed retry leaves the former attempt
+	hasProbe := len(op.Probe.Answers) > 0 && op.Safety != effect.ManualOnly
+	if !mayEndUnknown || !hasProbe {
+		return false
+	}
+	isScheduled = s.shouldProbe()
+	plan := effect.ProbePlan{State: effect.ProbeSkipped}
+	if isScheduled && s.p.probes.hasRoom() {
+		plan = effect.ProbePlan{State: effect.ProbeScheduled, DueAt: s.p.cfg.Clock.Now().Add(op.Probe.Window)}
+	}
+	s.p.cfg.Journal.SetProbePlan(s.life.Effect, plan)
+	return isScheduled
+}
+
+// shouldProbe is false if no decision depends on the outcome, or if the caller's signature is valid for one
+// request only.
 func (s *mutation) shouldProbe() bool {
-	if !s.life.IsOutcomeNeeded() {
-		return false
-	}
-	op := s.call.op
-	if len(op.Probe.Answers) == 0 || op.Safety == effect.ManualOnly {
-		return false
-	}
-	return !s.call.upstream.isSignedRequest(s.outgoing.Header, s.outgoing.URL.RawQuery)
+	return s.life.IsOutcomeNeeded() && !s.call.upstream.isSignedRequest(s.outgoing.Header, s.outgoing.URL.RawQuery)
 }
 
-// startProbing does nothing if the attempt cannot be probed. It reads the body, which must be open.
-func (s *mutation) startProbing(target *url.URL, header http.Header) {
-	op := s.call.op
-	q := &prober{p: s.p, upstream: s.call.upstream, op: op, host: s.call.hostHeader(), requestValues: map[route.Place]string{}}
-	q.saveRequestValues(message{header: header, query: target.RawQuery, body: s.content.inspectReader})
-	path, ok := op.Probe.Path.Fill(q.escapedPathValue)
-	if !ok {
+// startProbing reads the body, which must be open.
+func (s *mutation) startProbing(request *http.Request) {
+	e, ok := s.p.cfg.Journal.Get(s.life.Effect.ID)
+	if !ok || e.State != effect.Unknown || e.Repeats != s.life.Effect.Repeats {
 		return
+	}
+	q := newProber(s.p, s.call, e)
+	q.saveRequestValues(message{header: request.Header, query: request.URL.RawQuery, body: s.content.inspectReader})
+	q.header = q.buildProbeHeaders(request.Header)
+	if !q.setTarget(s.call, request.URL.RawQuery) {
+		s.p.skipProbe(e)
+		return
+	}
+	q.saved = q.buildSavedProbe(s.call, request)
+	q.enqueueProbes()
+}
+
+func newProber(p *Proxy, c call, e effect.Effect) *prober {
+	return &prober{
+		p: p, upstream: c.upstream, effect: e, ended: p.cfg.Clock.Boot(), op: c.op, host: c.hostHeader(),
+		requestValues: map[route.Place]string{},
+	}
+}
+
+// skipProbe takes back the plan for a probe that cannot be sent.
+func (p *Proxy) skipProbe(e effect.Effect) {
+	p.cfg.Journal.SetProbePlan(e, effect.ProbePlan{State: effect.ProbeSkipped})
+	p.cfg.Journal.SaveProbe(e, "")
+}
+
+// setTarget returns false if the request lacks a value for the path, or the probe would be no free read.
+func (q *prober) setTarget(c call, requestQuery string) bool {
+	path, ok := q.op.Probe.Path.Fill(q.escapedPathValue)
+	if !ok {
+		return false
 	}
 	query := ""
-	if op.Probe.SameQuery {
-		query = target.RawQuery
+	if q.op.Probe.SameQuery {
+		query = requestQuery
 	}
-	probeOp, err := q.upstream.provider.Routes.Match(cmp.Or(op.Probe.Method, http.MethodGet), path, query)
+	probeOp, err := q.upstream.provider.Routes.Match(cmp.Or(q.op.Probe.Method, http.MethodGet), path, query)
 	if err != nil || probeOp.Fenced() {
-		s.p.cfg.Log.Warn("the probe is not a free read, so an operator has to find out the outcome",
-			zap.String("provider", s.life.Effect.Provider), zap.String("operation", op.Name), zap.Error(err))
-		return
+		q.p.cfg.Log.Warn("the probe is not a free read, so an operator has to find out the outcome",
+			zap.String("provider", q.effect.Provider), zap.String("operation", q.op.Name), zap.Error(err))
+		return false
 	}
-	q.target = s.call.providerURL(path, query)
-	q.header = q.buildProbeHeaders(header)
+	q.target = c.providerURL(path, query)
 	q.resource = resource{q.upstream.url, path}
-	q.enqueueProbes(s.life.Effect.ID)
+	return true
 }
 
 // saveRequestValues keeps what the probe will need to know of the request.
@@ -152,20 +197,16 @@ func (q *prober) isOnlyForOriginalRequest(name string) bool {
 
 // enqueueProbes has the effect probed in the background until its outcome is proven, it changes, or
 // maxProbes is reached.
-func (q *prober) enqueueProbes(id string) {
-	e, ok := q.p.cfg.Journal.Get(id)
-	if !ok || e.State != effect.Unknown {
-		return
-	}
-	q.effect = e
-	q.ended = q.p.cfg.Clock.Boot()
-	q.pause = q.op.Probe.Window / firstPauseDivisor
-	q.stopWatching = q.p.watched.watch(q.resource, &q.changed)
-	isQueued := q.p.probes.tryAdd(q.p.stopCtx, q, q.pause)
+func (q *prober) enqueueProbes() {
+	e := q.effect
+	q.stopWatching = q.p.watched.watch(q)
+	q.saveProbe()
+	isQueued := q.p.probes.tryAdd(q.p.stopCtx, q, q.pauseUntilNextProbe())
 	if isQueued {
 		return
 	}
 	q.stopProbing()
+	q.p.skipProbe(e)
 	q.p.metrics.unprobed.Inc()
 	q.p.cfg.Log.Warn("too many effects wait for a probe, so an operator has to find out the outcome of this one",
 		zap.Stringer("scope", e.Scope), zap.String("node", q.p.cfg.Node), zap.Stringer("epoch", e.Epoch), zap.String("effect", e.ID),
@@ -180,11 +221,26 @@ func (q *prober) isObsolete() bool {
 func (q *prober) probeOnce() (pause time.Duration, again bool) {
 	settled := q.probeAndSettle()
 	q.probes++
-	q.pause *= 2
-	return q.pause, !settled && q.probes < maxProbes
+	return q.pauseUntilNextProbe(), !settled && q.probes < maxProbes
 }
 
-func (q *prober) stopProbing() { q.stopWatching() }
+// pauseUntilNextProbe counts from the end of the attempt, so that a slow probe does not move the later ones.
+func (q *prober) pauseUntilNextProbe() time.Duration {
+	due := q.ended.Add(probeOffset(q.op.Probe.Window, q.probes))
+	return max(due.Sub(q.p.cfg.Clock.Boot()), 0)
+}
+
+func (q *prober) stopProbing() {
+	q.stopWatching()
+	q.p.cfg.Journal.SaveProbe(q.effect, "")
+}
+
+// markChanged keeps later probes from taking a missing result as proof, also those of the next sidecar.
+func (q *prober) markChanged() {
+	if !q.changed.Swap(true) {
+		q.saveProbe()
+	}
+}
 
 // probeAndSettle probes once, and settles the effect if effect.Again accepts the result as proof.
 // It reports whether it did.
@@ -193,7 +249,7 @@ func (q *prober) probeAndSettle() bool {
 	asked := q.effect.SettledAt.Add(q.p.cfg.Clock.Boot().Sub(q.ended))
 	seen, err := q.sendProbe()
 	if seen == effect.Differs {
-		q.changed.Store(true)
+		q.markChanged()
 	} else if seen == effect.Absent && q.changed.Load() { // a later change may have removed the result
 		seen = effect.Differs
 	}
@@ -416,7 +472,7 @@ func (q *probeQueue) removeTask(task probeTask) {
 // cannot prove that a request did nothing: the change may have undone it.
 type changeTracker struct {
 	mu sync.Mutex
-	at map[resource]map[*atomic.Bool]struct{}
+	at map[resource]map[*prober]struct{}
 }
 
 // resource names its provider by the URL, because each table has an upstream of its own for that.
@@ -425,21 +481,22 @@ type resource struct {
 	path        string
 }
 
-// watch sets changed when a mutation of the resource succeeds, until stop is called.
-func (w *changeTracker) watch(r resource, changed *atomic.Bool) (stop func()) {
+// watch tells q when a mutation of its resource succeeds, until stop is called.
+func (w *changeTracker) watch(q *prober) (stop func()) {
+	r := q.resource
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.at == nil {
-		w.at = map[resource]map[*atomic.Bool]struct{}{}
+		w.at = map[resource]map[*prober]struct{}{}
 	}
 	if w.at[r] == nil {
-		w.at[r] = map[*atomic.Bool]struct{}{}
+		w.at[r] = map[*prober]struct{}{}
 	}
-	w.at[r][changed] = struct{}{}
+	w.at[r][q] = struct{}{}
 	return func() {
 		w.mu.Lock()
 		defer w.mu.Unlock()
-		delete(w.at[r], changed)
+		delete(w.at[r], q)
 		if len(w.at[r]) == 0 {
 			delete(w.at, r)
 		}
@@ -450,7 +507,7 @@ func (w *changeTracker) watch(r resource, changed *atomic.Bool) (stop func()) {
 func (w *changeTracker) markChanged(c call) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for changed := range w.at[resource{c.upstream.url, c.path}] {
-		changed.Store(true)
+	for q := range w.at[resource{c.upstream.url, c.path}] {
+		q.markChanged()
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 )
 
@@ -84,4 +85,26 @@ func TestProbeQueue_TakesTheEarliestAndSkipsObsoleteTasks(t *testing.T) {
 		require.EqualValues(t, 50, settled.closed.Load(), "they use none of the rate")
 		require.Zero(t, settled.started.Load()+late.started.Load())
 	})
+}
+
+func TestProbeOffset_HasOneAtTheEndOfTheWindow(t *testing.T) {
+	t.Parallel()
+	var minutes []float64
+	for i := range maxProbes {
+		minutes = append(minutes, probeOffset(16*time.Minute, i).Minutes())
+	}
+	require.Equal(t, []float64{1, 3, 7, 16, 32, 64, 128}, minutes)
+}
+
+func TestMinElapsed_TrustsNeitherClockAlone(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct{ then, now, byWallClock, want time.Duration }{
+		"both agree":                   {10, 15, 5, 5},
+		"the wall clock has jumped":    {10, 15, 500, 5},
+		"the wall clock has gone back": {10, 15, -1, 0},
+		"the machine has booted":       {10, 3, 60, 3},
+		"another machine, up longer":   {10, 900, 5, 5},
+	} {
+		require.Equal(t, tc.want, minElapsed(boottime.Instant(tc.then), boottime.Instant(tc.now), tc.byWallClock), name)
+	}
 }

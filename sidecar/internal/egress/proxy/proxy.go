@@ -103,6 +103,7 @@ func (p *Proxy) Serve(ctx context.Context, l net.Listener) error {
 	p.mu.Lock()
 	p.address, p.server = l.Addr().String(), srv
 	p.mu.Unlock()
+	p.resumeProbes()                            // first, so that they see each later write
 	go func() { _ = srv.Serve(p.handedOver) }() // ends with srv
 	stopped := make(chan struct{})
 	cancelStop := context.AfterFunc(ctx, func() {

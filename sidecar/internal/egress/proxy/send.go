@@ -110,7 +110,7 @@ func (s *mutation) probeIfUnknown(req *http.Request) {
 	}
 	s.p.calls.Go(func() {
 		defer s.content.close()
-		s.startProbing(req.URL, req.Header)
+		s.startProbing(req)
 	})
 }
 
@@ -142,9 +142,10 @@ func (s *mutation) recordOutcome() {
 	case s.attempt.Sent == effect.Partly:
 		s.life.MarkUnanswered()
 	}
+	isProbeScheduled := s.planProbe(state)
 	s.state = s.life.End(state, reason, status, zap.Int("status", s.attempt.Status))
 	s.settleEarlierAttempts()
-	s.wantsProbe = s.state == effect.Unknown && s.shouldProbe()
+	s.wantsProbe = s.state == effect.Unknown && isProbeScheduled
 	s.life.AppendOutcome()
 }
 

@@ -48,6 +48,7 @@ type bench struct {
 	addr    string
 	logs    *observer.ObservedLogs
 	client  *http.Client
+	stop    func() // ends the proxy, and closes the journal
 
 	gateWaits chan struct{} // a call has begun to wait for its hold
 }
@@ -56,6 +57,7 @@ type bench struct {
 type options struct {
 	commit func(func() error) error
 	flush  time.Duration // of the journal
+	file   string        // of the journal; empty: a new one
 	routes []route.Route
 	limit  time.Duration
 	body   int64
@@ -95,7 +97,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	t.Helper()
 	core, logs := observer.New(zapcore.DebugLevel)
 	log := zap.New(core)
-	path := filepath.Join(t.TempDir(), "journal.db")
+	path := cmp.Or(o.file, filepath.Join(t.TempDir(), "journal.db"))
 	j, err := journal.Open(journal.Config{Path: path, Clock: clock.System(), Log: log, Commit: o.commit, FlushEvery: o.flush})
 	require.NoError(t, err)
 	table, err := route.Compile(o.routes)
@@ -136,9 +138,15 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	require.NoError(t, err)
 	b.addr = l.Addr().String()
 	stopped := make(chan struct{})
+	ctx, cancel := context.WithCancel(t.Context())
+	b.stop = func() {
+		cancel()
+		<-stopped
+		j.Close()
+	}
 	go func() {
 		defer close(stopped)
-		b.proxy.Serve(t.Context(), l)
+		b.proxy.Serve(ctx, l)
 	}()
 	sc, err := scope.Parse("acme/environment:prod")
 	require.NoError(t, err)
@@ -156,8 +164,7 @@ func setup(t testing.TB, upstream string, o options) *bench {
 	t.Cleanup(func() {
 		b.client.CloseIdleConnections()
 		b.gate.Cut(b.hold.Term.Key)
-		<-stopped
-		j.Close()
+		b.stop()
 	})
 	return b
 }
