@@ -87,3 +87,8 @@ func Decode(text string) (Record, error) {
 	}
 	return r, nil
 }
+
+// IsBusy reports whether the cause of a refusal says only that others use the scope, or go first.
+func IsBusy(cause lease.Reason) bool {
+	return cause == Busy || cause == lease.GroupBusy || cause == lease.Recalling
+}
