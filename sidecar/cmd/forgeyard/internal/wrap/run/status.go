@@ -100,7 +100,7 @@ func (r *scopeRun) writeStatusFile() error {
 
 // finishRefused maps the end of a request to its code.
 func (r *scopeRun) finishRefused(err error) error {
-	var busy *client.BusyError
+	busy := findNamedHolder(err)
 	var refused *client.RefusedError
 	r.status.Cause = string(causeOf(err))
 	if errors.As(err, &refused) {
@@ -114,7 +114,7 @@ func (r *scopeRun) finishRefused(err error) error {
 		return r.finishWithStatus(cli.ExitInterrupted, "interrupted", err.Error())
 	case r.flags.skip.ifBusy && isPlainBusyError(err):
 		return r.finishSkipped(err)
-	case errors.As(err, &busy):
+	case busy != nil:
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
 		return r.finishWaitTimeout(err, busy.Scope)
 	case errors.As(err, &refused) && refused.Reason == string(ownership.WaitTimeout):
@@ -244,7 +244,7 @@ func (r *scopeRun) finishSkipped(why error) error {
 	if given := r.flags.skip.code; given != nil {
 		code = *given
 	}
-	if busy, ok := errors.AsType[*client.BusyError](why); ok {
+	if busy := findNamedHolder(why); busy != nil {
 		r.status.Holder, r.status.Request = busy.Holder.Holder.String(), busy.Request
 	}
 	if r.finishWithStatus(code, "skipped", why.Error()) == nil {
@@ -257,8 +257,17 @@ func (r *scopeRun) finishSkipped(why error) error {
 // scope. The type of the error does not tell: any refusal may name a holder, and a site that grants
 // nothing has the same reason as a queue.
 func isPlainBusyError(err error) bool {
-	cause := causeOf(err)
-	return cause == refusal.Busy || cause == lease.GroupBusy || cause == lease.Recalling
+	return refusal.IsBusy(causeOf(err))
+}
+
+// findNamedHolder returns the *client.BusyError of a request that one holder is in the way of, or nil. A
+// *client.RefusedError can match that type too, and has exit codes of its own.
+func findNamedHolder(err error) *client.BusyError {
+	if _, isRefusal := errors.AsType[*client.RefusedError](err); isRefusal {
+		return nil
+	}
+	busy, _ := errors.AsType[*client.BusyError](err)
+	return busy
 }
 
 // causeOf returns the authority's reason for a request that was not granted, if it gave one.
