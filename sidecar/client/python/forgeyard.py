@@ -23,6 +23,8 @@ import http.client
 import json
 import logging
 import os
+import re
+import shlex
 import signal
 import socket
 import struct
@@ -31,7 +33,7 @@ import time
 import urllib.parse
 import warnings
 import weakref
-from typing import TYPE_CHECKING, Any, Callable, Generator, Iterator
+from typing import TYPE_CHECKING, Any, Callable, ContextManager, Generator, Iterator, overload
 
 if TYPE_CHECKING:
     import pytest
@@ -50,6 +52,12 @@ _LISTEN_TIMEOUT = 30.0  # for the sidecar to listen in a container
 
 _MAX_CANCELS = 100  # in one release
 _NETLINK_SOCK_DIAG = 4
+
+_BUSY_CAUSES = ("busy", "group-busy", "recalling")
+
+# A selector begins with an optional tenant, and then with "!" or a whole label name. In a scope, a colon follows
+# that word. The sidecar checks the rest.
+_SELECTOR_START = re.compile(r"\s*([^/:]+/)?\s*(!|[a-z0-9_]+(\s*$|\s*,|\s+(in|notin)\b))")
 
 _Message = dict[str, Any]
 
@@ -74,7 +82,7 @@ class RefusedError(Error):
 
 
 class BusyError(RefusedError):
-    """The request was not granted, because somebody else holds the scope."""
+    """The request was not granted, because others hold the scope, or the devices of a selector."""
 
 
 class UnreachableError(Error):
@@ -127,15 +135,42 @@ def _build_refusal(scope: str, event: _Message) -> Error:
     """Return the error for the last event of a request that was not granted."""
     reason, detail = event.get("reason", ""), event.get("detail", "")
     cause = event.get("cause", "")
-    advice = f"See `forgeyard explain {event.get('request', scope)}`"
+    first = event.get("scope", scope) if "more" in event else scope
+    advice = f"See `forgeyard explain {event.get('request') or shlex.quote(first)}`"
     if reason == "authority-unreachable":
         return UnreachableError(f"{scope} was not granted: {detail}. See `forgeyard sidecar status`", reason, cause)
+    if reason == "blocked" and cause == "blocked" and "more" in event:  # the event does not say which scope
+        return RefusedError(f"{scope} were not granted: {detail}. See `forgeyard blocked`", reason, cause)
     if reason == "blocked" and cause == "blocked":
         advice = f"Run `forgeyard explain {scope}` to see what to check, and how to reopen it"
         return RefusedError(f"{scope} is {detail}. {advice}", reason, cause)
     if "holder" in event and reason in ("refused", "wait-timeout"):
-        return BusyError(f"{scope} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason, cause)
-    return RefusedError(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
+        busy = event["holder"].get("scope", scope) if "more" in event else scope
+        return BusyError(f"{busy} is held by {_describe_holder(event['holder'])}. Raise wait. {advice}", reason, cause)
+    error_type = BusyError if cause in _BUSY_CAUSES else RefusedError
+    return error_type(f"{scope} was not granted: {detail or reason}. {advice}", reason, cause)
+
+
+def _list_parts(event: _Message) -> list[_Message]:
+    """Return the event of each scope, in the order of the request."""
+    return [event, *event.get("more", [])]
+
+
+def _has_ended(part: _Message) -> bool:
+    return bool(part.get("final")) or part.get("state") in ("releasing", "lost", "unowned")
+
+
+def _read_deadlines(part: _Message) -> tuple[float, float]:
+    """Return the hard deadline of a scope, and until when it is confirmed. That is 0 unless it is owned."""
+    # The earlier of two forms counts. The duration is too long if the event was read late, and the
+    # clock reading means something else in another time namespace.
+    left = _parse_duration(part.get("deadline_in", "0s"))
+    hard_deadline = _read_clock() + left
+    if reading := int(part.get("deadline_at_boottime", 0)):
+        hard_deadline = min(hard_deadline, reading / 1e9)
+    if part["state"] != "owned":
+        return hard_deadline, 0.0
+    return hard_deadline, hard_deadline - left + _parse_duration(part.get("uncertain_in", "0s"))
 
 
 def _describe_result(error: BaseException | None) -> _Message:
@@ -300,7 +335,10 @@ class _Sidecar:
 
 
 class Hold:
-    """The ownership of one scope, as hold returns it. Any thread may use it."""
+    """The ownership of one scope, as hold returns it. Any thread may use it.
+
+    Holds that were acquired together stop together: each reports the loss of any of them.
+    """
 
     scope: str
     epoch: int  # the fencing token
@@ -311,15 +349,53 @@ class Hold:
     addresses: dict[str, str]  # by provider: host:port or the path of a socket
     unknown_effects: int  # after the release: requests with an unknown outcome
 
-    def __init__(self, sidecar: _Sidecar, request: _Message, on_stop: Callable[[Error], object] | None) -> None:
-        self.scope, self.epoch, self.lease, self.slots = request.get("scope") or request["any"][0], 0, "", []
+    def __init__(self, acquisition: _Acquisition, scope: str) -> None:
+        self.scope, self.epoch, self.lease, self.slots = scope, 0, "", []
         self.labels, self.base_urls, self.addresses, self.unknown_effects = {}, {}, {}, 0
+        self._acquisition = acquisition
+
+    def __repr__(self) -> str:
+        return f"<forgeyard.Hold {self.scope!r} epoch={self.epoch}>"
+
+    @property
+    def uncertain(self) -> bool:
+        """Whether the lease is not confirmed now. Start no change that bypasses the sidecar while it is."""
+        return self._acquisition.is_uncertain()
+
+    def check(self) -> None:
+        """Raise LostError or SupersededError if the work has to stop. It reads the clock, and does no I/O."""
+        self._acquisition.check()
+
+    def sleep(self, seconds: float) -> None:
+        """Sleep like time.sleep, but raise the error of check as soon as there is one."""
+        self._acquisition.sleep(seconds)
+
+    def note_cancel(self) -> None:
+        """Record that the work is told to end. Raw connections that are open now get an unknown outcome.
+
+        It takes no lock, so a signal handler may call it.
+        """
+        self._acquisition.cancelled_at.append(datetime.datetime.now(datetime.timezone.utc).isoformat())
+
+    def _apply_grant(self, part: _Message) -> None:
+        self.scope, self.epoch, self.lease = part["scope"], int(part["epoch"]), part["lease"]
+        self.slots, self.labels = part.get("slots", []), part.get("labels", {})
+        self.base_urls, self.addresses = part.get("base_urls", {}), part.get("addresses", {})
+
+
+class _Acquisition:
+    """One request to the sidecar, from its wait to its release. It has a Hold for each of its scopes."""
+
+    def __init__(
+        self, sidecar: _Sidecar, scopes: list[str], request: _Message, on_stop: Callable[[Error], object] | None
+    ) -> None:
+        self.holds = [Hold(self, scope) for scope in scopes]
         self._sidecar, self._request, self._on_stop = sidecar, request, on_stop
         self._pid, self._started_at = os.getpid(), _read_clock()
-        self._claimed = ""  # the last lease that was claimed
-        self._cancelled_at: list[str] = []
+        self._claimed = ""  # the last leases that were claimed
+        self.cancelled_at: list[str] = []
         self._result: _Message = {}  # the fields of the release that say how the block has ended
-        self._reports_result = True
+        self.reports_result = True
         self._changed = threading.Condition()  # guards the rest
         self._callbacks: list[threading.Thread] = []
         self._event: _Message = {}  # the latest one
@@ -331,19 +407,17 @@ class Hold:
         self._ended: Error | None = None  # the refusal, or the loss
         self._superseded: SupersededError | None = None
 
-    def __repr__(self) -> str:
-        return f"<forgeyard.Hold {self.scope!r} epoch={self.epoch}>"
-
     @property
-    def uncertain(self) -> bool:
-        """Whether the lease is not confirmed now. Start no change that bypasses the sidecar while it is."""
+    def _name(self) -> str:
+        return " and ".join(held.scope for held in self.holds)
+
+    def is_uncertain(self) -> bool:
         self._check_process()
         with self._changed:
             confirmed_until = min(self._uncertain_at, self._deadline)
             return self._ended is not None or self._releasing or _read_clock() >= confirmed_until
 
     def check(self) -> None:
-        """Raise LostError or SupersededError if the work has to stop. It reads the clock, and does no I/O."""
         self._check_process()
         with self._changed:
             self._expire_if_due()
@@ -352,10 +426,9 @@ class Hold:
                     error._raised_in_main_thread = True
                 raise error.with_traceback(None)
             if self._releasing:
-                raise LostError(f"{self.scope} with epoch {self.epoch} was released", "released")
+                raise LostError(f"{self._describe_leases()} was released", "released")
 
     def sleep(self, seconds: float) -> None:
-        """Sleep like time.sleep, but raise the error of check as soon as there is one."""
         until = _read_clock() + seconds
         self.check()
         while (left := until - _read_clock()) > 0:
@@ -363,18 +436,11 @@ class Hold:
                 self._changed.wait(min(left, _CLOCK_INTERVAL))
             self.check()
 
-    def note_cancel(self) -> None:
-        """Record that the work is told to end. Raw connections that are open now get an unknown outcome.
-
-        It takes no lock, so a signal handler may call it.
-        """
-        self._cancelled_at.append(datetime.datetime.now(datetime.timezone.utc).isoformat())
-
     def _check_process(self) -> None:
         if os.getpid() != self._pid:  # a fork has no threads, so it would not learn of a loss
-            raise Error(f"{self.scope} is held by process {self._pid}: use the hold there, not in a fork", "forked")
+            raise Error(f"{self._name} is held by process {self._pid}: use the hold there, not in a fork", "forked")
 
-    def _acquire(self) -> None:
+    def acquire(self) -> None:
         for target in (self._watch_deadline, self._follow_events):
             threading.Thread(target=target, name="forgeyard", daemon=True).start()
         with self._changed:
@@ -393,7 +459,8 @@ class Hold:
                     disconnected_at = None
                     if not listens and self._is_usable(event):
                         listens = True
-                        self._listen_in_container(event)
+                        for part in _list_parts(event):
+                            self._listen_in_container(part)
                     self._apply_event(event)
                     self._claim_grant(event)
             except Error as failure:
@@ -405,9 +472,11 @@ class Hold:
 
     def _is_usable(self, event: _Message) -> bool:
         """Whether the work may send requests to the providers. With a grace, they wait for a confirmation."""
-        if event.get("state") == "ownership-uncertain":
-            return self._granted and self._asks_for_grace and "grace" in event
-        return event.get("state") == "owned"
+        return all(part.get("state") == "owned" or self._is_in_grace(part) for part in _list_parts(event))
+
+    def _is_in_grace(self, part: _Message) -> bool:
+        has_grace = self._granted and self._asks_for_grace and "grace" in part
+        return has_grace and part.get("state") == "ownership-uncertain"
 
     def _listen_in_container(self, event: _Message) -> None:
         """Make the base URLs and addresses work in another network than the sidecar's, or log why they do not."""
@@ -418,7 +487,7 @@ class Hold:
                 addresses.add(address)
             elif not os.path.exists(address):
                 text = "%s: connections to %s fail. Mount its folder into the container, at the same path"
-                log.warning(text, self.scope, address)
+                log.warning(text, event["scope"], address)
         namespace = _read_network_namespace()
         if not namespace or int(event.get("network_namespace", namespace)) == namespace:
             return
@@ -430,53 +499,63 @@ class Hold:
                     "%s: this job has another network than its sidecar, and the sidecar cannot listen there on %s: %s. "
                     "Connections to that address do not reach the provider. Use the network of the machine"
                 )
-                log.warning(text, self.scope, address, error)
+                log.warning(text, event["scope"], address, error)
 
     def _apply_event(self, event: _Message) -> None:
-        state = event.get("state")
+        parts = _list_parts(event)
         with self._changed:
             self._expire_if_due()  # first, so that a late renewal revives nothing
-            if self._ended:
+            if self._ended and not self._keeps_others():
                 return
             self._event = event
             if self._is_usable(event):
-                if not self._granted and event.get("warning"):
-                    logging.getLogger("forgeyard").warning("%s", event["warning"])
-                self._granted, self.epoch, self.lease = True, int(event["epoch"]), event["lease"]
-                self.base_urls, self.addresses = event.get("base_urls", {}), event.get("addresses", {})
-                self.scope, self.slots, self.labels = event["scope"], event.get("slots", []), event.get("labels", {})
-            if self._granted and (state == "owned" or "deadline_in" in event):
-                self._set_deadlines(event)
+                self._apply_grants(parts)
+            if self._granted:
+                self._set_deadlines(parts)
             if not self._granted:
                 if event.get("final"):
-                    self._end(_build_refusal(self.scope, event))
+                    self._end(_build_refusal(self._name, event))
             elif not self._releasing:  # else the response to the release has the outcome
-                if event.get("final") or state in ("releasing", "lost", "unowned"):
-                    self._end(self._build_loss(event))
-                elif event.get("superseded_by") and not self._superseded:
-                    text = f"{self.scope} is superseded by {event['superseded_by']}: finish the work and release it"
-                    self._superseded = SupersededError(text, "superseded")
-                    self._start_callback(self._superseded)
+                self._stop_if_ended(parts)
             self._changed.notify_all()
 
-    def _set_deadlines(self, event: _Message) -> None:
-        # The earlier of two forms counts. The duration is too long if the event was read late, and the
-        # clock reading means something else in another time namespace.
-        left = _parse_duration(event.get("deadline_in", "0s"))
-        hard_deadline = _read_clock() + left
-        if reading := int(event.get("deadline_at_boottime", 0)):
-            hard_deadline = min(hard_deadline, reading / 1e9)
-        if self._asks_for_grace and event["state"] != "releasing":  # a release keeps the grace that it began with
-            self._grace = _parse_duration(event.get("grace", "0s"))
-        self._deadline = hard_deadline + self._grace
-        self._uncertain_at = 0.0
-        if event["state"] == "owned":
-            self._uncertain_at = hard_deadline - left + _parse_duration(event.get("uncertain_in", "0s"))
+    def _apply_grants(self, parts: list[_Message]) -> None:
+        for held, part in zip(self.holds, parts):
+            if not self._granted and part.get("warning"):
+                logging.getLogger("forgeyard").warning("%s", part["warning"])
+            held._apply_grant(part)
+        self._granted = True
+
+    def _stop_if_ended(self, parts: list[_Message]) -> None:
+        for part in parts:
+            if _has_ended(part):
+                self._end(self._build_loss(part))
+        for part in parts:
+            if part.get("superseded_by") and not (self._superseded or self._ended):
+                text = f"{part['scope']} is superseded by {part['superseded_by']}: finish the work and release it"
+                self._superseded = SupersededError(text, "superseded")
+                self._start_callback(self._superseded)
+
+    def _keeps_others(self) -> bool:
+        """Whether some scopes are lost, and the others still need their release. Without it they end uncleanly."""
+        return self._granted and not self._closed and {_has_ended(p) for p in _list_parts(self._event)} == {True, False}
+
+    def _set_deadlines(self, parts: list[_Message]) -> None:
+        timed = [part for part in parts if part.get("state") == "owned" or "deadline_in" in part]
+        if not timed:
+            return
+        is_releasing = all(part["state"] == "releasing" for part in timed)
+        if self._asks_for_grace and not is_releasing:  # a release keeps the grace that it began with
+            self._grace = min(_parse_duration(part.get("grace", "0s")) for part in timed)
+        hard_deadlines, uncertain_times = zip(*(_read_deadlines(part) for part in timed))
+        self._deadline = min(hard_deadlines) + self._grace
+        self._uncertain_at = min(uncertain_times)
 
     def _claim_grant(self, event: _Message) -> None:
         """Show the sidecar that this process is not paused. Otherwise the next request gets the scope."""
-        if event.get("state") == "acquiring" and event.get("lease", self._claimed) != self._claimed:
-            self._claimed = event["lease"]
+        leases = "".join(part.get("lease", "") for part in _list_parts(event) if part.get("state") == "acquiring")
+        if leases and leases != self._claimed:
+            self._claimed = leases
             with contextlib.suppress(Error):  # the next event says what became of the grant
                 self._sidecar.call("/v1/claim", {"hold_key": event["hold_key"]})
 
@@ -493,7 +572,7 @@ class Hold:
     def _build_reconnect_request(self) -> _Message | None:
         """Return the request that attaches the hold or keeps the queue position, or None after the end."""
         with self._changed:
-            if self._ended or self._closed:
+            if self._closed or (self._ended and not self._keeps_others()):
                 return None
             # With a grace, the release may wait. Meanwhile the next sidecar would end a hold that is not attached.
             if self._releasing and not self._grace:
@@ -531,12 +610,17 @@ class Hold:
 
     def _build_loss(self, event: _Message) -> LostError:
         reason = event.get("reason", "lost")
-        text = f"{self.scope} with epoch {self.epoch} was lost: {reason}"
+        text = f"{self._describe_leases(event.get('scope'))} was lost: {reason}"
         if "detail" in event:
             text += f" ({event['detail']})"
         if "holder" in event:
             text += f"; it is held by {_describe_holder(event['holder'])}"
         return LostError(text, reason, event.get("cause", ""))
+
+    def _describe_leases(self, scope: str | None = None) -> str:
+        """Name the lease of this scope, or else all leases."""
+        holds = [held for held in self.holds if held.scope == scope] or self.holds
+        return " and ".join(f"{held.scope} with epoch {held.epoch}" for held in holds)
 
     def _end(self, error: Error) -> None:
         with self._changed:
@@ -557,24 +641,36 @@ class Hold:
         with self._changed:
             self._expire_if_due()
             self._releasing = True
-            if self._ended:
-                raise self._ended
-        event = self._send_release()
-        self.unknown_effects = event.get("unknown_effects", 0)
-        if event.get("block_notice"):
-            logging.getLogger("forgeyard").warning("%s", event["block_notice"])
-        elif self.unknown_effects:
-            text = "%s: unknown outcomes: %d. Check at the provider whether these writes were applied"
-            logging.getLogger("forgeyard").warning(text, self.scope, self.unknown_effects)
-        if event.get("state") == "lost" or event.get("reason") != "released":
-            self._ended = self._build_loss(event)
-            raise self._ended
+            loss = self._ended
+            if loss and not self._keeps_others():
+                raise loss
+        try:
+            parts = _list_parts(self._send_release())
+        except Error as error:
+            raise loss or error from None
+        self._report_unknown_effects(parts)
+        for part in parts:
+            if part.get("state") == "lost" or part.get("reason") != "released":
+                self._end(self._build_loss(part))
+                loss = self._ended
+        if loss:
+            raise loss
+
+    def _report_unknown_effects(self, parts: list[_Message]) -> None:
+        log = logging.getLogger("forgeyard")
+        for held, part in zip(self.holds, parts):
+            held.unknown_effects = part.get("unknown_effects", 0)
+            if part.get("block_notice"):
+                log.warning("%s", part["block_notice"])
+            elif held.unknown_effects:
+                text = "%s: unknown outcomes: %d. Check at the provider whether these writes were applied"
+                log.warning(text, held.scope, held.unknown_effects)
 
     def _send_release(self) -> _Message:
         request = {"hold_key": self._event["hold_key"]}
-        if self._cancelled_at:
-            request["cancelled_at"] = self._cancelled_at[:_MAX_CANCELS]
-        result = self._result if self._reports_result else {}
+        if self.cancelled_at:
+            request["cancelled_at"] = self.cancelled_at[:_MAX_CANCELS]
+        result = self._result if self.reports_result else {}
         while True:
             try:
                 return self._sidecar.call("/v1/release", {**request, **result})
@@ -587,7 +683,7 @@ class Hold:
                 continue
             except UnreachableError:
                 if self._closed:  # by _expire_if_due
-                    raise self._sidecar.build_unreachable_error(f"{self.scope} was not released, and expires") from None
+                    raise self._sidecar.build_unreachable_error(f"{self._name} was not released, and expires") from None
             time.sleep(_RETRY_PAUSE)
 
     def _close(self) -> None:
@@ -596,7 +692,7 @@ class Hold:
             self._sidecar.close()
             self._changed.notify_all()
 
-    def _finish(self, error: BaseException | None = None) -> None:
+    def finish(self, error: BaseException | None = None) -> None:
         self._result = _describe_result(error)
         if os.getpid() != self._pid:  # a fork that leaves the block must not end the hold of its parent
             return
@@ -609,7 +705,22 @@ class Hold:
                 thread.join()
 
 
-@contextlib.contextmanager
+def _describe_scopes(scopes: list[str]) -> _Message:
+    """Return the fields of a request that say what it asks for. The sidecar refuses names beside selectors."""
+    if not scopes:
+        raise ValueError("the list of scopes is empty: name at least one scope or selector")
+    fields: _Message = {}
+    for text in scopes:
+        if "=" in text or _SELECTOR_START.match(text):  # no scope has that character
+            fields.setdefault("any", []).append(text)
+        elif "scope" in fields:
+            fields.setdefault("more", []).append({"scope": text})
+        else:
+            fields["scope"] = text
+    return fields
+
+
+@overload
 def hold(
     scope: str,
     *,
@@ -620,10 +731,43 @@ def hold(
     grace: bool = False,
     socket_path: str | None = None,
     on_stop: Callable[[Error], object] | None = None,
-) -> Iterator[Hold]:
+) -> ContextManager[Hold]:
+    ...
+
+
+@overload
+def hold(
+    scope: list[str] | tuple[str, ...],
+    *,
+    wait: float = 0,
+    holder: str | None = None,
+    priority: int = 0,
+    patient: bool = False,
+    grace: bool = False,
+    socket_path: str | None = None,
+    on_stop: Callable[[Error], object] | None = None,
+) -> ContextManager[list[Hold]]:
+    ...
+
+
+@contextlib.contextmanager
+def hold(
+    scope: str | list[str] | tuple[str, ...],
+    *,
+    wait: float = 0,
+    holder: str | None = None,
+    priority: int = 0,
+    patient: bool = False,
+    grace: bool = False,
+    socket_path: str | None = None,
+    on_stop: Callable[[Error], object] | None = None,
+) -> Iterator[Any]:
     """Acquire a scope for a with block, and release it at the end, also after an exception.
 
-    Labels in place of the scope, such as "model=pixel8", ask for any free device that has them.
+    A selector in place of the scope, such as "model=pixel8", asks for any free device with these labels.
+    A list of scopes, or of selectors, is granted as a whole or not at all. The block then gets a list of holds,
+    in the same order.
+
     wait is how many seconds to wait for a busy scope, and with patient for a closed one too. holder is the
     name that others see, such as deployment:web-42. on_stop is called in another thread when the hold is
     superseded and when it is lost. The end of the block waits for it.
@@ -636,10 +780,8 @@ def hold(
     LostError if the hold ended before its release, and UnreachableError if the release was not confirmed.
     """
     request: _Message = {"wait": f"{wait:.3f}s", "priority": priority, "patient": patient, "claims": True}
-    if "=" in scope:  # no scope has that character
-        request["any"] = [scope]
-    else:
-        request["scope"] = scope
+    scopes = [scope] if isinstance(scope, str) else list(scope)
+    request.update(_describe_scopes(scopes))
     if grace:  # a sidecar before 0.4 rejects the field
         request["grace"] = True
     run_key = _ask_for_run_key()
@@ -648,19 +790,20 @@ def hold(
     if holder is not None:
         kind, _, name = holder.partition(":")
         request["holder"] = {"kind": kind, "id": name}
-    held = Hold(_Sidecar(os.path.abspath(socket_path or _find_socket())), request, on_stop)
+    acquisition = _Acquisition(_Sidecar(os.path.abspath(socket_path or _find_socket())), scopes, request, on_stop)
     try:
-        held._acquire()
-        _add_to_no_proxy(held.base_urls)
-        yield held
+        acquisition.acquire()
+        for held in acquisition.holds:
+            _add_to_no_proxy(held.base_urls)
+        yield acquisition.holds[0] if isinstance(scope, str) else list(acquisition.holds)
     except KeyboardInterrupt as error:
         with contextlib.suppress(Error):  # the user wants the program to end, whatever became of the hold
-            held._finish(error)
+            acquisition.finish(error)
         raise
     except BaseException as error:
-        held._finish(error)
+        acquisition.finish(error)
         raise
-    held._finish()
+    acquisition.finish()
 
 
 class _FixtureHolds:
@@ -674,11 +817,13 @@ class _FixtureHolds:
         self.reported: set[Error] = set()  # tests have failed with these
         self.test: _GuardedTest | None = None  # the latest one that uses the fixture
 
-    def acquire(self, scope: str, *, wait: float = 600, **options: Any) -> Hold:
+    def acquire(self, scope: str | list[str] | tuple[str, ...], *, wait: float = 600, **options: Any) -> Any:
         options.setdefault("holder", self._holder)
-        self.holds.append(self._stack.enter_context(hold(scope, wait=wait, on_stop=self._interrupt_test, **options)))
-        self.holds[-1]._reports_result = False  # a fixture ends without an exception, also after a failed test
-        return self.holds[-1]
+        scopes = [scope] if isinstance(scope, str) else scope
+        holds = self._stack.enter_context(hold(scopes, wait=wait, on_stop=self._interrupt_test, **options))
+        holds[0]._acquisition.reports_result = False  # a fixture ends without an exception, also after a failed test
+        self.holds += holds
+        return holds[0] if isinstance(scope, str) else holds
 
     def release(self) -> None:
         try:
@@ -766,7 +911,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
     active: dict[str | None, _FixtureHolds] = {}  # by the name of the fixture
 
-    def serve_holds(request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+    def serve_holds(request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
         holds = active[request.fixturename] = _FixtureHolds(request.node.nodeid or "pytest")
         yield holds.acquire
         del active[request.fixturename]
@@ -774,17 +919,17 @@ def pytest_configure(config: pytest.Config) -> None:
 
     class Fixtures:
         @pytest.fixture
-        def forgeyard_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+        def forgeyard_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
             """A function like forgeyard.hold that holds a scope until the test ends. A loss fails the test."""
             yield from serve_holds(request)
 
         @pytest.fixture(scope="module")
-        def forgeyard_module_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+        def forgeyard_module_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
             """Like forgeyard_hold, until the module ends. A loss also fails the later tests that use the fixture."""
             yield from serve_holds(request)
 
         @pytest.fixture(scope="session")
-        def forgeyard_session_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Hold]]:
+        def forgeyard_session_hold(self, request: pytest.FixtureRequest) -> Iterator[Callable[..., Any]]:
             """Like forgeyard_module_hold, until the session ends."""
             yield from serve_holds(request)
 
