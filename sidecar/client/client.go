@@ -105,11 +105,12 @@ func (c *Client) API() pb.LocalServiceClient { return c.api }
 
 // Acquire takes a scope, waiting as the options say, and returns once it is
 // owned. ctx bounds the acquisition only; the hold lives until Release, its
-// loss, or the end of the process. Errors: *BusyError, *RefusedError,
-// *OtherSiteError, ErrUnreachable, ctx's.
+// loss, or the end of the process. Hold.Context has the values of ctx.
+// Errors: *BusyError, *RefusedError, *OtherSiteError, ErrUnreachable, ctx's.
 func (c *Client) Acquire(ctx context.Context, s scope.Scope, opts ...Option) (*Hold, error) {
+	values := context.WithoutCancel(ctx) // without the span below, which ends before the work begins
 	ctx, span := tracing.Of(ctx).Call(ctx, tracing.Acquire)
-	h, err := c.acquire(ctx, s, opts)
+	h, err := c.acquire(ctx, values, s, opts)
 	span.End(func() tracing.Facts { return acquireSpanFacts(s, h, err) })
 	return h, err
 }
@@ -133,7 +134,8 @@ func (c *Client) checkSidecarSupports(ctx context.Context, r *pb.HoldRequest) er
 	return nil
 }
 
-func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Hold, error) {
+// acquire derives the context of the hold from values, which must never end.
+func (c *Client) acquire(ctx, values context.Context, s scope.Scope, opts []Option) (*Hold, error) {
 	o := options{request: &pb.HoldRequest{Scope: s.String(), Claims: true, Confined: c.isConfined(), Job: jobFromEnv()}}
 	for _, opt := range opts {
 		opt(&o)
@@ -155,7 +157,7 @@ func (c *Client) acquire(ctx context.Context, s scope.Scope, opts []Option) (*Ho
 		cancel()
 		return nil, toCallError(ctx, err)
 	}
-	h := newHold(c, s, o.request, cancel)
+	h := newHold(values, c, s, o.request, cancel)
 	h.trace = trace
 	go h.followEvents(life, stream, o.onEvent)
 	select {

@@ -17,6 +17,8 @@ import (
 // A selector lists labels, as in "model=pixel8,os=14". On a node of several tenants it begins with one, as
 // in "acme/model=pixel8". Hold.Parts has the devices in the order of the selectors.
 //
+// If others hold the devices, the error matches both *BusyError and *RefusedError.
+//
 // Options that are about a named scope, its ordinal, its mode or its keep are refused.
 func (c *Client) AcquireAny(ctx context.Context, selectors []string, opts ...Option) (*Hold, error) {
 	return c.Acquire(ctx, scope.Scope{}, append([]Option{func(o *options) { o.request.Any = selectors }}, opts...)...)

@@ -8,6 +8,8 @@
 // reports the loss, and at the hard deadline when the sidecar reports nothing.
 // With the option Grace, a hold outlasts an outage of the authority, and its calls wait.
 //
+// End a hold with ReleaseChecked, which also returns a loss, or with Release.
+//
 // Send mutations to providers with the HTTPClient of the hold. Its requests carry
 // the fencing token. It neither retries nor follows redirects.
 //

@@ -14,6 +14,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/lease"
 	"github.com/forgeyard/concurrency/shared/moment"
 	"github.com/forgeyard/concurrency/shared/plaintext"
+	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/sidecar/ownership"
 )
 
@@ -35,7 +36,8 @@ func (e *unservedError) Cause() string { return e.cause }
 func (e *unservedError) Unwrap() error { return e.error }
 
 // BusyError is returned when the scope is held already. Its field Holder describes
-// the holder.
+// the holder. That is zero if no single holder is in the way, as when all devices of a selector are held:
+// see RefusedError.As.
 type BusyError struct {
 	Scope   string
 	Holder  lease.Summary
@@ -47,6 +49,9 @@ type BusyError struct {
 
 func (e *BusyError) Error() string {
 	h := e.Holder
+	if h.Holder == (lease.Holder{}) && e.Message != "" {
+		return plaintext.Visible(e.Message)
+	}
 	if h.Holder.Kind == lease.HolderPipeline {
 		return plaintext.Visible(withOrigin(fmt.Sprintf("%s is kept for the next job of %s until %s", e.Scope, h.Holder.ID, moment.Format(h.Until)), h.Origin))
 	}
@@ -86,6 +91,22 @@ func (e *RefusedError) Error() string {
 		text += ". " + lease.AdviseAtBlock("") // of several scopes, Scope need not be the blocked one
 	}
 	return plaintext.Visible(text)
+}
+
+// As lets errors.As find a *BusyError in a refusal whose only cause is that others use the scope. Such a
+// refusal keeps its own type, because programs rely on that.
+func (e *RefusedError) As(target any) bool {
+	busy, wantsBusy := target.(**BusyError)
+	if !wantsBusy || !refusal.IsBusy(lease.Reason(e.Cause)) {
+		return false
+	}
+	*busy = &BusyError{
+		Scope: e.Scope, Waited: e.Reason == string(ownership.WaitTimeout), Message: e.Detail, Request: e.Request, Cause: e.Cause,
+	}
+	if e.Holder != nil {
+		(*busy).Holder = *e.Holder
+	}
+	return true
 }
 
 // SupersededError is the cause of a hold's context when a newer request replaces the

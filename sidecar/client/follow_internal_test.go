@@ -15,7 +15,7 @@ import (
 func TestARequestForTheNextSidecarSaysHowLongItHasWaited(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(time.Unix(1, 0))
-	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{Wait: durationpb.New(time.Hour)}, func() {})
+	h := newHold(t.Context(), &Client{clock: c}, scope.Scope{}, &pb.HoldRequest{Wait: durationpb.New(time.Hour)}, func() {})
 	h.recordEvent(&pb.HoldEvent{State: "waiting", Request: "queued-as"})
 	h.markSidecarUnreachable()
 	for _, waited := range []time.Duration{time.Minute, 2 * time.Minute} {

@@ -20,7 +20,7 @@ import (
 func TestARenewedHoldOutlivesTheTimerOfItsFormerDeadline(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(time.Unix(1, 0))
-	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
+	h := newHold(t.Context(), &Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
 	former := c.Boot().Add(time.Second)
 	h.event.Deadline = former.Add(time.Second)
 	g := newDeadlineGuard(h)
@@ -36,7 +36,7 @@ func TestARenewedHoldOutlivesTheTimerOfItsFormerDeadline(t *testing.T) {
 func TestTheGuardEndsAHoldWhoseDeadlinePassedDuringASuspend(t *testing.T) {
 	t.Parallel()
 	c := clocktest.New(time.Unix(1, 0))
-	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
+	h := newHold(t.Context(), &Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
 	h.event.Deadline = c.Boot().Add(time.Minute)
 	g := newDeadlineGuard(h)
 	defer g.stop()
@@ -50,7 +50,7 @@ func TestTheGuardEndsAHoldWhoseDeadlinePassedDuringASuspend(t *testing.T) {
 func TestTheGuardWaitsWithoutAGoroutine(t *testing.T) {
 	t.Parallel()
 	c := clock.System()
-	h := newHold(&Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
+	h := newHold(t.Context(), &Client{clock: c}, scope.Scope{}, &pb.HoldRequest{}, func() {})
 	var g *deadlineGuard
 	pprof.Do(t.Context(), pprof.Labels("test", "started-by-guard"), func(context.Context) { // a goroutine inherits it
 		g = newDeadlineGuard(h)

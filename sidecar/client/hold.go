@@ -60,8 +60,8 @@ type Hold struct {
 	lostBefore atomic.Pointer[LostError] // from the response to Release
 }
 
-func newHold(c *Client, s scope.Scope, r *pb.HoldRequest, cancel context.CancelFunc) *Hold {
-	ctx, lose := context.WithCancelCause(context.Background())
+func newHold(values context.Context, c *Client, s scope.Scope, r *pb.HoldRequest, cancel context.CancelFunc) *Hold {
+	ctx, lose := context.WithCancelCause(values)
 	h := &Hold{
 		c: c, request: r, startedAt: c.clock.Boot(), cancel: cancel, ctx: ctx, cancelContext: lose, ready: make(chan struct{}), done: make(chan struct{}), followerDone: make(chan struct{}),
 	}
@@ -78,7 +78,7 @@ func (h *Hold) Current() Event {
 
 // Context returns a context that ends with the hold. Its cause is a *LostError, or a
 // *SupersededError while the scope is still owned but has to be released. After Release it
-// has no such cause.
+// has no such cause. It has the values of the context of Acquire, but neither its deadline nor its cancellation.
 func (h *Hold) Context() context.Context { return h.ctx }
 
 func (h *Hold) recordEvent(m *pb.HoldEvent) Event {

@@ -3,6 +3,7 @@ package client
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"time"
 
@@ -25,6 +26,8 @@ import (
 // anyway. With Succeeded and an Ordinal, nil means that the success is stored. Errors:
 // ErrUnreachable, *RefusedError, ctx's, and with such a success *LostError.
 //
+// Otherwise a lost lease is no error of Release, even with Succeeded. ReleaseChecked returns that too.
+//
 // With a ctx that has ended, the hold ends uncleanly. To release after a signal, pass context.WithoutCancel(ctx).
 //
 // With Grace, Release retries until the end of the grace. It waits until a suspended hold is confirmed, and
@@ -34,6 +37,16 @@ func (h *Hold) Release(ctx context.Context, how ...Ending) (unknown int, err err
 	unknown, err = h.release(ctx, how)
 	span.End(func() tracing.Facts { return h.releaseSpanFacts(err) })
 	return unknown, err
+}
+
+// ReleaseChecked is Release, and also returns the error of LostBeforeRelease. So nil means that the hold
+// has lasted until its release.
+func (h *Hold) ReleaseChecked(ctx context.Context, how ...Ending) (unknown int, err error) {
+	unknown, err = h.Release(ctx, how...)
+	if _, hasLoss := errors.AsType[*LostError](err); hasLoss {
+		return unknown, err
+	}
+	return unknown, errors.Join(h.LostBeforeRelease(), err)
 }
 
 func (h *Hold) release(ctx context.Context, how []Ending) (unknown int, err error) {

@@ -20,10 +20,10 @@ func acquireSpanFacts(s scope.Scope, h *Hold, err error) tracing.Facts {
 	case err == nil:
 		f = h.spanFacts()
 		f.Result = "owned"
+	case errors.As(err, &refused): // first, because it can also match a *BusyError without a holder
+		f.Result, f.Reason = "refused", refused.Reason
 	case errors.As(err, &busy):
 		f.Result, f.HeldBy = "busy", busy.Holder.Holder.String()
-	case errors.As(err, &refused):
-		f.Result, f.Reason = "refused", refused.Reason
 	case errors.Is(err, context.Canceled):
 		f.Result = "cancelled"
 	default:

@@ -3,7 +3,9 @@ package clienttest
 import (
 	"context"
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -25,6 +27,17 @@ type Config struct {
 	Grace   time.Duration // session.grace of every node, for holds with client.Grace; zero: none
 	// Providers answer the requests of Hold.HTTPClient, by the name of the provider.
 	Providers map[string]http.Handler
+	// Devices is the inventory for Client.AcquireAny: the labels of each device, by a scope such as
+	// acme/device:phone-1.
+	Devices map[string]map[string]string
+}
+
+func (c Config) listDevices() []inmemory.Device {
+	var devices []inmemory.Device
+	for _, name := range slices.Sorted(maps.Keys(c.Devices)) {
+		devices = append(devices, inmemory.Device{Scope: name, Labels: c.Devices[name]})
+	}
+	return devices
 }
 
 // Cluster is one authority with its nodes. Call its methods, and those of its nodes, from the
@@ -60,7 +73,7 @@ func Run(t *testing.T, cfg Config, test func(*testing.T, *Cluster)) {
 func (c *Cluster) startAuthority() {
 	var err error
 	db := inmemory.NewDatabase(inmemory.DatabaseConfig{Now: c.clock.Now})
-	c.replica.Replica, err = inmemory.New(inmemory.Config{Database: db, Clock: c.clock, Policy: c.cfg.Policy})
+	c.replica.Replica, err = inmemory.New(inmemory.Config{Database: db, Clock: c.clock, Policy: c.cfg.Policy, Devices: c.cfg.listDevices()})
 	require.NoError(c.t, err)
 	require.NoError(c.t, c.replica.Start(c.t.Context()))
 	runUntilCleanup(c.t, func(ctx context.Context) error {

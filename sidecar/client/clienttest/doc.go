@@ -16,6 +16,7 @@
 //   - The real rules decide forced releases, queues and blocked scopes
 //     (TestAForcedReleaseEndsTheContext, TestAWaiterFollowsAnotherHolder,
 //     TestAnUnknownOutcomeBlocksTheScope).
+//   - AcquireAny chooses among Config.Devices (TestAcquireAny_GetsAllDevicesOrNone).
 //
 // Not guaranteed: raw connections, gRPC providers, profiles of providers, reset hooks or restarts of a
 // sidecar. Virtual time does not advance while a goroutine waits for a real socket or process. A test

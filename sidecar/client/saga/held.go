@@ -16,8 +16,8 @@ type Held struct {
 	lose  context.CancelCauseFunc
 }
 
-func newHeld(parts map[Place]*part) *Held {
-	ctx, lose := context.WithCancelCause(context.Background())
+func newHeld(values context.Context, parts map[Place]*part) *Held {
+	ctx, lose := context.WithCancelCause(context.WithoutCancel(values))
 	h := &Held{holds: map[Place]*client.Hold{}, ctx: ctx, lose: lose}
 	for place, p := range parts {
 		h.holds[place] = p.hold
@@ -39,11 +39,25 @@ func (h *Held) Of(p Place) (*client.Hold, error) {
 
 // Context ends when any part is lost. Its cause names the place and is the cause
 // of that hold, such as a *client.LostError, unless everything was released. The
-// other parts stay held until Release.
+// other parts stay held until Release. It has the values of the context of Acquire,
+// but neither its deadline nor its cancellation.
 func (h *Held) Context() context.Context { return h.ctx }
 
+// ReleaseChecked is Release, and also returns the *client.LostError of each place that was lost before.
+func (h *Held) ReleaseChecked(ctx context.Context) (unknown int, err error) {
+	unknown, err = h.Release(ctx)
+	errs := []error{err}
+	for place, hold := range h.holds {
+		lost := hold.LostBeforeRelease()
+		if lost != nil && !errors.Is(err, lost) {
+			errs = append(errs, fmt.Errorf("%s: %w", place, lost))
+		}
+	}
+	return unknown, errors.Join(errs...)
+}
+
 // Release releases everything that is still held, in parallel, and returns how many effects
-// have an unknown outcome. Its errors name the places.
+// have an unknown outcome. Its errors name the places. A loss alone is no error: see ReleaseChecked.
 func (h *Held) Release(ctx context.Context) (unknown int, err error) {
 	h.lose(nil)
 	var (

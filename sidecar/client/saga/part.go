@@ -11,6 +11,7 @@ import (
 	"github.com/forgeyard/concurrency/shared/boottime"
 	"github.com/forgeyard/concurrency/shared/clock"
 	"github.com/forgeyard/concurrency/shared/lease"
+	"github.com/forgeyard/concurrency/shared/refusal"
 	"github.com/forgeyard/concurrency/shared/scope"
 	"github.com/forgeyard/concurrency/shared/wire"
 	"github.com/forgeyard/concurrency/sidecar/client"
@@ -135,7 +136,7 @@ func (p *part) newBusyError(row *pb.LeaseRow) error {
 	if err != nil {
 		return err
 	}
-	return &transientError{&client.BusyError{Scope: p.scope.String(), Waited: true, Holder: lease.Summary{
+	return &transientError{&client.BusyError{Scope: p.scope.String(), Waited: true, Cause: string(refusal.Busy), Holder: lease.Summary{
 		Scope: l.Scope, Lease: l.ID, Holder: l.Holder, Node: l.Node, Epoch: l.Epoch, State: l.State, Since: l.AcquiredAt,
 		Alive: row.GetAlive(), ExpiresIn: row.GetExpiresIn().AsDuration(),
 	}}}

@@ -64,7 +64,7 @@ func (d Domains) Acquire(ctx context.Context, r Request) (*Held, error) {
 	if err := plan.Run(func(s Step) error { return parts[s.Place].runStep(ctx, s.Action) }); err != nil {
 		return nil, err
 	}
-	return newHeld(parts), nil
+	return newHeld(ctx, parts), nil
 }
 
 func withNamedTimeout(ctx context.Context, d time.Duration) (context.Context, context.CancelFunc) {

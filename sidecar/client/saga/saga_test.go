@@ -75,6 +75,7 @@ func TestWhoIsWaitedForInVainIsNamed(t *testing.T) {
 	var busy *client.BusyError
 	require.ErrorAs(t, err, &busy)
 	require.Equal(t, "web-42", busy.Holder.Holder.ID)
+	require.Equal(t, "busy", busy.Cause)
 	require.ErrorContains(t, err, "await acme/environment:prod in west: not within 300ms: acme/environment:prod is held by deployment:web-42 on node node-b")
 	b.nothing(t)
 
@@ -144,6 +145,37 @@ func TestFC27_TheLossOfOnePartEndsTheContextOfAll(t *testing.T) {
 	_, err = h.Release(within(t))
 	require.NoError(t, err)
 	require.Equal(t, lease.Released, (<-b.east.sidecar.Authority.Releases()).Why)
+}
+
+func TestReleaseChecked_ReturnsTheLossOfOnePlace(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	h, err := b.Acquire(within(t), b.Request)
+	require.NoError(t, err)
+	b.west.sidecar.Authority.ForceRelease(place("west", "prod").Scope, "sre01", "it hangs")
+	<-h.Context().Done()
+	_, err = h.ReleaseChecked(within(t))
+	require.ErrorAs(t, err, new(*client.LostError))
+	require.ErrorContains(t, err, "acme/environment:prod in west: ")
+	require.Equal(t, lease.Released, (<-b.east.sidecar.Authority.Releases()).Why)
+}
+
+func TestContext_HasTheCallersValuesAndOutlivesItsContext(t *testing.T) {
+	t.Parallel()
+	type loggerKey struct{}
+	b := setup(t)
+	ctx, cancel := context.WithCancel(context.WithValue(within(t), loggerKey{}, "logger"))
+	h, err := b.Acquire(ctx, b.Request)
+	cancel()
+	require.NoError(t, err)
+	west, err := h.Of(place("west", "prod"))
+	require.NoError(t, err)
+	for _, held := range []context.Context{h.Context(), west.Context()} {
+		require.Equal(t, "logger", held.Value(loggerKey{}))
+		require.NoError(t, held.Err())
+	}
+	_, err = h.ReleaseChecked(within(t))
+	require.NoError(t, err)
 }
 
 func TestWhatNobodyKnowsIsNotAskedFor(t *testing.T) {

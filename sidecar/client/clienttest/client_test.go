@@ -1,0 +1,91 @@
+package clienttest_test
+
+import (
+	"context"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/client/clienttest"
+)
+
+const phone = "acme/device:phone-1"
+
+func withPhones() clienttest.Config {
+	return clienttest.Config{Devices: map[string]map[string]string{
+		phone:                 {"model": "pixel8", "os": "13"},
+		"acme/device:phone-2": {"model": "pixel8", "os": "14"},
+	}}
+}
+
+func TestAcquireAny_GetsAllDevicesOrNone(t *testing.T) {
+	clienttest.Run(t, withPhones(), func(t *testing.T, c *clienttest.Cluster) {
+		sidecar, selectors := c.Node("build-1").Client(), []string{"os=14", "model=pixel8"}
+		other := c.Occupy(c.Scope(phone))
+		_, err := sidecar.AcquireAny(t.Context(), selectors)
+		require.ErrorAs(t, err, new(*client.BusyError))
+		require.Empty(t, c.Leases(c.Scope("acme/device:phone-2")))
+
+		_, err = other.Release(t.Context())
+		require.NoError(t, err)
+		hold, err := sidecar.AcquireAny(t.Context(), selectors, client.Wait(time.Minute))
+		require.NoError(t, err)
+		require.Equal(t, "14", hold.Labels().Value("os"))
+		require.Equal(t, c.Scope(phone), hold.Parts()[1].Scope())
+	})
+}
+
+func TestAcquireAny_IsBusyAndRefusedWhileOthersHoldTheDevices(t *testing.T) {
+	clienttest.Run(t, withPhones(), func(t *testing.T, c *clienttest.Cluster) {
+		sidecar := c.Node("build-1").Client()
+		c.Occupy(c.Scope(phone))
+		for _, wait := range []time.Duration{0, time.Minute} {
+			_, err := sidecar.AcquireAny(t.Context(), []string{"os=13"}, client.Wait(wait))
+			require.IsType(t, &client.RefusedError{}, err, "a type assertion must go on working")
+			busy, isBusy := errors.AsType[*client.BusyError](err)
+			require.True(t, isBusy, "%#v", err)
+			require.Equal(t, "busy", busy.Cause)
+			require.Contains(t, err.Error(), busy.Error())
+		}
+		_, err := sidecar.AcquireAny(t.Context(), []string{"os=12"})
+		require.ErrorAs(t, err, new(*client.RefusedError))
+		require.NotErrorAs(t, err, new(*client.BusyError), "no device has the label")
+	})
+}
+
+func TestContext_HasTheCallersValuesAndOutlivesItsContext(t *testing.T) {
+	type loggerKey struct{}
+	clienttest.Run(t, clienttest.Config{}, func(t *testing.T, c *clienttest.Cluster) {
+		ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), loggerKey{}, "logger"), time.Second)
+		defer cancel()
+		hold, err := c.Node("build-1").Client().Acquire(ctx, c.Scope(prod))
+		require.NoError(t, err)
+		c.Advance(time.Minute)
+		require.Equal(t, "logger", hold.Context().Value(loggerKey{}))
+		require.NoError(t, hold.Context().Err())
+
+		c.ForceRelease(c.Scope(prod), "it hangs")
+		require.ErrorAs(t, context.Cause(hold.Context()), new(*client.LostError))
+	})
+}
+
+func TestReleaseChecked_ReturnsTheLossThatReleaseDoesNot(t *testing.T) {
+	clienttest.Run(t, clienttest.Config{}, func(t *testing.T, c *clienttest.Cluster) {
+		acquireAndLose := func(name string) *client.Hold {
+			hold := acquire(t, c, name)
+			c.ForceRelease(c.Scope(name), "it hangs")
+			return hold
+		}
+		_, err := acquireAndLose(lock).Release(t.Context(), client.Succeeded())
+		require.NoError(t, err, "programs rely on that")
+
+		_, err = acquireAndLose(lock+"-2").ReleaseChecked(t.Context(), client.Succeeded())
+		require.ErrorAs(t, err, new(*client.LostError))
+
+		_, err = acquire(t, c, prod).ReleaseChecked(t.Context(), client.Succeeded())
+		require.NoError(t, err)
+	})
+}
