@@ -16,13 +16,19 @@ import (
 	"github.com/forgeyard/concurrency/shared/archtest"
 )
 
+// readExamples returns the code blocks of the guide to the client in this language.
+func readExamples(t *testing.T, language string) []string {
+	t.Helper()
+	page, err := os.ReadFile("../../../docs/guides/" + language + ".md")
+	require.NoError(t, err)
+	return archtest.CodeBlocks(string(page), language)
+}
+
 func TestTheExamplesOfThePythonGuideRun(t *testing.T) {
 	t.Parallel()
 	s := startStack(t, "clean")
-	page, err := os.ReadFile("../../../docs/guides/python.md")
-	require.NoError(t, err)
-	examples := archtest.CodeBlocks(string(page), "python")
-	require.Len(t, examples, 3)
+	examples := readExamples(t, "python")
+	require.Len(t, examples, 5, "the tests of several devices and of the loops run the last two")
 	const behindProxy = "import os\nos.environ.update(http_proxy='http://127.0.0.1:1', no_proxy='intranet')\n"
 	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "deploy.py"), []byte(behindProxy+examples[0]), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(s.opts.Dir, "test_apps.py"), []byte(examples[1]), 0o600))

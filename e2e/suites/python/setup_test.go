@@ -79,8 +79,8 @@ type stack struct {
 	started   int
 }
 
-// startStack serves devices with the policy on_unclean_end.
-func startStack(t *testing.T, onUncleanEnd string) *stack {
+// startStack serves devices with the policy on_unclean_end. The inventory has the board, and a pixel8 for each of phones.
+func startStack(t *testing.T, onUncleanEnd string, phones ...string) *stack {
 	t.Helper()
 	if !hasTools() {
 		require.False(t, required, "pytest, xdist, pip, setuptools or wheel is missing: run `make deps`")
@@ -93,9 +93,13 @@ func startStack(t *testing.T, onUncleanEnd string) *stack {
 	require.NoError(t, err)
 	require.NoError(t, os.CopyFS(s.opts.Dir, os.DirFS("testdata")))
 	rule := map[string]any{"match": "acme/device:*", "why": "test", "on_unclean_end": onUncleanEnd}
+	devices := []any{map[string]any{"scope": board, "labels": map[string]any{"model": "imx8", "port": 4001}}}
+	for _, name := range phones {
+		devices = append(devices, map[string]any{"scope": "acme/device:" + name, "labels": map[string]any{"model": "pixel8", "serial": name}})
+	}
 	s.authority, err = cluster.ServeAuthority(t.Context(), s.opts, cluster.Serving{
 		Policy: map[string]any{"version": 1, "rules": []any{rule}}, Timing: map[string]any{"lock_delay": "3s"},
-		More: map[string]any{"devices": []any{map[string]any{"scope": board, "labels": map[string]any{"model": "imx8", "port": 4001}}}},
+		More: map[string]any{"devices": devices},
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = s.authority.Stop() })
@@ -146,7 +150,7 @@ func (s *stack) awaitQueued(on *cluster.Sidecar, position int32) (queued *pb.Hol
 	return queued
 }
 
-// program is a Python process.
+// program is a process that uses a client.
 type program struct {
 	*cluster.Process
 	t     *testing.T
@@ -156,11 +160,16 @@ type program struct {
 
 func (s *stack) startPython(socket string, args ...string) *program {
 	s.t.Helper()
+	return s.startProgram(socket, s.python, args...)
+}
+
+func (s *stack) startProgram(socket, path string, args ...string) *program {
+	s.t.Helper()
 	s.started++
 	p := &program{t: s.t, read: map[string]int{}}
 	var inputErr, err error
 	p.Process, err = cluster.Start(cluster.Command{
-		Name: fmt.Sprint("python-", s.started), Path: s.python, Args: args, Dir: s.opts.Dir,
+		Name: fmt.Sprint(filepath.Base(path), "-", s.started), Path: path, Args: args, Dir: s.opts.Dir,
 		Prepare: func(cmd *exec.Cmd) {
 			cmd.Dir, cmd.Env = s.opts.Dir, []string{"FORGEYARD_SOCKET=" + socket, "PATH=" + s.opts.Bin, "COLUMNS=200"}
 			p.input, inputErr = cmd.StdinPipe()
