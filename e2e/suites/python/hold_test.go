@@ -26,7 +26,7 @@ func TestRefusalsAreTypedAndSayWhatToDo(t *testing.T) {
 		`^BusyError wait-timeout: ` + busy:                         {"scope": board, "wait": 0.2},
 		`^RefusedError refused: .*new cable.*explain.*\[drained]`:  {"scope": "acme/device:board-2"},
 		`^RefusedError wait-timeout: .*board-2.*\[drained]`:        {"scope": "acme/device:board-2", "wait": 0.2, "patient": true},
-		`^RefusedError refused: scope.*"board"`:                    {"scope": "board"},
+		`^RefusedError refused: scope.*"device:board"`:             {"scope": "device:board"},
 		`^RefusedError refused: wait "-1s"`:                        {"scope": board, "wait": -1},
 		`^RefusedError refused: priority "64"`:                     {"scope": board, "priority": 64},
 		`^RefusedError refused: holder.kind "web"`:                 {"scope": board, "holder": "web"},
