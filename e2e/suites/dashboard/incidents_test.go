@@ -2,6 +2,8 @@ package dashboard_test
 
 import (
 	"net"
+	"net/http"
+	"net/http/httptest"
 	"os/exec"
 	"regexp"
 	"strconv"
@@ -173,4 +175,23 @@ func TestIncidentE_ANodeFlaps(t *testing.T) {
 	s.waitForOutput("flapping", "nodes")
 	require.Regexp(t, `node-d .*stood-still`, s.runShell("forgeyard concurrency nodes --health"))
 	require.Contains(t, s.signInAs("developer").followLinks("node-d failed to renew in time", "See the node").Text(), "The sidecar was paused")
+}
+
+func TestABlockedScopeShowsItsPendingProbe(t *testing.T) {
+	t.Parallel()
+	s := startStack(t, cluster.Serving{})
+	plans := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
+	t.Cleanup(plans.Close)
+	node, err := cluster.StartSidecar(t.Context(), s.opts, s.authority, cluster.SidecarConfig{
+		Node: "node-a", Session: cluster.LongSession(), Providers: []cluster.Provider{{Name: "plans", URL: plans.URL, Profile: "http"}},
+	})
+	require.NoError(t, err)
+	t.Cleanup(func() { node.Kill() })
+	out, err := s.newCommand(node, "run", "--scope", prod, "--", "sh", "-c", `curl -sS -X PUT -d v2 "$FORGEYARD_URL_PLANS/plans/prod"`).CombinedOutput()
+	require.Contains(t, string(out), "a probe for its outcome is due at", "%v", err)
+
+	text := s.signInAs("oncall-1").open("/scope?s=" + prod).Text()
+	require.Contains(t, text, "a probe for its outcome is due at")
+	require.Contains(t, text, "An operator is needed only if the scope is still blocked after")
+	require.NotContains(t, text, "if its route has")
 }
