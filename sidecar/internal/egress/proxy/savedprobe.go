@@ -35,7 +35,8 @@ type savedProbe struct {
 
 // buildSavedProbe returns nil if the request may have had credentials.
 func (q *prober) buildSavedProbe(c call, request *http.Request) *savedProbe {
-	if request.URL.RawQuery != "" || q.mayHaveCredentials(request.Header) {
+	hasTokenInPath := effect.MaskSecrets(c.path) != c.path
+	if hasTokenInPath || request.URL.RawQuery != "" || q.mayHaveCredentials(request.Header) {
 		return nil
 	}
 	values := map[string]string{}
