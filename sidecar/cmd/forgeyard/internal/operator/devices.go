@@ -54,7 +54,7 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 	for _, d := range devices {
 		var holders, hosts []string
 		for _, l := range d.GetLeases() {
-			holders, hosts = append(holders, show.Holder(l.GetHolder())), append(hosts, l.GetNode())
+			holders, hosts = append(holders, formatDeviceHolder(l)), append(hosts, l.GetNode())
 		}
 		if len(hosts) == 0 {
 			hosts = d.GetNodes()
@@ -62,6 +62,14 @@ func writeDeviceRows(g *show.Grid, devices []*pb.Device) {
 		labels, _ := device.NewLabels(d.GetLabels()) // the authority has checked them
 		g.Row(d.GetScope(), string(labels), d.GetState(), strings.Join(holders, ", "), strings.Join(hosts, ", "), describeDevice(d))
 	}
+}
+
+// formatDeviceHolder names the holder of a lease, with the end of a loan.
+func formatDeviceHolder(l *pb.Lease) string {
+	if l.GetPlannedEnd() == nil {
+		return show.Holder(l.GetHolder())
+	}
+	return show.Holder(l.GetHolder()) + " until " + show.When(l.GetPlannedEnd())
 }
 
 // describeDevice says why no job gets a device now, and which jobs wait for its labels.
