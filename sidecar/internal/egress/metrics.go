@@ -4,6 +4,9 @@ import (
 	"errors"
 
 	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+	"github.com/forgeyard/concurrency/sidecar/gate"
 )
 
 // Metrics count the effects of one kind.
@@ -16,7 +19,7 @@ type Metrics struct {
 // NewMetrics returns the metrics of mutations and declared effects, which count together: they are
 // registered by the first caller.
 func NewMetrics(reg prometheus.Registerer) Metrics {
-	return Metrics{
+	m := Metrics{
 		Refused: registerOrReuse(reg, prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_refused_calls_total", Help: "Calls and declared effects that did not begin, by refusal code.",
 		}, []string{"code"})),
@@ -26,6 +29,23 @@ func NewMetrics(reg prometheus.Registerer) Metrics {
 		Running: registerOrReuse(reg, prometheus.NewGauge(prometheus.GaugeOpts{
 			Name: "forgeyard_sidecar_running_effects", Help: "Mutations and declared effects between their intent and their outcome.",
 		})),
+	}
+	m.InitSeriesAtZero()
+	return m
+}
+
+// InitSeriesAtZero makes the counters begin at 0. A query for the rise of a series misses the event that creates it.
+func (m Metrics) InitSeriesAtZero() {
+	codes := []gate.Code{
+		gate.CodeUncertain, gate.CodeLost, gate.CodeSuperseded, gate.CodeStaleEpoch, gate.CodeNoHold, gate.CodeEffectUnknown,
+		gate.CodeEffectRunning, gate.CodeEffectDone, gate.CodeKeyConflict, gate.CodeBlocked, gate.CodeRouteDenied,
+		gate.CodeWrongScope, gate.CodeBadRequest, gate.CodeProviderUnreachable, gate.CodeOutcomeUnknown,
+	}
+	for _, code := range codes {
+		m.Refused.WithLabelValues(string(code))
+	}
+	for _, outcome := range []effect.State{effect.Succeeded, effect.Failed, effect.Unknown} {
+		m.Ended.WithLabelValues(string(outcome))
 	}
 }
 

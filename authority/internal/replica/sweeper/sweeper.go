@@ -54,9 +54,11 @@ func New(cfg Config) *Sweeper {
 	s := &Sweeper{cfg: cfg, pruned: cfg.Clock.Boot(), rounds: promauto.With(cfg.Metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sweeps_total", Help: "Rounds of the sweeper, by result.",
 	}, []string{"result"})}
-	for _, result := range []string{"sweep", "sweep-failed", "prune-behind", "prune-failed"} {
-		s.rounds.WithLabelValues(result) // alerts need these series from the start
+	for _, round := range []string{"sweep", "collect-reports", "sum-trends", "prune"} {
+		s.rounds.WithLabelValues(round) // alerts need these series from the start
+		s.rounds.WithLabelValues(round + "-failed")
 	}
+	s.rounds.WithLabelValues("prune-behind")
 	return s
 }
 

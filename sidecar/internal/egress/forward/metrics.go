@@ -18,6 +18,7 @@ func newMetrics(reg prometheus.Registerer) egress.Metrics {
 			Name: "forgeyard_sidecar_open_connections", Help: "Raw connections between their intent and their outcome.",
 		}),
 	}
+	m.InitSeriesAtZero()
 	reg.MustRegister(m.Refused, m.Ended, m.Running)
 	return m
 }

@@ -1,6 +1,10 @@
 package proxy
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/forgeyard/concurrency/shared/effect"
+)
 
 // metrics has the metrics that only the proxy uses. egress.Metrics has the shared ones.
 type metrics struct {
@@ -32,6 +36,11 @@ func newMetrics(reg prometheus.Registerer) metrics {
 		reads: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "forgeyard_sidecar_reads_total", Help: "Reads that were passed on.",
 		}),
+	}
+	m.proven.WithLabelValues(string(effect.Succeeded))
+	m.proven.WithLabelValues(string(effect.Failed))
+	for _, result := range []string{repeatWaited, repeatProvider, repeatJournal, repeatSettled} {
+		m.repeats.WithLabelValues(result)
 	}
 	reg.MustRegister(m.proven, m.unprobed, m.reads, m.repeats)
 	return m

@@ -56,6 +56,9 @@ func New(cfg Config) *Runner {
 	c := &Runner{cfg: cfg, wake: make(chan struct{}, 1), runs: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_sidecar_reset_hooks_total", Help: "Reset hooks that were run, by result.",
 	}, []string{"result"})}
+	for _, result := range []node.ResetResult{node.ResetDone, node.ResetFailed, node.ResetTimedOut, node.ResetInterrupted} {
+		c.runs.WithLabelValues(string(result))
+	}
 	cfg.Registerer.MustRegister(c.runs)
 	c.hooks.Store(&cfg.Hooks)
 	return c
