@@ -114,7 +114,23 @@ func ListHolds(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
 		r, err = c.API().Status(ctx, &pb.StatusRequest{})
 		return err
 	})
-	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" }), err
+	return selectUsableHolds(r), err
+}
+
+// listOnceTimeout is how long a sidecar may take for ListHoldsOnce.
+const listOnceTimeout = 10 * time.Second
+
+// ListHoldsOnce is ListHolds without a retry, for a sidecar that the command can do without.
+func ListHoldsOnce(ctx context.Context, c *client.Client) ([]*pb.HoldEvent, error) {
+	ctx, cancel := context.WithTimeout(ctx, listOnceTimeout)
+	defer cancel()
+	r, err := c.API().Status(ctx, &pb.StatusRequest{})
+	return selectUsableHolds(r), err
+}
+
+// selectUsableHolds returns the holds whose key the caller has got.
+func selectUsableHolds(r *pb.StatusResponse) []*pb.HoldEvent {
+	return slices.DeleteFunc(r.GetHolds(), func(h *pb.HoldEvent) bool { return h.GetHoldKey() == "" })
 }
 
 // IsHeld reports whether a hold has not ended. A suspended one has not.

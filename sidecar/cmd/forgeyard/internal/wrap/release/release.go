@@ -281,3 +281,14 @@ func (r *releaseRun) reportResult(ctx context.Context, c *client.Client, last *p
 		r.app.Say("%s", wrap.DescribeUnknownOutcomes(last.GetScope(), int(last.GetUnknownEffects()), left))
 	}
 }
+
+// listHoldsIfReachable returns the holds of this user at the sidecar of another site. One that does not
+// respond has none, because a job must not fail for a site that it has not used.
+func (r *releaseRun) listHoldsIfReachable(ctx context.Context, c *client.Client, at cli.Place) []*pb.HoldEvent {
+	holds, err := wrap.ListHoldsOnce(ctx, c)
+	if err != nil {
+		r.app.Say("the sidecar of %s does not respond, so nothing is released there", at)
+	}
+	r.alsoTried += ". Also tried: " + at.String()
+	return holds
+}

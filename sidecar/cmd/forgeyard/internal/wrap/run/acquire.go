@@ -135,6 +135,9 @@ func (f *acquireFlags) checkAndBuildRun(a *cli.App) (*scopeRun, error) {
 	isFirstAcquire := a.Env(wrap.AcquiredVariable, "") == ""
 	if isFirstAcquire || r.job == "" {
 		r.job = f.out.chooseJob(a)
+		if f.isLoan(r) {
+			r.job = wrap.CurrentJob(a.Process) + ownership.Job(r.loanSuffix())
+		}
 		r.request.options = append(r.request.options, client.Job(r.job))
 	}
 	return r, wrap.CheckName(client.JobVariable, string(r.job))
@@ -146,6 +149,17 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 	if err != nil {
 		return &cli.ExitError{Code: cli.ExitUsage, Text: err.Error()}
 	}
+	if f.isLoan(r) {
+		r, err = f.continueLoan(ctx, r)
+	}
+	if err != nil {
+		return acquireFailedError(r, err)
+	}
+	return f.acquireForSteps(ctx, r)
+}
+
+func (f *acquireFlags) acquireForSteps(ctx context.Context, r *scopeRun) error {
+	a := r.app
 	r.secrets.Out = a.Err // standard output has the variables, and standard error is never empty
 	endsAt := f.findEndOfLease(r)
 	signals := make(chan os.Signal, 8)
@@ -172,6 +186,9 @@ func (f *acquireFlags) runAcquire(ctx context.Context, a *cli.App) error {
 	}
 	if err != nil {
 		return acquireFailedError(r, err)
+	}
+	if r.namesBorrower() {
+		r.sayOtherDevicesOfBorrower(ctx, at.Client)
 	}
 	steps := stepHolds{before: r.markEndedInheritedLeases(holds), earlier: r.planExtension(holds), endsAt: endsAt}
 	if f.pid != 0 { // the extension must end with the process, so it is a hold of its own
@@ -281,7 +298,8 @@ func (f *acquireFlags) remainingTime(r *scopeRun, endsAt boottime.Instant) (time
 }
 
 // extension holds what a repeated `forgeyard acquire` extends: the holds of the earlier ones, by lease.
-// Only the variables of an earlier one make a repeat, because unrelated jobs can have one lineage.
+// Only the variables of an earlier one make a repeat, because unrelated jobs can have one lineage. The repeat
+// of a loan has got them from continueLoan.
 type extension map[string][]*pb.HoldEvent
 
 // planExtension finds the earlier holds on the scopes of the request. If there are any, the request takes

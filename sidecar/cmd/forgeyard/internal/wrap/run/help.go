@@ -129,7 +129,11 @@ const acquireExamples = `  In a shell script with set -e:
 
 const acquireHelpEnd = `How long the lease lasts:
   The sidecar keeps the lease until ` + "`forgeyard release`" + `, until --for expires, or until the
-  process of --pid ends. With the variables, a repeated acquire extends the lease.
+  process of --pid ends. With the variables, an acquire with --scope extends the lease.
+
+  A loan of devices needs no variables. It has --holder and --lineage, and is the whole
+  command of ssh or of setsid -w. The same user extends it by repeating that command, with
+  any --for. In a script or a CI job, a repeated --any asks for another device.
 
 The following steps:
   ` + "`forgeyard acquire`" + ` prints the variables of ` + "`forgeyard run`" + `, and FORGEYARD_ACQUIRED. They

@@ -57,7 +57,7 @@ func (r *scopeRun) findKeyOfSameJob(ctx context.Context, c *client.Client) strin
 	holds, _ := wrap.ListHolds(ctx, c) // the request that follows reports a sidecar that is down
 	for _, h := range holds {
 		sameJob := h.GetLink() == r.app.Env(gitLabJobVariable, "") && h.GetLineage() == r.request.lineage
-		if sameJob && h.GetDetachedFor() != nil && wrap.IsHeld(h) && slices.Contains(r.request.scopeNames(), h.GetScope()) {
+		if sameJob && isAcquiredAndHeld(h) && slices.Contains(r.request.scopeNames(), h.GetScope()) {
 			return h.GetHoldKey()
 		}
 	}
@@ -81,13 +81,19 @@ func (r *scopeRun) acquireInsideParent(ctx context.Context, c *client.Client, on
 // isUnknownKey reports whether the sidecar has no hold of this user with the key. The refusal of a request
 // does not say that in a field, and released sidecars cannot learn to.
 func isUnknownKey(ctx context.Context, c *client.Client, key string) bool {
-	ctx, cancel := context.WithCancel(ctx)
+	_, err := readHold(ctx, c, key)
+	return status.Code(err) == codes.NotFound
+}
+
+// readHold returns the present state of a hold. Its errors have a gRPC status.
+func readHold(ctx context.Context, c *client.Client, key string) (*pb.HoldEvent, error) {
+	ctx, cancel := context.WithTimeout(ctx, wrap.OutcomeTimeout)
 	defer cancel()
 	events, err := c.API().Watch(ctx, &pb.WatchRequest{HoldKey: key})
-	if err == nil {
-		_, err = events.Recv()
+	if err != nil {
+		return nil, err
 	}
-	return status.Code(err) == codes.NotFound
+	return events.Recv()
 }
 
 // checkMayHandOn refuses --hand-on-to for a run that shares its lease, because that does not end with the run.

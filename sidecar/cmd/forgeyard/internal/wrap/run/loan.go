@@ -1,0 +1,142 @@
+//go:build linux
+
+package run
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"golang.org/x/sys/unix"
+
+	pb "github.com/forgeyard/concurrency/proto/forgeyard/concurrency/v1"
+	"github.com/forgeyard/concurrency/shared/scope"
+	"github.com/forgeyard/concurrency/shared/wire"
+	"github.com/forgeyard/concurrency/sidecar/client"
+	"github.com/forgeyard/concurrency/sidecar/cmd/forgeyard/internal/wrap"
+	"github.com/forgeyard/concurrency/sidecar/ownership"
+)
+
+// A loan is what a user acquires with one remote command, as in `ssh HOST forgeyard acquire`. The variables of
+// that command stay on the other machine, so a repeat is recognised by the command itself. Jobs must not come
+// to share a lease that way, so isLoan is narrow.
+
+// namesBorrower reports whether the request is only for devices, and has no other identity than the holder
+// and the lineage of its flags.
+func (r *scopeRun) namesBorrower() bool {
+	isNoDevice := func(s scope.Scope) bool { return s.Kind() != scope.Device }
+	if slices.ContainsFunc(r.request.scopes, isNoDevice) {
+		return false
+	}
+	return r.flags.holder != "" && r.flags.lineage != "" && !wrap.HasJobIdentity(r.app.Process)
+}
+
+// isLoan also requires that the command leads its session, as the command of sshd does. One in a script or
+// a shell does not: that may want a second device, or start several jobs with the same flags.
+func (f *acquireFlags) isLoan(r *scopeRun) bool {
+	session, _ := unix.Getsid(0) // it cannot fail for the calling process
+	return r.namesBorrower() && f.pid == 0 && session == os.Getpid()
+}
+
+// loanSuffix ends the id of a loan's job. It is the same for each repeat of one user's command.
+func (r *scopeRun) loanSuffix() string {
+	origin, _ := r.flags.from.resolveOrigin(r.app.Process) // newRun has checked it
+	who := []string{fmt.Sprint(os.Getuid()), r.request.holder.String(), r.request.lineage, origin.Link, origin.By}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q %q %q", who, r.request.scopeNames(), r.request.selectors))
+	return fmt.Sprintf("/loan-%x", sum[:12])
+}
+
+// continueLoan returns the run that extends the earlier loan of the same command, or r if there is none. That
+// run names the devices of the loan, and has the variables that the first command has printed.
+// Errors: client.ErrUnreachable.
+func (f *acquireFlags) continueLoan(ctx context.Context, r *scopeRun) (*scopeRun, error) {
+	loan, err := r.findLoan(ctx)
+	if len(loan.holds) == 0 {
+		return r, err
+	}
+	repeat := *f
+	repeat.selectors = nil
+	var acquired []string
+	for _, h := range loan.holds {
+		acquired = append(acquired, h.GetScope()+"="+h.GetLease())
+		if len(f.selectors) > 0 {
+			repeat.scopes = append(repeat.scopes, scopeArg{scope: h.GetScope()})
+		}
+	}
+	variables := []string{
+		client.JobVariable + "=" + string(loan.job),
+		wrap.LineageVariable + "=" + r.request.lineage,
+		wrap.AcquiredVariable + "=" + strings.Join(acquired, " "),
+	}
+	r.app.Environ = append(variables, r.app.Environ...)
+	if loan.socket != r.app.Socket {
+		r.app.UseSidecar(loan.socket)
+	}
+	next, err := repeat.checkAndBuildRun(r.app)
+	if err != nil {
+		return r, err
+	}
+	r.app.Say("%s has %s already, so this command extends that loan", r.request.holder, next.request)
+	return next, nil
+}
+
+// foundLoan is a loan that has not ended. Without holds, none was found.
+type foundLoan struct {
+	socket string // of its sidecar
+	job    ownership.Job
+	holds  []*pb.HoldEvent // in the order of its request
+}
+
+// findLoan also asks the sidecars of other sites, because the first command may have followed there.
+func (r *scopeRun) findLoan(ctx context.Context) (foundLoan, error) {
+	loan, err := r.findLoanAt(ctx, r.app.Socket, wrap.ListHolds)
+	for _, at := range r.app.SidecarRoute().Others() {
+		if len(loan.holds) > 0 {
+			break
+		}
+		loan, _ = r.findLoanAt(ctx, at.At, wrap.ListHoldsOnce) // a site that is down must not stop a new loan
+	}
+	return loan, err
+}
+
+// holdLister is wrap.ListHolds or wrap.ListHoldsOnce.
+type holdLister func(context.Context, *client.Client) ([]*pb.HoldEvent, error)
+
+func (r *scopeRun) findLoanAt(ctx context.Context, socket string, listHolds holdLister) (foundLoan, error) {
+	c, err := client.Dial(socket)
+	if err != nil {
+		return foundLoan{}, err
+	}
+	defer c.Close()
+	holds, err := listHolds(ctx, c)
+	suffix, wanted := r.loanSuffix(), len(r.request.scopes)+len(r.request.selectors)
+	for _, h := range holds {
+		if !isAcquiredAndHeld(h) || !strings.HasSuffix(h.GetJob(), suffix) {
+			continue
+		}
+		first, err := readHold(ctx, c, h.GetHoldKey()) // only the first hold of a request lists the others
+		if err != nil {
+			return foundLoan{}, fmt.Errorf("%w: %w", client.ErrUnreachable, err)
+		}
+		if parts := append([]*pb.HoldEvent{first}, first.GetMore()...); len(parts) == wanted {
+			return foundLoan{socket: socket, job: ownership.Job(h.GetJob()), holds: parts}, nil
+		}
+	}
+	return foundLoan{}, err
+}
+
+func isAcquiredAndHeld(h *pb.HoldEvent) bool { return h.GetDetachedFor() != nil && wrap.IsHeld(h) }
+
+// sayOtherDevicesOfBorrower tells a user who may have meant to extend a loan that the request does not.
+func (r *scopeRun) sayOtherDevicesOfBorrower(ctx context.Context, c *client.Client) {
+	holds, _ := wrap.ListHoldsOnce(ctx, c) // the request that follows reports a sidecar that is down
+	for _, h := range holds {
+		isOfBorrower := h.GetLineage() == r.request.lineage && wire.FromHolder(h.GetOwner()) == r.request.holder
+		if isOfBorrower && isAcquiredAndHeld(h) {
+			r.app.Say("%s has %s already, and this request is for another lease. `forgeyard acquire --help` says how to extend one", r.request.holder, h.GetScope())
+		}
+	}
+}
