@@ -23,7 +23,7 @@ func formatBlockReason(l Lease, q Quiescence) string {
 	if q.Partial {
 		cause = joinDetail(cause, partialJournal)
 	}
-	if l.EndReason == Released || l.EndReason == CallerGone {
+	if l.wasEndedByNode() {
 		return cause + " (" + appendOrigin(l.formatName(), origin) + ")"
 	}
 	return joinDetail(cause, describeUncleanEnd(l, l.formatName(), "")) // the cause has named the job
@@ -68,6 +68,8 @@ func describeInterruption(l Lease, unknown []effect.Effect) string {
 		return "was cancelled"
 	case slices.ContainsFunc(unknown, effect.Effect.IsKilledCommand):
 		return "crashed"
+	case reported == JobTimeOver:
+		return "ran out of time"
 	case l.EndReason == CallerGone:
 		return "ended without a release"
 	}
@@ -135,9 +137,11 @@ func (l Lease) formatNameWithOrigin() string {
 // describeUncleanEnd says how l has ended, and what it has left behind. name stands for l.
 func describeUncleanEnd(l Lease, name, left string) string {
 	var how string
-	switch l.EndReason {
+	switch l.ShownEndReason() {
 	case Released:
 		how = "was released"
+	case EndReason(JobTimeOver):
+		how = "ended because its time was over"
 	case CallerGone:
 		how = "ended because its process was gone"
 	case Expired:

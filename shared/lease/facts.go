@@ -179,8 +179,10 @@ func (f Facts) GraceLeft(l Lease, s Session) time.Duration {
 	if l.State != Live || l.Purpose != Work || !f.isWithinGrace(s) {
 		return 0
 	}
-	return s.ExpiresAt.Add(f.sessionLockDelay(s) + s.Grace).Sub(f.Now)
+	return f.graceEnd(s).Sub(f.Now)
 }
+
+func (f Facts) graceEnd(s Session) time.Time { return s.ExpiresAt.Add(f.sessionLockDelay(s) + s.Grace) }
 
 // expireLeasesForGrant ends leases in their grace, one by one, until r can be granted. If that is not
 // enough, it ends none. So a lease stays if its end would only close its scope.

@@ -41,6 +41,7 @@ type Interruption string
 const (
 	JobCancelled Interruption = "cancelled"
 	JobLostLease Interruption = "lease-lost"
+	JobTimeOver  Interruption = "time-over" // the time for which it had acquired the lease has passed
 )
 
 // JobResult is how the work under a lease has ended. The zero value is an unknown result.
@@ -103,6 +104,17 @@ func (l Lease) JobResult() JobResult {
 	return result
 }
 
+// ShownEndReason is EndReason as users see it. A lease that its node has ended because its time was over has
+// the word of JobTimeOver. The rules treat it like one whose caller is gone, or like a release after a reset.
+func (l Lease) ShownEndReason() EndReason {
+	if l.wasEndedByNode() && l.JobResult().Interruption == JobTimeOver {
+		return EndReason(JobTimeOver)
+	}
+	return l.EndReason
+}
+
+func (l Lease) wasEndedByNode() bool { return l.EndReason == Released || l.EndReason == CallerGone }
+
 // SentWrites returns the number of writes that the sidecar has reported with the release.
 func (l Lease) SentWrites() WriteCount {
 	n, err := strconv.ParseUint(l.Marks[markSentWrites], 10, 64)
@@ -126,7 +138,7 @@ func (l Lease) MarkRejectedWrites(total uint64) Lease {
 
 // markJobEnd stores what a release says about the job. What is unknown gets no mark.
 func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
-	isInterrupted := result.Interruption == JobCancelled || result.Interruption == JobLostLease
+	isInterrupted := result.Interruption == JobCancelled || result.Interruption == JobLostLease || result.Interruption == JobTimeOver
 	isReported := result.Status.IsKnown() || sent.Known || isInterrupted
 	if !isReported || !l.HasJob() {
 		return
@@ -150,7 +162,7 @@ func (l *Lease) markJobEnd(result JobResult, sent WriteCount) {
 
 // SplitHistory separates the marks that only tell users what happened from the others.
 func (m Marks) SplitHistory() (history, others Marks) {
-	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites, markInterruption}
+	historyMarks := []Mark{markWaited, markResult, markExitCode, markSentWrites, markRejectedWrites, markInterruption, markPlannedEnd}
 	for _, mark := range historyMarks {
 		if value, found := m[mark]; found {
 			history = history.with(mark, value)

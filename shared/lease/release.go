@@ -149,6 +149,17 @@ func (r ResultRequest) namesLease(l Lease, node string) bool {
 	return l.ID == r.Lease && l.Epoch == r.Epoch && l.Node == node
 }
 
+// checkReporter rejects a report that is not from the present process of s. An expired session may report.
+func (s Session) checkReporter(id, nonce string) *Answer {
+	switch {
+	case s.ID == "":
+		return new(newRejection(SessionUnknown, unknownSessionDetail(id)))
+	case s.Nonce != nonce:
+		return new(s.resumedAnswer())
+	}
+	return nil
+}
+
 // RecordResult records the ordinal of a lease, and quarantines its scope after a failed reset, as the
 // release would have done (DESIGN 5.9). It ends no lease and opens no scope. A failed reset no longer
 // counts once its lease is settled and the scope was granted again. A retry answers AlreadyEnded.
@@ -160,12 +171,10 @@ func RecordResult(f Facts, c Case, r ResultRequest) (Change, Answer) {
 // that is blocked, or that the end of its lease will block: the hook runs again there.
 func (f Facts) RecordResult(p Policy, c Case, r ResultRequest) (Change, Answer) {
 	s := c.Sessions[r.Session]
-	switch {
-	case s.ID == "":
-		return Change{}, newRejection(SessionUnknown, unknownSessionDetail(r.Session))
-	case s.Nonce != r.Nonce:
-		return Change{}, s.resumedAnswer()
-	case r.Survivors != "":
+	if refused := s.checkReporter(r.Session, r.Nonce); refused != nil {
+		return Change{}, *refused
+	}
+	if r.Survivors != "" {
 		return f.recordSurvivors(c, s, r)
 	}
 	isOwn := func(l Lease) bool { return r.namesLease(l, s.Node) }

@@ -160,7 +160,7 @@ func (f Facts) endLease(p Policy, c Case, l Lease, s Session, why EndReason, how
 		s.SetVersion++
 		ch.Sessions = []Session{s}
 	}
-	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(why), l, how.detail)}
+	ch.Audit = []Audit{f.newAuditLine(how.by, "lease-"+string(l.ShownEndReason()), l, how.detail)}
 	wasOpen := c.Scope.State == Open
 	awaitsOperator := c.Scope.State == Blocked && !c.Scope.Forgotten && p.OnUncleanEnd != CleanAfter
 	leftWork := l.Purpose == Work && l.Unsettled && !isResetDue

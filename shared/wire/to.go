@@ -49,6 +49,7 @@ func ToLease(l lease.Lease, now time.Time) *pb.Lease {
 		Unsettled: l.Unsettled, Accounted: l.Accounted, Confirm: l.Confirm,
 		Lineage: l.Lineage, SupersededBy: l.SupersededBy, SupersededByHolder: ToSuperseding(l.SupersededBy),
 		Origin: ToOrigin(l.Origin), Supersedable: new(l.Supersedable), Marks: convertMarks[string](l.CurrentMarks()),
+		PlannedEnd: ToTime(l.PlannedEnd()),
 	}
 	if l.OnUncleanEnd != "" {
 		out.OnUncleanEnd = new(string(l.OnUncleanEnd))

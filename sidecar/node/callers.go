@@ -328,6 +328,9 @@ func (n *callers) startDetachTimer(r *request) {
 		}
 	}
 	n.timers.set(r.holds[0], callerTimeout, r.Binding.Until)
+	for _, h := range r.holds {
+		n.plannedEnds.reviewLease(h.lease)
+	}
 }
 
 // onCallerTimeout treats a caller as dead when its detach time has expired, or it has not
@@ -342,6 +345,7 @@ func (n *callers) onCallerTimeout(r *request) {
 	r.hasTimedOut = true
 	for _, h := range r.holds {
 		h.activity = max(h.activity, stopped)
+		h.isTimeOver = r.isDetached() && h.stage.isHeld()
 		if h.term.State == ownership.Lost { // the hold stays, so that its key still returns the reason
 			n.quiescence.releaseIfWorkStopped(h)
 		} else {

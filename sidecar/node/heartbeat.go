@@ -100,6 +100,7 @@ func (n *heartbeat) handleHeartbeatReply(r *Reply) {
 		n.session.setSiteWaitReason("")
 		n.scheduleNext(r.To.SentAt.Add(n.cfg.Budget.Interval))
 		n.results.onGeneration(a.Version.Generation)
+		n.plannedEnds.onGeneration(a.Version.Generation)
 		n.accounts.countAllOwedEffects()
 		n.useReports.sendReports()
 		n.delegations.closeOverdue()

@@ -139,6 +139,9 @@ type endState struct {
 	// callerLeft says that the caller has released the hold or is gone. A lost hold is then forgotten as soon as
 	// it has no lease, because nobody has to learn of the loss. It is never cleared.
 	callerLeft bool
+	// isTimeOver says that the hold was detached, and has ended because its time had passed. It is only for the
+	// history of the scope, and is not stored.
+	isTimeOver bool
 	// wasReleased says that the caller has released the hold, before or after a loss. It is never cleared.
 	wasReleased bool
 	// waitingRelease has the options of the last release that was rejected because the hold was suspended, or is

@@ -248,6 +248,7 @@ func (n *reclaims) handleReclaimReply(r *Reply) {
 		report.What, report.Detail = ReclaimRefused, r.errorText()
 	}
 	n.addReport(report)
+	n.plannedEnds.repeatReport(report.Lease.Lease)
 	n.inFlight--
 	if n.inFlight == 0 {
 		n.sets.clearFetch() // its set may be from before the response

@@ -294,6 +294,9 @@ type ResultCommand struct {
 	Ordinal     uint64
 	ResetFailed string
 	Survivors   string // names processes that still run under the lease; such a command says nothing else
+	// PlannedEndIn is the time until the node plans to release the lease, or 0 if it no longer plans to. A
+	// command that has it says nothing else.
+	PlannedEndIn *time.Duration
 
 	generation epoch.Generation // the generation that the node knew when it sent this
 }

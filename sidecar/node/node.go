@@ -74,6 +74,7 @@ type Node struct {
 	strays      strays
 	accounts    accounts
 	results     results
+	plannedEnds plannedEnds
 	endedLeases endedLeases
 	delegations delegations
 	uses        uses
@@ -115,6 +116,7 @@ func New(cfg Config, left Stored, m Moment) (*Node, Work) {
 	n.strays = strays{Node: n, leases: map[string]lease.Lease{}, failed: map[string]bool{}}
 	n.accounts = accounts{Node: n, covers: map[string]Cover{}, owed: map[string]lease.Lease{}, inFlight: map[string]bool{}}
 	n.results = results{Node: n, byLease: map[string]LeaseResult{}, unrecorded: map[string]bool{}, inFlight: map[string]bool{}}
+	n.plannedEnds = plannedEnds{Node: n, planned: map[string]boottime.Instant{}, unreported: map[string]bool{}, inFlight: map[string]bool{}}
 	n.endedLeases = endedLeases{Node: n}
 	n.delegations = delegations{Node: n, byID: map[string]*delegation{}, byScope: map[scope.Scope]*delegation{}}
 	n.uses = uses{Node: n}
@@ -182,6 +184,8 @@ func (n *Node) dispatchReply(r *Reply) {
 		n.accounts.handleAccountReply(r)
 	case c.Result != nil && c.Result.Survivors != "":
 		n.survivors.handleReportReply(r)
+	case c.Result != nil && c.Result.PlannedEndIn != nil:
+		n.plannedEnds.handleReportReply(r)
 	case c.Result != nil:
 		n.results.handleResultReply(r)
 	case c.Convert != nil:

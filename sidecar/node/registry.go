@@ -63,6 +63,7 @@ func (n *holds) unassignLease(h *hold) {
 	if len(n.byLease[h.lease]) == 0 {
 		delete(n.byLease, h.lease)
 	}
+	n.plannedEnds.reviewLease(h.lease)
 	if h.delegation != nil {
 		n.timers.cancel(h, useTimeout)
 		n.delegations.onLeaseUnassigned(h.delegation)

@@ -157,6 +157,9 @@ func (n *releases) sendRelease(h *hold, q lease.Quiescence) {
 	hadCommandOrSteps := h.request.Binding.Work != "" || h.request.Binding.Detach > 0
 	c.Unfenced = h.unfenced && !h.shared && hadCommandOrSteps
 	c.Result = h.jobResult
+	if h.isTimeOver {
+		c.Result.Interruption = lease.JobTimeOver
+	}
 	if h.term.State == ownership.Lost {
 		c.Result.Interruption = lease.JobLostLease
 	}

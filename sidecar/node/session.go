@@ -234,7 +234,7 @@ func (n *session) endSession(why ownership.Reason, detail string) {
 	n.losses.orphanAllHolds(why, detail)
 	for _, part := range []interface{ onSessionEnded() }{
 		&n.heartbeat, &n.reclaims, &n.suspension, &n.trust, &n.versions, &n.sets, &n.requests, &n.queue, &n.quiescence, &n.survivors,
-		&n.strays, &n.accounts, &n.results, &n.useReports,
+		&n.strays, &n.accounts, &n.results, &n.plannedEnds, &n.useReports,
 	} {
 		part.onSessionEnded()
 	}

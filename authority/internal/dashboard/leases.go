@@ -180,7 +180,7 @@ func (d *Dashboard) exportEndedLeases(r *request) (view, error) {
 func formatEndedRecord(l lease.Lease) []string {
 	record := []string{
 		stateEnded, l.Scope.String(), l.Holder.String(), l.Node, l.Epoch.String(), l.AcquiredAt.UTC().Format(time.RFC3339), "",
-		l.Origin.By, l.Origin.Link, l.EndedAt.UTC().Format(time.RFC3339), string(l.EndReason),
+		l.Origin.By, l.Origin.Link, l.EndedAt.UTC().Format(time.RFC3339), string(l.ShownEndReason()),
 	}
 	return append(record, formatJobCells(l)...)
 }

@@ -126,8 +126,9 @@ func (d *Dashboard) loadScopeData(r *request, text string) (*scopeData, error) {
 	data := &scopeData{Situation: s, Scope: s.Record.Scope, r: r}
 	for _, l := range s.Held {
 		h := liveLease{Lease: l, Host: r.Board.NodeOf(l.Session), FreeBy: s.Sessions[l.Session].ExpiresAt.Add(s.Policy.LockDelay)}
-		if h.Word = overview.StateOf(l, h.Host, s.Usual, now); l.State == lease.Draining {
-			h.FreeBy = l.DrainUntil.Add(s.Policy.LockDelay)
+		h.Word = overview.StateOf(l, h.Host, s.Usual, now)
+		if l.State == lease.Draining {
+			h.FreeBy = d.Operator.ForecastEnd(s.Policy, l, s.Sessions[l.Session])
 		}
 		data.Holders = append(data.Holders, h)
 	}

@@ -128,6 +128,7 @@ func TestAnEngineerBorrowsABoardOverSSHBesideAJob(t *testing.T) {
 	address := desk.runScript(readGuideBlock(t, "Wait for a board") + `echo "$FORGEYARD_ADDR_ADB"`)
 	desk.env = append(desk.env, "FORGEYARD_ADDR_ADB="+address)
 	require.Contains(t, l.runForgeyard(nil, 0, "devices"), "desk-kim")
+	require.Equal(t, address, desk.runScript(readGuideBlock(t, "Wait for a board")+`echo "$FORGEYARD_ADDR_ADB"`), "a repeat extends the loan")
 	waiting := l.startJob(node, printSerial, "--any", "model=pixel8")
 	waiting.awaitQueued()
 

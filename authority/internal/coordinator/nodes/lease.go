@@ -196,6 +196,22 @@ func (c *Coordinator) RecordSurvivors(ctx context.Context, caller Caller, r Ref,
 	})})
 }
 
+// RecordPlannedEnd records that the caller plans to release its lease after the duration in, or with 0 that it
+// no longer does. Only users read that, so no response is stored.
+func (c *Coordinator) RecordPlannedEnd(ctx context.Context, caller Caller, r Ref, in time.Duration) (lease.Answer, bool, error) {
+	s, err := input.ParseScope("scope", r.Scope)
+	if err := cmp.Or(err, input.CheckULID("lease", r.Lease)); err != nil {
+		return lease.Answer{}, false, err
+	}
+	if in < 0 {
+		return lease.Answer{}, false, &input.Error{Field: "planned_end_in", Value: in.String(), Problem: "must not be negative"}
+	}
+	if err := access.NodeMay(caller.Node, caller.Tenants, s); err != nil {
+		return coordinator.Refuse(ForeignTenant, err.Error())
+	}
+	return c.core.Do(ctx, decide.Command{Action: decide.RecordPlannedEnd(s, r.toLeaseRef(), in)})
+}
+
 // Reclaim makes a lease live again that drains because of a failover. It is idempotent, so no response is stored.
 func (c *Coordinator) Reclaim(ctx context.Context, caller Caller, r Ref) (lease.Answer, bool, error) {
 	s, err := input.ParseScope("scope", r.Scope)

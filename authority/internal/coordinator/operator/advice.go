@@ -112,8 +112,14 @@ func adviseManualReconcile(x Explanation) []string {
 
 func adviseOwned(x Explanation) []string {
 	h := x.Holder
-	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. Its node is alive and keeps renewing the lease, which expires only if the node goes silent.",
-		h.Holder, h.Node, formatTime(h.Since), h.Epoch)}
+	renewal := "Its node is alive and keeps renewing the lease, which expires only if the node goes silent."
+	if !x.PlannedEnd.IsZero() {
+		renewal = "Its node is alive and keeps renewing the lease."
+	}
+	out := []string{fmt.Sprintf("%s on node %s has held the scope since %s, with epoch %d. %s", h.Holder, h.Node, formatTime(h.Since), h.Epoch, renewal)}
+	if !x.PlannedEnd.Equal(x.HeldUntil) {
+		out = append(out, describePlannedEnd(x))
+	}
 	if u := x.Usual; u.Known() {
 		out = append(out, fmt.Sprintf("A holder usually keeps the scope for %s. The last %d took between %s and %s.",
 			coordinator.RoundForDisplay(u.Median), u.Of, coordinator.RoundForDisplay(u.Shortest), coordinator.RoundForDisplay(u.Longest)))
@@ -129,6 +135,15 @@ func adviseOwned(x Explanation) []string {
 		"Wait until the holder releases the scope.",
 		"If the holder is stuck, end its lease: "+forceReleaseCommandLine(x, h.Epoch),
 		"After that the scope is granted again when the holder's sidecar has stopped its requests, or when its session has expired."+mayBlockWarning(x))
+}
+
+// describePlannedEnd is for a lease that was acquired for a time, such as the loan of a device.
+func describePlannedEnd(x Explanation) string {
+	left := x.PlannedEnd.Sub(x.Now)
+	if left <= 0 {
+		return "The time of the lease was over at " + formatTime(x.PlannedEnd) + ". Its node releases it when the last step and the reset have ended."
+	}
+	return fmt.Sprintf("The lease ends at %s, in %s, unless its holder extends it or releases it before.", formatTime(x.PlannedEnd), coordinator.RoundForDisplay(left))
 }
 
 func describeSidecarReport(x Explanation) []string {
@@ -152,7 +167,7 @@ func adviseExpired(x Explanation) []string {
 	if x.TimePause > 0 {
 		out = append(out, fmt.Sprintf("The authority is in an expiry pause: no lease expires for up to %s, so that holders which could not renew can do so.", coordinator.RoundForDisplay(x.TimePause)))
 	}
-	if x.GraceLeft > 0 {
+	if x.HasGrace {
 		return append(out, adviseGrace(x)...)
 	}
 	switch x.Policy.OnUncleanEnd {
@@ -168,7 +183,7 @@ func adviseExpired(x Explanation) []string {
 
 // adviseGrace is for an expired lease whose node may still resume it (DESIGN 4.9).
 func adviseGrace(x Explanation) []string {
-	left := coordinator.RoundForDisplay(x.GraceLeft)
+	left := coordinator.RoundForDisplay(x.EndsIn)
 	if x.Policy.OnUncleanEnd == lease.FreeAfter {
 		return []string{
 			fmt.Sprintf("You can acquire the scope from %s after the expiry, and the next holder gets a higher epoch.", x.Policy.LockDelay),

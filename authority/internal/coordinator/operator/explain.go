@@ -41,7 +41,9 @@ type Explanation struct {
 	Silent     []string // the nodes whose reports it waits for
 	Holder     *lease.Summary
 	HeldUntil  time.Time     // the limit of the holder's lease; zero: none
-	GraceLeft  time.Duration // until the grace of the holder's lease is over; zero: it has none
+	PlannedEnd time.Time     // of the holder's lease: that limit, or the end of a loan; zero: none
+	EndsIn     time.Duration // until the holder's lease ends if it is not renewed again
+	HasGrace   bool          // the holder's lease has a grace that is not over
 	Drain      *Drain
 	Holds      []connections.Hold        // as the holder's sidecar sees it, when it answered
 	Reached    bool                      // the holder's sidecar answered
@@ -159,14 +161,15 @@ func (c *Coordinator) explainHolder(ctx context.Context, view store.ScopeView, x
 		x.State = StateCleaning
 	}
 	x.Holder, x.HeldUntil = f.Summarize(l, s), l.MaxUntil
-	x.GraceLeft = f.GraceLeft(l, s)
+	x.PlannedEnd = l.PlannedEnd()
+	x.EndsIn = max(f.ForecastEnd(x.Policy, l, s).Sub(f.Now), 0)
+	x.HasGrace = f.GraceLeft(l, s) > 0
 	if l.Session == "" {
 		return // an operator's claim or a keep has no sidecar that knows more
 	}
 	if l.State == lease.Draining {
 		x.State = StateDraining
-		left := l.DrainUntil.Add(x.Policy.LockDelay).Sub(f.Now)
-		x.Drain = &Drain{Reason: l.EndReason, By: l.EndedBy, Detail: l.EndDetail, In: max(left, 0)}
+		x.Drain = &Drain{Reason: l.EndReason, By: l.EndedBy, Detail: l.EndDetail, In: x.EndsIn}
 	}
 	reports, _ := c.cfg.Connections.Inspect(ctx, []connections.Node{{Name: l.Node, Tenants: []string{l.Scope.Tenant()}}}, connections.Question{})
 	if len(reports) == 0 {

@@ -185,7 +185,7 @@ func (c *Coordinator) ForecastForceRelease(ctx context.Context, p access.Person,
 	a := results[0].Answer
 	if f.noteIfRejected(a); a.Code == lease.IsDraining {
 		unclean := f.cloneForecaster()
-		out.Within = a.Lease.DrainUntil.Add(max(f.policy(f.Scopes[s]).LockDelay, f.Session(a.Lease.Session).LockDelay)).Sub(c.StoreNow())
+		out.Within = c.ForecastEnd(f.policy(f.Scopes[s]), *a.Lease, f.Session(a.Lease.Session)).Sub(c.StoreNow())
 		err = errors.Join(f.releaseAsHolder(*a.Lease, lease.Quiescence{}), unclean.releaseAsHolder(*a.Lease, lease.Quiescence{Unknown: 1}))
 		out.Unclean = new(unclean.buildForecast())
 	}

@@ -136,7 +136,8 @@ func (q LeaseQuery) toStoreFilter(p access.Person) (store.LeaseFilter, error) {
 type LeaseRow struct {
 	Lease     lease.Lease
 	Alive     bool
-	ExpiresIn time.Duration
+	ExpiresIn time.Duration // of its session
+	EndsIn    time.Duration // if it is not renewed again
 }
 
 // Leases returns a page of the leases that the user reads, newest first.
@@ -169,9 +170,16 @@ func (c *Coordinator) Leases(ctx context.Context, p access.Person, q LeaseQuery)
 		if l.State != lease.Ended {
 			of := facts.Summarize(l, sessions[l.Session])
 			row.Alive, row.ExpiresIn = of.Alive, of.ExpiresIn
+			end := facts.ForecastEnd(c.cfg.Policies.Find(l.Scope).Policy, l, sessions[l.Session])
+			row.EndsIn = max(end.Sub(facts.Now), 0)
 		}
 		return row
 	}), nil
+}
+
+// ForecastEnd returns when l, a lease of s under the policy p, ends if it is not renewed again.
+func (c *Coordinator) ForecastEnd(p lease.Policy, l lease.Lease, s lease.Session) time.Time {
+	return c.core.Facts(c.StoreNow()).ForecastEnd(p, l, s)
 }
 
 func (c *Coordinator) sessionsByID(ctx context.Context) (map[string]lease.Session, error) {

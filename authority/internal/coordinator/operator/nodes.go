@@ -91,6 +91,8 @@ type NodeRow struct {
 	ExpiresIn time.Duration
 	Leases    int
 	Version   lease.SetVersion
+
+	LeasesEndAt time.Time // if it does not renew again; zero: it has no session
 }
 
 func (n NodeRow) toConnectionNode() connections.Node {
@@ -135,6 +137,7 @@ func (c *Coordinator) knownNodes(ctx context.Context, p access.Person) (present,
 		key, tenants := store.NodeKey(s.Node, s.Tenants), view.Tenants(s.Tenants)
 		if inSession[key] = true; len(tenants) > 0 {
 			row := NodeRow{Name: s.Node, Standing: of[key], Session: s, Tenants: tenants, Alive: f.Alive(s), ExpiresIn: f.Remaining(s), Version: s.Version(f.Generation)}
+			row.LeasesEndAt = f.ForecastLeasesEnd(s)
 			row.Connected, row.Via = c.connectedReplica(row)
 			present = append(present, row)
 		}

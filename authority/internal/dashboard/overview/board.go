@@ -318,6 +318,7 @@ func (b *Board) computeVersion() uint64 {
 	sum := fnv.New64a()
 	for _, h := range b.Leases {
 		sum.Write([]byte(h.Lease.ID + string(h.State)))
+		fmt.Fprint(sum, h.Lease.PlannedEnd().Unix())
 	}
 	for _, w := range b.Waiters {
 		sum.Write(append([]byte(w.ID+w.Parked), byte(w.Priority)))

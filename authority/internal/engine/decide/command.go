@@ -34,6 +34,8 @@ const (
 	VerbReconcile    Verb = "reconcile"
 	VerbResolve      Verb = "resolve"
 	VerbLowerOrdinal Verb = "lower-ordinal"
+
+	VerbRecordPlannedEnd Verb = "record-planned-end"
 )
 
 // Command is one request with its identity. A command of the authority itself
@@ -244,6 +246,14 @@ func RecordResult(s scope.Scope, r lease.ResultRequest) Action {
 	return Action{Verb: VerbRecordResult, Scope: s, Session: r.Session, evidence: true,
 		rule: func(f lease.Facts, p lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
 			return f.RecordResult(p, c, r)
+		}}
+}
+
+// RecordPlannedEnd notes when the node of a lease plans to release it.
+func RecordPlannedEnd(s scope.Scope, r lease.Ref, in time.Duration) Action {
+	return Action{Verb: VerbRecordPlannedEnd, Scope: s, Session: r.Session,
+		rule: func(f lease.Facts, _ lease.Policy, c lease.Case) (lease.Change, lease.Answer) {
+			return f.RecordPlannedEnd(c, r, in)
 		}}
 }
 

@@ -129,6 +129,10 @@ type (
 		Ref       nodes.Ref
 		Survivors string
 	}
+	recordPlannedEnd struct {
+		Ref nodes.Ref
+		In  time.Duration
+	}
 	resolve struct {
 		Ref     nodes.Ref
 		Finding coordinator.Finding
@@ -194,6 +198,8 @@ func runAction(ctx context.Context, to *nodes.Coordinator, caller nodes.Caller, 
 		return to.RecordResult(ctx, caller, a.Ref, a.Ordinal, a.ResetFailed)
 	case recordSurvivors:
 		return to.RecordSurvivors(ctx, caller, a.Ref, a.Survivors)
+	case recordPlannedEnd:
+		return to.RecordPlannedEnd(ctx, caller, a.Ref, a.In)
 	case resolve:
 		return to.Resolve(ctx, caller, a.Ref, a.Finding)
 	case giveBack:
@@ -261,10 +267,7 @@ func fromCommand(c *pb.Command) (action, error) {
 		quiescence, err := fromQuiescence(a.Account.GetUnknownEffects(), a.Account.GetLeft())
 		return account{ref(a.Account.GetLease()), quiescence}, err
 	case *pb.Command_Result:
-		if survivors := a.Result.GetSurvivors(); survivors != "" {
-			return recordSurvivors{ref(a.Result.GetLease()), survivors}, nil
-		}
-		return recordResult{ref(a.Result.GetLease()), a.Result.GetOrdinal(), a.Result.GetResetFailed()}, nil
+		return fromLeaseResult(ref(a.Result.GetLease()), a.Result), nil
 	case *pb.Command_Resolve:
 		return resolve{ref(a.Resolve.GetLease()), fromResolve(a.Resolve)}, nil
 	case *pb.Command_GiveBack:
@@ -275,6 +278,16 @@ func fromCommand(c *pb.Command) (action, error) {
 		return closeSession{request, epoch.Generation(a.Close.GetNothingLeftIn())}, nil
 	}
 	return nil, &input.Error{Field: "action", Problem: "must be given"}
+}
+
+func fromLeaseResult(ref nodes.Ref, m *pb.LeaseResult) action {
+	switch {
+	case m.GetSurvivors() != "":
+		return recordSurvivors{ref, m.GetSurvivors()}
+	case m.GetPlannedEndIn() != nil:
+		return recordPlannedEnd{ref, m.GetPlannedEndIn().AsDuration()}
+	}
+	return recordResult{ref, m.GetOrdinal(), m.GetResetFailed()}
 }
 
 func toNodeRequest(c *pb.Command) nodes.Request {

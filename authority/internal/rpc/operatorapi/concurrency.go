@@ -2,6 +2,7 @@ package operatorapi
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/protobuf/types/known/durationpb"
 	"google.golang.org/protobuf/types/known/timestamppb"
@@ -73,7 +74,7 @@ func (s *ConcurrencyService) ListLeases(ctx context.Context, r *pb.ListLeasesReq
 	out := &pb.ListLeasesResponse{NextPageToken: list.Next, Total: int32(list.Total)}
 	now := s.Coordinator.StoreNow()
 	for _, row := range list.Rows {
-		out.Leases = append(out.Leases, &pb.LeaseRow{Lease: wire.ToLease(row.Lease, now), Alive: row.Alive, ExpiresIn: durationpb.New(row.ExpiresIn)})
+		out.Leases = append(out.Leases, toLeaseRow(row, now))
 	}
 	return out, nil
 }
@@ -332,4 +333,12 @@ func (s *RequestService) Prioritize(ctx context.Context, r *pb.PrioritizeRequest
 		return nil, err
 	}
 	return &pb.PrioritizeResponse{Answer: answer}, nil
+}
+
+func toLeaseRow(row operator.LeaseRow, now time.Time) *pb.LeaseRow {
+	out := &pb.LeaseRow{Lease: wire.ToLease(row.Lease, now), Alive: row.Alive, ExpiresIn: durationpb.New(row.ExpiresIn)}
+	if row.Lease.State != lease.Ended {
+		out.EndsIn = durationpb.New(row.EndsIn)
+	}
+	return out
 }

@@ -45,6 +45,9 @@ func toNode(n operator.NodeRow, now time.Time) *pb.Node {
 		CertificateExpiresAt: wire.ToTime(n.Standing.Certificate.ExpiresAt), CertificateIssuer: n.Standing.Certificate.Issuer, Software: n.Standing.Software,
 		Health: wire.ToNodeHealth(n.Health(now)),
 	}
+	if !n.LeasesEndAt.IsZero() {
+		out.LeasesEndIn = durationpb.New(max(n.LeasesEndAt.Sub(now), 0))
+	}
 	if out.State == "" {
 		out.State = string(store.NodeAdmitted)
 	}

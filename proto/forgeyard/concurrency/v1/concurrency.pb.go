@@ -388,10 +388,12 @@ func (x *ListLeasesResponse) GetTotal() int32 {
 
 // LeaseRow is a lease with the state of its node.
 type LeaseRow struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Lease         *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
-	Alive         bool                   `protobuf:"varint,2,opt,name=alive,proto3" json:"alive,omitempty"`                         // True while the session of the holder's node has not expired.
-	ExpiresIn     *durationpb.Duration   `protobuf:"bytes,3,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until the lease expires if it is not renewed.
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	Lease     *Lease                 `protobuf:"bytes,1,opt,name=lease,proto3" json:"lease,omitempty"`
+	Alive     bool                   `protobuf:"varint,2,opt,name=alive,proto3" json:"alive,omitempty"`                         // True while the session of the holder's node has not expired.
+	ExpiresIn *durationpb.Duration   `protobuf:"bytes,3,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until its session expires if it is not renewed. Read ends_in for the lease.
+	// The time until the lease ends if it is not renewed, with the lock delay and the grace. Absent once it has ended.
+	EndsIn        *durationpb.Duration `protobuf:"bytes,4,opt,name=ends_in,json=endsIn,proto3" json:"ends_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -443,6 +445,13 @@ func (x *LeaseRow) GetAlive() bool {
 func (x *LeaseRow) GetExpiresIn() *durationpb.Duration {
 	if x != nil {
 		return x.ExpiresIn
+	}
+	return nil
+}
+
+func (x *LeaseRow) GetEndsIn() *durationpb.Duration {
+	if x != nil {
+		return x.EndsIn
 	}
 	return nil
 }
@@ -591,8 +600,10 @@ type Node struct {
 	Via                  string                 `protobuf:"bytes,18,opt,name=via,proto3" json:"via,omitempty"`                                                      // The address of the replica that it is connected to. Empty if there is none.
 	Software             string                 `protobuf:"bytes,19,opt,name=software,proto3" json:"software,omitempty"`                                            // The program and the build of its sidecar.
 	Health               *NodeHealth            `protobuf:"bytes,20,opt,name=health,proto3" json:"health,omitempty"`
-	unknownFields        protoimpl.UnknownFields
-	sizeCache            protoimpl.SizeCache
+	// The time until its leases end if it does not renew, with the lock delay and the grace. Absent without a session.
+	LeasesEndIn   *durationpb.Duration `protobuf:"bytes,21,opt,name=leases_end_in,json=leasesEndIn,proto3" json:"leases_end_in,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Node) Reset() {
@@ -761,6 +772,13 @@ func (x *Node) GetSoftware() string {
 func (x *Node) GetHealth() *NodeHealth {
 	if x != nil {
 		return x.Health
+	}
+	return nil
+}
+
+func (x *Node) GetLeasesEndIn() *durationpb.Duration {
+	if x != nil {
+		return x.LeasesEndIn
 	}
 	return nil
 }
@@ -4522,12 +4540,13 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x12ListLeasesResponse\x12:\n" +
 	"\x06leases\x18\x01 \x03(\v2\".forgeyard.concurrency.v1.LeaseRowR\x06leases\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\x91\x01\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xc5\x01\n" +
 	"\bLeaseRow\x125\n" +
 	"\x05lease\x18\x01 \x01(\v2\x1f.forgeyard.concurrency.v1.LeaseR\x05lease\x12\x14\n" +
 	"\x05alive\x18\x02 \x01(\bR\x05alive\x128\n" +
 	"\n" +
-	"expires_in\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\"V\n" +
+	"expires_in\x18\x03 \x01(\v2\x19.google.protobuf.DurationR\texpiresIn\x122\n" +
+	"\aends_in\x18\x04 \x01(\v2\x19.google.protobuf.DurationR\x06endsIn\"V\n" +
 	"\x10ListNodesRequest\x12\x1d\n" +
 	"\n" +
 	"page_token\x18\x01 \x01(\tR\tpageToken\x12\f\n" +
@@ -4536,7 +4555,7 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x11ListNodesResponse\x124\n" +
 	"\x05nodes\x18\x01 \x03(\v2\x1e.forgeyard.concurrency.v1.NodeR\x05nodes\x12&\n" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\x12\x14\n" +
-	"\x05total\x18\x03 \x01(\x05R\x05total\"\xb7\x06\n" +
+	"\x05total\x18\x03 \x01(\x05R\x05total\"\xf6\x06\n" +
 	"\x04Node\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x18\n" +
 	"\atenants\x18\x02 \x03(\tR\atenants\x12\x18\n" +
@@ -4561,7 +4580,8 @@ const file_forgeyard_concurrency_v1_concurrency_proto_rawDesc = "" +
 	"\x12certificate_issuer\x18\x11 \x01(\tR\x11certificateIssuer\x12\x10\n" +
 	"\x03via\x18\x12 \x01(\tR\x03via\x12\x1a\n" +
 	"\bsoftware\x18\x13 \x01(\tR\bsoftware\x12<\n" +
-	"\x06health\x18\x14 \x01(\v2$.forgeyard.concurrency.v1.NodeHealthR\x06health\"\xa7\x01\n" +
+	"\x06health\x18\x14 \x01(\v2$.forgeyard.concurrency.v1.NodeHealthR\x06health\x12=\n" +
+	"\rleases_end_in\x18\x15 \x01(\v2\x19.google.protobuf.DurationR\vleasesEndIn\"\xa7\x01\n" +
 	"\x12ListEffectsRequest\x12\x12\n" +
 	"\x04node\x18\x01 \x01(\tR\x04node\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -5004,128 +5024,130 @@ var file_forgeyard_concurrency_v1_concurrency_proto_depIdxs = []int32{
 	4,  // 1: forgeyard.concurrency.v1.ListLeasesResponse.leases:type_name -> forgeyard.concurrency.v1.LeaseRow
 	63, // 2: forgeyard.concurrency.v1.LeaseRow.lease:type_name -> forgeyard.concurrency.v1.Lease
 	62, // 3: forgeyard.concurrency.v1.LeaseRow.expires_in:type_name -> google.protobuf.Duration
-	7,  // 4: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
-	62, // 5: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
-	64, // 6: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	64, // 7: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	65, // 8: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
-	62, // 9: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
-	65, // 10: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
-	65, // 11: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
-	66, // 12: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
-	67, // 13: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
-	68, // 14: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
-	69, // 15: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
-	63, // 16: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
-	19, // 17: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
-	15, // 18: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
-	70, // 19: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
-	71, // 20: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	12, // 21: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
-	62, // 22: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
-	70, // 23: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
-	65, // 24: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
-	65, // 25: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
-	70, // 26: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
-	62, // 27: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
-	62, // 28: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
-	62, // 29: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
-	62, // 30: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
-	62, // 31: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
-	62, // 32: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
-	18, // 33: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
-	62, // 34: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
-	61, // 35: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
-	62, // 36: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
-	65, // 37: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
-	72, // 38: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	72, // 39: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	62, // 40: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
-	28, // 41: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
-	65, // 42: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
-	65, // 43: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
-	62, // 44: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	65, // 45: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
-	65, // 46: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
-	19, // 47: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
-	62, // 48: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
-	73, // 49: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	74, // 50: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	62, // 51: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
-	72, // 52: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	74, // 53: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	75, // 54: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	72, // 55: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
-	71, // 56: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 57: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
-	65, // 58: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 59: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
-	71, // 60: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	65, // 61: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
-	62, // 62: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
-	71, // 63: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	71, // 64: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	76, // 65: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	76, // 66: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
-	0,  // 67: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
-	2,  // 68: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
-	5,  // 69: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
-	8,  // 70: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
-	10, // 71: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
-	16, // 72: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
-	13, // 73: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
-	20, // 74: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
-	22, // 75: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
-	41, // 76: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
-	43, // 77: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
-	45, // 78: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
-	47, // 79: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
-	24, // 80: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
-	26, // 81: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
-	29, // 82: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
-	31, // 83: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
-	33, // 84: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
-	37, // 85: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
-	35, // 86: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
-	49, // 87: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
-	51, // 88: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
-	53, // 89: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
-	55, // 90: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
-	57, // 91: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
-	59, // 92: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
-	39, // 93: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
-	1,  // 94: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
-	3,  // 95: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
-	6,  // 96: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
-	9,  // 97: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
-	11, // 98: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
-	17, // 99: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
-	14, // 100: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
-	21, // 101: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
-	23, // 102: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
-	42, // 103: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
-	44, // 104: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
-	46, // 105: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
-	48, // 106: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
-	25, // 107: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
-	27, // 108: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
-	30, // 109: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
-	32, // 110: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
-	34, // 111: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
-	38, // 112: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
-	36, // 113: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
-	50, // 114: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
-	52, // 115: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
-	54, // 116: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
-	56, // 117: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
-	58, // 118: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
-	60, // 119: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
-	40, // 120: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
-	94, // [94:121] is the sub-list for method output_type
-	67, // [67:94] is the sub-list for method input_type
-	67, // [67:67] is the sub-list for extension type_name
-	67, // [67:67] is the sub-list for extension extendee
-	0,  // [0:67] is the sub-list for field type_name
+	62, // 4: forgeyard.concurrency.v1.LeaseRow.ends_in:type_name -> google.protobuf.Duration
+	7,  // 5: forgeyard.concurrency.v1.ListNodesResponse.nodes:type_name -> forgeyard.concurrency.v1.Node
+	62, // 6: forgeyard.concurrency.v1.Node.expires_in:type_name -> google.protobuf.Duration
+	64, // 7: forgeyard.concurrency.v1.Node.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	64, // 8: forgeyard.concurrency.v1.Node.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	65, // 9: forgeyard.concurrency.v1.Node.registered_at:type_name -> google.protobuf.Timestamp
+	62, // 10: forgeyard.concurrency.v1.Node.ttl:type_name -> google.protobuf.Duration
+	65, // 11: forgeyard.concurrency.v1.Node.changed_at:type_name -> google.protobuf.Timestamp
+	65, // 12: forgeyard.concurrency.v1.Node.certificate_expires_at:type_name -> google.protobuf.Timestamp
+	66, // 13: forgeyard.concurrency.v1.Node.health:type_name -> forgeyard.concurrency.v1.NodeHealth
+	62, // 14: forgeyard.concurrency.v1.Node.leases_end_in:type_name -> google.protobuf.Duration
+	67, // 15: forgeyard.concurrency.v1.ListEffectsResponse.effects:type_name -> forgeyard.concurrency.v1.Effect
+	68, // 16: forgeyard.concurrency.v1.ExplainScopeResponse.holder:type_name -> forgeyard.concurrency.v1.Summary
+	69, // 17: forgeyard.concurrency.v1.ExplainScopeResponse.holds:type_name -> forgeyard.concurrency.v1.Hold
+	63, // 18: forgeyard.concurrency.v1.ExplainScopeResponse.recent:type_name -> forgeyard.concurrency.v1.Lease
+	19, // 19: forgeyard.concurrency.v1.ExplainScopeResponse.audit:type_name -> forgeyard.concurrency.v1.AuditEntry
+	15, // 20: forgeyard.concurrency.v1.ExplainScopeResponse.policy:type_name -> forgeyard.concurrency.v1.Policy
+	70, // 21: forgeyard.concurrency.v1.ExplainScopeResponse.queue:type_name -> forgeyard.concurrency.v1.Waiting
+	71, // 22: forgeyard.concurrency.v1.ExplainScopeResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	12, // 23: forgeyard.concurrency.v1.ExplainScopeResponse.pending_force_releases:type_name -> forgeyard.concurrency.v1.PendingForceRelease
+	62, // 24: forgeyard.concurrency.v1.ExplainScopeResponse.usual_duration:type_name -> google.protobuf.Duration
+	70, // 25: forgeyard.concurrency.v1.ExplainScopeResponse.queue_by_label:type_name -> forgeyard.concurrency.v1.Waiting
+	65, // 26: forgeyard.concurrency.v1.PendingForceRelease.requested_at:type_name -> google.protobuf.Timestamp
+	65, // 27: forgeyard.concurrency.v1.PendingForceRelease.expires_at:type_name -> google.protobuf.Timestamp
+	70, // 28: forgeyard.concurrency.v1.ListWaitersResponse.waiters:type_name -> forgeyard.concurrency.v1.Waiting
+	62, // 29: forgeyard.concurrency.v1.Policy.min_ttl:type_name -> google.protobuf.Duration
+	62, // 30: forgeyard.concurrency.v1.Policy.max_ttl:type_name -> google.protobuf.Duration
+	62, // 31: forgeyard.concurrency.v1.Policy.lock_delay:type_name -> google.protobuf.Duration
+	62, // 32: forgeyard.concurrency.v1.Policy.claim_timeout:type_name -> google.protobuf.Duration
+	62, // 33: forgeyard.concurrency.v1.Policy.max_hold:type_name -> google.protobuf.Duration
+	62, // 34: forgeyard.concurrency.v1.PreviewResponse.max_wait:type_name -> google.protobuf.Duration
+	18, // 35: forgeyard.concurrency.v1.PreviewResponse.decisions:type_name -> forgeyard.concurrency.v1.Decision
+	62, // 36: forgeyard.concurrency.v1.Decision.max_wait:type_name -> google.protobuf.Duration
+	61, // 37: forgeyard.concurrency.v1.Decision.why:type_name -> forgeyard.concurrency.v1.Decision.WhyEntry
+	62, // 38: forgeyard.concurrency.v1.Decision.pass_for:type_name -> google.protobuf.Duration
+	65, // 39: forgeyard.concurrency.v1.AuditEntry.at:type_name -> google.protobuf.Timestamp
+	72, // 40: forgeyard.concurrency.v1.ForceReleaseResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	72, // 41: forgeyard.concurrency.v1.LowerOrdinalResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	62, // 42: forgeyard.concurrency.v1.CreateJoinTokenRequest.valid_for:type_name -> google.protobuf.Duration
+	28, // 43: forgeyard.concurrency.v1.ListJoinTokensResponse.tokens:type_name -> forgeyard.concurrency.v1.JoinToken
+	65, // 44: forgeyard.concurrency.v1.JoinToken.expires_at:type_name -> google.protobuf.Timestamp
+	65, // 45: forgeyard.concurrency.v1.JoinToken.made_at:type_name -> google.protobuf.Timestamp
+	62, // 46: forgeyard.concurrency.v1.RevokeNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	65, // 47: forgeyard.concurrency.v1.ListAuditRequest.since:type_name -> google.protobuf.Timestamp
+	65, // 48: forgeyard.concurrency.v1.ListAuditRequest.until:type_name -> google.protobuf.Timestamp
+	19, // 49: forgeyard.concurrency.v1.ListAuditResponse.entries:type_name -> forgeyard.concurrency.v1.AuditEntry
+	62, // 50: forgeyard.concurrency.v1.RemoveNodeResponse.silent_in:type_name -> google.protobuf.Duration
+	73, // 51: forgeyard.concurrency.v1.ListBlockedResponse.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	74, // 52: forgeyard.concurrency.v1.GetEvidenceResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	62, // 53: forgeyard.concurrency.v1.ReconcileScopeRequest.keep_for:type_name -> google.protobuf.Duration
+	72, // 54: forgeyard.concurrency.v1.ReconcileScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	74, // 55: forgeyard.concurrency.v1.ReconcileScopeResponse.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	75, // 56: forgeyard.concurrency.v1.ResolveScopeRequest.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	72, // 57: forgeyard.concurrency.v1.ResolveScopeResponse.answer:type_name -> forgeyard.concurrency.v1.Answer
+	71, // 58: forgeyard.concurrency.v1.ListReservationsResponse.reservations:type_name -> forgeyard.concurrency.v1.Reservation
+	65, // 59: forgeyard.concurrency.v1.CreateReservationRequest.starts_at:type_name -> google.protobuf.Timestamp
+	65, // 60: forgeyard.concurrency.v1.CreateReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 61: forgeyard.concurrency.v1.CreateReservationRequest.last:type_name -> google.protobuf.Duration
+	71, // 62: forgeyard.concurrency.v1.CreateReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	65, // 63: forgeyard.concurrency.v1.RenewReservationRequest.expires_at:type_name -> google.protobuf.Timestamp
+	62, // 64: forgeyard.concurrency.v1.RenewReservationRequest.extend:type_name -> google.protobuf.Duration
+	71, // 65: forgeyard.concurrency.v1.RenewReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	71, // 66: forgeyard.concurrency.v1.ReleaseReservationResponse.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	76, // 67: forgeyard.concurrency.v1.ListIdempotencyResponse.records:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	76, // 68: forgeyard.concurrency.v1.ResolveIdempotencyResponse.record:type_name -> forgeyard.concurrency.v1.IdempotencyRecord
+	0,  // 69: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:input_type -> forgeyard.concurrency.v1.GetStatusRequest
+	2,  // 70: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:input_type -> forgeyard.concurrency.v1.ListLeasesRequest
+	5,  // 71: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:input_type -> forgeyard.concurrency.v1.ListNodesRequest
+	8,  // 72: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:input_type -> forgeyard.concurrency.v1.ListEffectsRequest
+	10, // 73: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:input_type -> forgeyard.concurrency.v1.ExplainScopeRequest
+	16, // 74: forgeyard.concurrency.v1.ConcurrencyService.Preview:input_type -> forgeyard.concurrency.v1.PreviewRequest
+	13, // 75: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:input_type -> forgeyard.concurrency.v1.ListWaitersRequest
+	20, // 76: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:input_type -> forgeyard.concurrency.v1.ForceReleaseRequest
+	22, // 77: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:input_type -> forgeyard.concurrency.v1.LowerOrdinalRequest
+	41, // 78: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:input_type -> forgeyard.concurrency.v1.ListBlockedRequest
+	43, // 79: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:input_type -> forgeyard.concurrency.v1.GetEvidenceRequest
+	45, // 80: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:input_type -> forgeyard.concurrency.v1.ReconcileScopeRequest
+	47, // 81: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:input_type -> forgeyard.concurrency.v1.ResolveScopeRequest
+	24, // 82: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:input_type -> forgeyard.concurrency.v1.CreateJoinTokenRequest
+	26, // 83: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:input_type -> forgeyard.concurrency.v1.ListJoinTokensRequest
+	29, // 84: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:input_type -> forgeyard.concurrency.v1.RevokeJoinTokenRequest
+	31, // 85: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:input_type -> forgeyard.concurrency.v1.RevokeNodeRequest
+	33, // 86: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:input_type -> forgeyard.concurrency.v1.RestoreNodeRequest
+	37, // 87: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:input_type -> forgeyard.concurrency.v1.RemoveNodeRequest
+	35, // 88: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:input_type -> forgeyard.concurrency.v1.ListAuditRequest
+	49, // 89: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:input_type -> forgeyard.concurrency.v1.ListReservationsRequest
+	51, // 90: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:input_type -> forgeyard.concurrency.v1.CreateReservationRequest
+	53, // 91: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:input_type -> forgeyard.concurrency.v1.RenewReservationRequest
+	55, // 92: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:input_type -> forgeyard.concurrency.v1.ReleaseReservationRequest
+	57, // 93: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:input_type -> forgeyard.concurrency.v1.ListIdempotencyRequest
+	59, // 94: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:input_type -> forgeyard.concurrency.v1.ResolveIdempotencyRequest
+	39, // 95: forgeyard.concurrency.v1.EnrollmentService.Enroll:input_type -> forgeyard.concurrency.v1.EnrollRequest
+	1,  // 96: forgeyard.concurrency.v1.ConcurrencyService.GetStatus:output_type -> forgeyard.concurrency.v1.GetStatusResponse
+	3,  // 97: forgeyard.concurrency.v1.ConcurrencyService.ListLeases:output_type -> forgeyard.concurrency.v1.ListLeasesResponse
+	6,  // 98: forgeyard.concurrency.v1.ConcurrencyService.ListNodes:output_type -> forgeyard.concurrency.v1.ListNodesResponse
+	9,  // 99: forgeyard.concurrency.v1.ConcurrencyService.ListEffects:output_type -> forgeyard.concurrency.v1.ListEffectsResponse
+	11, // 100: forgeyard.concurrency.v1.ConcurrencyService.ExplainScope:output_type -> forgeyard.concurrency.v1.ExplainScopeResponse
+	17, // 101: forgeyard.concurrency.v1.ConcurrencyService.Preview:output_type -> forgeyard.concurrency.v1.PreviewResponse
+	14, // 102: forgeyard.concurrency.v1.ConcurrencyService.ListWaiters:output_type -> forgeyard.concurrency.v1.ListWaitersResponse
+	21, // 103: forgeyard.concurrency.v1.ConcurrencyService.ForceRelease:output_type -> forgeyard.concurrency.v1.ForceReleaseResponse
+	23, // 104: forgeyard.concurrency.v1.ConcurrencyService.LowerOrdinal:output_type -> forgeyard.concurrency.v1.LowerOrdinalResponse
+	42, // 105: forgeyard.concurrency.v1.ConcurrencyService.ListBlocked:output_type -> forgeyard.concurrency.v1.ListBlockedResponse
+	44, // 106: forgeyard.concurrency.v1.ConcurrencyService.GetEvidence:output_type -> forgeyard.concurrency.v1.GetEvidenceResponse
+	46, // 107: forgeyard.concurrency.v1.ConcurrencyService.ReconcileScope:output_type -> forgeyard.concurrency.v1.ReconcileScopeResponse
+	48, // 108: forgeyard.concurrency.v1.ConcurrencyService.ResolveScope:output_type -> forgeyard.concurrency.v1.ResolveScopeResponse
+	25, // 109: forgeyard.concurrency.v1.ConcurrencyService.CreateJoinToken:output_type -> forgeyard.concurrency.v1.CreateJoinTokenResponse
+	27, // 110: forgeyard.concurrency.v1.ConcurrencyService.ListJoinTokens:output_type -> forgeyard.concurrency.v1.ListJoinTokensResponse
+	30, // 111: forgeyard.concurrency.v1.ConcurrencyService.RevokeJoinToken:output_type -> forgeyard.concurrency.v1.RevokeJoinTokenResponse
+	32, // 112: forgeyard.concurrency.v1.ConcurrencyService.RevokeNode:output_type -> forgeyard.concurrency.v1.RevokeNodeResponse
+	34, // 113: forgeyard.concurrency.v1.ConcurrencyService.RestoreNode:output_type -> forgeyard.concurrency.v1.RestoreNodeResponse
+	38, // 114: forgeyard.concurrency.v1.ConcurrencyService.RemoveNode:output_type -> forgeyard.concurrency.v1.RemoveNodeResponse
+	36, // 115: forgeyard.concurrency.v1.ConcurrencyService.ListAudit:output_type -> forgeyard.concurrency.v1.ListAuditResponse
+	50, // 116: forgeyard.concurrency.v1.ConcurrencyService.ListReservations:output_type -> forgeyard.concurrency.v1.ListReservationsResponse
+	52, // 117: forgeyard.concurrency.v1.ConcurrencyService.CreateReservation:output_type -> forgeyard.concurrency.v1.CreateReservationResponse
+	54, // 118: forgeyard.concurrency.v1.ConcurrencyService.RenewReservation:output_type -> forgeyard.concurrency.v1.RenewReservationResponse
+	56, // 119: forgeyard.concurrency.v1.ConcurrencyService.ReleaseReservation:output_type -> forgeyard.concurrency.v1.ReleaseReservationResponse
+	58, // 120: forgeyard.concurrency.v1.ConcurrencyService.ListIdempotency:output_type -> forgeyard.concurrency.v1.ListIdempotencyResponse
+	60, // 121: forgeyard.concurrency.v1.ConcurrencyService.ResolveIdempotency:output_type -> forgeyard.concurrency.v1.ResolveIdempotencyResponse
+	40, // 122: forgeyard.concurrency.v1.EnrollmentService.Enroll:output_type -> forgeyard.concurrency.v1.EnrollResponse
+	96, // [96:123] is the sub-list for method output_type
+	69, // [69:96] is the sub-list for method input_type
+	69, // [69:69] is the sub-list for extension type_name
+	69, // [69:69] is the sub-list for extension extendee
+	0,  // [0:69] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_concurrency_proto_init() }

@@ -265,10 +265,13 @@ type Lease struct {
 	Labels       map[string]string `protobuf:"bytes,29,rep,name=labels,proto3" json:"labels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"` // The labels of a device in the inventory. Only its node gets them here.
 	// Further facts, by name: given-back, recalled, reclaimable or reclaimed. Ignore a name that you do not know.
 	// The history of a job is in result (succeeded or failed), exit-code, waited (such as 1m2.5s), sent-writes,
-	// rejected-writes and interruption (cancelled or lease-lost). Without result or sent-writes, that fact is unknown.
+	// rejected-writes and interruption (cancelled, lease-lost or time-over). Without result or sent-writes, that fact is unknown.
 	Marks map[string]string `protobuf:"bytes,30,rep,name=marks,proto3" json:"marks,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// The present policy of the scope: reconcile, free or clean. Only its node gets it, in grants and sets.
-	OnUncleanEnd  *string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3,oneof" json:"on_unclean_end,omitempty"`
+	OnUncleanEnd *string `protobuf:"bytes,31,opt,name=on_unclean_end,json=onUncleanEnd,proto3,oneof" json:"on_unclean_end,omitempty"`
+	// When it ends although its node renews it: at the end of a loan, or at max_until if that is earlier. Its
+	// holder can release it before, or extend a loan. Absent if no end is planned.
+	PlannedEnd    *timestamppb.Timestamp `protobuf:"bytes,1000,opt,name=planned_end,json=plannedEnd,proto3" json:"planned_end,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -520,6 +523,13 @@ func (x *Lease) GetOnUncleanEnd() string {
 	return ""
 }
 
+func (x *Lease) GetPlannedEnd() *timestamppb.Timestamp {
+	if x != nil {
+		return x.PlannedEnd
+	}
+	return nil
+}
+
 // Summary describes the present holder of a scope.
 type Summary struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -531,7 +541,7 @@ type Summary struct {
 	State         string                 `protobuf:"bytes,6,opt,name=state,proto3" json:"state,omitempty"`                          // granted (not yet in use), live, draining (being ended) or ended.
 	Since         *timestamppb.Timestamp `protobuf:"bytes,7,opt,name=since,proto3" json:"since,omitempty"`                          // When the lease was acquired.
 	Alive         bool                   `protobuf:"varint,8,opt,name=alive,proto3" json:"alive,omitempty"`                         // True while the session of the holder's node has not expired.
-	ExpiresIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until the lease expires if it is not renewed.
+	ExpiresIn     *durationpb.Duration   `protobuf:"bytes,9,opt,name=expires_in,json=expiresIn,proto3" json:"expires_in,omitempty"` // The time until its session expires if it is not renewed. A grace keeps the lease longer.
 	Origin        *Origin                `protobuf:"bytes,10,opt,name=origin,proto3" json:"origin,omitempty"`                       // The page of the job and the person who started it, if the job has told them.
 	Until         *timestamppb.Timestamp `protobuf:"bytes,11,opt,name=until,proto3" json:"until,omitempty"`                         // The end of a pipeline's keep, or of a person's claim.
 	unknownFields protoimpl.UnknownFields
@@ -1837,7 +1847,7 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\n" +
 	"generation\x18\x01 \x01(\rR\n" +
 	"generation\x12\x18\n" +
-	"\aversion\x18\x02 \x01(\x04R\aversion\"\x98\v\n" +
+	"\aversion\x18\x02 \x01(\x04R\aversion\"\xd6\v\n" +
 	"\x05Lease\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\tR\x02id\x12\x14\n" +
 	"\x05scope\x18\x02 \x01(\tR\x05scope\x12\x14\n" +
@@ -1873,7 +1883,9 @@ const file_forgeyard_concurrency_v1_lease_proto_rawDesc = "" +
 	"\fsupersedable\x18\x1c \x01(\bH\x00R\fsupersedable\x88\x01\x01\x12C\n" +
 	"\x06labels\x18\x1d \x03(\v2+.forgeyard.concurrency.v1.Lease.LabelsEntryR\x06labels\x12@\n" +
 	"\x05marks\x18\x1e \x03(\v2*.forgeyard.concurrency.v1.Lease.MarksEntryR\x05marks\x12)\n" +
-	"\x0eon_unclean_end\x18\x1f \x01(\tH\x01R\fonUncleanEnd\x88\x01\x01\x1a9\n" +
+	"\x0eon_unclean_end\x18\x1f \x01(\tH\x01R\fonUncleanEnd\x88\x01\x01\x12<\n" +
+	"\vplanned_end\x18\xe8\a \x01(\v2\x1a.google.protobuf.TimestampR\n" +
+	"plannedEnd\x1a9\n" +
 	"\vLabelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1a8\n" +
@@ -2071,50 +2083,51 @@ var file_forgeyard_concurrency_v1_lease_proto_depIdxs = []int32{
 	18, // 8: forgeyard.concurrency.v1.Lease.claim_by:type_name -> google.protobuf.Timestamp
 	16, // 9: forgeyard.concurrency.v1.Lease.labels:type_name -> forgeyard.concurrency.v1.Lease.LabelsEntry
 	17, // 10: forgeyard.concurrency.v1.Lease.marks:type_name -> forgeyard.concurrency.v1.Lease.MarksEntry
-	0,  // 11: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
-	18, // 12: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
-	19, // 13: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
-	1,  // 14: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
-	18, // 15: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
-	4,  // 16: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
-	3,  // 17: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	5,  // 18: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
-	19, // 19: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
-	19, // 20: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
-	4,  // 21: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
-	20, // 22: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
-	21, // 23: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
-	19, // 24: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
-	18, // 25: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
-	19, // 26: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
-	0,  // 27: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
-	8,  // 28: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
-	5,  // 29: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
-	19, // 30: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
-	1,  // 31: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
-	0,  // 32: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
-	18, // 33: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
-	1,  // 34: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
-	18, // 35: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
-	18, // 36: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
-	13, // 37: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
-	4,  // 38: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 39: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
-	15, // 40: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
-	14, // 41: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
-	18, // 42: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
-	4,  // 43: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
-	4,  // 44: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
-	10, // 45: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
-	10, // 46: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
-	18, // 47: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
-	11, // 48: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
-	18, // 49: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
-	50, // [50:50] is the sub-list for method output_type
-	50, // [50:50] is the sub-list for method input_type
-	50, // [50:50] is the sub-list for extension type_name
-	50, // [50:50] is the sub-list for extension extendee
-	0,  // [0:50] is the sub-list for field type_name
+	18, // 11: forgeyard.concurrency.v1.Lease.planned_end:type_name -> google.protobuf.Timestamp
+	0,  // 12: forgeyard.concurrency.v1.Summary.holder:type_name -> forgeyard.concurrency.v1.Holder
+	18, // 13: forgeyard.concurrency.v1.Summary.since:type_name -> google.protobuf.Timestamp
+	19, // 14: forgeyard.concurrency.v1.Summary.expires_in:type_name -> google.protobuf.Duration
+	1,  // 15: forgeyard.concurrency.v1.Summary.origin:type_name -> forgeyard.concurrency.v1.Origin
+	18, // 16: forgeyard.concurrency.v1.Summary.until:type_name -> google.protobuf.Timestamp
+	4,  // 17: forgeyard.concurrency.v1.Answer.lease:type_name -> forgeyard.concurrency.v1.Lease
+	3,  // 18: forgeyard.concurrency.v1.Answer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	5,  // 19: forgeyard.concurrency.v1.Answer.holder:type_name -> forgeyard.concurrency.v1.Summary
+	19, // 20: forgeyard.concurrency.v1.Answer.remaining:type_name -> google.protobuf.Duration
+	19, // 21: forgeyard.concurrency.v1.Answer.retry_after:type_name -> google.protobuf.Duration
+	4,  // 22: forgeyard.concurrency.v1.Answer.more:type_name -> forgeyard.concurrency.v1.Lease
+	20, // 23: forgeyard.concurrency.v1.Answer.reservation:type_name -> forgeyard.concurrency.v1.Reservation
+	21, // 24: forgeyard.concurrency.v1.Answer.taken:type_name -> forgeyard.concurrency.v1.Taker
+	19, // 25: forgeyard.concurrency.v1.Answer.delegate:type_name -> google.protobuf.Duration
+	18, // 26: forgeyard.concurrency.v1.Waiting.since:type_name -> google.protobuf.Timestamp
+	19, // 27: forgeyard.concurrency.v1.Waiting.wait_remaining:type_name -> google.protobuf.Duration
+	0,  // 28: forgeyard.concurrency.v1.Waiting.holder:type_name -> forgeyard.concurrency.v1.Holder
+	8,  // 29: forgeyard.concurrency.v1.Waiting.ahead:type_name -> forgeyard.concurrency.v1.Ahead
+	5,  // 30: forgeyard.concurrency.v1.Waiting.held_by:type_name -> forgeyard.concurrency.v1.Summary
+	19, // 31: forgeyard.concurrency.v1.Waiting.usual_duration:type_name -> google.protobuf.Duration
+	1,  // 32: forgeyard.concurrency.v1.Waiting.origin:type_name -> forgeyard.concurrency.v1.Origin
+	0,  // 33: forgeyard.concurrency.v1.Ahead.holder:type_name -> forgeyard.concurrency.v1.Holder
+	18, // 34: forgeyard.concurrency.v1.Ahead.since:type_name -> google.protobuf.Timestamp
+	1,  // 35: forgeyard.concurrency.v1.Ahead.origin:type_name -> forgeyard.concurrency.v1.Origin
+	18, // 36: forgeyard.concurrency.v1.Effect.started_at:type_name -> google.protobuf.Timestamp
+	18, // 37: forgeyard.concurrency.v1.Effect.settled_at:type_name -> google.protobuf.Timestamp
+	13, // 38: forgeyard.concurrency.v1.Evidence.scope:type_name -> forgeyard.concurrency.v1.ClosedState
+	4,  // 39: forgeyard.concurrency.v1.Evidence.holder:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 40: forgeyard.concurrency.v1.Evidence.unsettled:type_name -> forgeyard.concurrency.v1.Lease
+	15, // 41: forgeyard.concurrency.v1.Evidence.effects:type_name -> forgeyard.concurrency.v1.ReportedEffect
+	14, // 42: forgeyard.concurrency.v1.ClosedState.closure:type_name -> forgeyard.concurrency.v1.Closure
+	18, // 43: forgeyard.concurrency.v1.Closure.since:type_name -> google.protobuf.Timestamp
+	4,  // 44: forgeyard.concurrency.v1.Closure.last:type_name -> forgeyard.concurrency.v1.Lease
+	4,  // 45: forgeyard.concurrency.v1.Closure.present:type_name -> forgeyard.concurrency.v1.Lease
+	10, // 46: forgeyard.concurrency.v1.Closure.calls:type_name -> forgeyard.concurrency.v1.Effect
+	10, // 47: forgeyard.concurrency.v1.ReportedEffect.effect:type_name -> forgeyard.concurrency.v1.Effect
+	18, // 48: forgeyard.concurrency.v1.ReportedEffect.reported_at:type_name -> google.protobuf.Timestamp
+	11, // 49: forgeyard.concurrency.v1.ReportedEffect.resolution:type_name -> forgeyard.concurrency.v1.Resolution
+	18, // 50: forgeyard.concurrency.v1.ReportedEffect.resolved_at:type_name -> google.protobuf.Timestamp
+	51, // [51:51] is the sub-list for method output_type
+	51, // [51:51] is the sub-list for method input_type
+	51, // [51:51] is the sub-list for extension type_name
+	51, // [51:51] is the sub-list for extension extendee
+	0,  // [0:51] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_lease_proto_init() }

@@ -2859,7 +2859,7 @@ type Release struct {
 	Result        string  `protobuf:"bytes,1004,opt,name=result,proto3" json:"result,omitempty"`                                  // succeeded or failed; empty: the holder did not say
 	ExitCode      int32   `protobuf:"varint,1005,opt,name=exit_code,json=exitCode,proto3" json:"exit_code,omitempty"`             // of a command that failed; 0: there is none
 	SentWrites    *uint64 `protobuf:"varint,1006,opt,name=sent_writes,json=sentWrites,proto3,oneof" json:"sent_writes,omitempty"` // absent if the sidecar does not know the number
-	Interruption  string  `protobuf:"bytes,1007,opt,name=interruption,proto3" json:"interruption,omitempty"`                      // cancelled or lease-lost; empty: the sidecar knows of none
+	Interruption  string  `protobuf:"bytes,1007,opt,name=interruption,proto3" json:"interruption,omitempty"`                      // cancelled, lease-lost or time-over; empty: the sidecar knows of none
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3351,7 +3351,10 @@ type LeaseResult struct {
 	ResetFailed string                 `protobuf:"bytes,3,opt,name=reset_failed,json=resetFailed,proto3" json:"reset_failed,omitempty"` // why the reset hook failed; empty: it did not
 	// Names processes that still run under the lease, although its hold has ended. Such a message says
 	// nothing else. The scope goes to nobody until the node confirms their end.
-	Survivors     string `protobuf:"bytes,1000,opt,name=survivors,proto3" json:"survivors,omitempty"`
+	Survivors string `protobuf:"bytes,1000,opt,name=survivors,proto3" json:"survivors,omitempty"`
+	// The time until the node plans to release the lease, or 0 if it no longer plans to. Such a message says
+	// nothing else. It is only shown to users, and ends no lease.
+	PlannedEndIn  *durationpb.Duration `protobuf:"bytes,1001,opt,name=planned_end_in,json=plannedEndIn,proto3" json:"planned_end_in,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3412,6 +3415,13 @@ func (x *LeaseResult) GetSurvivors() string {
 		return x.Survivors
 	}
 	return ""
+}
+
+func (x *LeaseResult) GetPlannedEndIn() *durationpb.Duration {
+	if x != nil {
+		return x.PlannedEndIn
+	}
+	return nil
 }
 
 type CloseSession struct {
@@ -4477,12 +4487,13 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\"^\n" +
 	"\aCleaned\x12;\n" +
 	"\arelease\x18\x01 \x01(\v2!.forgeyard.concurrency.v1.ReleaseR\arelease\x12\x16\n" +
-	"\x06failed\x18\x02 \x01(\tR\x06failed\"\xa3\x01\n" +
+	"\x06failed\x18\x02 \x01(\tR\x06failed\"\xe5\x01\n" +
 	"\vLeaseResult\x128\n" +
 	"\x05lease\x18\x01 \x01(\v2\".forgeyard.concurrency.v1.LeaseRefR\x05lease\x12\x18\n" +
 	"\aordinal\x18\x02 \x01(\x04R\aordinal\x12!\n" +
 	"\freset_failed\x18\x03 \x01(\tR\vresetFailed\x12\x1d\n" +
-	"\tsurvivors\x18\xe8\a \x01(\tR\tsurvivors\"7\n" +
+	"\tsurvivors\x18\xe8\a \x01(\tR\tsurvivors\x12@\n" +
+	"\x0eplanned_end_in\x18\xe9\a \x01(\v2\x19.google.protobuf.DurationR\fplannedEndIn\"7\n" +
 	"\fCloseSession\x12'\n" +
 	"\x0fnothing_left_in\x18\xe8\a \x01(\x04R\rnothingLeftIn\"\xa2\x01\n" +
 	"\aAccount\x128\n" +
@@ -4718,31 +4729,32 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	26,  // 89: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
 	28,  // 90: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
 	26,  // 91: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	26,  // 92: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 93: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	26,  // 94: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	66,  // 95: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	26,  // 96: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 97: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	67,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	44,  // 99: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	45,  // 100: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	46,  // 101: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	68,  // 102: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	68,  // 103: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
-	7,   // 104: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	5,   // 105: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	3,   // 106: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	0,   // 107: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
-	8,   // 108: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	6,   // 109: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	4,   // 110: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	1,   // 111: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
-	108, // [108:112] is the sub-list for method output_type
-	104, // [104:108] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	48,  // 92: forgeyard.concurrency.v1.LeaseResult.planned_end_in:type_name -> google.protobuf.Duration
+	26,  // 93: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 94: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	26,  // 95: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	66,  // 96: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	26,  // 97: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	59,  // 98: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	67,  // 99: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	44,  // 100: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	45,  // 101: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	46,  // 102: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	68,  // 103: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	68,  // 104: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
+	7,   // 105: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	5,   // 106: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	3,   // 107: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	0,   // 108: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	8,   // 109: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	6,   // 110: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	4,   // 111: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	1,   // 112: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	109, // [109:113] is the sub-list for method output_type
+	105, // [105:109] is the sub-list for method input_type
+	105, // [105:105] is the sub-list for extension type_name
+	105, // [105:105] is the sub-list for extension extendee
+	0,   // [0:105] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }

@@ -56,9 +56,7 @@ func ToCommand(c node.Command, nodeName string) (*pb.Command, error) {
 			Lease: ToRef(c.Account.LeaseRef), UnknownEffects: int32(c.Account.Unknown), Left: wire.ToEffects(c.Account.Left, nodeName),
 		}}
 	case c.Result != nil:
-		out.Action = &pb.Command_Result{Result: &pb.LeaseResult{
-			Lease: ToRef(c.Result.LeaseRef), Ordinal: c.Result.Ordinal, ResetFailed: c.Result.ResetFailed, Survivors: c.Result.Survivors,
-		}}
+		out.Action = &pb.Command_Result{Result: toLeaseResult(*c.Result)}
 	case c.Resolve != nil:
 		out.Action = &pb.Command_Resolve{Resolve: &pb.Resolve{
 			Lease: ToRef(c.Resolve.LeaseRef), Resolutions: wire.ToResolutions(c.Resolve.Resolutions),
@@ -89,6 +87,14 @@ func toRelease(r node.ReleaseCommand, nodeName string) *pb.Release {
 	}
 	if r.SentWrites.Known {
 		out.SentWrites = new(r.SentWrites.N)
+	}
+	return out
+}
+
+func toLeaseResult(r node.ResultCommand) *pb.LeaseResult {
+	out := &pb.LeaseResult{Lease: ToRef(r.LeaseRef), Ordinal: r.Ordinal, ResetFailed: r.ResetFailed, Survivors: r.Survivors}
+	if r.PlannedEndIn != nil {
+		out.PlannedEndIn = durationpb.New(*r.PlannedEndIn)
 	}
 	return out
 }

@@ -106,7 +106,7 @@ func writeExplanationTables(g *show.Grid, r *pb.ExplainScopeResponse) {
 		g.Line("\nformer leases:")
 		g.Row(withHistoryTitles("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "BY", "UNKNOWN EFFECTS")...)
 		for _, l := range recent {
-			why := l.GetEndReason()
+			why := formatEndReason(l)
 			if l.GetEndDetail() != "" {
 				why += ": " + l.GetEndDetail()
 			}

@@ -1,6 +1,7 @@
 package operator
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +26,8 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "leases", Short: "List the leases with their holders",
 		Long: "List the leases with their holders, newest first. EXPIRES IN is how long a lease would\n" +
-			"last if its node stopped renewing it now. It does not say when the scope becomes free.\n" +
+			"last if its node stopped renewing it now. It includes the grace. UNTIL is the planned end of\n" +
+			"a lease that has one, such as the loan of a device.\n" +
 			"A list with ended leases also shows when and why each ended, the result of its job,\n" +
 			"its wait and its writes.",
 	}
@@ -45,6 +47,10 @@ func newLeasesCommand(a *cli.App) *cobra.Command {
 func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 	showsHistory := slices.ContainsFunc(rows, func(r *pb.LeaseRow) bool { return r.GetLease().GetState() == string(lease.Ended) })
 	titles := []any{"SCOPE", "HOLDER", "NODE", "EPOCH", "STATE", "ALIVE", "EXPIRES IN", "SINCE"}
+	showsPlannedEnd := slices.ContainsFunc(rows, func(r *pb.LeaseRow) bool { return r.GetLease().GetPlannedEnd() != nil })
+	if showsPlannedEnd {
+		titles = append(titles, "UNTIL")
+	}
 	if showsHistory {
 		titles = append(titles, "ENDED", "WHY")
 		titles = withHistoryTitles(titles...)
@@ -52,20 +58,32 @@ func writeLeaseRows(g *show.Grid, rows []*pb.LeaseRow, origins originColumns) {
 	origins.writeHeader(g, titles...)
 	for _, r := range rows {
 		l := r.GetLease()
-		alive, expires := show.Yes(r.GetAlive(), "yes", "no"), show.Span(r.GetExpiresIn())
-		if isOperatorHolder(l.GetHolder()) && r.GetAlive() { // it has no heartbeat
+		alive, expires := show.Yes(r.GetAlive(), "yes", "no"), show.Span(cmp.Or(r.GetEndsIn(), r.GetExpiresIn())) // an older authority has no ends_in
+		if isOperatorHolder(l.GetHolder()) && r.GetAlive() {                                                      // it has no heartbeat
 			alive, expires = "claimed", expires+", at "+show.When(l.GetMaxUntil())
 		}
 		if isPipelineHolder(l.GetHolder()) && r.GetAlive() {
 			alive, expires = "kept", expires+", at "+show.When(l.GetMaxUntil())
 		}
 		cells := []any{l.GetScope(), show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), l.GetState(), alive, expires, show.When(l.GetAcquiredAt())}
+		if showsPlannedEnd {
+			cells = append(cells, show.When(l.GetPlannedEnd()))
+		}
 		if showsHistory {
-			cells = append(cells, show.When(l.GetEndedAt()), l.GetEndReason())
+			cells = append(cells, show.When(l.GetEndedAt()), formatEndReason(l))
 			cells = withHistoryCells(l, cells...)
 		}
 		origins.writeRow(g, l.GetOrigin(), cells...)
 	}
+}
+
+// formatEndReason is the cell that says why a lease has ended.
+func formatEndReason(m *pb.Lease) string {
+	l, err := wire.FromLease(m)
+	if err != nil {
+		return m.GetEndReason()
+	}
+	return string(l.ShownEndReason())
 }
 
 // isOperatorHolder reports whether the holder is an operator who reconciles the scope. Such a

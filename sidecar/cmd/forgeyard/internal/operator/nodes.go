@@ -57,11 +57,11 @@ func listAllNodes(ctx context.Context, c pb.ConcurrencyServiceClient, r *pb.List
 }
 
 func writeNodeRows(g *show.Grid, nodes []*pb.Node) {
-	g.Row("NODE", "STATE", "ALIVE", "CONNECTED VIA", "EXPIRES IN", "LEASES", "TTL", "SINCE", "CERTIFICATE UNTIL", "SOFTWARE", "TENANTS", "HEALTH")
+	g.Row("NODE", "STATE", "ALIVE", "CONNECTED VIA", "EXPIRES IN", "LEASES", "TTL", "SINCE", "CERTIFICATE UNTIL", "SOFTWARE", "TENANTS", "HEALTH", "LEASES END IN")
 	for _, n := range nodes {
 		g.Row(n.GetName(), n.GetState(), show.Yes(n.GetAlive(), "yes", "no"), formatConnectedReplica(n), show.Span(n.GetExpiresIn()),
 			n.GetLeases(), show.Span(n.GetTtl()), show.When(n.GetRegisteredAt()), show.When(n.GetCertificateExpiresAt()), n.GetSoftware(), strings.Join(n.GetTenants(), ","),
-			n.GetHealth().GetCondition())
+			n.GetHealth().GetCondition(), formatLeasesEnd(n))
 	}
 	for _, n := range nodes {
 		if n.GetState() != "admitted" && n.GetReason() != "" {
@@ -103,11 +103,12 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 	nodes = slices.SortedStableFunc(slices.Values(nodes), func(a, b *pb.Node) int {
 		return cmp.Or(conditionOf(a).Compare(conditionOf(b)), cmp.Compare(a.GetHealth().GetPlace(), b.GetHealth().GetPlace()))
 	})
-	g.Row("NODE", "HEALTH", "PLACE", "LEASES", "RENEWED", "USUAL DELAY", "SLOWEST", "UNCERTAIN", "CLOCK")
+	g.Row("NODE", "HEALTH", "PLACE", "LEASES", "RENEWED", "USUAL DELAY", "SLOWEST", "UNCERTAIN", "CLOCK", "LEASES END IN")
 	for _, n := range nodes {
 		h := n.GetHealth()
 		g.Row(n.GetName(), h.GetCondition(), h.GetPlace(), n.GetLeases(), show.Yes(h.GetRenewedAgo() == nil, "", show.Span(h.GetRenewedAgo())+" ago"),
-			formatRenewalDelay(h, h.GetRenewalUsual().AsDuration()), formatRenewalDelay(h, h.GetRenewalSlowest().AsDuration()), show.Number(int32(len(h.GetUncertain()))), formatClockOffset(h))
+			formatRenewalDelay(h, h.GetRenewalUsual().AsDuration()), formatRenewalDelay(h, h.GetRenewalSlowest().AsDuration()), show.Number(int32(len(h.GetUncertain()))), formatClockOffset(h),
+			formatLeasesEnd(n))
 	}
 	if !slices.ContainsFunc(nodes, func(n *pb.Node) bool { return len(n.GetHealth().GetUncertain()) > 0 }) {
 		return
@@ -119,6 +120,14 @@ func writeHealthRows(g *show.Grid, nodes []*pb.Node) {
 			g.Row(n.GetName(), show.When(p.GetStartedAt()), show.Span(p.GetLasted()), p.GetCause(), show.Yes(p.GetLost(), "yes", "no"))
 		}
 	}
+}
+
+// formatLeasesEnd is the cell for how long the leases of a node last if it does not renew again.
+func formatLeasesEnd(n *pb.Node) string {
+	if n.GetLeases() == 0 || n.GetLeasesEndIn() == nil {
+		return ""
+	}
+	return show.Span(n.GetLeasesEndIn())
 }
 
 func conditionOf(n *pb.Node) nodehealth.Condition {

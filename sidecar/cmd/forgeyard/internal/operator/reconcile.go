@@ -216,7 +216,7 @@ func writeUnsettledLeases(g *show.Grid, unsettled []*pb.Lease) {
 	g.Line("\nleases with an unclean end:")
 	g.Row("HOLDER", "NODE", "EPOCH", "ENDED", "WHY", "UNKNOWN EFFECTS", "NODE REPORT")
 	for _, l := range unclean {
-		g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), l.GetEndReason(), formatUnknownEffectCount(l), show.Yes(l.GetAccounted(), "complete", "missing"))
+		g.Row(show.Holder(l.GetHolder()), l.GetNode(), l.GetEpoch(), show.When(l.GetEndedAt()), formatEndReason(l), formatUnknownEffectCount(l), show.Yes(l.GetAccounted(), "complete", "missing"))
 	}
 }
 

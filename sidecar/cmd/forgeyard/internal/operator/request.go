@@ -111,7 +111,7 @@ func formatLeaseState(l *pb.Lease) string {
 	if l.GetState() != string(lease.Ended) {
 		return "is " + l.GetState()
 	}
-	return strings.TrimSuffix(fmt.Sprintf("ended at %s: %s: %s", show.When(l.GetEndedAt()), l.GetEndReason(), l.GetEndDetail()), ": ")
+	return strings.TrimSuffix(fmt.Sprintf("ended at %s: %s: %s", show.When(l.GetEndedAt()), formatEndReason(l), l.GetEndDetail()), ": ")
 }
 
 func formatJob(j *pb.Job) string {

@@ -1,0 +1,126 @@
+package devices_test
+
+import (
+	"encoding/json"
+	"regexp"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/forgeyard/concurrency/e2e/cluster"
+)
+
+// borrower runs `forgeyard acquire` without the variables of an earlier call.
+type borrower struct {
+	*lab
+	node     *cluster.Sidecar
+	isRemote bool // each command leads a session, as under sshd
+	env      []string
+}
+
+func startBorrower(t *testing.T) borrower {
+	l := startLab(t, cluster.Serving{}, phoneEntry(1), phoneEntry(2))
+	return borrower{lab: l, node: l.startNode(cluster.SidecarConfig{Node: "lab-1"}), isRemote: true}
+}
+
+// acquire returns the variables, or nil if the command has failed.
+func (b borrower) acquire(flags string) (variables map[string]string) {
+	cmd := b.newCommand(b.node, slices.Concat([]string{"acquire", "--format", "json"}, strings.Fields(flags))...)
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: b.isRemote}
+	cmd.Env = append(cmd.Env, b.env...)
+	var said strings.Builder
+	cmd.Stderr = &said
+	out, err := cmd.Output()
+	b.t.Log(said.String())
+	if err == nil {
+		require.NoError(b.t, json.Unmarshal(out, &variables))
+	}
+	return variables
+}
+
+var plannedEnd = regexp.MustCompile(`"planned_end":\s*"([^"]+)"`)
+
+func (b borrower) awaitPlannedEnd(in time.Duration) {
+	b.waitUntil("the planned end is in "+in.String(), func() bool {
+		found := plannedEnd.FindStringSubmatch(b.runForgeyard(nil, 0, "leases", "-o", "json"))
+		if found == nil {
+			return false
+		}
+		end, err := time.Parse(time.RFC3339, found[1])
+		require.NoError(b.t, err)
+		return (time.Until(end) - in).Abs() < 10*time.Minute
+	})
+}
+
+const asAnn = " --wait 1m --lineage desk-ann --holder run:desk-ann"
+
+func TestLoan_IsShownAndExtendedByTheSameCommand(t *testing.T) {
+	t.Parallel()
+	for name, asks := range map[string]string{
+		"any":   "--any model=pixel8",
+		"scope": "--scope acme/device:rack-2",
+		"two":   "--any serial=P8-2 --any serial=P8-1",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := startBorrower(t)
+			first := b.acquire(asks + asAnn + " --for 1h")
+			require.NotEmpty(t, first)
+			b.awaitPlannedEnd(time.Hour)
+			require.Contains(t, b.runForgeyard(nil, 0, "devices"), "run:desk-ann until ")
+			require.Contains(t, b.runForgeyard(nil, 0, "leases"), "UNTIL")
+			require.Contains(t, b.runForgeyard(nil, 0, "explain", first["FORGEYARD_SCOPE"]), "unless its holder extends it")
+
+			require.Equal(t, first, b.acquire(asks+asAnn+" --for 3h"))
+			b.awaitPlannedEnd(3 * time.Hour)
+			b.runForgeyard(b.node, 0, "release", "--lineage", "desk-ann")
+			b.awaitStates("free free")
+		})
+	}
+}
+
+func TestLoan_IsNotSharedWithAnotherJob(t *testing.T) {
+	t.Parallel()
+	const anyPhone = "--any model=pixel8 --for 1h"
+	for name, c := range map[string]struct {
+		first, second string
+		isScript      bool
+		env           []string
+	}{
+		"a script":       {first: asAnn, second: asAnn, isScript: true},
+		"a CI job":       {first: asAnn, second: asAnn, env: []string{"FORGEYARD_JOB_ID=7"}},
+		"no holder":      {first: " --wait 1m --lineage p", second: " --wait 1m --lineage p"},
+		"another holder": {first: asAnn, second: asAnn + " --holder run:kim"},
+		"another link":   {first: asAnn, second: asAnn + " --link https://ci.example.com/2"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			b := startBorrower(t)
+			b.isRemote, b.env = !c.isScript, c.env
+			first, second := b.acquire(anyPhone+c.first), b.acquire(anyPhone+c.second)
+			require.NotEmpty(t, second)
+			require.NotEqual(t, first["FORGEYARD_SCOPE"], second["FORGEYARD_SCOPE"])
+		})
+	}
+}
+
+func TestLoan_IsOnlyOfDevices(t *testing.T) {
+	t.Parallel()
+	b := startBorrower(t)
+	const deploy = "--scope acme/environment:prod --for 1h --lineage web --holder deployment:web"
+	require.NotEmpty(t, b.acquire(deploy+" --wait 1m"))
+	require.Empty(t, b.acquire(deploy))
+}
+
+func TestLoan_HistorySaysThatItsTimeWasOver(t *testing.T) {
+	t.Parallel()
+	b := startBorrower(t)
+	require.NotEmpty(t, b.acquire("--any model=pixel8 --for 1ms"+asAnn))
+	b.waitUntil("the loan has ended", func() bool {
+		return strings.Contains(b.runForgeyard(nil, 0, "leases", "--ended"), "time-over")
+	})
+}
