@@ -52,14 +52,20 @@ type reloadMetrics struct {
 
 func newReloadMetrics(reg prometheus.Registerer) reloadMetrics {
 	f := promauto.With(reg)
-	return reloadMetrics{
+	m := reloadMetrics{
 		version: f.NewGauge(prometheus.GaugeOpts{Name: "forgeyard_policy_version", Help: "Version of the policies in force, as the configuration says it."}),
 		reloads: f.NewCounterVec(prometheus.CounterOpts{Name: "forgeyard_policy_reloads_total", Help: "Reloads of the policies, by result."}, []string{"result"}),
 		refused: f.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "forgeyard_policy_refused", Help: "Problems of the policies that the last reload rejected; the former policies stay in force.",
 		}, []string{"field", "problem"}),
 	}
+	for _, result := range reloadResults() {
+		m.reloads.WithLabelValues(result)
+	}
+	return m
 }
+
+func reloadResults() []string { return []string{"applied", "unchanged", "refused"} }
 
 func (r *reloader) run(ctx context.Context, reloads <-chan func() (Config, error)) {
 	r.metrics.version.Set(float64(r.running.Policy.Version))
@@ -171,11 +177,12 @@ func (a *Authority) newRights(s fullstore.Store) *rights {
 			Name: "forgeyard_rights_refused", Help: "1 if the last reload rejected the new roles, join rules, quotas, devices or webhooks; the former ones stay in force.",
 		}, []string{"part"}),
 	}
-	r.stale.WithLabelValues(partRoles)
-	r.stale.WithLabelValues(partQuotas)
-	r.stale.WithLabelValues(partJoin)
-	r.stale.WithLabelValues(partDevices)
-	r.stale.WithLabelValues(partWebhooks)
+	for _, part := range []string{partRoles, partQuotas, partJoin, partDevices, partWebhooks} {
+		r.stale.WithLabelValues(part)
+		for _, result := range reloadResults() {
+			r.reloads.WithLabelValues(part, result)
+		}
+	}
 	return r
 }
 

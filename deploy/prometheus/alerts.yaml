@@ -1,7 +1,7 @@
 # Alert rules for the authority and its sidecars. README.md says how to load them.
 #
 # forgeyard_doctor_severity is 0 for ok, 1 for warning, 2 if the check could not run, and 3 for
-# critical. Each rule waits for longer than a routine restart takes.
+# critical. No rule fires for a routine restart.
 groups:
   - name: forgeyard-ownership
     rules:
@@ -345,6 +345,34 @@ groups:
           summary: "After a restore, this site would wait for every other site."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/sites.md#the-domains-have-no-outside-memory
 
+  # These must fire while the grace of a node lasts, so they do not wait. The authority names no node
+  # that has had no time to renew since an outage.
+  - name: forgeyard-uncertain-nodes
+    interval: 15s
+    rules:
+      - alert: ForgeyardNodeUncertain
+        expr: min by (job, node, tenants) (forgeyard_unwell_node_lease_end_timestamp_seconds)
+        labels: {severity: critical}
+        annotations:
+          summary: "Node {{ $labels.node }} does not renew its leases. The first one ends at {{ $value | humanizeTimestamp }}."
+          description: >-
+            {{- $node := printf "{job=%q,node=%q,tenants=%q}" $labels.job $labels.node $labels.tenants -}}
+            {{ range printf "max(forgeyard_unwell_node_uncertain_since_timestamp_seconds%s)" $node | query -}}
+            It is uncertain since {{ .Value | humanizeTimestamp }}.{{ end }}
+            {{ range printf "max(forgeyard_unwell_node_session_end_timestamp_seconds%s)" $node | query -}}
+            Its jobs without a grace are lost by {{ .Value | humanizeTimestamp }}.{{ end }}
+            {{ range printf "max(forgeyard_unwell_node_leases%s)" $node | query -}}
+            Leases: {{ .Value }}.{{ end }}
+            {{- range printf "max by (scope) (forgeyard_unwell_node_lease_end_timestamp_seconds%s)" $node | query | sortByLabel "scope" }}
+            {{ .Labels.scope }} ends at {{ .Value | humanizeTimestamp }}.{{ end }}
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-is-uncertain
+      - alert: ForgeyardManyNodesUncertain
+        expr: max by (job) (forgeyard_unwell_omitted{what="nodes-at-risk"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $value }} more nodes do not renew their leases than the metrics can name."
+          runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-is-uncertain
+
   - name: forgeyard-nodes
     rules:
       - alert: ForgeyardNodesRenewLate
@@ -352,7 +380,7 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: "A node renews its leases late, or not at all."
+          summary: "A node keeps renewing slowly, was uncertain several times, or has a full disk."
           runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-renews-late
       - alert: ForgeyardNodeFlaps
         expr: sum by (job, instance) (increase(forgeyard_sidecar_uncertain_periods_total{cause!="failover"}[30m])) > 2

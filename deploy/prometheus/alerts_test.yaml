@@ -595,3 +595,43 @@ tests:
       - {series: 'forgeyard_doctor_severity{job="forgeyard-authority",instance="authority-1",check="domains"}', values: 0x9 stale 2 3 0x50}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[60m])', eval_time: 60m, exp_samples: []}
+
+  - name: ForgeyardNodeUncertain, once for two replicas
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x5}
+      - {series: 'forgeyard_unwell_node_leases{job="forgeyard-authority",instance="authority-1",node="edge-7",tenants="acme",condition="silent"}', values: _ 2}
+      - {series: 'forgeyard_unwell_node_uncertain_since_timestamp_seconds{job="forgeyard-authority",instance="authority-1",node="edge-7",tenants="acme"}', values: _ 39}
+      - {series: 'forgeyard_unwell_node_session_end_timestamp_seconds{job="forgeyard-authority",instance="authority-1",node="edge-7",tenants="acme"}', values: _ 45}
+      - {series: 'forgeyard_unwell_node_lease_end_timestamp_seconds{job="forgeyard-authority",instance="authority-1",node="edge-7",tenants="acme",scope="acme/environment:prod"}', values: _ 167}
+      - {series: 'forgeyard_unwell_node_lease_end_timestamp_seconds{job="forgeyard-authority",instance="authority-2",node="edge-7",tenants="acme",scope="acme/environment:prod"}', values: _ 167}
+      - {series: 'forgeyard_unwell_node_lease_end_timestamp_seconds{job="forgeyard-authority",instance="authority-1",node="edge-7",tenants="acme",scope="acme/device:rack-1"}', values: _ 170}
+      - {series: 'forgeyard_unwell_node_leases{job="forgeyard-authority",instance="authority-1",node="idle",tenants="acme",condition="silent"}', values: _ 0}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="ForgeyardNodeUncertain"}', value: 1}]
+    alert_rule_test:
+      - alertname: ForgeyardNodeUncertain
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {job: forgeyard-authority, node: edge-7, tenants: acme, severity: critical}
+            exp_annotations:
+              summary: Node edge-7 does not renew its leases. The first one ends at 1970-01-01 00:02:47 +0000 UTC.
+              description: >-
+                It is uncertain since 1970-01-01 00:00:39 +0000 UTC.
+                Its jobs without a grace are lost by 1970-01-01 00:00:45 +0000 UTC.
+                Leases: 2.
+                acme/device:rack-1 ends at 1970-01-01 00:02:50 +0000 UTC.
+                acme/environment:prod ends at 1970-01-01 00:02:47 +0000 UTC.
+              runbook_url: https://github.com/forgeyard/concurrency/blob/main/deploy/runbook/nodes.md#a-node-is-uncertain
+
+  - name: ForgeyardManyNodesUncertain
+    interval: 1m
+    input_series:
+      - {series: 'up{job="forgeyard-authority",instance="authority-1"}', values: 1x5}
+      - {series: 'forgeyard_unwell_omitted{job="forgeyard-authority",instance="authority-1",what="nodes-at-risk"}', values: 0 12}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 1m
+        exp_samples: [{labels: '{alertname="ForgeyardManyNodesUncertain"}', value: 1}]

@@ -15,6 +15,8 @@ func StartTraces(c otlp.Config, program, instance string, log *zap.Logger, reg p
 	spans := promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 		Name: "forgeyard_trace_spans_total", Help: "Spans that were sent to the collector, by result: exported or failed.",
 	}, []string{"result"})
+	spans.WithLabelValues("exported")
+	spans.WithLabelValues("failed")
 	return otlp.Start(c, otlp.Service{
 		Name: program, Instance: instance, Clock: clock.System(),
 		Failed:  func(err error) { log.Warn("spans were not exported", zap.Error(err)) },

@@ -52,7 +52,31 @@ func newMetrics(reg prometheus.Registerer) metrics {
 	}, []string{"journal"})
 	reg.MustRegister(m.beats, m.transitions, m.lost, m.holds, m.unknown, m.diskErrors, m.conflicts, m.accounts, owed)
 	m.covered, m.uncovered = owed.WithLabelValues("covers"), owed.WithLabelValues("does-not-cover")
+	m.initSeriesAtZero()
 	return m
+}
+
+// initSeriesAtZero makes the counters begin at 0. A query for the rise of a series misses the event that
+// creates it, and on a short-lived sidecar every loss is the first.
+func (m *metrics) initSeriesAtZero() {
+	for _, result := range []string{"renewed", "refused", "failed"} {
+		m.beats.WithLabelValues(result)
+	}
+	for _, result := range []string{"settled", "unknown", "refused"} {
+		m.accounts.WithLabelValues(result)
+	}
+	for _, reason := range []ownership.Reason{ownership.Expired, ownership.Superseded, ownership.Revoked, ownership.Moved, ownership.SiteUnconfirmed} {
+		m.lost.WithLabelValues(string(reason))
+	}
+	states := []ownership.State{
+		ownership.Unowned, ownership.Acquiring, ownership.Waiting, ownership.Owned,
+		ownership.Uncertain, ownership.Reconciling, ownership.Releasing, ownership.Lost,
+	}
+	for _, from := range states {
+		for _, to := range states {
+			m.transitions.WithLabelValues(string(from), string(to))
+		}
+	}
 }
 
 func (m *metrics) countReport(r *node.Report) {

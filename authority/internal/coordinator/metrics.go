@@ -71,18 +71,90 @@ func newMetrics(r prometheus.Registerer) *metrics {
 func (m *metrics) initSeriesAtZero() {
 	for _, k := range scope.Kinds() {
 		kind := string(k)
-		for _, h := range lease.HolderKinds() {
-			m.acquire.WithLabelValues(kind, string(lease.Acquired), string(h))
-			m.contention.WithLabelValues(kind, string(h))
-			m.expired.WithLabelValues(kind, string(h))
+		initResults := func(counter *prometheus.CounterVec, results []string) {
+			for _, result := range results {
+				counter.WithLabelValues(kind, result)
+			}
 		}
-		m.stale.WithLabelValues(kind, string(lease.Lost)+":"+string(lease.NoLease))
+		initResults(m.stale, staleResults())
+		initResults(m.force, forceResults())
+		initResults(m.keeps, keepResults())
+		initResults(m.reconcile, reconcileResults())
 		m.passed.WithLabelValues(kind)
-		m.keeps.WithLabelValues(kind, string(lease.RanOut))
-		m.force.WithLabelValues(kind, string(lease.Done))
-		m.force.WithLabelValues(kind, string(lease.IsDraining))
-		m.wait.WithLabelValues(kind, string(waitqueue.Granted), string(lease.HolderRun)) // only the default kind: each has twelve series
+		m.initAcquireSeries(kind)
 	}
+}
+
+// initAcquireSeries gives the reasons of a refusal only to the default kind of holder. With all kinds they
+// would be thousands of series.
+func (m *metrics) initAcquireSeries(kind string) {
+	for _, h := range lease.HolderKinds() {
+		for _, code := range []lease.Code{lease.Acquired, lease.Queued, lease.Busy} {
+			m.acquire.WithLabelValues(kind, string(code), string(h))
+		}
+		m.contention.WithLabelValues(kind, string(h))
+		m.expired.WithLabelValues(kind, string(h))
+	}
+	m.expired.WithLabelValues(kind, string(lease.HolderDelegation))
+	for _, result := range refusedAcquireResults() {
+		m.acquire.WithLabelValues(kind, result, string(lease.HolderRun))
+	}
+	m.wait.WithLabelValues(kind, string(waitqueue.Granted), string(lease.HolderRun)) // each has twelve series
+}
+
+// formatResults returns the label result of a response with this code, for each reason.
+func formatResults(code lease.Code, reasons ...lease.Reason) (results []string) {
+	for _, reason := range reasons {
+		results = append(results, formatResult(code, reason))
+	}
+	return results
+}
+
+func formatResult(code lease.Code, reason lease.Reason) string {
+	if reason == lease.NoReason {
+		return string(code)
+	}
+	return string(code) + ":" + string(reason)
+}
+
+func refusedAcquireResults() []string {
+	return formatResults(lease.Rejected,
+		lease.WaitOver, lease.Cancelled, lease.ReplacedByNewer, lease.ScopeBlocked, lease.ScopeQuarantined, lease.ScopeFrozen,
+		lease.ScopeDrained, lease.QueueFull, lease.GroupBusy, lease.NotSupersedable, lease.Deadlock, lease.SelfDeadlock,
+		lease.Outdated, lease.NeverFits, lease.VersionConflict, lease.OtherSite)
+}
+
+func staleResults() []string {
+	results := []string{formatResult(lease.Lost, lease.NoLease), string(lease.AlreadyEnded), "effect-not-confirmed"}
+	return append(results, formatResults(lease.Rejected, lease.VersionConflict, lease.WrongEpoch)...)
+}
+
+func forceResults() []string {
+	results := []string{string(lease.Done), string(lease.IsDraining), string(lease.AlreadyEnded)}
+	return append(results, formatResults(lease.Rejected, lease.WrongEpoch, lease.NoLease)...)
+}
+
+func keepResults() []string {
+	results := []string{"made", "not-made"}
+	for _, why := range []lease.EndReason{lease.Continued, lease.GivenBack, lease.RanOut, lease.ScopeClosed, lease.ForceReleased} {
+		results = append(results, string(why))
+	}
+	return results
+}
+
+func reconcileResults() (results []string) {
+	add := func(verb decide.Verb, outcomes ...string) {
+		for _, outcome := range outcomes {
+			results = append(results, string(verb)+":"+outcome)
+		}
+	}
+	add(decide.VerbAccount, string(lease.Done), string(lease.AlreadyEnded))
+	add(decide.VerbRecordResult, string(lease.Done), string(lease.AlreadyEnded))
+	add(decide.VerbReclaim, string(lease.Claimed))
+	add(decide.VerbRestoreLease, string(lease.Done))
+	add(decide.VerbReconcile, string(lease.Acquired), string(lease.Busy))
+	add(decide.VerbResolve, string(lease.Done), formatResult(lease.Rejected, lease.Unresolved))
+	return results
 }
 
 func (m *metrics) countEvents(ev decide.Events) {
@@ -132,10 +204,7 @@ func isContention(a *lease.Answer) bool {
 }
 
 func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
-	kind, result := string(a.Scope.Kind()), string(answer.Code)
-	if answer.Reason != lease.NoReason {
-		result += ":" + string(answer.Reason)
-	}
+	kind, result := string(a.Scope.Kind()), formatResult(answer.Code, answer.Reason)
 	switch a.Verb {
 	case decide.VerbAcquire:
 		m.acquire.WithLabelValues(kind, result, string(a.Holder)).Inc()
@@ -159,7 +228,7 @@ func (m *metrics) countCommand(a *decide.Action, answer *lease.Answer) {
 	case decide.VerbHandOn:
 		m.acquire.WithLabelValues(kind, "hand-on:"+result, string(a.Holder)).Inc()
 	case decide.VerbKeyBegin, decide.VerbKeyComplete, decide.VerbKeyInspect, decide.VerbKeyResolve:
-	case decide.VerbCancel, decide.VerbLowerOrdinal, decide.VerbRegister, decide.VerbRevoke, decide.VerbClose, decide.VerbSettle:
+	case decide.VerbCancel, decide.VerbLowerOrdinal, decide.VerbRegister, decide.VerbRevoke, decide.VerbClose, decide.VerbSettle, decide.VerbRecordPlannedEnd:
 	}
 }
 

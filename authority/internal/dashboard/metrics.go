@@ -17,7 +17,7 @@ func newMetrics(r prometheus.Registerer, streams *atomic.Int64) metrics {
 	f := promauto.With(r)
 	f.NewGaugeFunc(prometheus.GaugeOpts{Name: "forgeyard_dashboard_streams", Help: "Pages of the dashboard that are open and follow changes."},
 		func() float64 { return float64(streams.Load()) })
-	return metrics{
+	m := metrics{
 		pages: f.NewHistogramVec(prometheus.HistogramOpts{
 			Name: "forgeyard_dashboard_page_seconds", Help: "Time until a page of the dashboard was ready to be sent.",
 			Buckets: []float64{.01, .025, .05, .1, .2, .5, 2},
@@ -29,4 +29,12 @@ func newMetrics(r prometheus.Registerer, streams *atomic.Int64) metrics {
 			Name: "forgeyard_dashboard_refusals_total", Help: "Requests that the dashboard refused, by reason.",
 		}, []string{"reason"}),
 	}
+	for _, method := range []string{"token", "oidc"} {
+		m.signIns.WithLabelValues(method, "accepted")
+		m.signIns.WithLabelValues(method, "refused")
+	}
+	for _, reason := range []string{"too-many-streams", "role", "foreign-form"} {
+		m.refusals.WithLabelValues(reason)
+	}
+	return m
 }

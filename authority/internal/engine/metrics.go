@@ -80,5 +80,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 	for _, cause := range []storeclock.Cause{storeclock.Start, storeclock.Stepped, storeclock.Stalled, storeclock.DataLoss} {
 		m.pauses.WithLabelValues(string(cause))
 	}
+	for _, class := range []string{"conflict", "outcome-unknown", "unavailable", classDataLoss, classDomains, classClockStep, "other"} {
+		m.retries.WithLabelValues(class)
+	}
+	m.followUps.WithLabelValues("queued")
+	m.followUps.WithLabelValues("left")
 	return m
 }

@@ -28,7 +28,9 @@ func newMetrics(s *Service) *metrics {
 	}
 	// An alert on the rise of a series misses the first event unless the series begins at 0.
 	actions := []domain.Action{
-		domain.CameBack, domain.PutBack, domain.GivenUp, domain.Gained, domain.Lost, domain.Tied, domain.HandedOver, domain.TakenOver,
+		domain.SiteAdded, domain.SiteJoined, domain.SiteRemoved, domain.CameBack, domain.PutBack, domain.Made, domain.Confirmed,
+		domain.GivenUp, domain.Gained, domain.Lost, domain.Tied, domain.Defended, domain.Opened, domain.StandbyNamed,
+		domain.StandbyDismissed, domain.StandbyLetGo, domain.HandoverBegun, domain.HandoverCancelled, domain.HandedOver, domain.TakenOver,
 	}
 	for _, a := range actions {
 		m.events.WithLabelValues(string(a))

@@ -11,6 +11,7 @@ spec:
     matchLabels: {{- include "forgeyard.selector" . | nindent 6 }}
   podMetricsEndpoints:
     - port: ops
+      interval: 15s  # so that an uncertain node is named within a minute
 {{- with .Values.monitoring.alerts }}
 ---
 apiVersion: monitoring.coreos.com/v1

@@ -4,6 +4,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"go/types"
 	"io/fs"
 	"maps"
 	"os"
@@ -67,30 +68,80 @@ func TestThePageListsEveryMetricOfTheCode(t *testing.T) {
 // declaredMetrics finds each metric in the code of the daemons, with the innermost call that has its name.
 func declaredMetrics(t *testing.T) map[string]*ast.CallExpr {
 	out := map[string]*ast.CallExpr{}
+	for _, file := range parseSources(t, "prometheus/client_golang") {
+		for n := range ast.Preorder(file) { // an inner call comes later
+			if call, ok := n.(*ast.CallExpr); ok {
+				for _, name := range slices.DeleteFunc(stringLiterals(call), func(s string) bool { return !ourName.MatchString(s) }) {
+					out[name] = call
+				}
+			}
+		}
+	}
+	return out
+}
+
+// parseSources returns the source files of the daemons that contain a text, by path.
+func parseSources(t *testing.T, text string) map[string]*ast.File {
+	files := map[string]*ast.File{}
 	for _, dir := range []string{"authority", "sidecar", "shared"} {
 		require.NoError(t, filepath.WalkDir(filepath.Join(root, dir), func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
 				return err
 			}
 			source, err := os.ReadFile(path)
-			if err != nil || !strings.Contains(string(source), "prometheus/client_golang") {
+			if err != nil || !strings.Contains(string(source), text) {
 				return err
 			}
-			file, err := parser.ParseFile(token.NewFileSet(), path, source, 0)
-			if err != nil {
-				return err
-			}
-			for n := range ast.Preorder(file) { // an inner call comes later
-				if call, ok := n.(*ast.CallExpr); ok {
-					for _, name := range slices.DeleteFunc(stringLiterals(call), func(s string) bool { return !ourName.MatchString(s) }) {
-						out[name] = call
-					}
-				}
-			}
-			return nil
+			files[path], err = parser.ParseFile(token.NewFileSet(), path, source, 0)
+			return err
 		}))
 	}
-	return out
+	return files
+}
+
+// requireCountersFromTheStart requires each counter, and each label value that the code counts under by a
+// literal or by a refusal code. A query for the rise of a series misses the event that creates it.
+func requireCountersFromTheStart(t *testing.T, page map[string]metric, served []series) {
+	names, values := map[string]bool{}, map[string]bool{}
+	for _, s := range served {
+		names[s.name] = true
+		for _, value := range s.labels {
+			values[value] = values[value] || page[s.name].kind == "counter"
+		}
+	}
+	for name, m := range page {
+		assert.True(t, m.kind != "counter" || names[name], "the counter %s does not start at 0", name)
+	}
+	for path, file := range parseSources(t, "WithLabelValues") {
+		for _, value := range listCountedLiterals(file) {
+			assert.True(t, values[value], "%s: no counter starts at 0 with the label value %q", path, value)
+		}
+	}
+	for _, code := range refusalCode.FindAllStringSubmatch(string(readFile(t, root+"/sidecar/gate/refusal.go")), -1) {
+		assert.True(t, values[code[1]], "no counter starts at 0 with the refusal code %q", code[1])
+	}
+}
+
+var refusalCode = regexp.MustCompile(`\bCode = "([^"]+)"`)
+
+// listCountedLiterals returns the literals in each WithLabelValues(...).Inc() and WithLabelValues(...).Add().
+func listCountedLiterals(file *ast.File) (values []string) {
+	for n := range ast.Preorder(file) {
+		method, ok := n.(*ast.SelectorExpr)
+		if !ok || method.Sel.Name != "Inc" && method.Sel.Name != "Add" {
+			continue
+		}
+		call, ok := method.X.(*ast.CallExpr)
+		if !ok || !strings.HasSuffix(types.ExprString(call.Fun), ".WithLabelValues") {
+			continue
+		}
+		for _, arg := range call.Args {
+			if _, isLiteral := arg.(*ast.BasicLit); isLiteral {
+				values = append(values, stringLiterals(arg)...)
+			}
+		}
+	}
+	return values
 }
 
 // stringLiterals lists the string literals below a node.
@@ -130,7 +181,7 @@ func seriesOf(scrape string) (out []series) {
 func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
 	t.Parallel()
 	s := newStack(t)
-	s.startReplica(cluster.Serving{})
+	s.startReplica(cluster.Serving{More: map[string]any{"webhooks": s.writeWebhooks(newReceiver(t, nil), make([]byte, 32))}})
 	sidecar := s.startSidecar("node-a")
 	var scrape string
 	waitUntil(t, "the sidecar has tried its timer", func() (string, bool) {
@@ -152,6 +203,7 @@ func TestDaemonsThatHaveJustStartedServeWhatPageAndAlertsName(t *testing.T) {
 		}
 	}
 	requireSeriesOfAlerts(t, served)
+	requireCountersFromTheStart(t, page, served)
 }
 
 // requireSeriesOfAlerts also requires an alert for each health check.
@@ -160,7 +212,7 @@ func requireSeriesOfAlerts(t *testing.T, served []series) {
 		return slices.ContainsFunc(served, func(s series) bool { return s.name == name && s.labels[label] == value })
 	}
 	// Prometheus makes up. The others have a series for each problem, and none before.
-	later := []string{"up", "forgeyard_policy_refused", "concurrency_blocked_scope"}
+	later := []string{"up", "forgeyard_policy_refused", "concurrency_blocked_scope", "forgeyard_unwell_node_lease_end_timestamp_seconds"}
 	watched := map[string]bool{}
 	for _, a := range readAlerts(t) {
 		for _, sel := range parseSelectors(a.Expr) {

@@ -46,23 +46,52 @@ func readAlerts(t *testing.T) (out []rule) {
 	return out
 }
 
+func requirePrometheus(t *testing.T, program string) {
+	t.Helper()
+	if _, err := exec.LookPath(program); err != nil {
+		skipUnlessRequired(t, "%s is missing: `make deps` installs it with the package prometheus", program)
+	}
+}
+
 func runPromtool(t *testing.T, args ...string) {
 	t.Helper()
-	if _, err := exec.LookPath("promtool"); err != nil {
-		skipUnlessRequired(t, "promtool is missing: `make deps` installs it with the package prometheus")
-	}
+	requirePrometheus(t, "promtool")
 	out, err := exec.CommandContext(t.Context(), "promtool", args...).CombinedOutput()
 	require.NoError(t, err, "%s", out)
 }
 
 func TestTheAlertsPassTheirUnitTests(t *testing.T) {
 	t.Parallel()
-	tests := string(readFile(t, rulesDir+"/alerts_test.yaml"))
+	fired := listAlertsThatTestsFire(t)
 	for _, a := range readAlerts(t) {
-		assert.True(t, strings.Contains(tests, fmt.Sprintf("alertname=%q", a.Alert)), "no test lets %s fire", a.Alert)
+		assert.True(t, fired[a.Alert], "no test lets %s fire", a.Alert)
 	}
 	runPromtool(t, "check", "config", rulesDir+"/prometheus.yaml")
 	runPromtool(t, "test", "rules", rulesDir+"/alerts_test.yaml")
+}
+
+// listAlertsThatTestsFire returns the alerts that a rule test expects in the state firing.
+func listAlertsThatTestsFire(t *testing.T) map[string]bool {
+	type query struct {
+		Expr    string
+		Samples []struct{ Labels string } `yaml:"exp_samples"`
+	}
+	var file struct {
+		Tests []struct {
+			Queries []query `yaml:"promql_expr_test"`
+		}
+	}
+	require.NoError(t, yaml.Unmarshal(readFile(t, rulesDir+"/alerts_test.yaml"), &file))
+	fired := map[string]bool{}
+	for _, test := range file.Tests {
+		for _, q := range test.Queries {
+			for _, sample := range q.Samples {
+				name := seriesOf("ALERTS" + sample.Labels + " 1")[0].labels["alertname"]
+				fired[name] = fired[name] || strings.Contains(q.Expr, `alertstate="firing"`)
+			}
+		}
+	}
+	return fired
 }
 
 func TestEachAlertLinksToItsSectionOfTheRunbook(t *testing.T) {

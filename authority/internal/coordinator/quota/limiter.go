@@ -52,7 +52,7 @@ type rules struct {
 // New returns a Limiter without rules. It starts nothing.
 func New(s store.Usages, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Limiter {
 	f := promauto.With(reg)
-	return &Limiter{
+	l := &Limiter{
 		store: s, clock: c, log: log, ledger: newLedger(nil), pending: totals{}, buckets: buckets{}, quiet: map[string]time.Duration{},
 		undecided: map[operationID]int{},
 		refusals: f.NewCounterVec(prometheus.CounterOpts{
@@ -62,6 +62,11 @@ func New(s store.Usages, c clock.Clock, log *zap.Logger, reg prometheus.Register
 			Name: "forgeyard_quota_recount_failures_total", Help: "Reads of what is held that failed. Quotas then miss the changes of other replicas.",
 		}),
 	}
+	for _, limit := range []string{"max_leases", "max_waiting", "rate"} {
+		l.refusals.WithLabelValues("tenant", limit)
+		l.refusals.WithLabelValues("node", limit)
+	}
+	return l
 }
 
 // Replace puts c in force and fills every bucket. If c has quotas, it blocks while it reads what

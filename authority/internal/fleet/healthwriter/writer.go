@@ -41,12 +41,15 @@ type Writer struct {
 
 // New returns a Writer. With a nil registerer it exports no metric.
 func New(s Store, c clock.Clock, log *zap.Logger, reg prometheus.Registerer) *Writer {
-	return &Writer{
+	w := &Writer{
 		store: s, clock: c, log: log, noted: make(chan struct{}, 1), pending: map[string]store.HealthReport{},
 		results: promauto.With(reg).NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_node_health_reports_total", Help: "Health reports of nodes, by the result of their write: stored, or failed and to be tried again.",
 		}, []string{"result"}),
 	}
+	w.results.WithLabelValues("stored")
+	w.results.WithLabelValues("failed")
+	return w
 }
 
 // Note takes a report in place of any unwritten one of the same node.

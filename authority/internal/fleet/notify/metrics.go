@@ -16,7 +16,7 @@ type metrics struct {
 
 func newMetrics(r prometheus.Registerer) *metrics {
 	f := promauto.With(r)
-	return &metrics{
+	m := &metrics{
 		sent: f.NewCounterVec(prometheus.CounterOpts{
 			Name: "forgeyard_feed_sent_total", Help: "Sessions that other replicas were told of, by result.",
 		}, []string{"result"}),
@@ -33,4 +33,10 @@ func newMetrics(r prometheus.Registerer) *metrics {
 			Name: "forgeyard_feed_listening", Help: "1 while this replica hears others.",
 		}),
 	}
+	m.sent.WithLabelValues("sent")
+	m.sent.WithLabelValues("failed")
+	for _, where := range []string{"here", "elsewhere", "malformed"} {
+		m.heard.WithLabelValues(where)
+	}
+	return m
 }

@@ -42,11 +42,10 @@ func checkNodeRenewals(f *facts) verdict {
 			}
 		}
 		st := f.nodeOf(s).Health.Assess(s, f.Now)
-		switch silent := st.Condition == nodehealth.Silent || st.Condition == nodehealth.Uncertain; {
+		switch {
 		case st.Condition == nodehealth.Stopped:
-		case silent:
-			// Before the last pause began, the node may have had nobody to renew with.
-			if holds[s.ID] > 0 && f.Now.Sub(f.pause.from) >= st.UncertainAfter {
+		case isNotRenewing(st):
+			if holds[s.ID] > 0 && f.hadTimeToRenew(st) {
 				v.addFinding(Warning, "Node %s has leases, and has not renewed them for %s. Its ttl is %s.", s.Node, formatDuration(st.RenewedAgo), formatDuration(s.TTL)).
 					withNode(s).setAdvice("Check the machine and its sidecar. These leases are at risk:", cliPrefix+"leases --node "+s.Node)
 			}
@@ -62,6 +61,16 @@ func checkNodeRenewals(f *facts) verdict {
 	}
 	v.summary = fmt.Sprintf("Checked %s.", formatCount(alive, "live node"))
 	return v
+}
+
+func isNotRenewing(st nodehealth.Status) bool {
+	return st.Condition == nodehealth.Silent || st.Condition == nodehealth.Uncertain
+}
+
+// hadTimeToRenew is false shortly after an expiry pause has begun. Before that, the node may have had nobody
+// to renew with.
+func (f *facts) hadTimeToRenew(st nodehealth.Status) bool {
+	return f.Now.Sub(f.pause.from) >= st.UncertainAfter
 }
 
 func checkClocks(f *facts) verdict {

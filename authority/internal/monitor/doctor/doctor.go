@@ -58,6 +58,7 @@ type runResult struct {
 	verdicts []verdict // in the order of checks()
 	replicas []Replica
 	store    StoreState
+	unwell   unwellNodes
 }
 
 // New returns a Doctor. It starts nothing. Every check is Unknown until the first run has ended.
@@ -67,6 +68,9 @@ func New(cfg Config) *Doctor {
 	d.latest = runResult{replicas: peersToReplicas([]peer{d.localPeer()}), store: StoreState{Kind: d.core.StoreKind}}.withAllChecksFailed("the replica has just started")
 	d.gauges = newGauges(d)
 	d.blocked = newBlockedScopeGauge(d.core.Metrics)
+	if d.core.Metrics != nil {
+		d.core.Metrics.MustRegister(newUnwellNodeCollector(func() unwellNodes { return d.currentRun().unwell }))
+	}
 	return d
 }
 
@@ -156,6 +160,7 @@ func (d *Doctor) runChecks(ctx context.Context) {
 		})
 		r.verdicts = append(r.verdicts, v)
 	}
+	r.unwell = findUnwellNodes(f)
 	d.gauges.updateFromFacts(f)
 	d.blocked.updateFromFacts(f)
 	before := d.buildReport(unrestrictedReader())
@@ -189,6 +194,7 @@ func (d *Doctor) currentRun() *runResult {
 
 func (r runResult) withAllChecksFailed(why string) *runResult {
 	r.verdicts = slices.Repeat([]verdict{{err: plainError(why)}}, len(allChecks()))
+	r.unwell = unwellNodes{}
 	return &r
 }
 
