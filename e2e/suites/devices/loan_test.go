@@ -2,6 +2,7 @@ package devices_test
 
 import (
 	"encoding/json"
+	"os/exec"
 	"regexp"
 	"slices"
 	"strings"
@@ -106,6 +107,23 @@ func TestLoan_IsNotSharedWithAnotherJob(t *testing.T) {
 			require.NotEqual(t, first["FORGEYARD_SCOPE"], second["FORGEYARD_SCOPE"])
 		})
 	}
+}
+
+func TestLoan_IsTheWholeCommandOfItsShell(t *testing.T) {
+	t.Parallel()
+	b := startBorrower(t)
+	runRemotely := func(line string) {
+		cmd := exec.CommandContext(t.Context(), "sh", "-c", line)
+		cmd.Env, cmd.SysProcAttr = b.newCommand(b.node).Env, &syscall.SysProcAttr{Setsid: true}
+		out, err := cmd.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+	}
+	const borrow = "forgeyard acquire --any model=pixel8 --for 1h --by 'ann & kim'" + asAnn
+	runRemotely(borrow)
+	runRemotely(borrow)
+	require.Equal(t, 1, strings.Count(b.deviceStates(), "held"))
+	runRemotely(borrow + " && true")
+	require.Equal(t, "held held", b.deviceStates())
 }
 
 func TestLoan_IsOnlyOfDevices(t *testing.T) {

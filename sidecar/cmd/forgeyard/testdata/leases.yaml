@@ -1,5 +1,6 @@
 leases:
     - alive: true
+      ends_in: null
       expires_in: 12.300s
       lease:
         accounted: false
@@ -23,6 +24,7 @@ leases:
         max_until: null
         node: node-b
         origin: null
+        planned_end: null
         purpose: hold
         scope: acme/environment:prod
         session: 01JF8Z6M00000000000SESSION

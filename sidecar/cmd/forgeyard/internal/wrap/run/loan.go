@@ -7,6 +7,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -34,11 +35,30 @@ func (r *scopeRun) namesBorrower() bool {
 	return r.flags.holder != "" && r.flags.lineage != "" && !wrap.HasJobIdentity(r.app.Process)
 }
 
-// isLoan also requires that the command leads its session, as the command of sshd does. One in a script or
-// a shell does not: that may want a second device, or start several jobs with the same flags.
+// isLoan is false in a script or an interactive shell. That may want a second device, or start several jobs
+// with the same flags.
 func (f *acquireFlags) isLoan(r *scopeRun) bool {
-	session, _ := unix.Getsid(0) // it cannot fail for the calling process
-	return r.namesBorrower() && f.pid == 0 && session == os.Getpid()
+	return r.namesBorrower() && f.pid == 0 && isOnlyCommandOfSession()
+}
+
+// isOnlyCommandOfSession reports whether this process is all that its session was started for. sshd starts
+// a session with `SHELL -c COMMAND`. bash then replaces itself with the command, and dash stays as its parent.
+func isOnlyCommandOfSession() bool {
+	leader, _ := unix.Getsid(0) // it cannot fail for the calling process
+	if leader != os.Getppid() {
+		return leader == os.Getpid()
+	}
+	cmdline, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", leader)) // without it, the parent counts as a script
+	args := strings.Split(strings.TrimSuffix(string(cmdline), "\x00"), "\x00")
+	return len(args) == 3 && args[1] == "-c" && isSimpleCommandOf(os.Args[0], args[2])
+}
+
+// quotedText matches what a shell does not read as an operator.
+var quotedText = regexp.MustCompile(`'[^']*'|"[^"]*"|\\.`)
+
+// isSimpleCommandOf reports whether a line of a shell starts the program, and nothing else.
+func isSimpleCommandOf(program, line string) bool {
+	return strings.HasPrefix(line, program+" ") && !strings.ContainsAny(quotedText.ReplaceAllString(line, ""), ";&|(`\n")
 }
 
 // loanSuffix ends the id of a loan's job. It is the same for each repeat of one user's command.
