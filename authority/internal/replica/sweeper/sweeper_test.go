@@ -65,7 +65,7 @@ func TestSweeperGoesOnAfterAnError(t *testing.T) {
 	<-done
 	families, err := reg.Gather()
 	require.NoError(t, err)
-	require.Len(t, families[0].GetMetric(), 5, "sweep, sweep-failed, prune, prune-behind and prune-failed")
+	require.Len(t, families[0].GetMetric(), 9, "four rounds, each also as failed, and prune-behind")
 }
 
 func TestALongSweepIsFollowedByTheNextOneSoon(t *testing.T) {
