@@ -36,15 +36,17 @@ func rejectRequests(x egress.Effects, g *gate.Gate, key ownership.Key, n int) {
 	}
 }
 
-func readRefusedCalls(t *testing.T, registry *prometheus.Registry) float64 {
+func readRefusedCalls(t *testing.T, registry *prometheus.Registry) (sum float64) {
 	families, err := registry.Gather()
 	require.NoError(t, err)
 	for _, family := range families {
 		if family.GetName() == "forgeyard_sidecar_refused_calls_total" {
-			return family.GetMetric()[0].GetCounter().GetValue()
+			for _, m := range family.GetMetric() {
+				sum += m.GetCounter().GetValue()
+			}
 		}
 	}
-	return 0
+	return sum
 }
 
 // endNestedHold returns the key of an ended hold that has shared the lease of outer.

@@ -148,7 +148,7 @@ func TestEffectsCountWithThoseOfTheProxy(t *testing.T) {
 	}, b.counted())
 }
 
-// counted is every metric, by its name and label.
+// counted is every metric, by its name and label, except the counters that are still at 0.
 func (b *bench) counted() map[string]float64 {
 	b.t.Helper()
 	families, err := b.metrics.Gather()
@@ -156,6 +156,9 @@ func (b *bench) counted() map[string]float64 {
 	out := map[string]float64{}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
+			if m.GetCounter() != nil && m.GetCounter().GetValue() == 0 {
+				continue
+			}
 			name := f.GetName()
 			for _, l := range m.GetLabel() {
 				name += " " + l.GetValue()
