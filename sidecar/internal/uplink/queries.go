@@ -100,6 +100,23 @@ func (u *Uplink) ListIdleDevices(ctx context.Context, pattern string) (idle []le
 	return idle, int(found.GetMayCheck()), nil
 }
 
+// ListDevicePaths returns, by scope, the paths in the labels of the devices that this node may hold. An older
+// authority makes it fail with *node.MalformedError.
+func (u *Uplink) ListDevicePaths(ctx context.Context) (map[string][]string, error) {
+	down, err := u.sendQuery(ctx, &pb.UpFrame{Body: &pb.UpFrame_DevicePaths{DevicePaths: &pb.DevicePathsQuery{}}})
+	if err == nil && down.GetDevicePaths() == nil {
+		err = unexpectedResponseError(down)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ask for the paths of devices: %w", err)
+	}
+	paths := map[string][]string{}
+	for _, d := range down.GetDevicePaths().GetDevices() {
+		paths[d.GetScope()] = d.GetPaths()
+	}
+	return paths, nil
+}
+
 func (u *Uplink) queryBlockedScopes(ctx context.Context, q *pb.BlockedQuery) (blocked []lease.Record, err error) {
 	found, err := u.sendBlockedQuery(ctx, q)
 	if err == nil {

@@ -97,6 +97,17 @@ func (c *Coordinator) DrainDevice(ctx context.Context, caller Caller, r Ref, why
 		func(s scope.Scope) decide.Action { return decide.DrainByHolder(s, r.toLeaseRef(), id, why) }))
 }
 
+// ListDevicePaths returns the paths in the labels of each device that the caller may hold. It reads no store.
+func (c *Coordinator) ListDevicePaths(caller Caller) map[scope.Scope][]string {
+	paths := map[scope.Scope][]string{}
+	for _, d := range c.core.Inventory().ListWithPaths() {
+		if access.NodeMay(caller.Node, caller.Tenants, d.Scope) == nil && c.core.CheckMayAcquire(caller.Node, d.Scope) == nil {
+			paths[d.Scope] = d.Labels.Paths()
+		}
+	}
+	return paths
+}
+
 // parseResetHooks returns the declared hooks with canonical patterns.
 func parseResetHooks(declared []store.ResetHook) ([]store.ResetHook, error) {
 	if len(declared) > MaxPatterns {

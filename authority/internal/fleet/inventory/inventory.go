@@ -47,6 +47,8 @@ type Inventory struct {
 
 	listings map[scope.Scope]string // by device
 	digests  map[scope.Scope]string // by queue
+
+	withPaths []*Device
 }
 
 // New returns an inventory of valid devices, which are ordered by their last use, the oldest first.
@@ -63,6 +65,9 @@ func New(devices []*Device) *Inventory {
 		if len(d.Nodes) > 0 {
 			inv.limitsNodes[queue] = true
 		}
+		if len(d.Labels.Paths()) > 0 {
+			inv.withPaths = append(inv.withPaths, d)
+		}
 	}
 	for queue, pool := range inv.pools {
 		inv.byLabel[queue] = newLabelIndex(pool)
@@ -77,6 +82,14 @@ func (inv *Inventory) All() []*Device {
 		return nil
 	}
 	return inv.all
+}
+
+// ListWithPaths returns the devices whose labels may name a local port. The caller must not change the list.
+func (inv *Inventory) ListWithPaths() []*Device {
+	if inv == nil {
+		return nil
+	}
+	return inv.withPaths
 }
 
 // Find returns the device with that scope, or nil.

@@ -115,6 +115,15 @@ func (s *stream) handleIdleQuery(ctx context.Context, q *pb.BlockedQuery) *pb.Do
 	return &pb.DownFrame{Body: &pb.DownFrame_Blocked{Blocked: out}}
 }
 
+// handleDevicePathsQuery lists the labels that may name local ports of this node.
+func (s *stream) handleDevicePathsQuery() *pb.DownFrame {
+	out := &pb.DevicePaths{}
+	for device, paths := range s.service.Coordinator.ListDevicePaths(s.caller()) {
+		out.Devices = append(out.Devices, &pb.DeviceWithPaths{Scope: device.String(), Paths: paths})
+	}
+	return &pb.DownFrame{Body: &pb.DownFrame_DevicePaths{DevicePaths: out}}
+}
+
 // handleExplainQuery explains a request or a lease of this node.
 func (s *stream) handleExplainQuery(ctx context.Context, q *pb.ExplainRequest) *pb.DownFrame {
 	x, err := s.service.Operator.ExplainNodeRequest(ctx, s.peer.Node, s.peer.Tenants, q.GetId())

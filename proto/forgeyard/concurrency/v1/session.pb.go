@@ -468,6 +468,7 @@ type UpFrame struct {
 	//	*UpFrame_Waiting
 	//	*UpFrame_Owner
 	//	*UpFrame_Explain
+	//	*UpFrame_DevicePaths
 	//	*UpFrame_Idempotency
 	Body          isUpFrame_Body `protobuf_oneof:"body"`
 	Traceparent   string         `protobuf:"bytes,1000,opt,name=traceparent,proto3" json:"traceparent,omitempty"` // W3C Trace Context of the span that sends the request; empty: it is not traced
@@ -609,6 +610,15 @@ func (x *UpFrame) GetExplain() *ExplainRequest {
 	return nil
 }
 
+func (x *UpFrame) GetDevicePaths() *DevicePathsQuery {
+	if x != nil {
+		if x, ok := x.Body.(*UpFrame_DevicePaths); ok {
+			return x.DevicePaths
+		}
+	}
+	return nil
+}
+
 func (x *UpFrame) GetIdempotency() *IdempotencyRequest {
 	if x != nil {
 		if x, ok := x.Body.(*UpFrame_Idempotency); ok {
@@ -669,6 +679,10 @@ type UpFrame_Explain struct {
 	Explain *ExplainRequest `protobuf:"bytes,21,opt,name=explain,proto3,oneof"` // a request or a lease of this node; an older authority responds with a fault
 }
 
+type UpFrame_DevicePaths struct {
+	DevicePaths *DevicePathsQuery `protobuf:"bytes,22,opt,name=device_paths,json=devicePaths,proto3,oneof"` // an older authority responds with a fault
+}
+
 type UpFrame_Idempotency struct {
 	Idempotency *IdempotencyRequest `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -693,6 +707,8 @@ func (*UpFrame_Owner) isUpFrame_Body() {}
 
 func (*UpFrame_Explain) isUpFrame_Body() {}
 
+func (*UpFrame_DevicePaths) isUpFrame_Body() {}
+
 func (*UpFrame_Idempotency) isUpFrame_Body() {}
 
 // DownFrame is one answer; seq is that of the request.
@@ -712,6 +728,7 @@ type DownFrame struct {
 	//	*DownFrame_News
 	//	*DownFrame_Owner
 	//	*DownFrame_Explain
+	//	*DownFrame_DevicePaths
 	//	*DownFrame_Idempotency
 	Body          isDownFrame_Body `protobuf_oneof:"body"`
 	unknownFields protoimpl.UnknownFields
@@ -861,6 +878,15 @@ func (x *DownFrame) GetExplain() *ExplainResponse {
 	return nil
 }
 
+func (x *DownFrame) GetDevicePaths() *DevicePaths {
+	if x != nil {
+		if x, ok := x.Body.(*DownFrame_DevicePaths); ok {
+			return x.DevicePaths
+		}
+	}
+	return nil
+}
+
 func (x *DownFrame) GetIdempotency() *IdempotencyAnswer {
 	if x != nil {
 		if x, ok := x.Body.(*DownFrame_Idempotency); ok {
@@ -918,6 +944,10 @@ type DownFrame_Explain struct {
 	Explain *ExplainResponse `protobuf:"bytes,21,opt,name=explain,proto3,oneof"`
 }
 
+type DownFrame_DevicePaths struct {
+	DevicePaths *DevicePaths `protobuf:"bytes,22,opt,name=device_paths,json=devicePaths,proto3,oneof"`
+}
+
 type DownFrame_Idempotency struct {
 	Idempotency *IdempotencyAnswer `protobuf:"bytes,40,opt,name=idempotency,proto3,oneof"`
 }
@@ -943,6 +973,8 @@ func (*DownFrame_News) isDownFrame_Body() {}
 func (*DownFrame_Owner) isDownFrame_Body() {}
 
 func (*DownFrame_Explain) isDownFrame_Body() {}
+
+func (*DownFrame_DevicePaths) isDownFrame_Body() {}
 
 func (*DownFrame_Idempotency) isDownFrame_Body() {}
 
@@ -3776,6 +3808,141 @@ func (x *BlockedQuery) GetIdle() bool {
 	return false
 }
 
+// DevicePathsQuery asks for the labels that may name local ports of the node.
+type DevicePathsQuery struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DevicePathsQuery) Reset() {
+	*x = DevicePathsQuery{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DevicePathsQuery) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DevicePathsQuery) ProtoMessage() {}
+
+func (x *DevicePathsQuery) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DevicePathsQuery.ProtoReflect.Descriptor instead.
+func (*DevicePathsQuery) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
+}
+
+// DevicePaths lists the devices that the node may hold, and that have a label whose value is an absolute path.
+type DevicePaths struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Devices       []*DeviceWithPaths     `protobuf:"bytes,1,rep,name=devices,proto3" json:"devices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DevicePaths) Reset() {
+	*x = DevicePaths{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DevicePaths) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DevicePaths) ProtoMessage() {}
+
+func (x *DevicePaths) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DevicePaths.ProtoReflect.Descriptor instead.
+func (*DevicePaths) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *DevicePaths) GetDevices() []*DeviceWithPaths {
+	if x != nil {
+		return x.Devices
+	}
+	return nil
+}
+
+// DeviceWithPaths has the values of those labels.
+type DeviceWithPaths struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Scope         string                 `protobuf:"bytes,1,opt,name=scope,proto3" json:"scope,omitempty"`
+	Paths         []string               `protobuf:"bytes,2,rep,name=paths,proto3" json:"paths,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeviceWithPaths) Reset() {
+	*x = DeviceWithPaths{}
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeviceWithPaths) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeviceWithPaths) ProtoMessage() {}
+
+func (x *DeviceWithPaths) ProtoReflect() protoreflect.Message {
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeviceWithPaths.ProtoReflect.Descriptor instead.
+func (*DeviceWithPaths) Descriptor() ([]byte, []int) {
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{44}
+}
+
+func (x *DeviceWithPaths) GetScope() string {
+	if x != nil {
+		return x.Scope
+	}
+	return ""
+}
+
+func (x *DeviceWithPaths) GetPaths() []string {
+	if x != nil {
+		return x.Paths
+	}
+	return nil
+}
+
 // WaitingQuery asks how a request of the session stands, and who goes first.
 type WaitingQuery struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
@@ -3786,7 +3953,7 @@ type WaitingQuery struct {
 
 func (x *WaitingQuery) Reset() {
 	*x = WaitingQuery{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3798,7 +3965,7 @@ func (x *WaitingQuery) String() string {
 func (*WaitingQuery) ProtoMessage() {}
 
 func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[42]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3811,7 +3978,7 @@ func (x *WaitingQuery) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WaitingQuery.ProtoReflect.Descriptor instead.
 func (*WaitingQuery) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{42}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WaitingQuery) GetRequest() string {
@@ -3841,7 +4008,7 @@ type IdempotencyRequest struct {
 
 func (x *IdempotencyRequest) Reset() {
 	*x = IdempotencyRequest{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3853,7 +4020,7 @@ func (x *IdempotencyRequest) String() string {
 func (*IdempotencyRequest) ProtoMessage() {}
 
 func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[43]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3866,7 +4033,7 @@ func (x *IdempotencyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use IdempotencyRequest.ProtoReflect.Descriptor instead.
 func (*IdempotencyRequest) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{43}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *IdempotencyRequest) GetSession() string {
@@ -3966,7 +4133,7 @@ type BeginAttempt struct {
 
 func (x *BeginAttempt) Reset() {
 	*x = BeginAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3978,7 +4145,7 @@ func (x *BeginAttempt) String() string {
 func (*BeginAttempt) ProtoMessage() {}
 
 func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[44]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3991,7 +4158,7 @@ func (x *BeginAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BeginAttempt.ProtoReflect.Descriptor instead.
 func (*BeginAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{44}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *BeginAttempt) GetAttempt() string {
@@ -4036,7 +4203,7 @@ type CompleteAttempt struct {
 
 func (x *CompleteAttempt) Reset() {
 	*x = CompleteAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[45]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4215,7 @@ func (x *CompleteAttempt) String() string {
 func (*CompleteAttempt) ProtoMessage() {}
 
 func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[45]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4228,7 @@ func (x *CompleteAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CompleteAttempt.ProtoReflect.Descriptor instead.
 func (*CompleteAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{45}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *CompleteAttempt) GetAttempt() string {
@@ -4108,7 +4275,7 @@ type InspectAttempt struct {
 
 func (x *InspectAttempt) Reset() {
 	*x = InspectAttempt{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[46]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4120,7 +4287,7 @@ func (x *InspectAttempt) String() string {
 func (*InspectAttempt) ProtoMessage() {}
 
 func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[46]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4133,7 +4300,7 @@ func (x *InspectAttempt) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use InspectAttempt.ProtoReflect.Descriptor instead.
 func (*InspectAttempt) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{46}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{49}
 }
 
 type BlockedScopes struct {
@@ -4147,7 +4314,7 @@ type BlockedScopes struct {
 
 func (x *BlockedScopes) Reset() {
 	*x = BlockedScopes{}
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[47]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4159,7 +4326,7 @@ func (x *BlockedScopes) String() string {
 func (*BlockedScopes) ProtoMessage() {}
 
 func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
-	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[47]
+	mi := &file_forgeyard_concurrency_v1_session_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4172,7 +4339,7 @@ func (x *BlockedScopes) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BlockedScopes.ProtoReflect.Descriptor instead.
 func (*BlockedScopes) Descriptor() ([]byte, []int) {
-	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{47}
+	return file_forgeyard_concurrency_v1_session_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *BlockedScopes) GetScopes() []*ClosedState {
@@ -4222,7 +4389,7 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\vOpenRequest\x129\n" +
 	"\x06frames\x18\x01 \x03(\v2!.forgeyard.concurrency.v1.UpFrameR\x06frames\"K\n" +
 	"\fOpenResponse\x12;\n" +
-	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\xba\x06\n" +
+	"\x06frames\x18\x01 \x03(\v2#.forgeyard.concurrency.v1.DownFrameR\x06frames\"\x8b\a\n" +
 	"\aUpFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12@\n" +
 	"\bregister\x18\x02 \x01(\v2\".forgeyard.concurrency.v1.RegisterH\x00R\bregister\x12C\n" +
@@ -4234,10 +4401,11 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\ablocked\x18\b \x01(\v2&.forgeyard.concurrency.v1.BlockedQueryH\x00R\ablocked\x12B\n" +
 	"\awaiting\x18\t \x01(\v2&.forgeyard.concurrency.v1.WaitingQueryH\x00R\awaiting\x12C\n" +
 	"\x05owner\x18\x14 \x01(\v2+.forgeyard.concurrency.v1.CheckOwnerRequestH\x00R\x05owner\x12D\n" +
-	"\aexplain\x18\x15 \x01(\v2(.forgeyard.concurrency.v1.ExplainRequestH\x00R\aexplain\x12P\n" +
+	"\aexplain\x18\x15 \x01(\v2(.forgeyard.concurrency.v1.ExplainRequestH\x00R\aexplain\x12O\n" +
+	"\fdevice_paths\x18\x16 \x01(\v2*.forgeyard.concurrency.v1.DevicePathsQueryH\x00R\vdevicePaths\x12P\n" +
 	"\vidempotency\x18( \x01(\v2,.forgeyard.concurrency.v1.IdempotencyRequestH\x00R\vidempotency\x12!\n" +
 	"\vtraceparent\x18\xe8\a \x01(\tR\vtraceparentB\x06\n" +
-	"\x04body\"\xbf\x06\n" +
+	"\x04body\"\x8b\a\n" +
 	"\tDownFrame\x12\x10\n" +
 	"\x03seq\x18\x01 \x01(\x04R\x03seq\x12F\n" +
 	"\n" +
@@ -4253,7 +4421,8 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\x04news\x18\n" +
 	" \x01(\v2\x1e.forgeyard.concurrency.v1.NewsH\x00R\x04news\x12D\n" +
 	"\x05owner\x18\x14 \x01(\v2,.forgeyard.concurrency.v1.CheckOwnerResponseH\x00R\x05owner\x12E\n" +
-	"\aexplain\x18\x15 \x01(\v2).forgeyard.concurrency.v1.ExplainResponseH\x00R\aexplain\x12O\n" +
+	"\aexplain\x18\x15 \x01(\v2).forgeyard.concurrency.v1.ExplainResponseH\x00R\aexplain\x12J\n" +
+	"\fdevice_paths\x18\x16 \x01(\v2%.forgeyard.concurrency.v1.DevicePathsH\x00R\vdevicePaths\x12O\n" +
 	"\vidempotency\x18( \x01(\v2+.forgeyard.concurrency.v1.IdempotencyAnswerH\x00R\vidempotencyB\x06\n" +
 	"\x04body\"\xbc\x01\n" +
 	"\x05Fault\x12\x18\n" +
@@ -4505,7 +4674,13 @@ const file_forgeyard_concurrency_v1_session_proto_rawDesc = "" +
 	"\fBlockedQuery\x12\x14\n" +
 	"\x05kinds\x18\x01 \x03(\tR\x05kinds\x12\x1a\n" +
 	"\bcleaning\x18\x02 \x03(\tR\bcleaning\x12\x13\n" +
-	"\x04idle\x18\xe8\a \x01(\bR\x04idle\"(\n" +
+	"\x04idle\x18\xe8\a \x01(\bR\x04idle\"\x12\n" +
+	"\x10DevicePathsQuery\"R\n" +
+	"\vDevicePaths\x12C\n" +
+	"\adevices\x18\x01 \x03(\v2).forgeyard.concurrency.v1.DeviceWithPathsR\adevices\"=\n" +
+	"\x0fDeviceWithPaths\x12\x14\n" +
+	"\x05scope\x18\x01 \x01(\tR\x05scope\x12\x14\n" +
+	"\x05paths\x18\x02 \x03(\tR\x05paths\"(\n" +
 	"\fWaitingQuery\x12\x18\n" +
 	"\arequest\x18\x01 \x01(\tR\arequest\"\xf3\x02\n" +
 	"\x12IdempotencyRequest\x12\x18\n" +
@@ -4553,7 +4728,7 @@ func file_forgeyard_concurrency_v1_session_proto_rawDescGZIP() []byte {
 	return file_forgeyard_concurrency_v1_session_proto_rawDescData
 }
 
-var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
+var file_forgeyard_concurrency_v1_session_proto_msgTypes = make([]protoimpl.MessageInfo, 51)
 var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*ReportRejectedWritesRequest)(nil),  // 0: forgeyard.concurrency.v1.ReportRejectedWritesRequest
 	(*ReportRejectedWritesResponse)(nil), // 1: forgeyard.concurrency.v1.ReportRejectedWritesResponse
@@ -4597,39 +4772,42 @@ var file_forgeyard_concurrency_v1_session_proto_goTypes = []any{
 	(*Confirm)(nil),                      // 39: forgeyard.concurrency.v1.Confirm
 	(*EvidenceQuery)(nil),                // 40: forgeyard.concurrency.v1.EvidenceQuery
 	(*BlockedQuery)(nil),                 // 41: forgeyard.concurrency.v1.BlockedQuery
-	(*WaitingQuery)(nil),                 // 42: forgeyard.concurrency.v1.WaitingQuery
-	(*IdempotencyRequest)(nil),           // 43: forgeyard.concurrency.v1.IdempotencyRequest
-	(*BeginAttempt)(nil),                 // 44: forgeyard.concurrency.v1.BeginAttempt
-	(*CompleteAttempt)(nil),              // 45: forgeyard.concurrency.v1.CompleteAttempt
-	(*InspectAttempt)(nil),               // 46: forgeyard.concurrency.v1.InspectAttempt
-	(*BlockedScopes)(nil),                // 47: forgeyard.concurrency.v1.BlockedScopes
-	(*durationpb.Duration)(nil),          // 48: google.protobuf.Duration
-	(*CheckOwnerRequest)(nil),            // 49: forgeyard.concurrency.v1.CheckOwnerRequest
-	(*ExplainRequest)(nil),               // 50: forgeyard.concurrency.v1.ExplainRequest
-	(*Answer)(nil),                       // 51: forgeyard.concurrency.v1.Answer
-	(*Evidence)(nil),                     // 52: forgeyard.concurrency.v1.Evidence
-	(*Waiting)(nil),                      // 53: forgeyard.concurrency.v1.Waiting
-	(*CheckOwnerResponse)(nil),           // 54: forgeyard.concurrency.v1.CheckOwnerResponse
-	(*ExplainResponse)(nil),              // 55: forgeyard.concurrency.v1.ExplainResponse
-	(*IdempotencyAnswer)(nil),            // 56: forgeyard.concurrency.v1.IdempotencyAnswer
-	(*Receipt)(nil),                      // 57: forgeyard.concurrency.v1.Receipt
-	(*SetVersion)(nil),                   // 58: forgeyard.concurrency.v1.SetVersion
-	(*Effect)(nil),                       // 59: forgeyard.concurrency.v1.Effect
-	(*HealthReport)(nil),                 // 60: forgeyard.concurrency.v1.HealthReport
-	(*timestamppb.Timestamp)(nil),        // 61: google.protobuf.Timestamp
-	(*Lease)(nil),                        // 62: forgeyard.concurrency.v1.Lease
-	(*Summary)(nil),                      // 63: forgeyard.concurrency.v1.Summary
-	(*Holder)(nil),                       // 64: forgeyard.concurrency.v1.Holder
-	(*RequestOptions)(nil),               // 65: forgeyard.concurrency.v1.RequestOptions
-	(*Resolution)(nil),                   // 66: forgeyard.concurrency.v1.Resolution
-	(*IdempotencyKey)(nil),               // 67: forgeyard.concurrency.v1.IdempotencyKey
-	(*ClosedState)(nil),                  // 68: forgeyard.concurrency.v1.ClosedState
+	(*DevicePathsQuery)(nil),             // 42: forgeyard.concurrency.v1.DevicePathsQuery
+	(*DevicePaths)(nil),                  // 43: forgeyard.concurrency.v1.DevicePaths
+	(*DeviceWithPaths)(nil),              // 44: forgeyard.concurrency.v1.DeviceWithPaths
+	(*WaitingQuery)(nil),                 // 45: forgeyard.concurrency.v1.WaitingQuery
+	(*IdempotencyRequest)(nil),           // 46: forgeyard.concurrency.v1.IdempotencyRequest
+	(*BeginAttempt)(nil),                 // 47: forgeyard.concurrency.v1.BeginAttempt
+	(*CompleteAttempt)(nil),              // 48: forgeyard.concurrency.v1.CompleteAttempt
+	(*InspectAttempt)(nil),               // 49: forgeyard.concurrency.v1.InspectAttempt
+	(*BlockedScopes)(nil),                // 50: forgeyard.concurrency.v1.BlockedScopes
+	(*durationpb.Duration)(nil),          // 51: google.protobuf.Duration
+	(*CheckOwnerRequest)(nil),            // 52: forgeyard.concurrency.v1.CheckOwnerRequest
+	(*ExplainRequest)(nil),               // 53: forgeyard.concurrency.v1.ExplainRequest
+	(*Answer)(nil),                       // 54: forgeyard.concurrency.v1.Answer
+	(*Evidence)(nil),                     // 55: forgeyard.concurrency.v1.Evidence
+	(*Waiting)(nil),                      // 56: forgeyard.concurrency.v1.Waiting
+	(*CheckOwnerResponse)(nil),           // 57: forgeyard.concurrency.v1.CheckOwnerResponse
+	(*ExplainResponse)(nil),              // 58: forgeyard.concurrency.v1.ExplainResponse
+	(*IdempotencyAnswer)(nil),            // 59: forgeyard.concurrency.v1.IdempotencyAnswer
+	(*Receipt)(nil),                      // 60: forgeyard.concurrency.v1.Receipt
+	(*SetVersion)(nil),                   // 61: forgeyard.concurrency.v1.SetVersion
+	(*Effect)(nil),                       // 62: forgeyard.concurrency.v1.Effect
+	(*HealthReport)(nil),                 // 63: forgeyard.concurrency.v1.HealthReport
+	(*timestamppb.Timestamp)(nil),        // 64: google.protobuf.Timestamp
+	(*Lease)(nil),                        // 65: forgeyard.concurrency.v1.Lease
+	(*Summary)(nil),                      // 66: forgeyard.concurrency.v1.Summary
+	(*Holder)(nil),                       // 67: forgeyard.concurrency.v1.Holder
+	(*RequestOptions)(nil),               // 68: forgeyard.concurrency.v1.RequestOptions
+	(*Resolution)(nil),                   // 69: forgeyard.concurrency.v1.Resolution
+	(*IdempotencyKey)(nil),               // 70: forgeyard.concurrency.v1.IdempotencyKey
+	(*ClosedState)(nil),                  // 71: forgeyard.concurrency.v1.ClosedState
 }
 var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	2,   // 0: forgeyard.concurrency.v1.ReportRejectedWritesRequest.leases:type_name -> forgeyard.concurrency.v1.RejectedWrites
 	26,  // 1: forgeyard.concurrency.v1.RejectedWrites.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
 	26,  // 2: forgeyard.concurrency.v1.VouchRequest.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48,  // 3: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
+	51,  // 3: forgeyard.concurrency.v1.VouchResponse.valid_for:type_name -> google.protobuf.Duration
 	9,   // 4: forgeyard.concurrency.v1.OpenRequest.frames:type_name -> forgeyard.concurrency.v1.UpFrame
 	10,  // 5: forgeyard.concurrency.v1.OpenResponse.frames:type_name -> forgeyard.concurrency.v1.DownFrame
 	12,  // 6: forgeyard.concurrency.v1.UpFrame.register:type_name -> forgeyard.concurrency.v1.Register
@@ -4639,110 +4817,113 @@ var file_forgeyard_concurrency_v1_session_proto_depIdxs = []int32{
 	39,  // 10: forgeyard.concurrency.v1.UpFrame.confirm:type_name -> forgeyard.concurrency.v1.Confirm
 	40,  // 11: forgeyard.concurrency.v1.UpFrame.evidence:type_name -> forgeyard.concurrency.v1.EvidenceQuery
 	41,  // 12: forgeyard.concurrency.v1.UpFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedQuery
-	42,  // 13: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
-	49,  // 14: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
-	50,  // 15: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
-	43,  // 16: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
-	14,  // 17: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
-	16,  // 18: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
-	51,  // 19: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
-	18,  // 20: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
-	11,  // 21: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
-	52,  // 22: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
-	47,  // 23: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
-	53,  // 24: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	23,  // 25: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
-	54,  // 26: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
-	55,  // 27: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
-	56,  // 28: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
-	48,  // 29: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
-	48,  // 30: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
-	57,  // 31: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
-	48,  // 32: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
-	13,  // 33: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
-	58,  // 34: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	48,  // 35: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
-	48,  // 36: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
-	58,  // 37: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
-	59,  // 38: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
-	60,  // 39: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
-	58,  // 40: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	48,  // 41: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
-	61,  // 42: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
-	58,  // 43: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	48,  // 44: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
-	62,  // 45: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
-	19,  // 46: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
-	62,  // 47: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
-	53,  // 48: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
-	62,  // 49: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
-	63,  // 50: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
-	22,  // 51: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
-	26,  // 52: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	27,  // 53: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
-	28,  // 54: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
-	36,  // 55: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
-	37,  // 56: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
-	38,  // 57: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
-	25,  // 58: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
-	34,  // 59: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
-	32,  // 60: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
-	35,  // 61: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
-	26,  // 62: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
-	33,  // 63: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
-	30,  // 64: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
-	31,  // 65: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
-	21,  // 66: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
-	62,  // 67: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
-	64,  // 68: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
-	24,  // 69: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
-	48,  // 70: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
-	28,  // 71: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
-	48,  // 72: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
-	22,  // 73: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
-	65,  // 74: forgeyard.concurrency.v1.Acquire.options:type_name -> forgeyard.concurrency.v1.RequestOptions
-	48,  // 75: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
-	58,  // 76: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
-	51,  // 77: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
-	26,  // 78: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	48,  // 79: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
-	26,  // 80: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 81: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
-	48,  // 82: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
-	26,  // 83: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	64,  // 84: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
-	48,  // 85: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
-	26,  // 86: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
-	29,  // 87: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
-	29,  // 88: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
-	26,  // 89: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	28,  // 90: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
-	26,  // 91: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	26,  // 92: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 93: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
-	26,  // 94: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	66,  // 95: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
-	26,  // 96: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
-	59,  // 97: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
-	67,  // 98: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
-	44,  // 99: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
-	45,  // 100: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
-	46,  // 101: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
-	68,  // 102: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
-	68,  // 103: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
-	7,   // 104: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
-	5,   // 105: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
-	3,   // 106: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
-	0,   // 107: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
-	8,   // 108: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
-	6,   // 109: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
-	4,   // 110: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
-	1,   // 111: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
-	108, // [108:112] is the sub-list for method output_type
-	104, // [104:108] is the sub-list for method input_type
-	104, // [104:104] is the sub-list for extension type_name
-	104, // [104:104] is the sub-list for extension extendee
-	0,   // [0:104] is the sub-list for field type_name
+	45,  // 13: forgeyard.concurrency.v1.UpFrame.waiting:type_name -> forgeyard.concurrency.v1.WaitingQuery
+	52,  // 14: forgeyard.concurrency.v1.UpFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerRequest
+	53,  // 15: forgeyard.concurrency.v1.UpFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainRequest
+	42,  // 16: forgeyard.concurrency.v1.UpFrame.device_paths:type_name -> forgeyard.concurrency.v1.DevicePathsQuery
+	46,  // 17: forgeyard.concurrency.v1.UpFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyRequest
+	14,  // 18: forgeyard.concurrency.v1.DownFrame.registered:type_name -> forgeyard.concurrency.v1.Registered
+	16,  // 19: forgeyard.concurrency.v1.DownFrame.heartbeat:type_name -> forgeyard.concurrency.v1.HeartbeatAnswer
+	54,  // 20: forgeyard.concurrency.v1.DownFrame.answer:type_name -> forgeyard.concurrency.v1.Answer
+	18,  // 21: forgeyard.concurrency.v1.DownFrame.set:type_name -> forgeyard.concurrency.v1.LeaseSet
+	11,  // 22: forgeyard.concurrency.v1.DownFrame.fault:type_name -> forgeyard.concurrency.v1.Fault
+	55,  // 23: forgeyard.concurrency.v1.DownFrame.evidence:type_name -> forgeyard.concurrency.v1.Evidence
+	50,  // 24: forgeyard.concurrency.v1.DownFrame.blocked:type_name -> forgeyard.concurrency.v1.BlockedScopes
+	56,  // 25: forgeyard.concurrency.v1.DownFrame.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	23,  // 26: forgeyard.concurrency.v1.DownFrame.news:type_name -> forgeyard.concurrency.v1.News
+	57,  // 27: forgeyard.concurrency.v1.DownFrame.owner:type_name -> forgeyard.concurrency.v1.CheckOwnerResponse
+	58,  // 28: forgeyard.concurrency.v1.DownFrame.explain:type_name -> forgeyard.concurrency.v1.ExplainResponse
+	43,  // 29: forgeyard.concurrency.v1.DownFrame.device_paths:type_name -> forgeyard.concurrency.v1.DevicePaths
+	59,  // 30: forgeyard.concurrency.v1.DownFrame.idempotency:type_name -> forgeyard.concurrency.v1.IdempotencyAnswer
+	51,  // 31: forgeyard.concurrency.v1.Fault.retry_after:type_name -> google.protobuf.Duration
+	51,  // 32: forgeyard.concurrency.v1.Register.ttl:type_name -> google.protobuf.Duration
+	60,  // 33: forgeyard.concurrency.v1.Register.receipts:type_name -> forgeyard.concurrency.v1.Receipt
+	51,  // 34: forgeyard.concurrency.v1.Register.grace:type_name -> google.protobuf.Duration
+	13,  // 35: forgeyard.concurrency.v1.Register.reset_hooks:type_name -> forgeyard.concurrency.v1.ResetHook
+	61,  // 36: forgeyard.concurrency.v1.Registered.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 37: forgeyard.concurrency.v1.Registered.retry_after:type_name -> google.protobuf.Duration
+	51,  // 38: forgeyard.concurrency.v1.Registered.lock_delay:type_name -> google.protobuf.Duration
+	61,  // 39: forgeyard.concurrency.v1.Heartbeat.applied:type_name -> forgeyard.concurrency.v1.SetVersion
+	62,  // 40: forgeyard.concurrency.v1.Heartbeat.effects:type_name -> forgeyard.concurrency.v1.Effect
+	63,  // 41: forgeyard.concurrency.v1.Heartbeat.health:type_name -> forgeyard.concurrency.v1.HealthReport
+	61,  // 42: forgeyard.concurrency.v1.HeartbeatAnswer.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 43: forgeyard.concurrency.v1.HeartbeatAnswer.remaining:type_name -> google.protobuf.Duration
+	64,  // 44: forgeyard.concurrency.v1.HeartbeatAnswer.store_time:type_name -> google.protobuf.Timestamp
+	61,  // 45: forgeyard.concurrency.v1.LeaseSet.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	51,  // 46: forgeyard.concurrency.v1.LeaseSet.remaining:type_name -> google.protobuf.Duration
+	65,  // 47: forgeyard.concurrency.v1.LeaseSet.leases:type_name -> forgeyard.concurrency.v1.Lease
+	19,  // 48: forgeyard.concurrency.v1.LeaseSet.ended:type_name -> forgeyard.concurrency.v1.Ended
+	65,  // 49: forgeyard.concurrency.v1.LeaseSet.owed:type_name -> forgeyard.concurrency.v1.Lease
+	56,  // 50: forgeyard.concurrency.v1.LeaseSet.waiting:type_name -> forgeyard.concurrency.v1.Waiting
+	65,  // 51: forgeyard.concurrency.v1.Ended.lease:type_name -> forgeyard.concurrency.v1.Lease
+	66,  // 52: forgeyard.concurrency.v1.Ended.successor:type_name -> forgeyard.concurrency.v1.Summary
+	22,  // 53: forgeyard.concurrency.v1.Command.acquire:type_name -> forgeyard.concurrency.v1.Acquire
+	26,  // 54: forgeyard.concurrency.v1.Command.claim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	27,  // 55: forgeyard.concurrency.v1.Command.renew:type_name -> forgeyard.concurrency.v1.RenewLease
+	28,  // 56: forgeyard.concurrency.v1.Command.release:type_name -> forgeyard.concurrency.v1.Release
+	36,  // 57: forgeyard.concurrency.v1.Command.close:type_name -> forgeyard.concurrency.v1.CloseSession
+	37,  // 58: forgeyard.concurrency.v1.Command.account:type_name -> forgeyard.concurrency.v1.Account
+	38,  // 59: forgeyard.concurrency.v1.Command.resolve:type_name -> forgeyard.concurrency.v1.Resolve
+	25,  // 60: forgeyard.concurrency.v1.Command.cancel:type_name -> forgeyard.concurrency.v1.Cancel
+	34,  // 61: forgeyard.concurrency.v1.Command.cleaned:type_name -> forgeyard.concurrency.v1.Cleaned
+	32,  // 62: forgeyard.concurrency.v1.Command.give_back:type_name -> forgeyard.concurrency.v1.GiveBack
+	35,  // 63: forgeyard.concurrency.v1.Command.result:type_name -> forgeyard.concurrency.v1.LeaseResult
+	26,  // 64: forgeyard.concurrency.v1.Command.reclaim:type_name -> forgeyard.concurrency.v1.LeaseRef
+	33,  // 65: forgeyard.concurrency.v1.Command.drain_device:type_name -> forgeyard.concurrency.v1.DrainDevice
+	30,  // 66: forgeyard.concurrency.v1.Command.convert_use:type_name -> forgeyard.concurrency.v1.ConvertUse
+	31,  // 67: forgeyard.concurrency.v1.Command.report_uses:type_name -> forgeyard.concurrency.v1.ReportUses
+	21,  // 68: forgeyard.concurrency.v1.Command.reclaim_lost_grant:type_name -> forgeyard.concurrency.v1.LostGrant
+	65,  // 69: forgeyard.concurrency.v1.LostGrant.lease:type_name -> forgeyard.concurrency.v1.Lease
+	67,  // 70: forgeyard.concurrency.v1.Acquire.holder:type_name -> forgeyard.concurrency.v1.Holder
+	24,  // 71: forgeyard.concurrency.v1.Acquire.more:type_name -> forgeyard.concurrency.v1.Ask
+	51,  // 72: forgeyard.concurrency.v1.Acquire.wait:type_name -> google.protobuf.Duration
+	28,  // 73: forgeyard.concurrency.v1.Acquire.gives_up:type_name -> forgeyard.concurrency.v1.Release
+	51,  // 74: forgeyard.concurrency.v1.Acquire.keep_for:type_name -> google.protobuf.Duration
+	22,  // 75: forgeyard.concurrency.v1.Acquire.check_for:type_name -> forgeyard.concurrency.v1.Acquire
+	68,  // 76: forgeyard.concurrency.v1.Acquire.options:type_name -> forgeyard.concurrency.v1.RequestOptions
+	51,  // 77: forgeyard.concurrency.v1.Acquire.waited:type_name -> google.protobuf.Duration
+	61,  // 78: forgeyard.concurrency.v1.News.version:type_name -> forgeyard.concurrency.v1.SetVersion
+	54,  // 79: forgeyard.concurrency.v1.News.grants:type_name -> forgeyard.concurrency.v1.Answer
+	26,  // 80: forgeyard.concurrency.v1.RenewLease.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	51,  // 81: forgeyard.concurrency.v1.RenewLease.extend:type_name -> google.protobuf.Duration
+	26,  // 82: forgeyard.concurrency.v1.Release.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	62,  // 83: forgeyard.concurrency.v1.Release.left:type_name -> forgeyard.concurrency.v1.Effect
+	51,  // 84: forgeyard.concurrency.v1.Release.keep_for:type_name -> google.protobuf.Duration
+	26,  // 85: forgeyard.concurrency.v1.Use.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	67,  // 86: forgeyard.concurrency.v1.Use.holder:type_name -> forgeyard.concurrency.v1.Holder
+	51,  // 87: forgeyard.concurrency.v1.Use.held:type_name -> google.protobuf.Duration
+	26,  // 88: forgeyard.concurrency.v1.ConvertUse.delegation:type_name -> forgeyard.concurrency.v1.LeaseRef
+	29,  // 89: forgeyard.concurrency.v1.ConvertUse.use:type_name -> forgeyard.concurrency.v1.Use
+	29,  // 90: forgeyard.concurrency.v1.ReportUses.uses:type_name -> forgeyard.concurrency.v1.Use
+	26,  // 91: forgeyard.concurrency.v1.DrainDevice.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	28,  // 92: forgeyard.concurrency.v1.Cleaned.release:type_name -> forgeyard.concurrency.v1.Release
+	26,  // 93: forgeyard.concurrency.v1.LeaseResult.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	26,  // 94: forgeyard.concurrency.v1.Account.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	62,  // 95: forgeyard.concurrency.v1.Account.left:type_name -> forgeyard.concurrency.v1.Effect
+	26,  // 96: forgeyard.concurrency.v1.Resolve.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	69,  // 97: forgeyard.concurrency.v1.Resolve.resolutions:type_name -> forgeyard.concurrency.v1.Resolution
+	26,  // 98: forgeyard.concurrency.v1.Confirm.lease:type_name -> forgeyard.concurrency.v1.LeaseRef
+	62,  // 99: forgeyard.concurrency.v1.Confirm.effect:type_name -> forgeyard.concurrency.v1.Effect
+	44,  // 100: forgeyard.concurrency.v1.DevicePaths.devices:type_name -> forgeyard.concurrency.v1.DeviceWithPaths
+	70,  // 101: forgeyard.concurrency.v1.IdempotencyRequest.name:type_name -> forgeyard.concurrency.v1.IdempotencyKey
+	47,  // 102: forgeyard.concurrency.v1.IdempotencyRequest.begin:type_name -> forgeyard.concurrency.v1.BeginAttempt
+	48,  // 103: forgeyard.concurrency.v1.IdempotencyRequest.complete:type_name -> forgeyard.concurrency.v1.CompleteAttempt
+	49,  // 104: forgeyard.concurrency.v1.IdempotencyRequest.inspect:type_name -> forgeyard.concurrency.v1.InspectAttempt
+	71,  // 105: forgeyard.concurrency.v1.BlockedScopes.scopes:type_name -> forgeyard.concurrency.v1.ClosedState
+	71,  // 106: forgeyard.concurrency.v1.BlockedScopes.idle:type_name -> forgeyard.concurrency.v1.ClosedState
+	7,   // 107: forgeyard.concurrency.v1.SessionService.Open:input_type -> forgeyard.concurrency.v1.OpenRequest
+	5,   // 108: forgeyard.concurrency.v1.SessionService.RenewCertificate:input_type -> forgeyard.concurrency.v1.RenewCertificateRequest
+	3,   // 109: forgeyard.concurrency.v1.SessionService.Vouch:input_type -> forgeyard.concurrency.v1.VouchRequest
+	0,   // 110: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:input_type -> forgeyard.concurrency.v1.ReportRejectedWritesRequest
+	8,   // 111: forgeyard.concurrency.v1.SessionService.Open:output_type -> forgeyard.concurrency.v1.OpenResponse
+	6,   // 112: forgeyard.concurrency.v1.SessionService.RenewCertificate:output_type -> forgeyard.concurrency.v1.RenewCertificateResponse
+	4,   // 113: forgeyard.concurrency.v1.SessionService.Vouch:output_type -> forgeyard.concurrency.v1.VouchResponse
+	1,   // 114: forgeyard.concurrency.v1.HistoryService.ReportRejectedWrites:output_type -> forgeyard.concurrency.v1.ReportRejectedWritesResponse
+	111, // [111:115] is the sub-list for method output_type
+	107, // [107:111] is the sub-list for method input_type
+	107, // [107:107] is the sub-list for extension type_name
+	107, // [107:107] is the sub-list for extension extendee
+	0,   // [0:107] is the sub-list for field type_name
 }
 
 func init() { file_forgeyard_concurrency_v1_session_proto_init() }
@@ -4766,6 +4947,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*UpFrame_Waiting)(nil),
 		(*UpFrame_Owner)(nil),
 		(*UpFrame_Explain)(nil),
+		(*UpFrame_DevicePaths)(nil),
 		(*UpFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[10].OneofWrappers = []any{
@@ -4780,6 +4962,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 		(*DownFrame_News)(nil),
 		(*DownFrame_Owner)(nil),
 		(*DownFrame_Explain)(nil),
+		(*DownFrame_DevicePaths)(nil),
 		(*DownFrame_Idempotency)(nil),
 	}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[20].OneofWrappers = []any{
@@ -4803,7 +4986,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[22].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[24].OneofWrappers = []any{}
 	file_forgeyard_concurrency_v1_session_proto_msgTypes[28].OneofWrappers = []any{}
-	file_forgeyard_concurrency_v1_session_proto_msgTypes[43].OneofWrappers = []any{
+	file_forgeyard_concurrency_v1_session_proto_msgTypes[46].OneofWrappers = []any{
 		(*IdempotencyRequest_Begin)(nil),
 		(*IdempotencyRequest_Complete)(nil),
 		(*IdempotencyRequest_Inspect)(nil),
@@ -4814,7 +4997,7 @@ func file_forgeyard_concurrency_v1_session_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_forgeyard_concurrency_v1_session_proto_rawDesc), len(file_forgeyard_concurrency_v1_session_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   48,
+			NumMessages:   51,
 			NumExtensions: 0,
 			NumServices:   2,
 		},
