@@ -227,7 +227,9 @@ func (n *claims) openConfirmedHolds() {
 // tryOpenGates opens the request of h if all of it is ready. If one gate opened before the others, the end
 // of another grant would give back a lease that is in use (I8).
 func (n *claims) tryOpenGates(h *hold) {
-	isNotReady := func(h *hold) bool { return h.stage != ready || n.limits.isReached(h) }
+	isNotReady := func(h *hold) bool {
+		return h.stage != ready || n.limits.isReached(h) || n.survivors.isPortInUse(h)
+	}
 	if h.stage == ready && n.trust.isCertain() && !slices.ContainsFunc(h.request.sent, isNotReady) {
 		n.openGates(h.request)
 	}

@@ -42,8 +42,9 @@ type testBed struct {
 	unknown       int  // effects of each lease without an outcome
 	kills         int
 	survivors     []node.Survivor // what each search finds
-	hooks         int             // that were started
-	workItems     int             // counts what all Work so far has asked for
+	lastSearch    node.Search
+	hooks         int // that were started
+	workItems     int // counts what all Work so far has asked for
 }
 
 func setup(t testing.TB, options ...func(*node.Config)) *testBed {
@@ -125,6 +126,7 @@ func (b *testBed) performWork(w *node.Work) {
 		b.applyEvent(node.Drained{Hold: key})
 	}
 	for _, s := range w.Search {
+		b.lastSearch = s
 		b.applyEvent(node.Searched{Hold: s.Hold, Survivors: b.survivors})
 	}
 	for _, c := range w.Count {

@@ -34,13 +34,17 @@ type Survivor struct {
 	PID       int    `json:"pid,omitempty"`
 	StartTime uint64 `json:"start_time,omitempty"`
 	Name      string `json:"name,omitempty"`
+	// Port is set for a process that was found only because it has this port of the device open. It may
+	// belong to somebody else, so it is neither stored nor passed on as Known.
+	Port string `json:"-"`
 }
 
 // Search asks for the processes of some trees, for the processes in Known, and for their descendants.
 type Search struct {
 	Hold  ownership.Key
 	Trees []ProcessTree
-	Known []Survivor // of the last search
+	Known []Survivor  // of the last search
+	Ports *PortSearch // nil: the hold has no port to look after
 }
 
 // Events about the processes of a hold. They need Config.SearchesProcesses.
@@ -84,6 +88,9 @@ func describeSurvivors(all []Survivor) string {
 		if s.PID == 0 {
 			name = "processes that the sidecar cannot see"
 		}
+		if s.Port != "" {
+			name += " on " + s.Port
+		}
 		if text.Len()+len(name) > lease.MaxReason/2-roomForRest {
 			return fmt.Sprintf("%s and %d more", text.String(), len(all)-i)
 		}
@@ -114,6 +121,8 @@ type holdProcesses struct {
 	// isHidden says that no search can see the caller, as in another PID namespace. Only its release or the
 	// end of its connection shows that the command has ended.
 	isHidden bool
+	// killPortUsersAt is when the holder's processes that have a port open are killed. Zero: no port is searched.
+	killPortUsersAt boottime.Instant
 
 	workEnded bool // nothing starts new processes any more, so an empty search is final
 	searching bool
@@ -218,7 +227,7 @@ func (n *survivors) toStored(h *hold) *StoredProcesses {
 	p := n.byHold[h]
 	switch {
 	case p != nil:
-		return &StoredProcesses{BootID: n.cfg.BootID, Trees: p.trees, Survivors: p.found}
+		return &StoredProcesses{BootID: n.cfg.BootID, Trees: p.trees, Survivors: withoutPortUsers(p.found)}
 	case n.cfg.SearchesProcesses && h.request.Binding.Supervised: // unlike a record of an earlier release
 		return &StoredProcesses{BootID: n.cfg.BootID}
 	}
@@ -254,6 +263,7 @@ func (n *survivors) onHoldClosed(h *hold) {
 	if first := h.request.holds[0]; h.activity == finished && first.stage.isHeld() {
 		n.removeTree(h, commandVariable(h.request)) // the command goes on under the other scopes
 	}
+	n.trackPorts(h)
 	if n.byHold[h] == nil {
 		return
 	}
@@ -323,7 +333,7 @@ func (n *survivors) startSearch(h *hold) {
 	p.searching = true
 	p.isFinal = p.workEnded
 	n.timers.cancel(h, searchWork)
-	n.work.Search = append(n.work.Search, Search{Hold: h.term.Key, Trees: p.trees, Known: p.found})
+	n.work.Search = append(n.work.Search, Search{Hold: h.term.Key, Trees: p.trees, Known: withoutPortUsers(p.found), Ports: n.newPortSearch(h)})
 }
 
 func (n *survivors) onSearched(h *hold, found []Survivor) {
@@ -343,6 +353,7 @@ func (n *survivors) onSearched(h *hold, found []Survivor) {
 	if !slices.Equal(found, p.found) {
 		p.found = found
 		n.records.putHold(h)
+		n.letCallerLeave(h)
 	}
 	pause := probeInterval
 	switch {
@@ -363,6 +374,7 @@ func (n *survivors) onAllGone(h *hold) {
 	if n.byHold[h].reported {
 		n.addReport(Report{What: SurvivorsEnded, Lease: h.leaseRef()})
 	}
+	hadPorts := n.isSearchingPorts(h)
 	delete(n.byHold, h)
 	if h.stage == resetting {
 		n.resetHooks.onHookEnded(h, h.reset)
@@ -371,6 +383,9 @@ func (n *survivors) onAllGone(h *hold) {
 		n.quiescence.releaseIfWorkStopped(h)
 	}
 	n.resetHooks.startDueHooks()
+	if hadPorts {
+		n.openDelayedGates()
+	}
 }
 
 // reportSurvivors repeats the report in each interval, because the authority may have lost it.
@@ -411,8 +426,7 @@ func (n *survivors) sendSurvivorReport(h *hold, names string) bool {
 	if h.isUse() {
 		ref = h.delegation.LeaseRef
 	}
-	isStillHeld := slices.ContainsFunc(n.holds.byLease[h.lease], func(other *hold) bool { return other != h && other.stage.isHeld() })
-	if isStillHeld || !n.session.isActive() || n.reporting[ref.Lease] {
+	if n.isLeaseHeldByOther(h) || !n.session.isActive() || n.reporting[ref.Lease] {
 		return false
 	}
 	n.reporting[ref.Lease] = true

@@ -129,7 +129,8 @@ type Term struct {
 	BlockNotice string
 	// Confirm: the authority is asked before each effect (policy confirm: per-effect).
 	Confirm bool
-	// Cleaning: nothing runs under the hold any more but the reset hook.
+	// Cleaning: nothing runs under the hold any more but the reset hook, or a process that has a
+	// port of the device open. The caller need not wait for either.
 	Cleaning bool
 	// Settling: no effect starts any more although the scope is owned; its holder
 	// brings a cancelled operation to its end.
