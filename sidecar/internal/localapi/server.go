@@ -108,6 +108,8 @@ type Config struct {
 	// Explain asks the authority about a request or a lease of this node. It may be nil.
 	Explain func(ctx context.Context, id string) (*pb.ExplainResponse, error)
 
+	// PreparePorts is called before a caller learns of a grant, and returns a warning for it or "". It may be nil.
+	PreparePorts func(ctx context.Context, t ownership.Term, callerPID int) string
 	// ListenForJob listens on a socket of a job in another network namespace, as long as its hold is known.
 	// It may be nil.
 	ListenForJob func(ownership.Key, joblisten.Offer) error

@@ -1,6 +1,7 @@
 package localapi
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -71,6 +72,9 @@ func (v *service) serveHoldStream(ctx context.Context, r *pb.HoldRequest, send f
 				return nil
 			}
 			isEcho := isEchoOfRelease(ctx, &last, &n)
+			if n.State == ownership.Owned && last.State != ownership.Owned {
+				n = v.s.prepareGrant(ctx, n, peer.PID)
+			}
 			last = n
 			spans.observeNotice(n)
 			needsNoClaim := n.State == ownership.Acquiring && !n.Offer // the caller would claim it
@@ -153,7 +157,24 @@ func (v *service) acquire(ctx context.Context, r *pb.HoldRequest) (*pb.HoldEvent
 	} else if req.Binding.PID != 0 {
 		v.s.watchProcess(key, req.Binding)
 	}
-	return v.noticeToEvent(n), nil
+	return v.noticeToEvent(v.s.prepareGrant(ctx, n, cmp.Or(req.Binding.PID, peer.PID))), nil
+}
+
+// prepareGrant blocks until the ports of the granted devices are ready for the caller. It returns the notice with
+// the warnings about them.
+func (s *Server) prepareGrant(ctx context.Context, n node.Notice, callerPID int) node.Notice {
+	if s.cfg.PreparePorts == nil {
+		return n
+	}
+	prepare := func(t *ownership.Term) {
+		t.Grant.Warning = cmp.Or(s.cfg.PreparePorts(ctx, *t, callerPID), t.Grant.Warning)
+	}
+	prepare(&n.Term)
+	n.More = slices.Clone(n.More) // other watchers have the same list
+	for i := range n.More {
+		prepare(&n.More[i])
+	}
+	return n
 }
 
 // awaitGrantOrEnd blocks until the request is granted, has ended, or ctx is done. It returns the
